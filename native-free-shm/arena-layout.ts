@@ -23,7 +23,7 @@ export const GRANULE_BYTES = 16;
 export const SEGMENT_BYTES = 2 ** 30;
 export const MAX_SEGMENTS = 64;
 /**
- * Where the views of a segment begin in its buffer. The C library returns large blocks 16 bytes past a page, so byte 48 begins a cache line
+ * The offset of a segment's views in its buffer. The C library returns large blocks 16 bytes past a page, so byte 48 begins a cache line
  * and a 64-byte bucket costs one cache miss instead of two. Only speed depends on it.
  */
 export const SEGMENT_LEAD_BYTES = 48;
@@ -45,7 +45,7 @@ export const CTL_TOUCHED_PAGES = 6;
 export const CTL_ORPHANS = 7;
 export const CTL_BITMAP = 8;
 export const BITMAP_WORDS = 5;
-/** Bins of free runs by length, see page-pool.ts. */
+/** The number of bins, which group free runs by length. See page-pool.ts. */
 export const BINS = 129;
 export const CTL_LOWEST = 64;
 export const CTL_BIN_HEAD = 128;
@@ -113,12 +113,12 @@ export const PAGE_NEXT = 1;
 export const PAGE_PREV = 2;
 export const PAGE_FREE_HEAD = 3;
 export const PAGE_PINS = 3;
-/** In the page table words of a slab's second page. */
+/** Words of a slab that are stored in the page table entry of its second page. */
 export const PAGE2_LIVE = PAGE_WORDS + 1;
 export const PAGE2_BUMP = PAGE_WORDS + 2;
 
 export const KIND_MASK = 7;
-/** Inside a run, free or used. */
+/** A page inside a run, free or used. */
 export const KIND_INNER = 0;
 /** First and last page of a free run; bits 3.. its length in pages. */
 export const KIND_FREE = 1;
@@ -153,10 +153,10 @@ export const PAGE_FIELDS: readonly LayoutField[] = [
   },
 ];
 
-/** A free block of a slab. */
+/** The words of a free block in a slab. */
 export const FREE_NEXT = 0;
 export const FREE_MARK = 1;
-/** Xor of the mark with the handle. */
+/** The mark of a free block is this number xor its handle. */
 export const FREE_MAGIC = 0x5ca1ab1e;
 export const FREE_BLOCK_FIELDS: readonly LayoutField[] = [
   { at: FREE_NEXT, name: 'next', text: '1 + granule (inside the slab) of the next free block, 0 = none' },

@@ -59,7 +59,7 @@ export interface ArenaMemory {
   segments: SharedArrayBuffer[];
 }
 
-/** No room for an allocation. After reserve() returned true this is a bug in the caller's sum, or in the arena. */
+/** Thrown if there is no space for an allocation. After reserve() returned true this is a bug in the caller's sum, or in the arena. */
 export class ArenaFullError extends Error {
   constructor(bytes: number) {
     super(`arena: no room for a block of ${bytes} bytes`);
@@ -67,7 +67,7 @@ export class ArenaFullError extends Error {
   }
 }
 
-// copies of imported constants, see arena-layout.ts
+// These are copies of imported constants, see arena-layout.ts.
 const OFFSET_MASK = 0x3ffffff;
 const MAX_SMALL = 16384;
 const CTL_BIG_RUN = 4;
@@ -90,14 +90,14 @@ const SLAB_BUMP = 6;
 const FREE_MAGIC = 0x5ca1ab1e;
 const SLAB_GRANULES = 4096;
 const ALL_ORPHANS = Number.POSITIVE_INFINITY;
-/** Orphans that one allocation checks; maintenance checks all. */
+/** The number of orphans that one allocation checks. Maintenance checks all. */
 const ORPHANS_PER_ALLOCATION = 8;
 /** Length of one free run that serves any reservation: fixed pages, and pages per byte. See PagePool.canServe. */
 const RESERVE_FIXED_PAGES = pagesInOneRun(0) + 1;
 const RESERVE_PAGES_PER_BYTE = WORST_INFLATION / PAGE_BYTES;
 
 /**
- * Creates an arena with room for `maxBytes` (rounded up to 64 KiB; at most 64 GiB). All segments are created at once, so every thread knows
+ * Creates an arena with space for `maxBytes` (rounded up to 64 KiB; at most 64 GiB). All segments are created at once, so every thread knows
  * a segment before a handle into it exists. The system commits pages when they are first touched.
  */
 export function createArenaMemory(maxBytes: number): ArenaMemory {
@@ -120,8 +120,9 @@ export function createArenaMemory(maxBytes: number): ArenaMemory {
   return { control, pageTable, segments };
 }
 
+/** One thread's access to an arena: allocates and frees its blocks. The caller must hold the shard's latch. */
 export class Arena {
-  /** Views, by segment number. */
+  /** The views of the segments, indexed by segment number. */
   readonly u8: Uint8Array[] = [];
   readonly i32: Int32Array[] = [];
   readonly f64: Float64Array[] = [];
@@ -132,8 +133,8 @@ export class Arena {
   /** Keeps old bytes while a capture is active. Must be set before this thread changes anything during a capture. */
   captureSink: CaptureSink | null = null;
   /**
-   * Bytes by account; null: nothing is charged. A release counts at once, also if a sink or a pin keeps the block. A block must be released on
-   * the account that it was allocated on.
+   * The allocated bytes of each account, or null if nothing is charged. A release counts at once, also if a sink or a pin keeps the block.
+   * A block must be released on the account that it was allocated on.
    */
   accounts: Float64Array | null = null;
   /** The account of the next allocations and releases. */
@@ -160,9 +161,9 @@ export class Arena {
   }
 
   /**
-   * True: allocations of `bytes` in total, in blocks of up to `largestBytes`, will succeed (rule "nothing fails under a latch"). Each
-   * request counts as at least 16 bytes. False: the arena is almost full; nothing has changed. In fragmented memory a smaller
-   * `largestBytes` succeeds for longer.
+   * Returns true if allocations of `bytes` in total, in blocks of up to `largestBytes`, will succeed (rule "nothing fails under a latch").
+   * Each request counts as at least 16 bytes. Returns false, and changes nothing, if the arena is almost full. In fragmented memory a
+   * smaller `largestBytes` succeeds for longer.
    */
   reserve(bytes: number, largestBytes: number = bytes): boolean {
     const meta = this.table[this.ctl[CTL_BIG_RUN] << 2];
@@ -200,7 +201,7 @@ export class Arena {
     return handle;
   }
 
-  /** As allocate, filled with zeros. */
+  /** Allocates a block like `allocate`, and fills it with zeros. */
   allocateZeroed(bytes: number): number {
     const handle = this.allocate(bytes);
     const start = (handle & OFFSET_MASK) << 4;
@@ -219,7 +220,7 @@ export class Arena {
     this.releaseHeld(handle);
   }
 
-  /** As release, but bypasses the capture sink: for blocks that the sink held. */
+  /** Frees a block that the capture sink held. Unlike `release`, it bypasses the sink. */
   releaseHeld(handle: number): void {
     const table = this.table;
     const page = handle >>> 8;
@@ -245,7 +246,7 @@ export class Arena {
     this.count(-CLASS_BYTES[sizeClass], -1);
   }
 
-  /** Usable bytes of a live block. */
+  /** Returns the usable bytes of a live block. */
   blockBytes(handle: number): number {
     const meta = this.table[(handle >>> 8) << 2];
     if ((meta & KIND) === SLAB) return CLASS_BYTES[meta >>> CLASS_SHIFT];
@@ -254,8 +255,8 @@ export class Arena {
   }
 
   /**
-   * True: the block can be reused for `bytes` bytes without waste. Up to 4 KiB: the same size class; above: at least half full, so that a
-   * growing string keeps its slack.
+   * Returns true if the block can be reused for `bytes` bytes without waste. Up to 4 KiB the size class must be the same. A longer block
+   * must be at least half full, so that a growing string keeps its slack.
    */
   fits(handle: number, bytes: number): boolean {
     const block = this.blockBytes(handle);
@@ -265,7 +266,10 @@ export class Arena {
 
   // ---- access to long blocks (over 16 KiB) without the latch, see pinned-blocks.ts
 
-  /** Allocates a block that is not in the data yet, with one pin and undefined contents. Call `adopt` or `unpin` afterwards. 0: no room. */
+  /**
+   * Allocates a block that is not in the data yet, with one pin and undefined contents. Call `adopt` or `unpin` afterwards. Returns 0 if
+   * there is no space.
+   */
   allocatePrivate(bytes: number): number {
     if (bytes <= MAX_SMALL) throw new RangeError(`arena: a private block of ${bytes} bytes`);
     const handle = this.findRun(bytes);
@@ -275,7 +279,7 @@ export class Arena {
     return handle;
   }
 
-  /** The first `bytes` bytes of a block, to fill a private one. */
+  /** Returns a view of the first `bytes` bytes of a block, to fill a private one. */
   bytesOf(handle: number, bytes: number): Buffer {
     const start = (handle & OFFSET_MASK) << 4;
     return this.buf[handle >>> 26].subarray(start, start + bytes);
@@ -289,23 +293,23 @@ export class Arena {
     this.pinned.unpin(handle);
   }
 
-  /** The block's bytes do not change until `unpin`, so they can be copied without the latch. Does not count as a change. */
+  /** Keeps the block's bytes unchanged until `unpin`, so they can be copied without the latch. Does not count as a change. */
   pin(handle: number): void {
     if ((this.table[(handle >>> 8) << 2] & KIND) !== RUN) throw new Error(`arena: handle ${handle} cannot be pinned`);
     this.pinned.pin(handle);
   }
 
-  /** Removes one pin. Any thread, with or without the latch. */
+  /** Removes one pin. Any thread may call it, with or without the latch. */
   unpin(handle: number): void {
     this.pinned.unpin(handle);
   }
 
-  /** True: change a copy of the block, not the block itself. */
+  /** Returns true if the block is pinned. The caller must then change a copy, not the block itself. */
   isPinned(handle: number): boolean {
     return (this.table[(handle >>> 8) << 2] & KIND) === RUN && this.pinned.pins(handle) !== 0;
   }
 
-  /** Frees orphans without pins, checking at most `max`; true: some were freed. Does not count as a change. */
+  /** Frees orphans without pins, checking at most `max`. Returns true if some were freed. Does not count as a change. */
   freeOrphans(max: number = ALL_ORPHANS): boolean {
     if (this.ctl[CTL_ORPHANS] === 0) return false;
     const mutations = this.mutations;
@@ -325,7 +329,7 @@ export class Arena {
     if (this.ctl[CTL_CAPTURE] !== 0) this.captureChange(handle);
   }
 
-  /** As willChange, if only `bytes` bytes from `offset` on change: a sink may then copy only this part of a long block. */
+  /** Announces a change of only `bytes` bytes from `offset` on. Unlike `willChange`, it lets a sink copy only this part of a long block. */
   willChangePart(handle: number, offset: number, bytes: number): void {
     this.mutations++;
     if (this.ctl[CTL_CAPTURE] !== 0) this.captureChangePart(handle, offset, bytes);
@@ -357,17 +361,17 @@ export class Arena {
     return this.counts[LIVE_BLOCKS];
   }
 
-  /** Bytes of the pages that slabs and long blocks use, including free space inside them. */
+  /** Returns the bytes of the pages that slabs and long blocks use, including free space inside them. */
   usedPageBytes(): number {
     return (this.ctl[CTL_PAGES] - 1 - this.ctl[FREE_PAGES]) * PAGE_BYTES;
   }
 
-  /** Bytes of all pages ever handed out. They stay resident: the system never gets shared memory back. */
+  /** Returns the bytes of all pages ever handed out. They stay resident: the system never gets shared memory back. */
   committedBytes(): number {
     return this.ctl[CTL_TOUCHED_PAGES] * PAGE_BYTES;
   }
 
-  /** Address space in bytes. */
+  /** Returns the size of the arena's whole address space in bytes, used or not. */
   freeBytes(): number {
     return (this.table.length >> 2) * PAGE_BYTES;
   }
@@ -451,7 +455,7 @@ export class Arena {
     return handle;
   }
 
-  /** A new live run, 0 = no room. */
+  /** Allocates a live run and returns its handle, or 0 if there is no space. */
   private findRun(bytes: number): number {
     const pages = Math.ceil(bytes / PAGE_BYTES);
     this.freeOrphans(ORPHANS_PER_ALLOCATION);

@@ -19,12 +19,12 @@ import { bufferOf, dataViewOf } from './shared-bytes.ts';
 export interface ChainWords {
   readonly i32: Int32Array;
   readonly f64: Float64Array;
-  // Int32: a block for each place of the table, then the free blocks, how many are free, how many were ever used
+  // Int32 words: the block in each slot of the table, the free blocks, how many are free, and how many were ever used.
   readonly blockTable: number;
   readonly freeBlocks: number;
   readonly freeCount: number;
   readonly freshCount: number;
-  // Float64: the first and the last block that the table has
+  // Float64 words: the first and the last block that the table has.
   readonly floorBlock: number;
   readonly topBlock: number;
 }
@@ -32,14 +32,14 @@ export interface ChainWords {
 export interface ChainShape {
   /** Bytes of a block, a power of two. */
   readonly blockBytes: number;
-  /** Most blocks at a time. */
+  /** The maximum number of blocks at a time. */
   readonly blocks: number;
 }
 
-/** Up to here a loop over 8-byte words is faster than a call of Buffer.copy. */
+/** Up to this length a loop over 8-byte words is faster than a call of Buffer.copy. */
 const LOOP_COPY_BYTES = 256;
 
-/** Empties a chain; the next byte has this position. */
+/** Empties a chain. Its next byte will be at `position`. */
 export function resetChain({ i32, f64, ...words }: ChainWords, { blockBytes }: ChainShape, position: number): void {
   const block = Math.floor(position / blockBytes);
   f64[words.floorBlock] = block;
@@ -48,6 +48,7 @@ export function resetChain({ i32, f64, ...words }: ChainWords, { blockBytes }: C
   i32[words.freshCount] = 0;
 }
 
+/** Reads the bytes of a chain by position. The caller must ensure that they are published and still kept. */
 export class ChainReader {
   private readonly segments: readonly Buffer[];
   private readonly words: ChainWords;
@@ -81,7 +82,7 @@ export class ChainReader {
     }
   }
 
-  /** Views of the bytes of [start, end), neighbours joined. */
+  /** Returns views of the bytes of [start, end). Adjacent blocks share one view. */
   ranges(start: number, end: number): Buffer[] {
     const ranges: Buffer[] = [];
     let rangeSegment = -1;
@@ -106,7 +107,7 @@ export class ChainReader {
   }
 }
 
-/** The appending end. Classes that write a format extend it, so that their loops use its fields directly. */
+/** Appends to a chain. Classes that write a format extend it, so that their loops use its fields directly. */
 export abstract class ChainAppender {
   private readonly chain: ChainWords;
   private readonly segments: readonly Buffer[];
@@ -140,17 +141,17 @@ export abstract class ChainAppender {
     this.source2View = this.view;
   }
 
-  /** Readers need the bytes from this position on. */
+  /** Returns the position from which readers still need the bytes. */
   protected abstract keptFrom(): number;
 
-  /** Position behind the last appended byte. */
+  /** Returns the position after the last appended byte. */
   end(): number {
     return this.offset + this.bias;
   }
 
   /**
    * Writes to the unused pages that bytes [start, end) of a coming long record would get. Otherwise the system would provide them during
-   * the append, which takes many times as long as the copy. Under the owner's lock.
+   * the append, which takes many times as long as the copy. The caller holds the owner's lock.
    */
   touchPages(start: number, end: number): void {
     const { i32, f64, floorBlock, topBlock, freshCount } = this.chain;
@@ -170,7 +171,7 @@ export abstract class ChainAppender {
       this.useBlock(number, position - number * this.blockBytes);
       return;
     }
-    // The block comes with the first byte. Only then is it known how the position lies in it: a log may begin inside a block.
+    // The block is taken with the first byte. Only then is the offset in it known: a log may begin inside a block.
     this.blockNumber = number - 1;
     this.offset = 0;
     this.limit = 0;
@@ -236,7 +237,7 @@ export abstract class ChainAppender {
     this.bias = number * this.blockBytes - base;
   }
 
-  /** The block behind the current one. The table has it already where appended bytes were given up. */
+  /** Moves to the next block. The table has it already if appended bytes were discarded. */
   private nextBlock(): void {
     const { i32, f64, blockTable, topBlock } = this.chain;
     const position = this.offset + this.bias;

@@ -12,7 +12,7 @@
  * under the shard's latch.
  *
  * Invariant 1: a reader sees the oldest version whose epoch is not before its own. If there is none, the block is unchanged.
- * Invariant 2: no change waits or fails for a reader. Without room readers end, always the oldest first.
+ * Invariant 2: no change waits or fails for a reader. If space runs out, readers end, always the oldest first.
  */
 import type { Arena } from './arena.ts';
 import { BlockView } from './block-view.ts';
@@ -22,7 +22,10 @@ import { HashTable } from './hash-table.ts';
 import { MAX_SMALL_BYTES } from './size-classes.ts';
 
 const OFFSET_MASK = 0x3ffffff;
-/** Float64 words of a shard. `oldestEpoch` 0: no reader. `needed`: bytes that open readers keep. `ended`: a list of readers. */
+/**
+ * The Float64 words of a shard. `oldestEpoch` is 0 without readers, `needed` counts the bytes that open readers keep, and `ended` heads the
+ * list of ended readers.
+ */
 const WORD = { table: 0, oldest: 1, newest: 2, ended: 3, oldestEpoch: 4, needed: 5, limit: 6, readers: 7 } as const;
 export const BLOCK_VERSION_WORDS = 8;
 
@@ -35,11 +38,12 @@ const KEY_BYTES = 8;
 const GRANULE_BYTES = 16;
 const BLOCK = 0;
 const MARK = 1;
-/** Room besides a copy: its record, and growth of the table. */
+/** The space to reserve besides a copy: for its record, and for growth of the table. */
 const RECORD_CAPACITY_BYTES = 512 * 1024;
 /** The words of the other shards are read after this many new bytes. */
 const BYTES_PER_CHECK = 16 * 1024;
 
+/** Keeps old versions of a shard's blocks for its open readers. The caller must hold the shard's latch. */
 export class BlockVersions implements CaptureSink {
   readonly live: Arena;
   readonly store: Arena;
@@ -51,7 +55,7 @@ export class BlockVersions implements CaptureSink {
   private readonly key = Buffer.from(this.keyWords.buffer);
   private uncheckedBytes = 0;
 
-  /** Becomes the capture sink of `live` on this thread. `allWords`: of all shards, which share one limit. */
+  /** Becomes the capture sink of `live` on this thread. `allWords` has the words of all shards, which share one limit. */
   constructor(live: Arena, file: CopyOnWriteStore, allWords: readonly Float64Array[], shard: number) {
     this.live = live;
     this.file = file;
@@ -70,7 +74,7 @@ export class BlockVersions implements CaptureSink {
     this.store.i32[record >>> 26][((record & OFFSET_MASK) << 2) + word] = value;
   }
 
-  /** 0 for no record. */
+  /** Returns the epoch of a record, or 0 if `record` is 0. */
   private epochOf(record: number): number {
     return record === 0
       ? 0
@@ -86,7 +90,7 @@ export class BlockVersions implements CaptureSink {
 
   // ---- readers
 
-  /** Needs no latch, like `neededBytes` and `hasEnded`. */
+  /** The number of open readers. Like `neededBytes` and `hasEnded`, it needs no latch. */
   get readers(): number {
     return this.words[WORD.readers];
   }
@@ -95,13 +99,13 @@ export class BlockVersions implements CaptureSink {
     return this.words[WORD.needed];
   }
 
-  /** For a reader that has not called `end`: was it ended by force? */
+  /** Returns true if a reader that has not called `end` was ended by force. */
   hasEnded(epoch: number): boolean {
     const oldest = this.words[WORD.oldestEpoch];
     return oldest === 0 || oldest > epoch;
   }
 
-  /** A snapshot for a file keeps old bytes, too. */
+  /** True while a snapshot for a file keeps old bytes, too. */
   get isFileCapturing(): boolean {
     return this.file.isCapturing;
   }
@@ -110,11 +114,14 @@ export class BlockVersions implements CaptureSink {
     return this.store.reserve(RECORD_CAPACITY_BYTES);
   }
 
-  /** Begins a reader, after `hasCapacity`. `epoch`: greater than all before. `limitBytes`: for all readers and shards, from now on. */
+  /**
+   * Begins a reader and returns its handle. Check `hasCapacity` first. `epoch` must be greater than all earlier ones. From now on
+   * `limitBytes` applies to all readers and shards together.
+   */
   begin(epoch: number, limitBytes: number): number {
     const { words } = this;
     if (words[WORD.table] === 0) words[WORD.table] = this.table.create();
-    // the other half is for the CopyOnWriteStore, which cannot give up
+    // The other half is for the CopyOnWriteStore, which cannot give up.
     words[WORD.limit] = Math.min(limitBytes, this.store.freeBytes() / 2);
     const reader = this.newRecord(epoch);
     this.link(words[WORD.newest], reader);
@@ -152,7 +159,7 @@ export class BlockVersions implements CaptureSink {
     while (this.readers > 0 && this.isOverLimit()) this.end(this.words[WORD.oldest]);
   }
 
-  /** Shards with an older reader do not count: it has ended here, and will soon end there. */
+  /** Returns true if the readers keep too much. Shards with an older reader do not count: it has ended here, and will soon end there. */
   private isOverLimit(): boolean {
     const { words } = this;
     let bytes = 0;
@@ -169,7 +176,7 @@ export class BlockVersions implements CaptureSink {
     return this.table.find(this.words[WORD.table], hashOfHandle(id), this.key, 0, KEY_BYTES);
   }
 
-  /** Adds a version that keeps `bytes` bytes. 0: no reader needs one. */
+  /** Adds a version that keeps `bytes` bytes. Returns it, or 0 if no reader needs one. */
   private add(id: number, kind: number, bytes: number): number {
     const { words, table } = this;
     const reader = words[WORD.newest];
@@ -204,7 +211,7 @@ export class BlockVersions implements CaptureSink {
     this.uncheckedBytes += bytes;
   }
 
-  /** Handle in the store of the bytes that an open reader sees; 0: the arena itself has them. */
+  /** Returns the handle in the store of the bytes that an open reader sees, or 0 if the arena itself has them. */
   copyOf(handle: number, epoch: number): number {
     let copy = 0;
     for (let v = this.newest(handle, BLOCK); this.epochOf(v) >= epoch; v = this.get(v, VERSION.older))
@@ -216,12 +223,12 @@ export class BlockVersions implements CaptureSink {
     this.add(id, MARK, 0);
   }
 
-  /** Was `mark` called since an open reader began? */
+  /** Returns true if `mark` was called for `id` since an open reader began. */
   isMarked(id: number, epoch: number): boolean {
     return this.epochOf(this.newest(id, MARK)) >= epoch;
   }
 
-  /** Passes on or frees up to `budget` versions of an ended reader; true: there are more. */
+  /** Passes on or frees up to `budget` versions of an ended reader. Returns true if there are more. */
   collect(budget: number): boolean {
     const { words } = this;
     const reader = words[WORD.ended];
@@ -278,7 +285,7 @@ export class BlockVersions implements CaptureSink {
 
   allocated(handle: number): void {
     if (this.file.isCapturing) this.file.allocated(handle);
-    // an empty version saves the copy at the next change; for a short block it would cost as much
+    // An empty version saves the copy at the next change. For a short block it would cost as much as the copy.
     if (this.readers > 0 && this.live.blockBytes(handle) > MAX_SMALL_BYTES) this.add(handle, BLOCK, 0);
   }
 
@@ -291,7 +298,7 @@ export class BlockVersions implements CaptureSink {
     this.changing(handle, buf, start, bytes);
   }
 
-  /** A short block is copied, so that its place can be used again. A long one stays in the arena. */
+  /** Copies a short block, so that its memory can be used again. A long one stays in the arena. */
   releasing(handle: number, buf: Buffer, start: number, bytes: number): boolean {
     if (bytes <= MAX_SMALL_BYTES) this.keepBytes(handle, buf, start, bytes);
     else if (this.hold(handle, bytes)) return true;

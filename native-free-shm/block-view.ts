@@ -6,6 +6,7 @@ import type { Arena } from './arena.ts';
 
 const OFFSET_MASK = 0x3ffffff;
 
+/** A view of one block at a time: `open` selects the block, and the fields give access to its bytes. */
 export abstract class BlockView {
   // ---- set by `open`: the block's bytes begin at `byte` of these views, at word `byte >> 2` of `i32`
   buf: Buffer;
@@ -21,7 +22,7 @@ export abstract class BlockView {
 
   /** Sets the fields above to a block. */
   abstract open(handle: number): void;
-  /** A second view of the same state, with fields of its own. */
+  /** Returns a second view of the same state, with fields of its own. */
   abstract another(): BlockView;
 }
 

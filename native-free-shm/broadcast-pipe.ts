@@ -23,7 +23,7 @@ export interface PipeMemory {
   bytes: SharedArrayBuffer;
 }
 
-/** `bytes`: a power of two. */
+/** Creates the memory of a pipe. `bytes` must be a power of two. */
 export function createPipeMemory(readers: number, bytes: number): PipeMemory {
   const control = new SharedArrayBuffer((FIRST_READER + readers * READER_WORDS) * 4);
   return { control, bytes: new SharedArrayBuffer(bytes) };
@@ -33,10 +33,11 @@ function wordOf(reader: number): number {
   return FIRST_READER + reader * READER_WORDS;
 }
 
+/** One thread's access to a pipe, as its writer or as a reader. Readers are numbered from 0. */
 export class BroadcastPipe {
   private readonly words: Int32Array;
   private readonly ring: Buffer;
-  /** PROGRESS before the last `write`. */
+  /** The value of PROGRESS before the last `write`. */
   private progress = 0;
 
   constructor({ control, bytes }: PipeMemory) {
@@ -52,7 +53,7 @@ export class BroadcastPipe {
     return (Atomics.load(this.words, WRITTEN) - Atomics.load(this.words, wordOf(reader) + READ)) | 0;
   }
 
-  /** The reader with the most unread bytes, and their number. `reader` -1: all are gone. */
+  /** Returns the reader with the most unread bytes, and their number. `reader` is -1 if all are gone. */
   slowest(): { reader: number; unread: number } {
     let slowest = { reader: -1, unread: 0 };
     for (let reader = 0; wordOf(reader) < this.words.length; reader++) {
@@ -62,7 +63,7 @@ export class BroadcastPipe {
     return slowest;
   }
 
-  /** Writes some bytes of `from`, from index `start` on. Returns how many; 0: the pipe is full. */
+  /** Writes some bytes of `from`, from index `start` on. Returns how many, or 0 if the pipe is full. */
   write(from: Buffer, start: number): number {
     const { words, ring } = this;
     this.progress = Atomics.load(words, PROGRESS);
@@ -72,23 +73,23 @@ export class BroadcastPipe {
     return bytes;
   }
 
-  /** After `write` found the pipe full: blocks until a reader has read or gone, for at most `ms`. */
+  /** Blocks until a reader has read or gone, for at most `ms`. Call it after `write` found the pipe full. */
   awaitCapacity(ms: number): void {
     Atomics.wait(this.words, PROGRESS, this.progress, ms);
   }
 
-  /** Nothing more will be written. */
+  /** Tells the readers that nothing more will be written. */
   end(): void {
     Atomics.store(this.words, ENDED, 1);
   }
 
-  /** Copies the reader's next bytes into `to`. Returns how many, or a PIPE. */
+  /** Copies the reader's next bytes into `to`. Returns how many, or one of the PIPE results. */
   read(reader: number, to: Buffer): number {
     const { words, ring } = this;
     const hasEnded = Atomics.load(words, ENDED) !== 0;
     const start = words[wordOf(reader) + READ] & (ring.length - 1);
     const bytes = ring.copy(to, 0, start, Math.min(start + (this.unread(reader) >>> 0), ring.length));
-    // after the copy: the bytes of a reader that was removed meanwhile may be overwritten
+    // This check follows the copy: the bytes of a reader that was removed meanwhile may be overwritten.
     if (this.isGone(reader)) return PIPE.gone;
     if (bytes === 0) return hasEnded ? PIPE.ended : 0;
     Atomics.add(words, wordOf(reader) + READ, bytes);
@@ -96,7 +97,7 @@ export class BroadcastPipe {
     return bytes;
   }
 
-  /** The writer no longer waits for this reader. Any thread may call it. */
+  /** Removes a reader, so that the writer no longer waits for it. Any thread may call it. */
   remove(reader: number): void {
     Atomics.store(this.words, wordOf(reader) + GONE, 1);
     this.wakeWriter();
@@ -106,7 +107,7 @@ export class BroadcastPipe {
     for (let reader = first; wordOf(reader) < this.words.length; reader++) this.remove(reader);
   }
 
-  /** Makes the pipe as new. No other thread may be using it. */
+  /** Resets the pipe to its initial state. No other thread may be using it. */
   reset(): void {
     this.words.fill(0);
   }

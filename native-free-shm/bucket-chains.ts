@@ -43,7 +43,7 @@ export class BucketChains {
     this.homeWord = word;
   }
 
-  /** Announces a change of the bucket at word `at` of the segment; of a page only that part changes. */
+  /** Announces a change of the bucket at word `at` of the segment. In a page, only that part changes. */
   private announceChange(block: number, at: number): void {
     this.arena.willChangePart(block, (at - ((block & OFFSET_MASK) << 2)) << 2, BUCKET_BYTES);
   }
@@ -130,7 +130,7 @@ export class BucketChains {
     return 1;
   }
 
-  /** Frees the empty last bucket of the chain. `before`: the bucket in front of it, 0 = unknown. */
+  /** Frees the empty last bucket of the chain. `before` is the bucket in front of it, or 0 if that is unknown. */
   private unlinkLast(last: number, before: number, beforeAt: number): void {
     if (before === 0) {
       before = this.home;
@@ -145,7 +145,7 @@ export class BucketChains {
     this.arena.release(last);
   }
 
-  /** Entries in the chain. */
+  /** Returns the number of entries in the chain. */
   length(): number {
     let words = this.segments[this.home >>> 26];
     let at = ((this.home & OFFSET_MASK) << 2) + this.homeWord;
@@ -158,7 +158,7 @@ export class BucketChains {
     return length + this.slotsUsed(words, at);
   }
 
-  /** The entry at place `index`, which must exist. */
+  /** Returns the entry at `index`, which must exist. */
   entryAt(index: number): number {
     let words = this.segments[this.home >>> 26];
     let at = ((this.home & OFFSET_MASK) << 2) + this.homeWord;
@@ -199,7 +199,7 @@ export class BucketChains {
     this.collect();
   }
 
-  /** Adds another chain to the collected ones. False: the entries do not fit into one home bucket and the collected overflow buckets. */
+  /** Adds another chain to the collected ones. Returns false if the entries do not fit into one home bucket and the collected overflow buckets. */
   gatherMore(): boolean {
     this.collect();
     return this.entryCount <= SLOTS * (this.overflowCount + 1);
@@ -229,7 +229,7 @@ export class BucketChains {
   divide(bit: number, page: number, word: number): number {
     const { entries, segments } = this;
     let stay = 0;
-    // partition in place: entries that move are swapped to the end
+    // Partition in place: entries that move are swapped to the end.
     let end = this.entryCount;
     while (stay < end) {
       const entry = entries[stay];

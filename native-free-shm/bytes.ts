@@ -83,6 +83,7 @@ export function copyInto(dst: Buffer, dstStart: number, src: Buffer, srcStart: n
   for (; i < length; i++) dst[dstStart + i] = src[srcStart + i];
 }
 
+/** Returns true if the `length` bytes of `a` from `aStart` equal those of `b` from `bStart`. */
 export function equalBytes(a: Buffer, aStart: number, b: Buffer, bStart: number, length: number): boolean {
   if (length > COMPARE_LOOP_LIMIT) return a.compare(b, bStart, bStart + length, aStart, aStart + length) === 0;
   let i = 0;

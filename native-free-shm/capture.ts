@@ -8,12 +8,12 @@
  * Invariant 2: a held block keeps its handle and bytes until the sink calls Arena.releaseHeld.
  */
 export interface CaptureSink {
-  /** A block was allocated. */
+  /** Reports that a block was allocated. */
   allocated(handle: number): void;
-  /** The block, bytes `start … start + bytes` of `buf`, may change from now on. May be called repeatedly for a block. */
+  /** Reports that the block, bytes `start … start + bytes` of `buf`, may change from now on. May be called repeatedly for a block. */
   changing(handle: number, buf: Buffer, start: number, bytes: number): void;
-  /** As `changing`, but only `partBytes` bytes from `offset` on may change. */
+  /** Works like `changing`, but only `partBytes` bytes from `offset` on may change. */
   changingPart(handle: number, buf: Buffer, start: number, bytes: number, offset: number, partBytes: number): void;
-  /** The block is about to be released. True: the sink keeps it and calls Arena.releaseHeld later. */
+  /** Reports that the block is about to be released. Returns true if the sink keeps it and calls Arena.releaseHeld later. */
   releasing(handle: number, buf: Buffer, start: number, bytes: number): boolean;
 }

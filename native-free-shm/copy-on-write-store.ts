@@ -29,7 +29,7 @@ const WORDS_BYTES = 40;
 const CAPTURING = 1;
 const STORED_BY_OTHERS = 2;
 const HELD_BY_OTHERS = 3;
-/** Room for a note besides the copy: the note, and growth of the table. */
+/** The space to reserve besides a copy: for its note, and for growth of the table. */
 const NOTE_CAPACITY_BYTES = 512 * 1024;
 
 export interface CopyOnWriteMemory {
@@ -37,11 +37,12 @@ export interface CopyOnWriteMemory {
   words: SharedArrayBuffer;
 }
 
-/** Memory for the old bytes of one arena: room for `maxBytes`, committed as it is used. */
+/** Creates the memory for the old bytes of one arena. It has space for `maxBytes` and is committed as it is used. */
 export function createCopyOnWriteMemory(maxBytes: number): CopyOnWriteMemory {
   return { store: createArenaMemory(maxBytes), words: new SharedArrayBuffer(WORDS_BYTES) };
 }
 
+/** Keeps a shard's old blocks for one snapshot at a time. Call `begin`, `end`, then `clear`, under the shard's latch. */
 export class CopyOnWriteStore implements CaptureSink {
   readonly store: Arena;
   private readonly live: Arena;
@@ -64,7 +65,7 @@ export class CopyOnWriteStore implements CaptureSink {
     live.captureSink = this;
   }
 
-  /** The store, for another user on this thread. Its blocks do not count as those of the snapshot. */
+  /** Returns an Arena over the store for another user on this thread. Its blocks do not count as those of the snapshot. */
   shareStore(): Arena {
     const store = new Arena(this.memory.store);
     store.accounts = this.counts;
@@ -96,7 +97,7 @@ export class CopyOnWriteStore implements CaptureSink {
     this.live.endCapture();
   }
 
-  /** Frees up to `budget` buckets of notes and what they keep; true: there is more. Call after `end`. */
+  /** Frees up to `budget` buckets of notes and what they keep. Returns true if there is more. Call after `end`. */
   clear(budget: number): boolean {
     if (this.words[0] === 0) return false;
     const more = this.table.releaseStep(this.words[0], budget, this.releaseNote);
@@ -128,17 +129,17 @@ export class CopyOnWriteStore implements CaptureSink {
     this.store.release(note);
   };
 
-  /** Bytes that the snapshot uses: copies, notes, and blocks that would otherwise be free. */
+  /** Returns the bytes that the snapshot uses: copies, notes, and blocks that would otherwise be free. */
   keptBytes(): number {
     return this.store.liveBytes() - this.counts[STORED_BY_OTHERS] + this.counts[0];
   }
 
-  /** Bytes of blocks that are released but stay in the arena for any snapshot. */
+  /** Returns the bytes of blocks that are released but stay in the arena for any snapshot. */
   heldBytes(): number {
     return this.counts[0] + this.counts[HELD_BY_OTHERS];
   }
 
-  /** True from `begin` until `clear` has freed everything. */
+  /** Returns true from `begin` until `clear` has freed everything. */
   inUse(): boolean {
     return this.words[0] !== 0;
   }
@@ -148,7 +149,7 @@ export class CopyOnWriteStore implements CaptureSink {
     return this.table.find(this.words[0], hashOfHandle(handle), this.key, 0, KEY_BYTES);
   }
 
-  /** Handle of the block's copy in the store; 0: the arena itself has the old bytes. */
+  /** Returns the handle of the block's copy in the store, or 0 if the arena itself has the old bytes. */
   copyOf(handle: number): number {
     const note = this.noteOf(handle);
     return note === 0 ? 0 : this.store.i32[note >>> 26][((note & OFFSET_MASK) << 2) + 2];
@@ -207,12 +208,13 @@ export class CopyOnWriteStore implements CaptureSink {
     return false;
   }
 
-  /** Writes wait long before the store is full. This catches what the gate cannot foresee. */
+  /** Throws if the store is full. Writes wait long before that, so this only catches what the gate cannot foresee. */
   private requireCapacity(bytes: number): void {
     if (!this.store.reserve(bytes + NOTE_CAPACITY_BYTES)) throw new Error('snapshot: no room for old bytes');
   }
 }
 
+/** Returns an int32 hash of a handle, for tables whose keys are handles. */
 export function hashOfHandle(handle: number): number {
   const mixed = Math.imul(handle ^ (handle >>> 15), 0x2c1b3c6d);
   return Math.imul(mixed ^ (mixed >>> 13), 0x297a2d39) | 0;

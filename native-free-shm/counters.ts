@@ -17,6 +17,7 @@ const LINE_DOUBLES = 16;
 /** What other threads need to attach; can be sent with postMessage. */
 export type CountersMemory = SharedArrayBuffer;
 
+/** Named counters in shared memory. Each thread counts in its own row, and any thread reads the sums. */
 export class Counters<Name extends string = string> {
   readonly names: readonly Name[];
   readonly threads: number;
@@ -24,7 +25,7 @@ export class Counters<Name extends string = string> {
   private readonly rowDoubles: number;
   private readonly indexes: ReadonlyMap<string, number>;
 
-  /** Bytes needed for `names` × `threads`. */
+  /** Returns the bytes of memory that `threads` threads need for the counters `names`. */
   static bytes(names: readonly string[], threads: number): number {
     return rowDoubles(names.length) * 8 * threads * 2;
   }
@@ -46,21 +47,21 @@ export class Counters<Name extends string = string> {
     if (this.indexes.size !== names.length) throw new Error('two counters have the same name');
   }
 
-  /** The row of `thread`, which only that thread may write: `row[counters.index('x')]++`. */
+  /** Returns the row of `thread`, which only that thread may write: `row[counters.index('x')]++`. */
   own(thread: number): Float64Array {
     if (!(thread >= 0 && thread < this.threads)) throw new RangeError(`no row of counters for thread ${thread}`);
     const start = thread * this.rowDoubles;
     return this.rows.subarray(start, start + this.names.length);
   }
 
-  /** Position of `name` in a row. */
+  /** Returns the index of `name` in a row. */
   index(name: Name): number {
     const index = this.indexes.get(name);
     if (index === undefined) throw new Error(`no counter ${name}`);
     return index;
   }
 
-  /** The sum over all threads since the last reset. */
+  /** Returns the sum over all threads since the last reset. */
   sum(name: Name): number {
     const index = this.index(name);
     let sum = 0;
@@ -68,13 +69,13 @@ export class Counters<Name extends string = string> {
     return sum;
   }
 
-  /** The count of each thread since the last reset. */
+  /** Returns the count of each thread since the last reset. */
   perThread(name: Name): number[] {
     const index = this.index(name);
     return Array.from({ length: this.threads }, (_, thread) => this.sinceReset(thread, index));
   }
 
-  /** Restarts `name` at 0 for every reader. Any thread. */
+  /** Restarts `name` at 0 for every reader. Any thread may call it. */
   reset(name: Name): void {
     const index = this.index(name);
     for (let thread = 0; thread < this.threads; thread++) {

@@ -11,17 +11,18 @@ import type { Latch } from './latch.ts';
 export type CleanupSteps = Iterator<boolean, void>;
 
 /**
- * Takes the latch that a step needs. False: it is busy, and this thread's doorbell rings when it is free. Polling would rarely find the
+ * Takes the latch that a step needs. Returns false if it is busy; this thread is then woken when it is free. Polling would rarely find the
  * latch of a busy shard free.
  */
 export function latchFor(latch: Latch): boolean {
-  // an operation of this thread may hold it: a later call succeeds
+  // An operation of this thread may hold it. Then a later call succeeds.
   return latch.tryAcquire() || (!latch.held() && latch.enqueue());
 }
 
 const SLICE_MS = 1;
 const STEPS_PER_CLOCK_READ = 16;
 
+/** Runs one thread's cleanups in slices of a millisecond, and retries those that met a busy latch. */
 export class DeferredCleanup {
   private items: CleanupSteps[] = [];
   /** Items that met a busy latch. */
@@ -30,7 +31,7 @@ export class DeferredCleanup {
   private readonly soon: (run: () => void) => void;
   private isScheduled = false;
 
-  /** `soon`: runs a function in the next event loop iteration. */
+  /** `soon` runs a function in the next event loop iteration. */
   constructor(uptimeMs: () => number, soon: (run: () => void) => void) {
     this.uptimeMs = uptimeMs;
     this.soon = soon;
@@ -40,22 +41,22 @@ export class DeferredCleanup {
     return this.items.length === 0 && this.busy.length === 0;
   }
 
-  /** Cleans up, immediately if there is little to do. Not during an operation. */
+  /** Cleans up, immediately if there is little to do. Must not be called during an operation. */
   add(item: CleanupSteps): void {
     this.items.push(item);
-    // items that come together share one slice
+    // Items that come together share one slice.
     if (!this.isScheduled) this.runSlice();
   }
 
-  /** As add, for an operation, which holds latches: starts in the next event loop iteration. */
+  /** Adds a cleanup that starts in the next event loop iteration. Unlike `add`, it can be called by an operation, which holds latches. */
   addInUnit(item: CleanupSteps): void {
     this.items.push(item);
     this.schedule();
   }
 
   /**
-   * Continues for one slice, also with items that met a busy latch. Called when this thread's doorbell rings, and periodically. Not during
-   * an operation.
+   * Continues for one slice, also with items that met a busy latch. Called when this thread's doorbell rings, and periodically. Must not be
+   * called during an operation.
    */
   work(): void {
     if (this.busy.length > 0) {

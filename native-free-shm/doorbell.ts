@@ -20,7 +20,7 @@
  * Invariant 5: a pending waitAsync does not keep the thread alive: the owner needs another ref'd handle.
  */
 
-// the program around an embedded server may replace the global ones later, for its tests
+// The program around an embedded server may replace the global functions later, for its tests.
 const { setImmediate, clearImmediate } = globalThis;
 
 export const DOORBELL_WORDS = 16;
@@ -31,13 +31,14 @@ const RUNG = 2;
 
 const neverPoll = (): boolean => false;
 
+/** Wakes one thread, its owner. Any thread may call `ring`; the other methods are for the owner. */
 export class Doorbell {
   private readonly words: Int32Array;
   private readonly index: number;
   private poll: () => boolean = neverPoll;
   private listening = false;
   private polling = false;
-  /** A waitAsync promise is pending. It may be notified already, before its reaction has run. */
+  /** True while a waitAsync promise is pending. It may be notified already, before its reaction has run. */
   private armed = false;
   private immediate: NodeJS.Immediate | null = null;
   private idlePolls = 0;
@@ -58,7 +59,10 @@ export class Doorbell {
     this.index = index;
   }
 
-  /** Any thread, after publishing work. Costs one load if already rung, one exchange if the owner is awake; notifies only a sleeper. */
+  /**
+   * Wakes the owner. Any thread calls it after publishing work. Costs one load if already rung and one exchange if the owner is awake; only
+   * a sleeping owner is notified.
+   */
   ring(): void {
     const { words, index } = this;
     if (Atomics.load(words, index) === RUNG) return;
@@ -66,8 +70,8 @@ export class Doorbell {
   }
 
   /**
-   * Owner with an event loop: calls `poll` soon, and then after every ring. While `poll` returns true it runs again in the next event loop
-   * iteration. After it returned false it runs `idlePolls` more times before the thread sleeps: useful only with a free core.
+   * Calls `poll` soon, and then after every ring. The owner needs an event loop. While `poll` returns true it runs again in the next event
+   * loop iteration. After it returned false it runs `idlePolls` more times before the thread sleeps, which is useful only with a free core.
    */
   listen(poll: () => boolean, idlePolls = 0): void {
     if (this.listening) throw new Error('this doorbell has a listener');
@@ -79,15 +83,15 @@ export class Doorbell {
   }
 
   /**
-   * Owner, before a batch of other work (sockets): until endBatch() rings need no notify. Optional: without it a thread that is busy with
-   * sockets counts as asleep.
+   * Marks the owner as awake before a batch of other work (sockets), so that ring() needs no notify until endBatch(). This is optional:
+   * without it a thread that is busy with sockets counts as asleep.
    */
   beginBatch(): void {
     if (!this.listening || this.polling || this.immediate !== null) return;
     Atomics.compareExchange(this.words, this.index, ASLEEP, AWAKE);
   }
 
-  /** Owner, after the batch: polls if rung meanwhile, then sleeps again. */
+  /** Ends the owner's batch: polls if the doorbell was rung meanwhile, then sleeps again. */
   endBatch(): void {
     if (!this.listening || this.polling || this.immediate !== null) return;
     if (this.words[this.index] === RUNG) this.runPoll();
@@ -107,8 +111,8 @@ export class Doorbell {
   }
 
   /**
-   * Owner without an event loop: blocks until rung, at most `timeoutMs`; the caller polls after every return. True: rung since the last
-   * return, or woken by the late notify of an earlier ring. False: timeout.
+   * Blocks an owner without an event loop until the doorbell rings, for at most `timeoutMs`. The caller polls after every return. Returns
+   * true if it was rung since the last return, or woken by the late notify of an earlier ring, and false after a timeout.
    */
   waitSync(timeoutMs: number): boolean {
     const { words, index } = this;
@@ -120,7 +124,7 @@ export class Doorbell {
   }
 
   private runPoll(): void {
-    // a late notify can wake the owner while the word is ASLEEP; overwriting is correct because the poll follows
+    // A late notify can wake the owner while the word is ASLEEP. Overwriting is correct because the poll follows.
     if (this.words[this.index] !== AWAKE) Atomics.store(this.words, this.index, AWAKE);
     this.polling = true;
     const more = this.poll();

@@ -1,15 +1,15 @@
 /**
  * Finds the entry that is due next: a heap with four children per node, in pages of an arena.
  *
- *   root (32 bytes)   count, directory, directory pages, room of the first page                    HEAP_ROOT_FIELDS
+ *   root (32 bytes)   count, directory, directory pages, capacity of the first page                HEAP_ROOT_FIELDS
  *   directory         handles of pages; a heap of up to 4096 entries has none, its root points to the page
- *   page (48 KiB)     4096 deadlines (float64, unix ms) | 4096 entry handles (int32)
+ *   page (48 KiB)     4096 expiry times (float64, unix ms) | 4096 entry handles (int32)
  *   first page        the same for 4, 8, … 4096 nodes
  *   entry             word `backWord` = position of its node in the heap
  *
- * All state is in the arena, under the shard's latch. The caller stores the deadline in the entry; the heap keeps a copy to compare.
+ * All state is in the arena, under the shard's latch. The caller stores the expiry time in the entry; the heap keeps a copy to compare.
  *
- * Invariant 1: deadline(position) >= deadline((position - 1) >> 2) for every position > 0.
+ * Invariant 1: expiry(position) >= expiry((position - 1) >> 2) for every position > 0.
  * Invariant 2: the entry at a position has this position in its back word.
  * Invariant 3: pages exist for positions 0 … count - 1, plus at most one page.
  */
@@ -39,17 +39,18 @@ export const HEAP_ROOT_FIELDS: readonly LayoutField[] = [
   { at: PAGES, name: 'pages', text: 'pages that exist' },
 ];
 
+/** Operates on the expiry heaps of one arena. Each heap is identified by its root handle. */
 export class ExpiryHeap {
   private readonly arena: Arena;
   private readonly backWord: number;
-  /** Set by `goTo`: where the node of a position is. */
+  /** The location of a node, set by `goTo`. */
   private page = 0;
   private expiries: Float64Array;
   private expiryAt = 0;
   private handles: Int32Array;
   private handleAt = 0;
 
-  /** `backWord`: the word of an entry that holds its position. */
+  /** `backWord` is the word of an entry that holds its position. */
   constructor(arena: Arena, backWord: number) {
     this.arena = arena;
     this.backWord = backWord;
@@ -66,13 +67,13 @@ export class ExpiryHeap {
     return root;
   }
 
-  /** Upper bound of the bytes that `pushes` pushes allocate; `root` 0: in a new heap. */
+  /** Returns an upper bound of the bytes that `pushes` pushes allocate. `root` 0 means a new heap. */
   growthBytes(root: number, pushes: number): number {
     const pages = root === 0 ? 0 : this.arena.i32[root >>> 26][((root & OFFSET_MASK) << 2) + DIRECTORY_PAGES];
     return pushes * NODE_BYTES + PAGE_BYTES * 4 + pages * 16 + FIRST_DIRECTORY_PAGES * 8 + ROOT_BYTES;
   }
 
-  /** Adds an entry with a deadline in unix ms and writes its position into the entry. */
+  /** Adds an entry with an expiry time in unix ms and writes its position into the entry. */
   push(root: number, expiry: number, entry: number): void {
     const r = this.arena.i32[root >>> 26];
     const at = (root & OFFSET_MASK) << 2;
@@ -83,7 +84,7 @@ export class ExpiryHeap {
     this.siftUp(r, at, position, expiry, entry);
   }
 
-  /** Changes the deadline of the entry at `position`. */
+  /** Changes the expiry time of the entry at `position`. */
   update(root: number, position: number, expiry: number): void {
     const r = this.arena.i32[root >>> 26];
     const at = (root & OFFSET_MASK) << 2;
@@ -108,13 +109,13 @@ export class ExpiryHeap {
     this.dropCapacity(r, at, last);
   }
 
-  /** The entry at `position` has moved to another block and keeps its deadline. */
+  /** Records that the entry at `position` has moved to another block. It keeps its expiry time. */
   moved(root: number, position: number, newEntry: number): void {
     this.goTo(this.arena.i32[root >>> 26], (root & OFFSET_MASK) << 2, position);
     this.put(position, this.expiries[this.expiryAt], newEntry);
   }
 
-  /** The earliest deadline; Infinity: the heap is empty. */
+  /** Returns the earliest expiry time, or Infinity if the heap is empty. */
   firstExpiry(root: number): number {
     const r = this.arena.i32[root >>> 26];
     const at = (root & OFFSET_MASK) << 2;
@@ -123,7 +124,7 @@ export class ExpiryHeap {
     return this.expiries[this.expiryAt];
   }
 
-  /** The entry with the earliest deadline; 0: the heap is empty. */
+  /** Returns the entry with the earliest expiry time, or 0 if the heap is empty. */
   firstEntry(root: number): number {
     const r = this.arena.i32[root >>> 26];
     const at = (root & OFFSET_MASK) << 2;
@@ -132,13 +133,13 @@ export class ExpiryHeap {
     return this.handles[this.handleAt];
   }
 
-  /** The deadline at a position below count, ordered only by invariant 1: for sampling. */
+  /** Returns the expiry time at a position below count, for sampling. Positions are ordered only by invariant 1. */
   expiryAtPosition(root: number, position: number): number {
     this.goTo(this.arena.i32[root >>> 26], (root & OFFSET_MASK) << 2, position);
     return this.expiries[this.expiryAt];
   }
 
-  /** The entry at a position below count. */
+  /** Returns the entry at a position below count. */
   entryAtPosition(root: number, position: number): number {
     this.goTo(this.arena.i32[root >>> 26], (root & OFFSET_MASK) << 2, position);
     return this.handles[this.handleAt];
@@ -148,7 +149,7 @@ export class ExpiryHeap {
     return this.arena.i32[root >>> 26][((root & OFFSET_MASK) << 2) + COUNT];
   }
 
-  /** Bytes of root, directory and pages. */
+  /** Returns the bytes of root, directory and pages. */
   bytes(root: number): number {
     const r = this.arena.i32[root >>> 26];
     const at = (root & OFFSET_MASK) << 2;
@@ -158,7 +159,7 @@ export class ExpiryHeap {
     return bytes;
   }
 
-  /** Frees the heap and its root, but not the entries. About 100 ns per 4096 entries. */
+  /** Frees the heap and its root, but not the entries. Takes about 100 ns per 4096 entries. */
   releaseAll(root: number): void {
     const arena = this.arena;
     const r = arena.i32[root >>> 26];
@@ -188,7 +189,7 @@ export class ExpiryHeap {
       throw new Error(`heap ${root}: ${r[at + PAGES]} pages for ${count}`);
   }
 
-  /** Writes an entry to its place, which replaces one with deadline `before` at `position`. */
+  /** Replaces the node at `position`, whose expiry time was `before`, and sifts the new entry up or down. */
   private place(r: Int32Array, at: number, position: number, before: number, expiry: number, entry: number): void {
     if (expiry < before) this.siftUp(r, at, position, expiry, entry);
     else this.siftDown(r, at, position, expiry, entry);

@@ -10,13 +10,13 @@ export class HalfSipHash {
   private readonly k1: number;
   private readonly views = new LastView();
 
-  /** The key: two 32-bit numbers, random for each process. */
+  /** The key is two 32-bit numbers, random for each process. */
   constructor(k0: number, k1: number) {
     this.k0 = k0 | 0;
     this.k1 = k1 | 0;
   }
 
-  /** Hash of bytes[start … end) as an int32. */
+  /** Returns the hash of bytes[start … end) as an int32. */
   hash(bytes: Uint8Array, start: number, end: number): number {
     const length = end - start;
     const k0 = this.k0 | 0;
@@ -48,7 +48,7 @@ export class HalfSipHash {
     if (rest > 2) last |= bytes[i + 2] << 16;
     if (rest > 1) last |= bytes[i + 1] << 8;
     if (rest > 0) last |= bytes[i];
-    // the last word, then three rounds to finish
+    // Mix in the last word, then run three rounds to finish.
     v3 ^= last;
     for (let round = 0; round < 4; round++) {
       v0 = (v0 + v1) | 0;

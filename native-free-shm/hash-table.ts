@@ -5,7 +5,7 @@
  *   directory          handles of bucket pages; a table of up to 1024 buckets has none, its root points to the page
  *   bucket page        up to 1024 buckets; the first page grows from 1 bucket, the others are 64 KiB
  *   bucket (64 bytes)  | 12 tags of 1 byte | 12 entry handles | overflow bucket handle |   words 0..2, 3..14, 15
- *   entry              word 0 hash; word 1 bits 0..23 key bytes, bit 28: the key starts at the later of two places
+ *   entry              word 0 hash; word 1 bits 0..23 key bytes, bit 28: the key starts at the later of two offsets
  *
  * The table grows one bucket at a time (linear hashing). With n = mask + 1, buckets 0 … split-1 have been divided: bit n of the hash
  * decides whether their entries are in b or b + n. Buckets split … n-1 have not. A division or merge changes two buckets, so there
@@ -58,7 +58,7 @@ const COMPARE_LOOP_LIMIT = 192;
 /** The table grows above GROW_AT entries per bucket, and shrinks below SHRINK_AT. */
 const GROW_AT = 9;
 const SHRINK_AT = 2;
-/** Buckets that one insert or removal divides or merges at most. */
+/** The maximum number of buckets that one insert or removal divides or merges. */
 const STEPS = 2;
 /** Chain length up to which randomEntry is fair. */
 const FAIR_CHAIN = 28;
@@ -84,6 +84,7 @@ export const BUCKET_FIELDS: readonly LayoutField[] = [
   { at: OVERFLOW, name: 'overflow', text: 'handle of the next bucket of the chain, 0 = none' },
 ];
 
+/** Operates on the hash tables of one arena. Each table is identified by its root handle; the caller allocates and frees the entries. */
 export class HashTable {
   private readonly arena: Arena;
   private readonly segments: Int32Array[];
@@ -92,7 +93,7 @@ export class HashTable {
   private readonly keyWord: number;
   private readonly laterKeyWord: number;
 
-  /** Offset of the key in an entry, without and with bit 28; multiples of 4. */
+  /** `keyAt` and `laterKeyAt` are the byte offsets of the key in an entry without and with bit 28. Both are multiples of 4. */
   constructor(arena: Arena, keyAt: number, laterKeyAt: number) {
     this.arena = arena;
     this.keyWord = keyAt >> 2;
@@ -101,11 +102,11 @@ export class HashTable {
     this.chains = new BucketChains(arena);
   }
 
-  /** Upper bound of the bytes that `inserts` inserts allocate, without entries; `root` 0: in a new table. */
+  /** Returns an upper bound of the bytes that `inserts` inserts allocate, not counting entries. `root` 0 means a new table. */
   growthBytes(root: number, inserts: number): number {
     const pages = root === 0 ? 0 : this.segments[root >>> 26][((root & OFFSET_MASK) << 2) + DIRECTORY_PAGES];
-    // per insert one overflow bucket and a quarter of a bucket; once the growth of the first page (3 pages in total), the next page and the
-    // next directories
+    // Each insert counts one overflow bucket and a quarter of a bucket. The growth of the first page (3 pages in total), the next page and the
+    // next directories count once.
     return (
       inserts * (BUCKET_BYTES + BUCKET_BYTES / 4) + PAGE_BYTES * 4 + pages * 16 + FIRST_DIRECTORY_PAGES * 8 + ROOT_BYTES
     );
@@ -120,7 +121,7 @@ export class HashTable {
     return root;
   }
 
-  /** The entry with the key bytes[start … end), or 0. `hash` is the hash of these bytes. */
+  /** Returns the entry with the key bytes[start … end), or 0. `hash` is the hash of these bytes. */
   find(root: number, hash: number, bytes: Uint8Array, start: number, end: number): number {
     const segments = this.segments;
     const r = segments[root >>> 26];
@@ -139,7 +140,7 @@ export class HashTable {
     for (;;) {
       for (let group = 0; group < 3; group++) {
         const differing = words[at + group] ^ tags;
-        // the high bit of each byte of `differing` that is 0 (and perhaps of a 1 above it: the hash word rules it out)
+        // This sets the high bit of each byte of `differing` that is 0 (and perhaps of a 1 above it: the hash word rules that out).
         let hits = (differing - LOW_BITS) & ~differing & HIGH_BITS;
         while (hits !== 0) {
           const slot = (31 - Math.clz32(hits & -hits)) >> 3;
@@ -157,7 +158,7 @@ export class HashTable {
     }
   }
 
-  /** Handle of the home bucket of a hash. Reads no bucket. Without the latch the result is only a guess. */
+  /** Returns the handle of the home bucket of a hash. Reads no bucket. Without the latch the result is only a guess. */
   bucketOf(root: number, hash: number): number {
     const r = this.segments[root >>> 26];
     const rootAt = (root & OFFSET_MASK) << 2;
@@ -173,7 +174,7 @@ export class HashTable {
     return page + ((home & (PAGE_BUCKETS - 1)) << 2);
   }
 
-  /** The first entry of a bucket with the tag of the hash, or 0. Without the latch the result is only a guess. */
+  /** Returns the first entry of a bucket with the tag of the hash, or 0. Without the latch the result is only a guess. */
   likelyIn(bucket: number, hash: number): number {
     const words = this.segments[bucket >>> 26];
     if (words === undefined) return 0;
@@ -188,7 +189,7 @@ export class HashTable {
     return 0;
   }
 
-  /** Does the entry, at word `entryAt` of its segment `e`, have the key bytes[start … end)? */
+  /** Returns true if the entry, at word `entryAt` of its segment `e`, has the key bytes[start … end). */
   private hasKey(
     e: Int32Array,
     entryAt: number,
@@ -258,19 +259,19 @@ export class HashTable {
     return this.segments[root >>> 26][((root & OFFSET_MASK) << 2) + COUNT];
   }
 
-  /** Buckets without overflow buckets. */
+  /** Returns the number of buckets, not counting overflow buckets. */
   bucketCount(root: number): number {
     return this.buckets(this.segments[root >>> 26], (root & OFFSET_MASK) << 2);
   }
 
-  /** Does rehashStep have something to do? */
+  /** Returns true if rehashStep has something to do. */
   rehashing(root: number): boolean {
     const r = this.segments[root >>> 26];
     const at = (root & OFFSET_MASK) << 2;
     return this.isCrowded(r, at) || this.isSparse(r, at, r[at + COUNT]) || this.isRoomy(r, at);
   }
 
-  /** Maintenance: divides or merges up to `steps` buckets if necessary; true: there is more to do. */
+  /** Divides or merges up to `steps` buckets if necessary, as maintenance. Returns true if there is more to do. */
   rehashStep(root: number, steps: number): boolean {
     const r = this.segments[root >>> 26];
     const at = (root & OFFSET_MASK) << 2;
@@ -291,8 +292,8 @@ export class HashTable {
   }
 
   /**
-   * Creates buckets for `entries` entries that will come, up to `steps` per call; true: there is more to do. Empty buckets divide without
-   * moving entries.
+   * Creates buckets for `entries` entries that will come, up to `steps` per call. Returns true if there is more to do. Empty buckets divide
+   * without moving entries.
    */
   prepareStep(root: number, entries: number, steps: number): boolean {
     const r = this.segments[root >>> 26];
@@ -322,7 +323,7 @@ export class HashTable {
     return reverse32((reverse32(cursor | ~mask) + 1) | 0) >>> 0;
   }
 
-  /** A random entry, 0 = the table is empty. All entries have the same chance, except in chains of more than 28. */
+  /** Returns a random entry, or 0 if the table is empty. All entries have the same chance, except in chains of more than 28. */
   randomEntry(root: number, random32: () => number): number {
     const r = this.segments[root >>> 26];
     const at = (root & OFFSET_MASK) << 2;
@@ -355,7 +356,7 @@ export class HashTable {
     const buckets = this.buckets(r, at);
     const wanted = Math.min(max, r[at + COUNT]);
     const mask = r[at + MASK];
-    // the bucket of a random hash: those that are not divided yet have twice as many entries, and get twice the chance
+    // Start at the bucket of a random hash: undivided buckets have twice as many entries, and get twice the chance.
     let bucket = random & mask;
     if (bucket < r[at + SPLIT]) bucket = random & ((mask << 1) | 1);
     const first = Math.imul(random, 0x2c1b3c6d) >>> 16;
@@ -395,7 +396,7 @@ export class HashTable {
     return false;
   }
 
-  /** Bytes of root, directory, pages and overflow buckets, without entries. */
+  /** Returns the bytes of root, directory, pages and overflow buckets, without entries. */
   bytes(root: number): number {
     const r = this.segments[root >>> 26];
     const at = (root & OFFSET_MASK) << 2;
@@ -442,7 +443,7 @@ export class HashTable {
     return buckets > 1 && count < SHRINK_AT * buckets;
   }
 
-  /** Does the first page have at least twice the room that its buckets need? */
+  /** Returns true if the first page has at least twice the capacity that its buckets need. */
   private isRoomy(r: Int32Array, at: number): boolean {
     const buckets = this.buckets(r, at);
     return buckets > 0 && r[at + FIRST_PAGE_BUCKETS] >= 2 * buckets + 2;
@@ -497,7 +498,7 @@ export class HashTable {
     }
   }
 
-  /** Merges the last bucket into the one it was divided off. False: postponed, because it would need a block. */
+  /** Merges the last bucket into the one it was divided off. Returns false if that is postponed because it would need a block. */
   private merge(r: Int32Array, at: number): boolean {
     let level = r[at + MASK] + 1;
     let split = r[at + SPLIT];

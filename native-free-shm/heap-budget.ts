@@ -28,7 +28,7 @@ export const HEAP_SHARE = {
   /** Waiting HTTP requests of clients that have not logged in. They must not use up the share of those that have. */
   anonymousHttpRequests: heapBytes / 64,
   users: heapBytes / 16,
-  /** A script may fill the heap up to here, counting all that is on it. Its largest table or string can exist twice for a moment. */
+  /** A script may fill the heap up to this size, counting all that is on it. Its largest table or string can exist twice for a moment. */
   scripts: heapBytes * 0.4,
 } as const;
 
@@ -65,7 +65,7 @@ export class HeapAccount {
     return true;
   }
 
-  /** Takes what is reserved to another budget, even if that is full: the memory is in use already. */
+  /** Moves what is reserved to another budget, even if that is full: the memory is in use already. */
   moveTo(budget: HeapBudget): void {
     this.budget.usedBytes -= this.bytes;
     budget.usedBytes += this.bytes;

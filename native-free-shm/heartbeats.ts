@@ -16,9 +16,10 @@ export const HEARTBEAT_WORDS = 16;
 
 const TASK = 2;
 const MS_MASK = 0x7fffffff;
-/** With an older heartbeat a holder is descheduled or in long work: spinning is useless. */
+/** If its heartbeat is older than this, a holder is descheduled or in long work, and spinning is useless. */
 const FRESH_MS = 2;
 
+/** Writes and reads the heartbeats of all threads, by thread number. */
 export class Heartbeats {
   private readonly words: Int32Array;
   private readonly index: number;
@@ -29,32 +30,35 @@ export class Heartbeats {
     this.index = index;
   }
 
-  /** The task word of a thread, as an array of one. Only that thread writes it. */
+  /** Returns the task word of a thread, as an array of one. Only that thread writes it. */
   taskWord(thread: number): Int32Array {
     const at = this.index + thread * HEARTBEAT_WORDS + TASK;
     return this.words.subarray(at, at + 1);
   }
 
-  /** Thread `me` only. `nowMs` is the clock that its batch has already read. */
+  /** Records a beat. Only thread `me` may call it. `nowMs` is the clock value that its batch has already read. */
   beat(me: number, nowMs: number): void {
     const at = this.index + me * HEARTBEAT_WORDS;
     this.words[at] = (this.words[at] + 1) | 0;
-    // nowMs exceeds 32 bits: take the remainder first, keep 31 bits, and avoid 0
+    // The value exceeds 32 bits: take the remainder first, keep 31 bits, and avoid 0.
     this.words[at + 1] = ((nowMs % 0x80000000) & MS_MASK) | 1;
     this.words[at + TASK] = 0;
   }
 
-  /** Thread `me` only: until its next beat it may sleep, and is not late. */
+  /** Marks the thread as idle: until its next beat it may sleep without being late. Only thread `me` may call it. */
   rest(me: number): void {
     this.words[this.index + me * HEARTBEAT_WORDS + 1] = 0;
   }
 
-  /** Number of beats of a thread: an int32 that wraps, so compare only for equality. */
+  /** Returns the number of beats of a thread: an int32 that wraps, so compare only for equality. */
   beats(thread: number): number {
     return Atomics.load(this.words, this.index + thread * HEARTBEAT_WORDS);
   }
 
-  /** Milliseconds since the last beat of a thread at the clock value `nowMs`; 0 if there was none, if the thread rests, or if the beat is later than `nowMs`. */
+  /**
+   * Returns the milliseconds since the last beat of a thread at the clock value `nowMs`. Returns 0 if there was none, if the thread is
+   * idle, or if the beat is later than `nowMs`.
+   */
   ageMs(thread: number, nowMs: number): number {
     const last = Atomics.load(this.words, this.index + thread * HEARTBEAT_WORDS + 1);
     if (last === 0) return 0;
@@ -62,7 +66,7 @@ export class Heartbeats {
     return age > MS_MASK >>> 1 ? 0 : age;
   }
 
-  /** Should `me` spin for a latch that `holder` has? Compares two beats and reads no clock. */
+  /** Returns true if `me` should spin for a latch that `holder` has. Compares two beats and reads no clock. */
   fresh(holder: number, me: number): boolean {
     const his = this.words[this.index + holder * HEARTBEAT_WORDS + 1];
     const mine = this.words[this.index + me * HEARTBEAT_WORDS + 1];

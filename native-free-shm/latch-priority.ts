@@ -13,7 +13,7 @@
  *
  * Invariant 1: a thread has at most one ticket. There are at most 63 threads, so two live tickets never share a slot.
  * Invariant 2: a thread writes its slot, then reads word 1; the thread with priority advances word 1, then reads the slot. Both are
- *              sequentially consistent: either the next thread sees that it has priority, or it is rung.
+ *              sequentially consistent: either the next thread sees that it has priority, or it is woken.
  * Invariant 3: only latches of the thread with priority are marked as wanted, and end() unmarks all of them.
  * Invariant 4: the thread with priority waits without latches. Only threads that read `wanted` before the mark, at most 62, overtake it.
  *
@@ -31,6 +31,7 @@ const SERVED = 1;
 const SLOTS = 16;
 const SLOT_MASK = MAX_THREAD;
 
+/** One thread's access to the latch priority, which one thread of the process has at a time. */
 export class LatchPriority {
   private readonly words: Int32Array;
   private readonly index: number;
@@ -52,8 +53,8 @@ export class LatchPriority {
   }
 
   /**
-   * True: this thread has priority. False: it is in the queue, and its doorbell rings when it has priority; then call again. The place in
-   * the queue cannot be given back: if it is no longer needed, call end() as soon as request() returns true.
+   * Returns true if this thread has priority. Otherwise it is queued and will be woken when it has priority; then call again. A ticket
+   * cannot be given back: if it is no longer needed, call end() as soon as request() returns true.
    */
   request(): boolean {
     const { words, index } = this;
@@ -65,17 +66,17 @@ export class LatchPriority {
     return this.mine();
   }
 
-  /** Does this thread have priority? */
+  /** Returns true if this thread has priority. */
   mine(): boolean {
     return this.hasTicket && Atomics.load(this.words, this.index + SERVED) === this.ticket;
   }
 
-  /** Does this thread have priority, or a place in the queue? */
+  /** Returns true if this thread has priority or is queued for it. */
   requested(): boolean {
     return this.hasTicket;
   }
 
-  /** With priority: new operations leave the first `count` of `latches` to this thread until end(). Can be called again with others. */
+  /** Makes new operations leave the first `count` of `latches` to this thread until end(). Needs priority. Can be called again with others. */
   want(latches: readonly Latch[], count: number): void {
     if (!this.mine()) throw new Error(`thread ${this.me} marks latches without priority`);
     for (let i = 0; i < count; i++) {
@@ -86,8 +87,8 @@ export class LatchPriority {
   }
 
   /**
-   * With priority: unmarks the latches, rings the threads that left them, and passes the priority on. Best called right after getting all
-   * latches (the release then rings those threads once), or when giving up.
+   * Unmarks the latches, wakes the threads that left them, and passes the priority on. Needs priority. Best called right after getting all
+   * latches (the release then wakes those threads once), or when giving up.
    */
   end(): void {
     if (!this.mine()) throw new Error(`thread ${this.me} ends a priority that it does not have`);

@@ -20,36 +20,37 @@ const REPORT_FACTOR = 4;
 /** A thread that has held latches for long without an event loop iteration. */
 export interface LongHold {
   readonly thread: number;
-  /** Positions of these latches. */
+  /** The indexes of the latches that it holds. */
   readonly latches: readonly number[];
   readonly ms: number;
 }
 
-/** Position of a latch that this thread holds, -1 = none. `latches`: objects of this thread. */
+/** Returns the index of a latch that this thread holds, or -1. `latches` must be this thread's objects. */
 export function heldByMe(latches: readonly Latch[]): number {
   for (let i = 0; i < latches.length; i++) if (latches[i].held()) return i;
   return -1;
 }
 
+/** Reports threads that hold latches for long while their event loop does not run. */
 export class LatchWatch {
   private readonly latches: readonly Latch[];
   private readonly heartbeats: Heartbeats;
   private readonly firstReportMs: number;
-  // by thread number
+  // These arrays are indexed by thread number.
   private readonly holds = new Uint8Array(MAX_THREAD + 1);
   private readonly beats = new Int32Array(MAX_THREAD + 1);
   private readonly heldMs = new Float64Array(MAX_THREAD + 1);
   private readonly reportMs = new Float64Array(MAX_THREAD + 1);
   private lastCheckMs = Number.NaN;
 
-  /** `latches`: objects of the watching thread. Reports a hold after `firstReportMs`, then less and less often. */
+  /** `latches` are objects of the watching thread. Reports a hold after `firstReportMs`, then less and less often. */
   constructor(latches: readonly Latch[], heartbeats: Heartbeats, firstReportMs: number) {
     this.latches = latches;
     this.heartbeats = heartbeats;
     this.firstReportMs = firstReportMs;
   }
 
-  /** Call several times a second, with `nowMs` from a clock that does not jump. Returns a hold to report, or null. */
+  /** Checks the latches. Call it several times a second, with `nowMs` from a clock that does not jump. Returns a hold to report, or null. */
   check(nowMs: number): LongHold | null {
     const stepMs = Number.isNaN(this.lastCheckMs) ? 0 : Math.min(Math.max(nowMs - this.lastCheckMs, 0), MAX_STEP_MS);
     this.lastCheckMs = nowMs;

@@ -1,6 +1,6 @@
 /*
  * Latch: one word that protects a shard. Its holder may read and write the shard's memory. No thread blocks on it: a thread tries,
- * spins for a moment, or registers and is rung by the release.
+ * spins for a moment, or registers and is woken by the release.
  *
  * Layout (Int32Array words, LATCH_WORDS per latch = one cache line; `index` is the first word, a multiple of 16):
  *
@@ -13,11 +13,11 @@
  *
  * Invariant 1: only the holder's release turns a held word into 0, by exchange: it sees every WAITERS bit set before it.
  * Invariant 2: a waiter joins the waiting set *before* it ensures that the held word has WAITERS. The release exchanges the word before
- *              it reads the set. So after enqueue() returned false, a later release (or the end of the priority) rings the thread.
+ *              it reads the set. So after enqueue() returned false, a later release (or the end of the priority) wakes the thread.
  * Invariant 3: WAITERS is never set on a free word.
  * Invariant 4: only the thread with priority takes a latch whose `wanted` it has seen set; the others join the waiting set, which the
- *              end of the priority rings.
- * Invariant 5: a bit may stay in the waiting set after its thread got the latch another way: that causes a needless ring, never a lost one.
+ *              end of the priority wakes.
+ * Invariant 5: a bit may stay in the waiting set after its thread got the latch another way: that causes a needless wake-up, never a lost one.
  * Invariant 6: the latch is not re-entrant and is never held across event loop iterations.
  *
  * Atomic access to word 0 orders plain access to the protected memory: a release's exchange synchronises with the next acquirer's
@@ -37,11 +37,12 @@ const WANTED = 3;
 const WAITS = 4;
 /** Reads of the word between two reads of the clock: about 1 µs. */
 const SPINS_PER_STEP = 16;
-/** Attempts of enqueueAll before it rings its own doorbell, which lets the event loop run. */
+/** The number of attempts before enqueueAll rings its own doorbell, which lets the event loop run. */
 const ENQUEUE_ATTEMPTS = 8;
 
+/** One thread's access to the lock of a shard. It never blocks and is not re-entrant. */
 export class Latch {
-  /** Failed first attempts of this thread; plain, for statistics. */
+  /** The number of failed first attempts of this thread, for statistics. It is not shared. */
   collisions = 0;
   readonly me: number;
   private readonly words: Int32Array;
@@ -50,8 +51,8 @@ export class Latch {
   private readonly heartbeats: Heartbeats | null;
 
   /**
-   * `index`: the latch's first word; `me`: this thread's number (1..63); `doorbells` by thread number, for every thread that takes latches.
-   * With `heartbeats` no thread spins for a holder whose event loop does not run.
+   * `index` is the latch's first word, and `me` is this thread's number (1..63). `doorbells` is indexed by thread number and has every
+   * thread that takes latches. With `heartbeats` no thread spins for a holder whose event loop does not run.
    */
   constructor(
     words: Int32Array,
@@ -69,7 +70,7 @@ export class Latch {
     this.heartbeats = heartbeats;
   }
 
-  /** One plain read and one compare-exchange. False: held, or wanted by the thread with priority. */
+  /** Tries once, with one plain read and one compare-exchange. Returns false if the latch is held, or wanted by the thread with priority. */
   tryAcquire(): boolean {
     const { words, index, me } = this;
     const wanted = words[index + WANTED];
@@ -78,14 +79,14 @@ export class Latch {
     return false;
   }
 
-  /** tryAcquire, then spins for up to about `maxMicros` µs. Gives up early if the holder's event loop does not run. */
+  /** Calls tryAcquire, then spins for up to about `maxMicros` µs. Gives up early if the holder's event loop does not run. */
   acquireSpin(maxMicros: number): boolean {
     return this.tryAcquire() || (maxMicros > 0 && this.spin(maxMicros));
   }
 
   /**
-   * Registers this thread in the waiting set and tries once more. True: acquired. False: the thread's doorbell rings when it should try
-   * again. The ring may be needless, and another thread may be faster: then enqueue again.
+   * Registers this thread in the waiting set and tries once more. Returns true if it got the latch. Otherwise the thread is woken when it
+   * should try again. The wake-up may be needless, and another thread may be faster: then enqueue again.
    */
   enqueue(): boolean {
     const { words, index, me } = this;
@@ -109,14 +110,14 @@ export class Latch {
     }
   }
 
-  /** One exchange; rings the waiting set if WAITERS was set. Throws if this thread does not hold the latch: the process must end. */
+  /** Releases with one exchange, and wakes the waiting set if WAITERS was set. Throws if this thread is not the holder: the process must end. */
   release(): void {
     const { words, index } = this;
     const word = Atomics.exchange(words, index, 0);
     if (word !== this.me) this.releaseSlow(word);
   }
 
-  /** Thread number of the holder, 0 = free. May change at any time. */
+  /** Returns the thread number of the holder, or 0 if the latch is free. It may change at any time. */
   holder(): number {
     return Atomics.load(this.words, this.index) & HOLDER_MASK;
   }
@@ -126,35 +127,33 @@ export class Latch {
     Atomics.add(this.words, this.index + WAITS, 1);
   }
 
-  /** How often countWait was called, by all threads together. */
+  /** Returns how often countWait was called, by all threads together. */
   waits(): number {
     return this.words[this.index + WAITS] >>> 0;
   }
 
-  /** Does this thread hold it? */
+  /** Returns true if this thread holds the latch. */
   held(): boolean {
     return this.holder() === this.me;
   }
 
-  /** Does another thread have priority for this latch? One plain read. */
+  /** Returns true if another thread has priority for this latch. Costs one plain read. */
   wantedByOther(): boolean {
     const wanted = this.words[this.index + WANTED];
     return wanted !== 0 && wanted !== this.me;
   }
 
-  /** For the holder: does another thread wait for it or want it? Two plain reads; does not see threads that only spin. */
+  /** Tells the holder whether another thread waits for the latch or wants it. Costs two plain reads; does not see threads that only spin. */
   isSought(): boolean {
     return this.words[this.index] !== this.me || this.wantedByOther();
   }
 
-  /** For latch-priority.ts, with priority: other threads leave the latch to this one from now on. */
+  /** Makes other threads leave the latch to this one from now on. Only latch-priority.ts calls it, with priority. */
   want(): void {
     Atomics.store(this.words, this.index + WANTED, this.me);
   }
 
-  /**
-   * For latch-priority.ts: undoes want(). Rings the threads that left the latch: on release if this thread holds it now, else immediately.
-   */
+  /** Undoes want(), for latch-priority.ts. Wakes the threads that left the latch: on release if this thread holds it now, else immediately. */
   unwant(): void {
     const { words, index } = this;
     Atomics.store(words, index + WANTED, 0);
@@ -203,7 +202,7 @@ export class Latch {
 
 /**
  * Takes the first `count` of `latches`, all or none. They must be distinct and in ascending order of their shards, so that two spinning
- * operations never wait for each other. Returns -1 when all are held, else the position of the latch that stayed busy for `spinMicros`.
+ * operations never wait for each other. Returns -1 when all are held, else the index of the latch that stayed busy for `spinMicros`.
  */
 export function acquireAllOrBusy(latches: readonly Latch[], count: number, spinMicros: number): number {
   for (let i = 0; i < count; i++) {
@@ -214,21 +213,21 @@ export function acquireAllOrBusy(latches: readonly Latch[], count: number, spinM
   return -1;
 }
 
-/** acquireAllOrBusy without spinning. True: all are held; false: none. */
+/** Takes all latches or none, like acquireAllOrBusy but without spinning. Returns true if all are held. */
 export function tryAcquireAll(latches: readonly Latch[], count: number): boolean {
   return acquireAllOrBusy(latches, count, 0) === -1;
 }
 
 /**
- * tryAcquireAll that registers this thread with the busy latch. False: none is held, and this thread's doorbell rings when it should call
- * again. So an operation waits without latches.
+ * Works like tryAcquireAll, but registers this thread with the busy latch. If it returns false, none is held, and this thread is woken when
+ * it should call again. So an operation waits without latches.
  */
 export function enqueueAll(latches: readonly Latch[], count: number, ownDoorbell: Doorbell): boolean {
   for (let attempt = 0; attempt < ENQUEUE_ATTEMPTS; attempt++) {
     const busy = acquireAllOrBusy(latches, count, 0);
     if (busy === -1) return true;
     if (!latches[busy].enqueue()) return false;
-    // it has become free: start again from the first, in ascending order
+    // The latch has become free. Start again from the first, in ascending order.
     latches[busy].release();
   }
   ownDoorbell.ring();

@@ -45,7 +45,7 @@ function sizeClassTable(): string {
   return ['| block sizes | bytes of a slab left over |', '|---|---|', ...rows].join('\n');
 }
 
-/** Index bytes per key over one level of growth. */
+/** Measures the index bytes per key over one level of growth. */
 function indexBudget(): { mean: number; max: number } {
   const arena = new Arena(createArenaMemory(2 ** 28));
   const hashTable = new HashTable(arena, 16, 28);
@@ -88,7 +88,7 @@ function budgetTable(): string {
   ].join('\n');
 }
 
-/** The whole text of docs/internals/memory-layout.md. */
+/** Returns the whole text of docs/internals/memory-layout.md. */
 export function layoutDocument(): string {
   return `# Layout of shared memory
 

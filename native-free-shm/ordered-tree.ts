@@ -4,7 +4,7 @@
  *
  *   root (32 bytes)      count, top node, height, first and last leaf, numbers of nodes                  TREE_ROOT_FIELDS
  *   inner (1024 bytes)   | n - - - | 50 first keys f64 | 50 first entries | 50 child handles | 50 element counts |
- *   leaf (768 bytes)     | n room previous next | `capacity` keys f64 | `capacity` entries |      room 62; a single leaf starts at 4
+ *   leaf (768 bytes)     | n capacity previous next | `capacity` keys f64 | `capacity` entries |  capacity 62; a single leaf starts at 4
  *
  *   12 bytes per element in a full leaf; 12.7 in total after ascending or descending inserts (a split at an end of the tree leaves
  *   the full node full), about 18.5 after random ones.
@@ -59,8 +59,9 @@ export { type TieBreak, TREE_ROOT_FIELDS } from './tree-nodes.ts';
 
 const OFFSET_MASK = 0x3ffffff;
 
+/** Operates on the counted B+ trees of one arena. Each tree is identified by its root handle; all share this object's cursor. */
 export class OrderedTree extends TreeNodes {
-  /** Cursor. */
+  /** These fields are the cursor. */
   private leaf = 0;
   private index = 0;
   private filled = 0;
@@ -104,7 +105,7 @@ export class OrderedTree extends TreeNodes {
     this.insertAt(root, leaf, place, key, entry);
   }
 
-  /** Adds an element at a place of the leaf at the end of the path; 0: the tree is empty. */
+  /** Adds an element at index `place` of the leaf at the end of the path. `leaf` is 0 if the tree is empty. */
   private insertAt(root: number, leaf: number, place: number, key: number, entry: number): void {
     const { arena, i32 } = this;
     const r = i32[root >>> 26];
@@ -126,7 +127,7 @@ export class OrderedTree extends TreeNodes {
     if (place === 0) this.setFirsts(this.depth - 1, key, entry);
   }
 
-  /** Removes the element (key, probe); returns its entry, 0 = absent. */
+  /** Removes the element (key, probe). Returns its entry, or 0 if it is absent. */
   remove(root: number, key: number): number {
     if (this.count(root) === 0) return 0;
     const leaf = this.descend(root, key);
@@ -140,7 +141,7 @@ export class OrderedTree extends TreeNodes {
     return this.removeAt(root, leaf, rank - this.before);
   }
 
-  /** Removes the element at a place of the leaf at the end of the path; returns its entry. */
+  /** Removes the element at index `place` of the leaf at the end of the path; returns its entry. */
   private removeAt(root: number, leaf: number, place: number): number {
     const { arena, i32 } = this;
     const r = i32[root >>> 26];
@@ -176,9 +177,9 @@ export class OrderedTree extends TreeNodes {
     if (place === 0) this.setFirsts(this.depth - 1, this.f64[leaf >>> 26][(at >> 1) + HEADER_F64], entry);
   }
 
-  // ---- cursor; false: there is no such element, and the cursor stays
+  // ---- cursor: a move returns false, and the cursor stays, if there is no such element
 
-  /** Moves to the first element >= (key, probe); `after`: > (key, probe). */
+  /** Moves to the first element >= (key, probe), or > (key, probe) if `after` is true. */
   seek(root: number, key: number, after: boolean): boolean {
     if (this.count(root) === 0) return false;
     const leaf = this.descend(root, key);
@@ -298,7 +299,7 @@ export class OrderedTree extends TreeNodes {
     return false;
   }
 
-  /** Bytes of root and nodes. */
+  /** Returns the bytes of root and nodes. */
   bytes(root: number): number {
     const r = this.i32[root >>> 26];
     const rootAt = (root & OFFSET_MASK) << 2;
@@ -308,8 +309,8 @@ export class OrderedTree extends TreeNodes {
   }
 
   /**
-   * Upper bound of the bytes that `inserts` inserts allocate in the tree `root`, 0: in a new tree. Without a root: in any tree, which is
-   * much more for many inserts, because each could meet another full leaf.
+   * Returns an upper bound of the bytes that `inserts` inserts allocate in the tree `root`, where 0 means a new tree. Without `root` the
+   * bound holds for any tree. That is much more for many inserts, because each could meet another full leaf.
    */
   growthBytes(inserts: number, root?: number): number {
     let fullNodes = inserts;
@@ -320,7 +321,7 @@ export class OrderedTree extends TreeNodes {
       const rootAt = (root & OFFSET_MASK) << 2;
       fullNodes = Math.min(inserts, r[rootAt + LEAVES] + r[rootAt + INNERS]);
     }
-    // a node that has split takes half its room in inserts until it splits again; a split at the end leaves two such nodes
+    // A node that has split takes half its capacity in inserts until it splits again. A split at the end leaves two such nodes.
     const splits = fullNodes + Math.ceil(inserts / (LEAF_HALF / 2));
     return (
       ROOT_BYTES + 64 + 160 + 384 + 2 * LEAF_BYTES + splits * (LEAF_BYTES + INNER_BYTES) + MAX_HEIGHT * INNER_BYTES
@@ -472,7 +473,7 @@ export class OrderedTree extends TreeNodes {
 
   /**
    * Removes the path's child at `depth` from its node, and frees nodes that become empty. Returns the depth of the node that lost a slot
-   * and has others; -1: the tree is empty.
+   * and has others, or -1 if the tree is empty.
    */
   private removeChild(r: Int32Array, rootAt: number, depth: number): number {
     const { arena, i32, f64, pathNode, pathAt } = this;
@@ -494,7 +495,7 @@ export class OrderedTree extends TreeNodes {
     return -1;
   }
 
-  /** The path's node at `depth` (the leaf: the path's length) has shrunk: merges it with a neighbour, then the nodes above. */
+  /** Merges the path's shrunken node at `depth` with a neighbour, then the nodes above. The depth of the leaf is the path's length. */
   private mergeUpwards(r: Int32Array, rootAt: number, depth: number): void {
     const { arena, i32, pathNode, pathAt } = this;
     for (; depth > 0; depth--) {

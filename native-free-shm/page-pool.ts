@@ -40,12 +40,12 @@ const NEXT = 1;
 const PREV = 2;
 const FREE = 1;
 const LENGTH_SHIFT = 3;
-/** Runs of its own bin that an allocation checks before it takes a longer one. */
+/** The number of runs of its own bin that an allocation checks before it takes a longer one. */
 const BIN_TRIES = 8;
 /** Bin of the shortest runs that hold a slab. */
 const SLAB_BIN = 16;
 
-/** Bin of a run of `pages` pages. */
+/** Returns the bin of a run of `pages` pages. */
 export function binOf(pages: number): number {
   if (pages < 8) return pages;
   const exponent = 31 - Math.clz32(pages);
@@ -68,8 +68,8 @@ export class PagePool {
   }
 
   /**
-   * Turns the pages of the next segment into one free run; false: there is none. From then on its part of the page table uses memory, so a
-   * segment is opened only when it is needed.
+   * Turns the pages of the next segment into one free run. Returns false if there is none. From then on its part of the page table uses
+   * memory, so a segment is opened only when it is needed.
    */
   openSegment(): boolean {
     const { ctl, table } = this;
@@ -78,13 +78,13 @@ export class PagePool {
     if (pages <= 0) return false;
     ctl[CTL_PAGES] = opened + pages;
     ctl[CTL_LOWEST + Math.floor(opened / PAGES_PER_SEGMENT)] = opened + pages;
-    // page 0 is reserved, so that no handle is 0
+    // Page 0 is reserved, so that no handle is 0.
     if (opened > 0) this.link(opened, pages);
     else if (pages > 1) this.link(1, pages - 1);
     return true;
   }
 
-  /** Allocates a run of `pages` pages; returns its first page, 0 = no free run is long enough. */
+  /** Allocates a run of `pages` pages. Returns its first page, or 0 if no free run is long enough. */
   take(pages: number): number {
     let run = this.findRun(pages);
     while (run === 0 && this.openSegment()) run = this.findRun(pages);
@@ -127,7 +127,7 @@ export class PagePool {
   private findRun(pages: number): number {
     const ctl = this.ctl;
     const bin = binOf(pages);
-    // in a bin whose shortest length is `pages` every run fits
+    // In a bin whose shortest length is `pages`, every run fits.
     if (BIN_LOWEST[bin] === pages) return this.headFrom(bin);
     const near = this.firstFit(bin, pages, BIN_TRIES);
     if (near !== 0) return near;
@@ -146,7 +146,7 @@ export class PagePool {
     return 0;
   }
 
-  /** First run of the first non-empty bin from `bin` on; 0 = none. */
+  /** Returns the first run of the first non-empty bin from `bin` on, or 0. */
   private headFrom(bin: number): number {
     const ctl = this.ctl;
     let word = bin >> 5;
@@ -194,8 +194,8 @@ export class PagePool {
   }
 
   /**
-   * True: any sequence of allocations of `bytes` bytes in total (each counts as at least 16 bytes), none longer than `largestBytes`,
-   * succeeds. The slow path of Arena.reserve. Conservative: may return false too early.
+   * Returns true if any sequence of allocations of `bytes` bytes in total (each counts as at least 16 bytes), none longer than
+   * `largestBytes`, will succeed. This is the slow path of Arena.reserve. It is conservative and may return false too early.
    */
   canServe(bytes: number, largestBytes: number): boolean {
     do if (this.openSegmentsServe(bytes, largestBytes)) return true;
@@ -226,7 +226,7 @@ export class PagePool {
     let runs = 0;
     let pages = 0;
     for (let bin = BINS - 1; bin >= SLAB_BIN; bin--) {
-      // low < p <= high: only the runs of higher bins count; p = low: the runs of this bin as well
+      // For low < p <= high only the runs of higher bins count. For p = low the runs of this bin count as well.
       const low = BIN_LOWEST[bin];
       const high = Math.min(BIN_LOWEST[bin + 1] - 1, max);
       if (high > low && pages - runs * (high - 1) <= need(bytes, low + 1)) return false;
@@ -238,7 +238,7 @@ export class PagePool {
     return true;
   }
 
-  /** First page of a run of the highest non-empty bin, or 0. */
+  /** Returns the first page of a run of the highest non-empty bin, or 0. */
   headOfLongest(): number {
     const ctl = this.ctl;
     for (let word = BITMAP_WORDS - 1; word >= 0; word--) {
@@ -249,15 +249,15 @@ export class PagePool {
   }
 }
 
-/** Pages that requests of `bytes` bytes in total can take before a request of `nextPages` pages. */
+/** Returns the number of pages that requests of `bytes` bytes in total can take before a request of `nextPages` pages. */
 function need(bytes: number, nextPages: number): number {
-  // a request of up to 16 pages may be for a slab: then it does not reduce the bytes of the others
+  // A request of up to 16 pages may be for a slab. Then it does not reduce the bytes of the others.
   const before = nextPages <= SLAB_PAGES ? bytes : bytes - (nextPages - 1) * PAGE_BYTES;
   if (before <= 0) return 0;
   return (before * WORST_INFLATION) / PAGE_BYTES + SLAB_PAGES * CLASS_COUNT;
 }
 
-/** One free run of this length serves any sequence of requests for `bytes` bytes in total. */
+/** Returns the length in pages of one free run that serves any sequence of requests for `bytes` bytes in total. */
 export function pagesInOneRun(bytes: number): number {
   return Math.ceil((bytes * WORST_INFLATION + SLAB_BYTES * (CLASS_COUNT + 1)) / PAGE_BYTES);
 }

@@ -4,7 +4,7 @@
  *
  *   a segment   | never handed out … | touched ahead | handed out … |      from its end on, as PagePool cuts runs
  *
- * A *place* counts pages in the order in which they are handed out for the first time, over all segments.
+ * A position (`place`) counts pages in the order in which they are handed out for the first time, over all segments.
  *
  * Reads counts without the latch, which may be out of date, and changes nothing: it writes by an atomic `or` with 0, which leaves a
  * word as it is even if its owner changes it at the same time.
@@ -16,35 +16,36 @@ import { wordsOf } from './shared-bytes.ts';
 
 const WORDS_PER_PAGE_SHIFT = 10;
 const MIB_PAGES = 2 ** 20 / PAGE_BYTES;
-/** One step: a huge page. */
+/** The pages that one step touches: one huge page. */
 const STEP_PAGES = 2 * MIB_PAGES;
 const MIN_PAGES = 2 * MIB_PAGES;
 const MAX_PAGES = 64 * MIB_PAGES;
 /** Pages kept ready, as a multiple of those handed out since the last plan. */
 const READY_FACTOR = 2;
 
+/** Touches the pages that an arena will hand out next. `plan` or `prepare` sets the goal, and `step` works towards it. Needs no latch. */
 export class PagePrefaulter {
   private readonly ctl: Int32Array;
   private readonly table: Int32Array;
   private readonly segments: readonly Int32Array[];
-  /** Places below this one are touched. */
+  /** The pages below this position are touched. */
   private touched = 0;
   private goal = 0;
   private lastPlace = 0;
 
-  /** `segments`: views of the segments, see Arena.i32. */
+  /** `segments` are views of the segments, see Arena.i32. */
   constructor(memory: ArenaMemory, segments: readonly Int32Array[]) {
     this.ctl = new Int32Array(memory.control);
     this.table = wordsOf(memory.pageTable);
     this.segments = segments;
   }
 
-  /** Does `step` have something to do? */
+  /** True if `step` has something to do. */
   get wanted(): boolean {
     return this.touched < this.goal;
   }
 
-  /** Called at equal intervals: prepares pages in proportion to those used since the last call. */
+  /** Plans to touch pages in proportion to those used since the last call. Call it at equal intervals. */
   plan(): void {
     const place = this.place();
     const used = place - this.lastPlace;
@@ -52,7 +53,7 @@ export class PagePrefaulter {
     if (used > 0) this.prepare(Math.min(used * READY_FACTOR, MAX_PAGES) * PAGE_BYTES);
   }
 
-  /** `bytes` bytes will be needed soon. */
+  /** Announces that `bytes` bytes will be needed soon. */
   prepare(bytes: number): void {
     const pages = Math.max(Math.ceil(bytes / PAGE_BYTES), MIN_PAGES);
     this.goal = Math.min(this.place() + pages, this.table.length / PAGE_WORDS);
@@ -71,13 +72,13 @@ export class PagePrefaulter {
     this.touched = at;
   }
 
-  /** The place of the first page never handed out. */
+  /** Returns the position of the first page never handed out. */
   private place(): number {
     const segment = Math.floor((this.ctl[CTL_PAGES] - 1) / PAGES_PER_SEGMENT);
     return segment * PAGES_PER_SEGMENT + this.endOf(segment) - this.ctl[CTL_LOWEST + segment];
   }
 
-  /** The page after the last one of a segment. */
+  /** Returns the page after the last one of a segment. */
   private endOf(segment: number): number {
     return Math.min((segment + 1) * PAGES_PER_SEGMENT, this.table.length / PAGE_WORDS);
   }

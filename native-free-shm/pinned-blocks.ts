@@ -61,7 +61,7 @@ export class PinnedBlocks {
     else throw new Error(`arena: block ${handle} is not an orphan`);
   }
 
-  /** The first orphan without pins among the first `max`, 0 = none. */
+  /** Returns the first orphan without pins among the first `max`, or 0. */
   firstUnpinned(max: number): number {
     const { ctl, table } = this;
     let checked = 0;

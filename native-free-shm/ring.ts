@@ -5,7 +5,7 @@
  *
  *   byte   0  head  i32   bytes published so far (wraps)           written by the writer
  *   byte 128  tail  i32   bytes consumed so far (wraps)            written by the reader
- *   byte 256  blocked i32 1 = the writer waits for room            set by the writer, cleared by the reader
+ *   byte 256  blocked i32 1 = the writer waits for space           set by the writer, cleared by the reader
  *   byte 384  data        capacity bytes, a power of two
  *
  *   A record starts at a multiple of 8 and is contiguous:
@@ -18,10 +18,10 @@
  * Invariant 1: 0 ≤ head - tail ≤ capacity, in wrapping int32 arithmetic.
  * Invariant 2: the writer stores head atomically after all bytes of the records before it; the reader reads only below a head that it has
  *              loaded atomically. So it sees whole records, and everything else that the writer wrote before publishing.
- * Invariant 3: the reader stores tail after it has processed the bytes before it; the writer writes only into room below a loaded tail.
+ * Invariant 3: the reader stores tail after it has processed the bytes before it; the writer writes only into space below a loaded tail.
  * Invariant 4: a record, with header, is at most a quarter of the capacity. With its pad it fits whenever half the ring is free.
  * Invariant 5: a blocked writer sets `blocked`, then loads tail; the reader stores tail, then loads `blocked`. Both are sequentially
- *              consistent: no writer waits while half of the ring is free. The reader rings only then, not for every bit of room.
+ *              consistent: no writer waits while half of the ring is free. The reader wakes it only then, not whenever it frees space.
  * Invariant 6: fragments of one message are adjacent, with nothing but PAD between them.
  */
 import { copyInto } from './bytes.ts';
@@ -43,7 +43,7 @@ const PAD = 1 << 19;
 
 const NO_BYTES: Buffer = Buffer.alloc(0);
 
-/** Creates a ring with `capacityBytes` of room, a power of two from 1 KiB to 1 GiB. */
+/** Creates a ring with a capacity of `capacityBytes`, a power of two from 1 KiB to 1 GiB. */
 export function createRingMemory(capacityBytes: number): SharedArrayBuffer {
   if (!(capacityBytes >= 1024 && capacityBytes <= 2 ** 30) || (capacityBytes & (capacityBytes - 1)) !== 0) {
     throw new RangeError(`a ring of ${capacityBytes} bytes: not a power of two from 1 KiB to 1 GiB`);
@@ -51,11 +51,12 @@ export function createRingMemory(capacityBytes: number): SharedArrayBuffer {
   return new SharedArrayBuffer(DATA_BYTE + capacityBytes);
 }
 
-/** Bytes of a record with `payloadBytes` in the ring. */
+/** Returns the bytes that a record with `payloadBytes` takes in the ring. */
 function recordBytes(payloadBytes: number): number {
   return (HEADER_BYTES + payloadBytes + 7) & ~7;
 }
 
+/** The writing end of a ring. The reader sees appended messages only after `publish`. */
 export class RingWriter {
   /** The data of the ring; the caller writes here after reserve(). */
   readonly buf: Buffer;
@@ -70,12 +71,12 @@ export class RingWriter {
   private head: number;
   private publishedHead: number;
   private seenTail: number;
-  /** A partly written message in fragments: bytes written, total bytes, kind. sentBytes 0 = none. */
+  /** A partly written message in fragments: bytes written, total bytes, kind. `sentBytes` is 0 if there is none. */
   private sentBytes = 0;
   private sentTotal = 0;
   private sentKind = 0;
 
-  /** The only writer. publish() rings `readerDoorbell`. Writer and reader have the same `maxMessageBytes`; longer messages throw. */
+  /** A ring has only one writer. publish() rings `readerDoorbell`. Writer and reader have the same `maxMessageBytes`; longer messages throw. */
   constructor(memory: SharedArrayBuffer, readerDoorbell: Doorbell | null, maxMessageBytes: number) {
     this.control = new Int32Array(memory, 0, DATA_BYTE / 4);
     this.buf = Buffer.from(memory, DATA_BYTE);
@@ -91,8 +92,8 @@ export class RingWriter {
   }
 
   /**
-   * Appends a message of `kind` (0..RING_MAX_KIND) with the bytes a[aStart, aEnd) and b[bStart, bEnd); visible after publish(). False: the
-   * ring is full. Earlier messages are then published, and the writer's doorbell (which the reader has) rings when there is room. The
+   * Appends a message of `kind` (0..RING_MAX_KIND) with the bytes a[aStart, aEnd) and b[bStart, bEnd); it is visible after publish().
+   * Returns false if the ring is full. Earlier messages are then published, and the reader wakes the writer when there is free space. The
    * caller must retry with the same message first: a part of a message over `maxWholeBytes` may be written already.
    */
   tryWrite(kind: number, a: Buffer, aStart: number, aEnd: number, b: Buffer = NO_BYTES, bStart = 0, bEnd = 0): boolean {
@@ -108,7 +109,7 @@ export class RingWriter {
 
   /**
    * Appends a message of `payloadBytes` (≤ maxWholeBytes). The caller writes all its bytes into `buf` from the returned offset (a multiple
-   * of 8) on, before it calls another method. -1: full, as in tryWrite.
+   * of 8) on, before it calls another method. Returns -1 if the ring is full, as in tryWrite.
    */
   reserve(kind: number, payloadBytes: number): number {
     if (this.sentBytes !== 0) throw new Error('ring: another message is only partly written');
@@ -119,7 +120,7 @@ export class RingWriter {
     return this.append(kind, payloadBytes);
   }
 
-  /** Publishes everything appended and rings the reader: one atomic store and one ring per batch. */
+  /** Publishes everything appended and wakes the reader: one atomic store and one wake-up per batch. */
   publish(): void {
     if (this.head === this.publishedHead) return;
     this.publishedHead = this.head;
@@ -127,13 +128,13 @@ export class RingWriter {
     if (this.readerDoorbell !== null) this.readerDoorbell.ring();
   }
 
-  /** Bytes appended and not yet consumed. For statistics. */
+  /** Returns the number of bytes appended and not yet consumed, for statistics. */
   usedBytes(): number {
     this.seenTail = Atomics.load(this.control, TAIL);
     return (this.head - this.seenTail) | 0;
   }
 
-  /** Writes a record's header; returns the offset of its payload, -1 = full. */
+  /** Writes a record's header. Returns the offset of its payload, or -1 if the ring is full. */
   private append(kindWord: number, payloadBytes: number): number {
     const need = recordBytes(payloadBytes);
     const toEnd = this.capacityBytes - (this.head & this.mask);
@@ -156,7 +157,7 @@ export class RingWriter {
     const { control, capacityBytes } = this;
     this.seenTail = Atomics.load(control, TAIL);
     if (capacityBytes - ((this.head - this.seenTail) | 0) >= need) return true;
-    // unpublished records would never be consumed
+    // Unpublished records would never be consumed.
     this.publish();
     Atomics.store(control, BLOCKED, 1);
     this.seenTail = Atomics.load(control, TAIL);
@@ -214,6 +215,7 @@ export class RingWriter {
 /** `buf` holds the message in [start, end). A message in one record is valid until the callback returns, a reassembled one stays valid. */
 export type OnRingMessage = (kind: number, buf: Buffer, start: number, end: number) => void;
 
+/** The reading end of a ring. It joins fragments and passes on whole messages, in order. */
 export class RingReader {
   readonly capacityBytes: number;
   private readonly buf: Buffer;
@@ -231,7 +233,7 @@ export class RingReader {
   private partial: Buffer = NO_BYTES;
   private partialBytes = 0;
 
-  /** The only reader. `writerDoorbell` rings when there is room again for a blocked writer. */
+  /** A ring has only one reader. It rings `writerDoorbell` when there is free space again for a blocked writer. */
   constructor(memory: SharedArrayBuffer, writerDoorbell: Doorbell | null, maxMessageBytes: number) {
     this.control = new Int32Array(memory, 0, DATA_BYTE / 4);
     this.buf = Buffer.from(memory, DATA_BYTE);
@@ -248,7 +250,7 @@ export class RingReader {
 
   /**
    * Passes messages to `onMessage` until the ring is empty or `maxRecords` records (a fragment counts as one) are consumed. Returns the
-   * number of records consumed; fewer than `maxRecords`: the ring was empty. `onMessage` must not drain this ring and must not throw.
+   * number of records consumed, which is below `maxRecords` only if the ring is empty. `onMessage` must not drain this ring or throw.
    */
   drain(onMessage: OnRingMessage, maxRecords = 0x7fffffff): number {
     if (this.draining) throw new Error('ring: drained from within, or after a message callback threw');
@@ -283,7 +285,7 @@ export class RingReader {
     return records;
   }
 
-  /** Is there something to drain? At most one atomic load. */
+  /** Returns true if there is something to drain. Costs at most one atomic load. */
   pending(): boolean {
     if (this.tail !== this.seenHead) return true;
     this.seenHead = Atomics.load(this.control, HEAD);
@@ -295,7 +297,7 @@ export class RingReader {
     this.publishedTail = tail;
     Atomics.store(control, TAIL, tail);
     if (Atomics.load(control, BLOCKED) === 0) return;
-    // load head again: the writer may have filled the room meanwhile
+    // Load head again: the writer may have filled the free space meanwhile.
     const used = (Atomics.load(control, HEAD) - tail) | 0;
     if (used > this.capacityBytes / 2) return;
     if (Atomics.exchange(control, BLOCKED, 0) === 1 && this.writerDoorbell !== null) this.writerDoorbell.ring();

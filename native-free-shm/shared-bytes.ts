@@ -13,45 +13,46 @@
  * shared memory has an explicit length.
  */
 
-/** Smaller ones are cleared in no time. */
+/** Smaller buffers are cleared in no time, so they are allocated as usual. */
 const MIN_BYTES = 100 * 1024;
 
 let givesBack = false;
 
-/** From now on, memory goes back to the system when it is collected, and does not count before it is used. */
+/** Makes memory that is allocated from now on go back to the system when it is collected, and not count before it is used. */
 export function giveBackPages(): void {
   givesBack = true;
 }
 
+/** Allocates zeroed shared memory. After `giveBackPages` it works like `sparseBytes`. */
 export function sharedBytes(bytes: number): SharedArrayBuffer {
   return givesBack ? sparseBytes(bytes) : new SharedArrayBuffer(bytes);
 }
 
 /**
- * For large tables of which little is used. The C library would put huge pages behind them (src/main.ts), and the first byte in use would
- * cost 2 MiB.
+ * Allocates shared memory for a large table of which little is used. The C library would put huge pages behind it (src/main.ts), and the
+ * first byte in use would cost 2 MiB.
  */
 export function sparseBytes(bytes: number): SharedArrayBuffer {
   if (bytes < MIN_BYTES) return new SharedArrayBuffer(bytes);
   return new SharedArrayBuffer(bytes, { maxByteLength: bytes });
 }
 
-/** Bytes from byte `from` to the end. */
+/** Returns a Buffer over the memory from byte `from` to the end. */
 export function bufferOf(memory: SharedArrayBuffer, from = 0): Buffer<SharedArrayBuffer> {
   return Buffer.from(memory, from, memory.byteLength - from);
 }
 
-/** Words from byte `from` to the end. */
+/** Returns an Int32Array over the memory from byte `from` to the end. */
 export function wordsOf(memory: SharedArrayBuffer, from = 0): Int32Array<SharedArrayBuffer> {
   return new Int32Array(memory, from, (memory.byteLength - from) >>> 2);
 }
 
-/** Doubles from byte `from` to the end. */
+/** Returns a Float64Array over the memory from byte `from` to the end. */
 export function doublesOf(memory: SharedArrayBuffer, from = 0): Float64Array<SharedArrayBuffer> {
   return new Float64Array(memory, from, (memory.byteLength - from) >>> 3);
 }
 
-/** Everything from byte `from` to the end. */
+/** Returns a DataView over the memory from byte `from` to the end. */
 export function dataViewOf(memory: SharedArrayBuffer, from = 0): DataView<SharedArrayBuffer> {
   return new DataView(memory, from, memory.byteLength - from);
 }

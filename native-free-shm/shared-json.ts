@@ -12,12 +12,13 @@ const VERSION = 1;
 const LENGTH = 2;
 const TEXT_AT = 64;
 
-/** For a value that is stored in another form. */
+/** Converts a value to and from the form in which it is stored. */
 export interface JsonCodec<T, Stored = unknown> {
   encode(value: T): Stored;
   decode(stored: Stored): T;
 }
 
+/** One thread's access to a value that is stored as JSON in shared memory. Any thread may read and write it. */
 export class SharedJson<T> {
   private readonly words: Int32Array;
   private readonly bytes: Buffer;
@@ -31,12 +32,12 @@ export class SharedJson<T> {
     this.bytes = bufferOf(memory);
   }
 
-  /** Rises with each `write`. */
+  /** A number that rises with each `write`. */
   get version(): number {
     return Atomics.load(this.words, VERSION);
   }
 
-  /** False: the value is too long, and the old one stays. */
+  /** Stores the value for all threads. Returns false, and keeps the old one, if it is too long. */
   write(value: T): boolean {
     const text = Buffer.from(JSON.stringify(this.codec ? this.codec.encode(value) : value));
     if (TEXT_AT + text.length > this.bytes.length) return false;
@@ -48,7 +49,7 @@ export class SharedJson<T> {
     return true;
   }
 
-  /** Null before the first `write`. The caller must not change the value. */
+  /** Returns the value, or null before the first `write`. The caller must not change the value. */
   read(): T | null {
     if (this.version !== this.parsedVersion) this.parse();
     return this.value;

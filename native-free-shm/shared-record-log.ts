@@ -13,14 +13,14 @@
 import { bufferOf } from './shared-bytes.ts';
 import { underWordLock } from './word-lock.ts';
 
-/** Int32 words that the log uses, from `WORDS` on. */
+/** The number of Int32 words that the log uses. */
 export const RECORD_LOG_WORDS = 3;
 const LOCK = 0;
 const GENERATION = 1;
 const END = 2;
 const HEAD_BYTES = 12;
 
-/** Names are latin1. `body` null: empty. */
+/** A record of the log. Its name is latin1, and a null `body` is empty. */
 export interface LogRecord {
   readonly kind: number;
   readonly name: string;
@@ -31,16 +31,17 @@ function recordBytes({ name, body }: LogRecord): number {
   return (HEAD_BYTES + name.length + (body?.length ?? 0) + 3) & ~3;
 }
 
-/** What a thread makes of the log. */
+/** Builds one thread's state from the records of the log. */
 export interface RecordReader {
-  /** `body` is a range of the log: copy what lasts. */
+  /** Applies a record. `body` is a view of the log, so copy what must be kept. */
   apply(kind: number, name: string, body: Buffer): void;
-  /** A new generation begins: forget all records. */
+  /** Forgets all records, because a new generation begins. */
   clear(): void;
-  /** The records that a new generation begins with. Their bodies are not ranges of the log. */
+  /** Returns the records that a new generation begins with. Their bodies are not ranges of the log. */
   lasting(): Iterable<LogRecord>;
 }
 
+/** One thread's access to the log. `change` appends records, and `sync` passes those of other threads to this thread's reader. */
 export class SharedRecordLog {
   private readonly words: Int32Array;
   private readonly log: Buffer;
@@ -68,7 +69,7 @@ export class SharedRecordLog {
 
   /**
    * Appends the records that `decide` returns, and reads them. Other threads see all of them or none. `decide` runs under the lock and sees
-   * all earlier records. False: there is no room, and nothing has changed.
+   * all earlier records. Returns false, and changes nothing, if the log is full.
    */
   change(decide: () => readonly LogRecord[]): boolean {
     return underWordLock(this.words, LOCK, () => {

@@ -28,7 +28,7 @@ export const MAX_SMALL_BYTES = SIZES[CLASS_COUNT - 1];
 export const CLASS_BYTES = new Int32Array(SIZES);
 export const CLASS_GRANULES = CLASS_BYTES.map((bytes) => bytes / GRANULE_BYTES);
 export const CLASS_BLOCKS = CLASS_BYTES.map((bytes) => Math.floor(SLAB_BYTES / bytes));
-/** Class by number of granules, 0 … MAX_SMALL_BYTES / 16. */
+/** The size class for each number of granules, 0 … MAX_SMALL_BYTES / 16. */
 export const CLASS_OF = buildClassOf();
 
 function buildClassOf(): Uint8Array {

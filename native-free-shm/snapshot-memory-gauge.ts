@@ -14,6 +14,7 @@ const BOUND = 1;
 const TIMES = 2;
 const GRANULE_BYTES = 16;
 
+/** Counts the memory of all snapshots in granules of 16 bytes, and calls `onFull` when it grows beyond the bound. */
 export class SnapshotMemoryGauge {
   private readonly words: Int32Array;
   private readonly at: number;
@@ -27,7 +28,7 @@ export class SnapshotMemoryGauge {
     this.onFull = onFull;
   }
 
-  /** Adds granules; negative: removes them. */
+  /** Adds granules, or removes them if the number is negative. */
   add(granules: number): void {
     const { words, at } = this;
     const used = Atomics.add(words, at + USED, granules) + granules;
@@ -39,7 +40,7 @@ export class SnapshotMemoryGauge {
     Atomics.store(this.words, this.at + BOUND, Math.min(Math.ceil(bytes / GRANULE_BYTES), 2 ** 31 - 1));
   }
 
-  /** Is less than three quarters of the bound in use, or is there no bound? */
+  /** Returns true if less than three quarters of the bound is in use, or if there is no bound. */
   hasCapacity(): boolean {
     const bound = Atomics.load(this.words, this.at + BOUND);
     return bound === 0 || Atomics.load(this.words, this.at + USED) < bound * 0.75;
@@ -61,7 +62,7 @@ export class SnapshotMemoryGauge {
 const BOUND_SHARE_OF_DATA = 0.3;
 const MIN_BOUND_BYTES = 64 * 1024 * 1024;
 
-/** `chosenBytes` 0: the bound follows from the size of the data. */
+/** Returns the bound in bytes: `chosenBytes`, or if that is 0, a bound that follows from the size of the data. */
 export function snapshotMemoryBound(chosenBytes: number, dataBytes: number): number {
   return chosenBytes !== 0 ? chosenBytes : Math.max(dataBytes * BOUND_SHARE_OF_DATA, MIN_BOUND_BYTES);
 }

@@ -1,2 +1,2 @@
-/** Tells the processor that this thread spins. Node.js before 24 cannot: there the bare loop spins. */
+/** Tells the processor that this thread spins. Does nothing before Node.js 24, where the bare loop spins. */
 export const spinPause: () => void = typeof Atomics.pause === 'function' ? () => Atomics.pause() : () => {};

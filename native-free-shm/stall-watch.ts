@@ -12,11 +12,12 @@ import { type Latch, MAX_THREAD } from './latch.ts';
 
 const MAX_STEP_MS = 1000;
 
+/** Finds threads that have stopped beating. Call `check` regularly, and ask `stalledFor`. */
 export class StallWatch {
   private readonly latches: readonly Latch[];
   private readonly heartbeats: Heartbeats;
   private readonly mustBeat: (thread: number) => boolean;
-  // by thread number
+  // These arrays are indexed by thread number.
   private readonly watched = new Uint8Array(MAX_THREAD + 1);
   private readonly beats = new Int32Array(MAX_THREAD + 1);
   private readonly stalledMs = new Float64Array(MAX_THREAD + 1);
@@ -24,24 +25,24 @@ export class StallWatch {
   /** The thread with the longest stall at the last check, 0 = none. */
   private longest = 0;
 
-  /** `mustBeat`: does the thread beat regularly, also when it has no work? */
+  /** `mustBeat` tells whether a thread beats regularly, also when it has no work. */
   constructor(latches: readonly Latch[], heartbeats: Heartbeats, mustBeat: (thread: number) => boolean) {
     this.latches = latches;
     this.heartbeats = heartbeats;
     this.mustBeat = mustBeat;
   }
 
-  /** Call at least once a second, with `nowMs` from a clock that does not jump. */
+  /** Updates the stall times. Call it at least once a second, with `nowMs` from a clock that does not jump. */
   check(nowMs: number): void {
     const stepMs = Number.isNaN(this.lastCheckMs) ? 0 : Math.min(nowMs - this.lastCheckMs, MAX_STEP_MS);
     this.lastCheckMs = nowMs;
     this.compare(stepMs);
   }
 
-  /** A thread that has stalled for at least `ms` and still does, 0 = none. */
+  /** Returns a thread that has stalled for at least `ms` and still does, or 0. */
   stalledFor(ms: number): number {
     if (this.stalledMs[this.longest] < ms) return 0;
-    // it may have continued since the last check
+    // It may have continued since the last check.
     this.compare(0);
     return this.stalledMs[this.longest] < ms ? 0 : this.longest;
   }

@@ -13,6 +13,7 @@ const BUCKET_SHIFT = 4;
 const PAGE_BUCKETS_SHIFT = 10;
 const PAGE_BUCKETS_MASK = 1023;
 
+/** Iterates over a hash table in bucket order. Call `start`, then `next` until it returns 0. */
 export class TableWalk {
   /** Number of entries and buckets. */
   count = 0;
@@ -28,7 +29,7 @@ export class TableWalk {
   private word = 0;
   private slot = 0;
 
-  /** `blocks`: not shared with other readers. */
+  /** `blocks` must not be shared with other readers. */
   constructor(blocks: BlockView) {
     this.blocks = blocks;
   }
@@ -52,20 +53,20 @@ export class TableWalk {
     this.hasPages = i32[at + DIRECTORY_PAGES] !== 0;
   }
 
-  /** The bucket of the entries with this hash. */
+  /** Returns the bucket of the entries with this hash. */
   bucketOf(hash: number): number {
     const divided = hash & ((this.mask << 1) | 1);
     return divided < this.buckets ? divided : hash & this.mask;
   }
 
-  /** After `start`: the walk covers this bucket and ends. */
+  /** Limits the walk to this bucket. Call it after `start`. */
   onlyBucket(bucket: number): void {
     this.bucket = bucket - 1;
     this.endBucket = Math.min(bucket + 1, this.buckets);
     this.block = 0;
   }
 
-  /** The next entry, 0 = end. */
+  /** Returns the next entry, or 0 at the end. */
   next(): number {
     const blocks = this.blocks;
     for (;;) {
@@ -73,7 +74,7 @@ export class TableWalk {
       blocks.open(this.block);
       const { i32 } = blocks;
       const at = (blocks.byte >> 2) + this.word;
-      // entries fill a bucket from the front
+      // Entries fill a bucket from the front.
       const entry = this.slot < SLOTS ? i32[at + HANDLES + this.slot] : 0;
       if (entry !== 0) {
         this.slot++;

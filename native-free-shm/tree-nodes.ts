@@ -24,7 +24,7 @@ export const LEAF_CAPACITY = 62;
 export const LEAF_HALF = 31;
 export const LEAF_MERGE = 46;
 export const LEAF_BYTES = 768;
-/** Rooms of a single leaf: blocks of 64, 160, 384 and 768 bytes. */
+/** The capacities of a single leaf: blocks of 64, 160, 384 and 768 bytes. */
 export const FIRST_CAPACITY = 4;
 export const SECOND_CAPACITY = 12;
 export const THIRD_CAPACITY = 30;
@@ -52,7 +52,7 @@ export const TREE_ROOT_FIELDS: readonly LayoutField[] = [
 
 /** Orders elements with equal keys. The owner sets the probe before the call. */
 export interface TieBreak {
-  /** < 0: `entry` comes before the probe; 0: it is the probed element; > 0: it comes after. */
+  /** Returns a negative number if `entry` comes before the probe, 0 if it is the probed element, and a positive number if it comes after. */
   compare(entry: number): number;
 }
 
@@ -66,7 +66,7 @@ export class TreeNodes {
   protected readonly pathAt = new Int32Array(MAX_HEIGHT);
   protected depth = 0;
   protected before = 0;
-  /** Set by `readFirst`. */
+  /** The first element of a node, set by `readFirst`. */
   private firstKey = 0;
   private firstEntry = 0;
 
@@ -90,7 +90,7 @@ export class TreeNodes {
       const at = (node & OFFSET_MASK) << 2;
       const keys = f64[node >>> 26];
       const keysAt = (at >> 1) + HEADER_F64;
-      // the last child whose first element is not after the probe, else the first child
+      // Find the last child whose first element is not after the probe, or else the first child.
       let low = 1;
       let high = words[at + FILLED];
       while (low < high) {
@@ -132,7 +132,7 @@ export class TreeNodes {
     return node;
   }
 
-  /** Number of elements of the leaf before (key, probe); `after`: before or equal. */
+  /** Returns the number of elements of the leaf before (key, probe). If `after` is true, an equal element counts, too. */
   protected placeIn(leaf: number, key: number, after: boolean): number {
     const words = this.i32[leaf >>> 26];
     const at = (leaf & OFFSET_MASK) << 2;
@@ -172,7 +172,7 @@ export class TreeNodes {
     }
   }
 
-  /** The path's child at `depth` has a new first element: updates its node and, where necessary, those above. */
+  /** Records the new first element of the path's child at `depth` in its node and, where necessary, in those above. */
   protected setFirsts(depth: number, key: number, entry: number): void {
     const { arena, i32, f64, pathNode, pathAt } = this;
     for (; depth >= 0; depth--) {
@@ -239,7 +239,7 @@ export class TreeNodes {
     toWords[toAt + FILLED] = slot;
   }
 
-  /** Inserts `child`, `height` levels above the leaves, into a node with room whose change is announced. */
+  /** Inserts `child`, `height` levels above the leaves, into a node with a free slot. The caller has announced the change. */
   protected putChild(node: number, slot: number, child: number, height: number): void {
     const words = this.i32[node >>> 26];
     const at = (node & OFFSET_MASK) << 2;
@@ -323,7 +323,7 @@ export class TreeNodes {
     }
   }
 
-  /** Filled slots of the children `slot` and `slot` + 1 together; Infinity if the second does not exist. */
+  /** Returns the filled slots of the children `slot` and `slot` + 1 together, or Infinity if the second does not exist. */
   protected filledBoth(parent: number, slot: number): number {
     const words = this.i32[parent >>> 26];
     const at = (parent & OFFSET_MASK) << 2;

@@ -8,6 +8,7 @@ const CAPACITY = 1;
 const NEXT = 3;
 const HEADER_WORDS = 4;
 
+/** Iterates over a tree in ascending order. Call `start`, then `next` until it returns 0. */
 export class TreeWalk {
   /** Number of elements. */
   count = 0;
@@ -17,7 +18,7 @@ export class TreeWalk {
   private leaf = 0;
   private index = 0;
 
-  /** `blocks`: not shared with other readers. */
+  /** `blocks` must not be shared with other readers. */
   constructor(blocks: BlockView) {
     this.blocks = blocks;
   }
@@ -34,7 +35,7 @@ export class TreeWalk {
     this.leaf = this.blocks.i32[at + FIRST_LEAF];
   }
 
-  /** The next entry, 0 = end. */
+  /** Returns the next entry, or 0 at the end. */
   next(): number {
     const blocks = this.blocks;
     while (this.leaf !== 0) {

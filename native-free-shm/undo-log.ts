@@ -4,7 +4,7 @@
  *
  *   begin ──► allocations are noted, blocks that change are copied, blocks that are released are held ──► keep, or undo
  *
- *   notes    by number:  handle | state: FRESH, OLD, HELD, LINE | place and length of the old bytes | those of the line | slot
+ *   notes    by number:  handle | state: FRESH, OLD, HELD, LINE | offset and length of the old bytes | those of the line | slot
  *   slots    hash table: handle → number + 1; open addressing
  *   copies   old bytes, one after the other; those of long blocks have their own buffers
  *
@@ -36,6 +36,7 @@ const LONG_BYTES = 64 * 1024;
 const KEPT_NOTES = 1 << 14;
 const KEPT_COPIES = 1 << 20;
 
+/** Records the changes to an arena from `begin` on, so that `undo` can revert them. The latch must be held until `keep` or `undo`. */
 export class UndoLog implements CaptureSink {
   private readonly arena: Arena;
   private sinkBefore: CaptureSink | null = null;
@@ -60,7 +61,7 @@ export class UndoLog implements CaptureSink {
     this.makeCopies(FIRST_COPIES);
   }
 
-  /** Changes can be undone from now on. */
+  /** Starts recording, so that changes from now on can be undone. */
   begin(): void {
     const { arena } = this;
     this.sinkBefore = arena.captureSink;
@@ -105,7 +106,7 @@ export class UndoLog implements CaptureSink {
     this.copies.copy(this.arena.buf[handle >>> 26], (handle & OFFSET_MASK) << 4, place, place + bytes);
   }
 
-  /** The accounts have them already, or are restored by the caller. */
+  /** Releases the blocks with this state without charging an account: the accounts have the releases already, or the caller restores them. */
   private releaseAll(state: number): void {
     const { accounts } = this.arena;
     this.arena.accounts = null;
@@ -127,7 +128,7 @@ export class UndoLog implements CaptureSink {
 
   // ---- notes
 
-  /** Room for `notes` notes; existing ones stay. */
+  /** Resizes the arrays for `notes` notes, and keeps the existing ones. */
   private ensureCapacity(notes: number): void {
     const { count, handles, states, places, lengths, linePlaces, lineLengths } = this;
     this.handles = new Int32Array(notes);
@@ -149,7 +150,7 @@ export class UndoLog implements CaptureSink {
     }
   }
 
-  /** The slot of the handle, or the empty slot where it belongs. */
+  /** Returns the slot of the handle, or the empty slot where it belongs. */
   private slotFor(handle: number): number {
     const { slots, handles } = this;
     const mask = slots.length - 1;
@@ -163,7 +164,7 @@ export class UndoLog implements CaptureSink {
     return this.slots[slot] === 0 ? 0 : this.states[this.slots[slot] - 1];
   }
 
-  /** The number of the handle's note; creates one without a state if there is none. */
+  /** Returns the number of the handle's note. Creates one without a state if there is none. */
   private noteOf(handle: number): number {
     let slot = this.slotFor(handle);
     if (this.slots[slot] !== 0) return this.slots[slot] - 1;
@@ -186,7 +187,7 @@ export class UndoLog implements CaptureSink {
     this.copyWords = new Int32Array(this.copies.buffer);
   }
 
-  /** Copies `bytes` bytes from `handle` on, a multiple of 16; returns their place in `copies`. */
+  /** Copies `bytes` bytes from `handle` on, a multiple of 16; returns their offset in `copies`. */
   private copy(buf: Buffer, handle: number, bytes: number): number {
     const place = this.copied;
     if (place + bytes > this.copies.length) {
@@ -200,7 +201,7 @@ export class UndoLog implements CaptureSink {
       buf.copy(this.copies, place, start, start + bytes);
       return place;
     }
-    // Buffer.copy creates views, which cost more than copying a few words
+    // Buffer.copy creates views, which cost more than copying a few words.
     const { copyWords } = this;
     const words = this.arena.i32[handle >>> 26];
     const from = (handle & OFFSET_MASK) << 2;
@@ -220,7 +221,7 @@ export class UndoLog implements CaptureSink {
   // ---- CaptureSink
 
   allocated(handle: number): void {
-    // noteOf first: it may replace the arrays
+    // Call noteOf first: it may replace the arrays.
     const note = this.noteOf(handle);
     this.states[note] |= FRESH;
     this.snapshot?.allocated(handle);

@@ -14,10 +14,10 @@ const AWAITED = 2;
 /** A waiting thread tries again after this time, in case a wake-up was missed. */
 const NAP_MS = 1;
 
-/** Attempts before the thread sleeps: about the length of one section. */
+/** The number of attempts before the thread sleeps. They take about as long as one section. */
 const SPINS = 200;
 
-/** Takes the lock in words[index]. For frequent sections, which should not create a closure; they must not throw. */
+/** Takes the lock in words[index]. Use it for frequent sections, which should not create a closure. They must not throw. */
 export function lockWord(words: Int32Array, index: number): void {
   for (let spins = 0; spins < SPINS; spins++) {
     if (Atomics.compareExchange(words, index, FREE, HELD) === FREE) return;
@@ -28,7 +28,7 @@ export function lockWord(words: Int32Array, index: number): void {
 
 /** Releases the lock. */
 export function unlockWord(words: Int32Array, index: number): void {
-  // a notify costs more than most sections
+  // A notify costs more than most sections.
   if (Atomics.exchange(words, index, FREE) === AWAITED) Atomics.notify(words, index, 1);
 }
 

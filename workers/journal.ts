@@ -1,6 +1,6 @@
 /**
- * The journal thread: runs the committer when its doorbell rings, and ends on request. It blocks in fsync, so it has no event loop; it
- * reports to the acceptor by messages (JournalReport).
+ * The journal thread: runs the committer when it is woken, and ends on request. It blocks in fsync, so it has no event loop; it reports to
+ * the acceptor by messages (JournalReport).
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import { Doorbell } from '../native-free-shm/doorbell.ts';
@@ -14,13 +14,13 @@ export interface JournalThreadData {
   journal: JournalMemory;
   /** Doorbells by thread number, `stride` Int32 words apart, the first at word `first`. */
   doorbells: { memory: SharedArrayBuffer; first: number; stride: number; threads: number };
-  /** For LATENCY: the event log, the numeric settings, and the index of the threshold among them. */
+  /** What LATENCY needs: the event log, the numeric settings, and the index of the threshold among them. */
   latency?: { events: SharedArrayBuffer; numbers: SharedArrayBuffer; threshold: number };
 }
 
 const { journal, doorbells, latency } = workerData as JournalThreadData;
 
-/** Records slow syncs for LATENCY. */
+/** Returns a function that records slow syncs for LATENCY. */
 function latencyNoter(to: NonNullable<JournalThreadData['latency']>): (ms: number) => void {
   const numbers = new Float64Array(to.numbers);
   const events = new LatencyEvents(to.events);

@@ -6,7 +6,7 @@ import { runLane } from '../src/storage/journal/sync-lanes.ts';
 
 export interface SyncLaneData {
   journal: JournalMemory;
-  /** 0..journal.lanes-1 */
+  /** The number of the lane, from 0 to journal.lanes - 1. */
   lane: number;
 }
 

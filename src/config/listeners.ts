@@ -6,10 +6,11 @@ export interface ListenerInfo {
   number: number;
   name: 'tcp' | 'unix' | 'tls' | 'http';
   bind: string[];
-  /** 0: a Unix socket. */
+  /** The port, or 0 for a Unix socket. */
   port: number;
 }
 
+/** Returns the listeners that are turned on, that is, those with a port or a socket path. */
 export function listenersOf(settings: SettingsStore): ListenerInfo[] {
   const bind = settings.text('bind').split(' ');
   const path = settings.text('unixsocket');
@@ -22,12 +23,12 @@ export function listenersOf(settings: SettingsStore): ListenerInfo[] {
   return all.filter(({ name, port }) => (name === 'unix' ? path !== '' : port !== 0));
 }
 
-/** The port that INFO and the log name. */
+/** Returns the port that INFO and the log name. */
 export function mainPort(settings: SettingsStore): number {
   return settings.number('port') || settings.number('tls-port');
 }
 
-/** The error if the server's mode needs a port that is turned off, or null. The start and CONFIG SET both ask this. */
+/** Returns the error if the server's mode needs a port that is turned off, or null. The start and CONFIG SET both ask this. */
 export function missingPortError(settings: SettingsStore): string | null {
   if (settings.flag('cluster-ports') && mainPort(settings) === 0)
     return 'The setting cluster-ports needs port or tls-port';

@@ -1,9 +1,9 @@
 /** Finds what a mistyped word was meant to be. */
 
-/** The most similar one of `words`, or null if none is similar. */
+/** Returns the most similar one of `words`, or null if none is similar. */
 export function nearestWord(typed: string, words: Iterable<string>): string | null {
   let nearest: string | null = null;
-  // a third of the letters may be wrong
+  // A third of the letters may be wrong.
   let min = Math.floor(typed.length / 3) + 1;
   for (const word of words) {
     const changes = editDistance(typed, word);
@@ -14,7 +14,7 @@ export function nearestWord(typed: string, words: Iterable<string>): string | nu
   return nearest;
 }
 
-/** How many letters must be added, removed, replaced, or swapped with the next one. */
+/** Returns how many letters must be added, removed, replaced, or swapped with the next one. */
 function editDistance(a: string, b: string): number {
   let beforeLast: number[] = [];
   let last = Array.from({ length: b.length + 1 }, (_, i) => i);

@@ -7,7 +7,7 @@ export interface SettingOptions {
   readonly alias?: string;
   /** Default of a server without a configuration file, if it differs. */
   readonly defaultWithoutFile?: string;
-  /** Something reads it. All other settings are accepted and shown only, and the log names those that differ from the default. */
+  /** True if something reads it. All other settings are accepted and shown only, and the log names those that differ from the default. */
   readonly implemented?: boolean;
   /** CONFIG SET refuses it ("immutable"). */
   readonly atStart?: boolean;
@@ -62,7 +62,7 @@ export function parseAlone({ codec, defaultValue }: Pick<Setting, 'codec' | 'def
   return codec.parse(valueWords(codec, value), { ...NO_CONTEXT, previous: defaultValue });
 }
 
-/** A setting with its own codec. `defaultText` is the default as a configuration file would have it. */
+/** Defines a setting with its own codec. `defaultText` is the default as a configuration file would have it. */
 export function custom<const N extends string>(
   name: N,
   codec: Codec,
@@ -81,7 +81,7 @@ export function custom<const N extends string>(
   return { ...options, name, codec, defaultValue, defaultWithoutFile, text };
 }
 
-/** Why a valid value is refused: it needs a missing feature. Null: it is accepted. */
+/** Returns why a valid value is refused if it needs a missing feature, or null if it is accepted. */
 export function missingFeatureOf({ missingFeature, defaultValue }: Setting, value: SettingValue): string | null {
   return missingFeature === undefined || value === defaultValue ? null : `this version has no ${missingFeature}`;
 }
@@ -97,7 +97,7 @@ export function yesNo<const N extends string>(
   return custom(name, YES_NO, defaultText, text, options);
 }
 
-/** One of `words`. `synonyms` maps a word to the one that is shown instead. */
+/** Defines a setting that is one of `words`. `synonyms` maps a word to the one that is shown instead. */
 export function choice<const N extends string>(
   name: N,
   words: readonly string[],
@@ -119,7 +119,7 @@ interface NumberOptions extends SettingOptions {
   clamp?: [number, number];
 }
 
-/** An integer from `min` to `max`. */
+/** Defines an integer setting from `min` to `max`. */
 export function integer<const N extends string>(
   name: N,
   defaultNumber: number,
@@ -132,7 +132,7 @@ export function integer<const N extends string>(
   return custom(name, new IntegerCodec(range), String(defaultNumber), text, options);
 }
 
-/** A number of bytes, with or without a unit: 1000, 64mb. */
+/** Defines a setting that is a number of bytes, with or without a unit: 1000, 64mb. */
 export function size<const N extends string>(
   name: N,
   defaultText: string,
@@ -146,7 +146,7 @@ export function size<const N extends string>(
 }
 
 interface TextOptions extends SettingOptions {
-  /** The empty text is an ordinary value. Otherwise it means "not set", and CONFIG REWRITE drops the line. */
+  /** If set, the empty text is an ordinary value. Otherwise it means "not set", and CONFIG REWRITE drops the line. */
   mayBeEmpty?: boolean;
   /** Returns why the value is refused, or null. */
   check?: (value: string) => string | null;

@@ -10,7 +10,7 @@ function checkNodeName(value: string): string | null {
   return /^[A-Za-z0-9./_-]{0,127}$/.test(value) ? null : 'Announced human node name contained invalid character';
 }
 
-/** The acceptor publishes the addresses of the nodes when it has looked at its sockets. */
+/** The acceptor publishes the addresses of the nodes when it has checked its sockets. */
 const ANNOUNCED = { opensSockets: true };
 
 export const CLUSTER_SETTINGS = [

@@ -9,7 +9,7 @@ function isEmptyList(words: string[]): boolean {
   return words.length === 0 || (words.length === 1 && words[0] === '');
 }
 
-/** "seconds changes" pairs. In a file the first line replaces the default, further lines add pairs, and "" empties the list. */
+/** Parses "seconds changes" pairs. In a file the first line replaces the default, further lines add pairs, and "" empties the list. */
 export class SavePointsCodec extends WordsCodec {
   readonly accepts = 'pairs of seconds and changes, or ""';
   parse(words: string[], context: ParseContext): string | Refusal {
@@ -40,7 +40,7 @@ const OUTPUT_SYNONYMS: Record<string, string> = { replica: 'slave' };
 /** Numbers for each class: hard limit in bytes, soft limit in bytes, soft limit in seconds. */
 export const OUTPUT_LIMIT_NUMBERS = 3;
 
-/** "class hard soft seconds" groups. Other classes keep their limits. */
+/** Parses "class hard soft seconds" groups. Other classes keep their limits. */
 export class OutputLimitsCodec extends WordsCodec {
   override readonly numberCount = OUTPUT_CLASSES.length * OUTPUT_LIMIT_NUMBERS;
   readonly accepts = '(normal | replica | pubsub) hard-limit soft-limit soft-seconds, once or several times';
@@ -149,7 +149,7 @@ export class MasterCodec extends WordsCodec {
   }
 }
 
-/** Percentiles with at most six decimals. */
+/** Parses percentiles with at most six decimals. */
 export class PercentilesCodec extends WordsCodec {
   readonly accepts = 'numbers 0..100, or ""';
   parse(words: string[]): string | Refusal {
@@ -172,7 +172,7 @@ export class PercentilesCodec extends WordsCodec {
 
 const SYNC_POLICIES = ['everysec', 'always', 'no'];
 
-/** "shard policy" pairs. Repeated lines in a file add pairs; "" empties the list. */
+/** Parses "shard policy" pairs. Repeated lines in a file add pairs; "" empties the list. */
 export class ShardPoliciesCodec extends WordsCodec {
   readonly accepts = `pairs of a shard number and ${SYNC_POLICIES.join(' | ')}, or ""`;
   parse(words: string[], context: ParseContext): string | Refusal {

@@ -3,9 +3,9 @@ import type { ParseContext, RewriteLine, SettingValue } from './settings-codec.t
 import { Refusal, WordsCodec } from './settings-codec.ts';
 import { parseMemory, quoteWord } from './settings-words.ts';
 
-/** RULES_TEXT_BYTES in src/storage/shard/shared-memory.ts. */
+/** The same as RULES_TEXT_BYTES in src/storage/shard/shared-memory.ts. */
 const MAX_BYTES = 4092;
-/** MAX_RULES in src/storage/keyspace/key-accounts.ts. */
+/** The same as MAX_RULES in src/storage/keyspace/key-accounts.ts. */
 const MAX_MEMORY_RULES = 30;
 const WRONG_COUNT = 'wrong number of arguments';
 const DURABILITIES = ['none', 'everysec', 'always'];
@@ -24,14 +24,14 @@ export const EVICTION_POLICIES = [
 /** The policy of a memory rule that names none. */
 const GENERAL_POLICY = 'maxmemory-policy';
 
-/** Rules in order, each with the same number of words. Repeated lines in a file add rules. */
+/** Parses an ordered list of rules, each with the same number of words. Repeated lines in a file add rules. */
 abstract class RulesCodec extends WordsCodec {
   protected abstract readonly wordsPerRule: number;
 
-  /** The rule that begins with word `at` of a setting, or why it is wrong. */
+  /** Returns the rule that begins with word `at` of a setting, or why it is wrong. */
   protected abstract ruleAt(words: string[], at: number): string[] | Refusal;
 
-  /** How many of the words belong to the rule that begins with word `at`. */
+  /** Returns how many of the words belong to the rule that begins with word `at`. */
   protected abstract lengthAt(words: string[], at: number): number;
 
   parse(words: string[], context: ParseContext): string | Refusal {
@@ -60,7 +60,7 @@ abstract class RulesCodec extends WordsCodec {
   }
 }
 
-/** Key pattern and policy of the journal. */
+/** Parses rules that have a key pattern and a sync policy of the journal. */
 export class DurabilityRulesCodec extends RulesCodec {
   readonly accepts = `pairs of a pattern or db:<number> and ${DURABILITIES.join(' | ')}, or ""`;
   protected readonly wordsPerRule = 2;
@@ -76,7 +76,7 @@ export class DurabilityRulesCodec extends RulesCodec {
   }
 }
 
-/** Key pattern, bytes, and perhaps an eviction policy. The stored text always has one. */
+/** Parses rules that have a key pattern, a size and perhaps an eviction policy. The stored text always has a policy. */
 export class MemoryRulesCodec extends RulesCodec {
   readonly accepts =
     'a pattern or db:<number>, then a size, then a policy of maxmemory-policy if it differs; once or several times, or ""';
@@ -101,16 +101,16 @@ export class MemoryRulesCodec extends RulesCodec {
 }
 
 const UNIT_MS: Record<string, number> = { ms: 1, '': 1000, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
-/** In force, each history rule also has the time since when it holds. */
+/** The extra bytes of a history rule that is in force, for the time since which it holds. */
 const START_TIME_BYTES = 16;
 
-/** Milliseconds of a text such as `90s` or `2h`; null: it is no positive duration. */
+/** Returns the milliseconds of a text such as `90s` or `2h`, or null if it is not a positive duration. */
 export function parseDuration(text: string): number | null {
   const parts = /^([1-9]\d{0,6})(ms|s|m|h|d|)$/.exec(text);
   return parts === null ? null : Number(parts[1]) * UNIT_MS[parts[2]];
 }
 
-/** Key pattern and duration. */
+/** Parses rules that have a key pattern and a duration. */
 export class HistoryRulesCodec extends RulesCodec {
   readonly accepts = 'pairs of a pattern or db:<number> and a duration in ms, s, m, h or d, or ""';
   protected readonly wordsPerRule = 2;

@@ -3,14 +3,14 @@ import type { ParseContext, RewriteLine, SettingValue } from './settings-codec.t
 import { Refusal, WordsCodec } from './settings-codec.ts';
 import { joinWords, quoteWord, splitWords } from './settings-words.ts';
 
-/** After the start, the words are those of a value that was parsed already. */
+/** Joins the words unchecked. After the start, they are those of a value that was parsed already. */
 function alreadyParsed(words: string[]): string {
   return words.join(' ');
 }
 
 const BAD_LINE = 'Bad directive or wrong number of arguments';
 
-/** Pairs of a command and its new name; "" disables the command. Each line adds a pair. */
+/** Parses pairs of a command and its new name; "" disables the command. Each line adds a pair. */
 export class RenamesCodec extends WordsCodec {
   readonly accepts = 'a command and its new name, "" for none; once or several times';
   parse(words: string[], context: ParseContext): string | Refusal {
@@ -30,7 +30,7 @@ export function renamedCommands(value: string): [name: string, newName: string][
   return Array.from({ length: words.length / 2 }, (_, i) => [words[2 * i], words[2 * i + 1]]);
 }
 
-/** ACL users: a line for each, with its name and its rules, quoted as in a configuration file. */
+/** Parses ACL users: a line for each, with its name and its rules, quoted as in a configuration file. */
 export class UsersCodec extends WordsCodec {
   readonly accepts = 'a user and its rules; once for each user';
   parse(words: string[], context: ParseContext): string | Refusal {

@@ -17,24 +17,24 @@ export class Refusal {
 export interface ParseContext {
   /** The old value. Settings with several parts (client-output-buffer-limit) keep the parts that a line does not name. */
   previous: SettingValue;
-  /** The file and options of the start are read: repeated lines add to a list. */
+  /** True while the file and the options of the start are read. Then repeated lines add to a list. */
   starting: boolean;
-  /** First line of this setting at this start: it replaces the default. */
+  /** True for the first line of this setting at this start, which replaces the default. */
   first: boolean;
-  /** Absolute path of a directory, relative to `base`; null if it does not exist. */
+  /** Returns the absolute path of a directory that is given relative to `base`, or null if it does not exist. */
   directory(base: string, path: string): string | null;
 }
 
 /** A line for CONFIG REWRITE. */
 export interface RewriteLine {
   words: string;
-  /** Write it even if the file has no line for the setting. */
+  /** True if the line is written even if the file has no line for the setting. */
   force: boolean;
 }
 
 export interface Codec {
   readonly kind: 'number' | 'text';
-  /** False: the value is exactly one word. */
+  /** False if the value is exactly one word. */
   readonly manyWords: boolean;
   /** How many numbers `writeNumbers` writes. */
   readonly numberCount: number;
@@ -42,7 +42,7 @@ export interface Codec {
   readonly accepts: string;
   parse(words: string[], context: ParseContext): SettingValue | Refusal;
   format(value: SettingValue): string;
-  /** The lines for a file, without the name. Empty: the file needs no line. */
+  /** Returns the lines for a file, without the name. The list is empty if the file needs no line. */
   rewrite(value: SettingValue, defaultValue: SettingValue): RewriteLine[];
   /** Writes the numbers of a text into the store, for hot code. */
   writeNumbers(value: SettingValue, into: Float64Array, at: number): void;
@@ -61,6 +61,7 @@ abstract class NumberCodec implements Codec {
   writeNumbers(): void {}
 }
 
+/** Parses `yes` to 1 and `no` to 0, in any case. */
 export class YesNoCodec extends NumberCodec {
   readonly accepts = 'yes | no';
   parse(words: string[]): number | Refusal {
@@ -74,7 +75,7 @@ export class YesNoCodec extends NumberCodec {
   }
 }
 
-/** One word of a list. The value is its index. */
+/** Parses one word of a list. The value is its index. */
 export class EnumCodec extends NumberCodec {
   readonly words: readonly string[];
   readonly #synonyms: Readonly<Record<string, string>>;
@@ -97,7 +98,7 @@ export class EnumCodec extends NumberCodec {
   }
 }
 
-/** Several words of a list. Bit i of the value is word i; `none` is the word for 0. */
+/** Parses several words of a list. Bit i of the value is word i; `none` is the word for 0. */
 export class FlagsCodec extends NumberCodec {
   override readonly manyWords = true;
   readonly accepts: string;
@@ -113,7 +114,7 @@ export class FlagsCodec extends NumberCodec {
   }
   parse(words: string[]): number | Refusal {
     let bits = 0;
-    // one quoted word can hold several
+    // One quoted word can hold several.
     const given = words.length === 1 ? words[0].split(' ') : words;
     for (const word of given.length === 0 ? [''] : given) {
       const lowered = word.toLowerCase();
@@ -140,14 +141,14 @@ export type IntegerForm = 'integer' | 'memory' | 'octal' | 'memory or percent';
 export interface IntegerRange {
   min: bigint;
   max: bigint;
-  /** Redis compares it as an unsigned number: -1 is very large. */
+  /** True if Redis compares it as an unsigned number, so that -1 is very large. */
   unsigned?: boolean;
   form?: IntegerForm;
   /** Accepts values outside of this range, and replaces them by its nearest limit. */
   clamp?: [number, number];
 }
 
-/** Integers, sizes in bytes, octal numbers, and sizes or percentages (which are negative values). */
+/** Parses integers, sizes in bytes, octal numbers, and sizes or percentages (which are negative values). */
 export class IntegerCodec extends NumberCodec {
   readonly #range: IntegerRange;
   readonly #form: IntegerForm;
@@ -203,7 +204,7 @@ export class IntegerCodec extends NumberCodec {
     const isSize = this.#form === 'memory' || (this.#form === 'memory or percent' && (value as number) >= 0);
     return [{ words: isSize ? memoryText(this.#exact(value as number)) : this.format(value), force }];
   }
-  /** A double cannot hold the 64-bit limits. The next higher double means the limit. */
+  /** Converts a value to a bigint. A double cannot hold the 64-bit limits, so the next higher double stands for the limit. */
   #exact(value: number): bigint {
     const exact = BigInt(value);
     return exact > this.#range.max ? this.#range.max : exact;
@@ -223,11 +224,11 @@ export abstract class WordsCodec implements Codec {
   writeNumbers(_value: SettingValue, _into: Float64Array, _at: number): void {}
 }
 
-/** Any text. */
+/** Parses any text. */
 export class TextCodec extends WordsCodec {
   override readonly manyWords = false;
   readonly accepts = 'text';
-  /** CONFIG REWRITE drops the line of an empty text. */
+  /** True if CONFIG REWRITE drops the line of an empty text. */
   readonly #emptyIsUnset: boolean;
   readonly #check: ((value: string) => string | null) | undefined;
   constructor(emptyIsUnset: boolean, check?: (value: string) => string | null) {
@@ -246,7 +247,7 @@ export class TextCodec extends WordsCodec {
   }
 }
 
-/** An existing directory, as an absolute path. */
+/** Parses the path of an existing directory, and makes it absolute. */
 export class DirectoryCodec extends WordsCodec {
   override readonly manyWords = false;
   readonly accepts = 'path of a directory';

@@ -11,14 +11,14 @@ import { settingByName, settingNames } from './settings-table.ts';
 
 /** What CONFIG SET needs from the server. */
 export interface ConfigSetContext {
-  /** The client is on this machine: for enable-protected-configs local. */
+  /** True if the client is on this machine. It matters for `enable-protected-configs local`. */
   localClient: boolean;
   loading: boolean;
-  /** Real path of a directory, relative to `base`; null if it does not exist. */
+  /** Returns the real path of a directory that is given relative to `base`, or null if it does not exist. */
   directory(base: string, path: string): string | null;
   /** Applies changes that are already in the store. Returns null, or why that is impossible. `undo` is for a failure that shows later. */
   apply(names: readonly string[], undo: () => void): string | null;
-  /** Called at last if the server has to listen elsewhere, or change its workers. `undo` restores all old values: for the case that it cannot. */
+  /** Asks the acceptor, as the last step, to listen elsewhere or to change the workers. `undo` restores all old values if it cannot. */
   askAcceptor(kind: 'listen' | 'resize', undo: () => void): void;
 }
 
@@ -32,12 +32,12 @@ function configurable(name: string): KnownSetting | undefined {
 /** One pair of a CONFIG SET. */
 interface Wanted {
   setting: KnownSetting;
-  /** As the client wrote it, in lower case; may be an alias. */
+  /** The name that the client wrote, in lower case. It may be an alias. */
   name: string;
   words: string[];
 }
 
-/** globMatch of src/storage/keyspace/glob.ts. Imports from there are not allowed, so the caller passes it. */
+/** The type of globMatch (src/storage/keyspace/glob.ts). Imports from there are not allowed, so the caller passes it. */
 export type GlobMatch = (
   pattern: Uint8Array,
   ps: number,
@@ -48,7 +48,7 @@ export type GlobMatch = (
   nocase: boolean,
 ) => boolean;
 
-/** Names and values that match any pattern, in the order of the patterns and of the table. Names without wildcards return as written. */
+/** Returns the names and values that match any pattern, in the order of the patterns and of the table. A name without wildcards stays as written. */
 export function configGet(store: SettingsStore, patterns: readonly string[], globMatch: GlobMatch): [string, string][] {
   const found = new Map<string, [string, string]>();
   const show = (setting: KnownSetting, shownName: string): void => {
@@ -72,7 +72,7 @@ export function configGet(store: SettingsStore, patterns: readonly string[], glo
   return [...found.values()];
 }
 
-/** The error of a CONFIG SET. */
+/** Returns the error text of a CONFIG SET. */
 export function failed(name: string, reason: string): string {
   return `ERR CONFIG SET failed (possibly related to argument '${name}') - ${reason}`;
 }
@@ -118,7 +118,7 @@ export function configSet(
   return applyAll(store, before, names, context);
 }
 
-/** Why a valid value is refused, or null. */
+/** Returns why a valid value is refused, or null. */
 function refusalOf(store: SettingsStore, setting: KnownSetting, value: SettingValue): string | null {
   const { name } = setting;
   const isFixed = store.flag('raft') && FIXED_WITH_RAFT.includes(name) && value !== store.value(name);
@@ -171,17 +171,17 @@ function applyAll(
   return null;
 }
 
-/** Does CONFIG SET answer when the server listens elsewhere? */
+/** Returns true if CONFIG SET of this setting answers only when the server's sockets follow the new value. */
 export function opensSockets(name: string): boolean {
   return settingByName(name)?.opensSockets === true;
 }
 
-/** True if nothing reads this setting, so that a change has no effect. */
+/** Returns true if nothing reads this setting, so that a change has no effect. */
 export function hasNoEffect(name: string): boolean {
   return settingByName(name)?.implemented !== true;
 }
 
-/** Must logs hide the value of this setting? */
+/** Returns true if logs must hide the value of this setting. */
 export function isSecretSetting(name: string): boolean {
   return settingByName(name)?.isSecret === true;
 }

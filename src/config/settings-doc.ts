@@ -23,7 +23,7 @@ const PREAMBLE = `# skein.conf: all settings of Skein with their defaults.
 function wrapComment(text: string): string {
   const lines: string[] = [];
   let line = '#';
-  // "0 = never" stays on one line
+  // A phrase such as "0 = never" stays on one line.
   for (const word of text.split(/(?<! =) (?!=)/)) {
     if (line.length + 1 + word.length > WIDTH) {
       lines.push(line);
@@ -48,12 +48,12 @@ function describe(setting: Setting): string {
   if (defaultWithoutFile !== undefined)
     lines.push(wrapComment(`Default without a configuration file: ${codec.format(defaultWithoutFile)}`));
   const settings = codec.rewrite(defaultValue, defaultValue).map(({ words }) => `${name} ${words}`);
-  // no line can say "not set"
+  // No line can say "not set", so such a setting is shown as a comment.
   const shown = settings.length === 0 ? [`# ${name} ${codec.format(defaultValue)}`.trimEnd()] : settings;
   return [...lines, ...shown].join('\n');
 }
 
-/** The text of skein.conf. A server that reads it has Redis's defaults. */
+/** Returns the text of skein.conf. A server that reads it has Redis's defaults. */
 export function settingsDocument(): string {
   const parts = [PREAMBLE];
   for (const { title, settings } of SETTING_THEMES) {

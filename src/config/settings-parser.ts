@@ -13,12 +13,12 @@ import { fileText, fromByteString, quoteWord, splitWords, toByteString, trimLine
 
 /** The file system, as far as the parser needs it. */
 export interface SettingsSources {
-  /** Throws like fs.readFileSync. */
+  /** Returns the bytes of a file. Throws like fs.readFileSync. */
   readFile(path: string): Uint8Array;
   readStdin(): Uint8Array;
-  /** Files that match a shell pattern, sorted. */
+  /** Returns the files that match a shell pattern, sorted. */
   listFiles(pattern: string): string[];
-  /** Real path of a directory; null if it does not exist. */
+  /** Returns the real path of a directory, or null if it does not exist. */
   directory(absolutePath: string): string | null;
   /** Working directory of the process. */
   cwd: string;
@@ -38,7 +38,7 @@ export interface LoadedSettings {
 export class SettingsError extends Error {}
 
 interface CommandLine {
-  /** As written, or ''. */
+  /** The path as it was written, or ''. */
   configFile: string;
   stdin: boolean;
   /** The options as lines of a configuration file. */
@@ -49,12 +49,12 @@ function isOption(arg: string): boolean {
   return arg.startsWith('--');
 }
 
-/** `args`: without node and the script. */
+/** Splits the command line into the configuration file and the options. `args` are without node and the script. */
 export function parseCommandLine(args: readonly string[]): CommandLine {
   const line: CommandLine = { configFile: '', stdin: false, options: '' };
   let i = 0;
   if (args.length > 0 && !args[0].startsWith('-')) line.configFile = args[i++];
-  // the argument after a name alone is its value, even if it begins with --
+  // The argument after a name alone is its value, even if it begins with --.
   let nameMayFollow = true;
   for (; i < args.length; i++) {
     const arg = toByteString(args[i]);
@@ -66,7 +66,7 @@ export function parseCommandLine(args: readonly string[]): CommandLine {
       line.options += `${arg.slice(2)} `;
       const nameAlone = splitWords(arg)?.length === 1;
       nameMayFollow = !nameAlone;
-      // --save without a value means --save ""
+      // The option --save without a value means --save "".
       if (nameAlone && arg.toLowerCase() === '--save' && (next === undefined || isOption(next))) {
         line.options += '""';
         nameMayFollow = true;
@@ -140,11 +140,11 @@ class Start {
         setting.name,
         embedded ? (setting.defaultWithoutFile ?? setting.defaultValue) : setting.defaultValue,
       );
-    // absolute, because a line may be relative to it
+    // The path is made absolute, because a line may be relative to it.
     this.#values.set('dir', toByteString(resolve(sources.cwd, this.#values.get('dir') as string)));
   }
 
-  /** `-` is standard input. */
+  /** Returns the text of a file, or of standard input if `path` is `-`. */
   read(path: string): string {
     try {
       return fileText(path === '-' ? this.#sources.readStdin() : this.#sources.readFile(path));
@@ -155,7 +155,7 @@ class Start {
     }
   }
 
-  /** `origin` returns where a line comes from, for error messages. */
+  /** Applies all lines, or throws SettingsError. `origin` returns where a line comes from, for error messages. */
   readLines(text: string, origin: (line: number) => string): void {
     const lines = text.split('\n');
     for (let i = 0; i < lines.length; i++) {
@@ -204,7 +204,7 @@ class Start {
       starting: true,
       first,
       directory: (base, path) => {
-        // not relative to the default, which may be ./data
+        // The first `dir` is not relative to the default, which may be ./data.
         const from = first ? this.#sources.cwd : fromByteString(base);
         const found = this.#sources.directory(resolve(from, fromByteString(path)));
         return found === null ? null : toByteString(found);
@@ -215,7 +215,7 @@ class Start {
   #include(word: string): string | null {
     if (this.#depth >= MAX_INCLUDE_DEPTH) return 'Files include each other too deeply';
     const path = fromByteString(word);
-    // relative to `dir`, if that was set before: Redis changes its working directory there
+    // The path is relative to `dir` if that was set before, because Redis changes its working directory there.
     const base = fromByteString(this.#values.get('dir') as string);
     const from = this.#mentioned.has('dir') ? base : this.#sources.cwd;
     const files = /[*?[]/.test(path) ? this.#sources.listFiles(resolve(from, path)) : [resolve(from, path)];
@@ -250,7 +250,7 @@ class Start {
   }
 }
 
-/** What the user may have meant by the name of a setting, or ''. */
+/** Returns a hint at what the user may have meant by the name of a setting, or ''. */
 function suggestion(name: string): string {
   if (/^-|=/.test(name)) return '. Settings are written --name value';
   const meant = nearestWord(
@@ -260,7 +260,7 @@ function suggestion(name: string): string {
   return meant === null ? '' : `. Did you mean '${meant}'?`;
 }
 
-/** One quoted word can hold several: `--save '3600 1'`. */
+/** Splits a single quoted word that holds several, as in `--save '3600 1'`. */
 function apart(words: string[]): string[] {
   return words.length === 1 && words[0].includes(' ') ? (splitWords(words[0]) ?? words) : words;
 }
@@ -272,7 +272,7 @@ function fatal(line: number, text: string, reason: string, origin: string): Sett
   return new SettingsError(`\n${HEADER}\n${place}\n${fromByteString(reason)}\n(${origin})`);
 }
 
-/** Does the command line ask for the version or for help? */
+/** Returns whether the command line asks for the version or for help, or null if it asks for neither. */
 export function informationWanted(args: readonly string[]): 'version' | 'help' | null {
   if (args[0] === '-v' || args[0] === '--version') return 'version';
   if (args[0] === '-h' || args[0] === '--help') return 'help';
@@ -281,7 +281,7 @@ export function informationWanted(args: readonly string[]): 'version' | 'help' |
 
 const SUBCOMMANDS = ['cli', 'check', 'tune'];
 
-/** The refusal of a first argument that is neither a subcommand nor the name of an existing file, or null. */
+/** Returns the error for a first argument that is neither a subcommand nor the name of an existing file, or null. */
 export function unknownSubcommand(args: readonly string[], exists: (path: string) => boolean): string | null {
   const [name] = args;
   if (name === undefined || !/^[a-z-]+$/i.test(name) || name.startsWith('-') || exists(name)) return null;

@@ -5,18 +5,19 @@ import { choice, integer, LONG_MAX, size, text, yesNo } from './setting.ts';
 const AT_START = { atStart: true, implemented: true };
 const ANY_TIME = { implemented: true };
 
-/** Splits `host:port` or `[address]:port`. Null: it has another form. */
+/** Splits `host:port` or `[address]:port`. Returns null if it has another form. */
 export function splitAddress(address: string): { host: string; port: number } | null {
   const match = /^(?:\[([^\s\]]+)\]|([^\s:]+)):(\d{1,5})$/.exec(address);
   const port = Number(match?.[3]);
   return match === null || port < 1 || port > 65535 ? null : { host: match[1] ?? match[2], port };
 }
 
+/** Returns the absolute path of the directory for Raft's files inside the data directory `dir`. */
 export function raftDirectory(dir: string): string {
   return resolve(dir, 'raft');
 }
 
-/** They must keep their defaults on a member. */
+/** These settings must keep their defaults on a member. */
 export const EXCLUDED_BY_RAFT = [
   'replicaof',
   'cluster-ports',
@@ -25,7 +26,7 @@ export const EXCLUDED_BY_RAFT = [
   'min-replicas-to-write',
 ] as const;
 /**
- * CONFIG SET refuses them on a member: the log replaces the journal, and the first member has fixed the durability rules. The log cannot
+ * CONFIG SET refuses these on a member: the log replaces the journal, and the first member has fixed the durability rules. The log cannot
  * follow `dir`, so after CONFIG REWRITE the member would start on an empty directory, without its log and its vote.
  */
 export const FIXED_WITH_RAFT: readonly string[] = [
@@ -42,7 +43,7 @@ function checkMember(value: string): string | null {
   return value === '' || splitAddress(value) !== null ? null : 'argument must be host:port';
 }
 
-/** The group presents itself as a Redis Cluster. */
+/** Returns true if the group presents itself as a Redis Cluster. */
 export function redirectsByMoved(settings: {
   flag(name: 'raft'): boolean;
   text(name: 'raft-redirect'): string;

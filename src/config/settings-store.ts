@@ -41,8 +41,9 @@ export interface SettingsMemory {
 
 export type SettingValues = Readonly<Record<SettingName, SettingValue>>;
 
+/** A thread's view of the shared settings. `SettingsStore.create` makes the memory that the constructor takes. */
 export class SettingsStore {
-  /** By INDEX, for hot code. Only this class writes. */
+  /** The numbers by INDEX, for hot code. Only this class writes them. */
   readonly values: Float64Array;
   /** Absolute path of the configuration file, or ''. */
   readonly configFile: string;
@@ -91,18 +92,18 @@ export class SettingsStore {
     this.#textBytes = bufferOf(memory.texts);
   }
 
-  /** Changes with every change of a setting. */
+  /** A counter that changes with every change of a setting. */
   get epoch(): number {
     return this.#control[EPOCH];
   }
 
-  /** Calls `read` now, and in refresh() after each change: for values that are computed from settings, timers and the like. */
+  /** Calls `read` now, and in refresh() after each change. It is meant for values that are computed from settings, timers and the like. */
   onChange(read: () => void): void {
     this.#listeners.push(read);
     read();
   }
 
-  /** Each thread calls this between batches. Without a change it costs one comparison. */
+  /** Calls the listeners if a setting has changed. Each thread calls this between batches. Without a change it costs one comparison. */
   refresh(): void {
     const epoch = this.#control[EPOCH];
     if (epoch === this.#listenersEpoch) return;
@@ -110,18 +111,18 @@ export class SettingsStore {
     for (const read of this.#listeners) read();
   }
 
-  /** An integer, bytes, 1/0 for yes/no, or the index of a choice's word. */
+  /** Returns an integer, bytes, 1/0 for yes/no, or the index of a choice's word. */
   number(name: SettingName): number {
     return this.values[INDEX[name]];
   }
 
-  /** A yes/no setting. */
+  /** Returns the value of a yes/no setting. */
   flag(name: SettingName): boolean {
     return this.values[INDEX[name]] === 1;
   }
 
   /**
-   * A text as a byte string (latin1), the word of a choice, or the digits of a number. The first call after a change decodes all texts, so
+   * Returns a text as a byte string (latin1), the word of a choice, or the digits of a number. The first call after a change decodes all texts, so
    * hot code should not call it.
    */
   text(name: SettingName): string {
@@ -131,7 +132,7 @@ export class SettingsStore {
     return this.#texts[place];
   }
 
-  /** A path, for the file system. */
+  /** Returns a text decoded from UTF-8, as the file system needs a path. */
   path(name: SettingName): string {
     return Buffer.from(this.text(name), 'latin1').toString('utf8');
   }
@@ -140,7 +141,7 @@ export class SettingsStore {
     return TEXT_INDEX.has(name) ? this.text(name) : this.values[INDEX[name]];
   }
 
-  /** A consistent copy of all values. */
+  /** Returns a consistent copy of all values. */
   all(): SettingValues {
     return this.#underLock(() =>
       Object.fromEntries(SETTINGS.map((setting) => [setting.name, this.value(setting.name)])),
@@ -158,7 +159,7 @@ export class SettingsStore {
     });
   }
 
-  /** As after a change: all threads call their listeners. */
+  /** Makes all threads call their listeners, as after a change. */
   touch(): void {
     this.#underLock(() => Atomics.add(this.#control, EPOCH, 2));
   }
@@ -190,7 +191,7 @@ export class SettingsStore {
     return true;
   }
 
-  /** The text area after the changes; null if no text changes. */
+  /** Returns the text area as it is after the changes, or null if no text changes. */
   #encodeTexts(changes: ReadonlyMap<SettingName, SettingValue>): Buffer | null {
     const names = [...TEXT_INDEX.keys()];
     if (!names.some((name) => changes.has(name))) return null;
@@ -212,7 +213,7 @@ export class SettingsStore {
       texts.length = 0;
       let at = 0;
       for (let i = 0; i < TEXT_INDEX.size && at + 4 <= TEXT_BYTES; i++) {
-        // a half-written length may be anything; the epoch differs then, and the loop repeats
+        // A half-written length may be anything. The epoch differs then, and the loop repeats.
         const end = Math.min(at + 4 + this.#textBytes.readUInt32LE(at), TEXT_BYTES);
         texts.push(this.#textBytes.toString('latin1', at + 4, end));
         at = end;

@@ -1,6 +1,6 @@
 /**
  * The table of all settings: those of Redis 7.2 and Skein's own. The parser, CONFIG, the shared store and skein.conf use it.
- * It also assigns each setting its place in the shared store (settings-store.ts):
+ * It also assigns each setting its index in the shared store (settings-store.ts):
  *
  *   numbers  one for each number, yes/no and choice; a text has `numberCount` numbers (client-output-buffer-limit: 9)
  *   texts    one for each setting whose codec has kind 'text'
@@ -18,7 +18,7 @@ import { RAFT_SETTINGS } from './settings-raft.ts';
 import { REPLICATION_SETTINGS } from './settings-replication.ts';
 import { TLS_SETTINGS } from './settings-tls.ts';
 
-/** In the order of skein.conf. */
+/** The groups of settings, in the order of skein.conf. */
 export const SETTING_THEMES = [
   { title: 'Skein', settings: OWN_SETTINGS },
   { title: 'Network and clients', settings: NETWORK_SETTINGS },
@@ -68,14 +68,14 @@ export function settingByName(name: string): Setting<SettingName> | undefined {
   return byName.get(name.toLowerCase());
 }
 
-/** Every name and alias that CONFIG knows. */
+/** Returns every name and alias that CONFIG knows. */
 export function settingNames(): string[] {
   return [...byName.keys()].filter((name) => !byName.get(name)?.fileOnly);
 }
 
 /**
  * Index of a setting in `SettingsStore.values`, for hot code: `const LIMIT = INDEX.maxmemory` once, then `settings.values[LIMIT]`.
- * That is as fast as a field. Not for texts without numbers, which have no index of their own.
+ * That is as fast as a field. It must not be used for texts without numbers, which have no index of their own.
  */
 export const INDEX = index as Record<SettingName, number>;
 /** Returns the length of the store's `values`. */
@@ -85,7 +85,7 @@ export function numberCount(): number {
 /** Index of a text in the store. */
 export const TEXT_INDEX: ReadonlyMap<SettingName, number> = textIndex;
 
-/** The word for a value: enumWord('appendfsync', 1) is 'always'. */
+/** Returns the word for a value: enumWord('appendfsync', 1) is 'always'. */
 export function enumWord(name: SettingName, value: number): string {
   return (byName.get(name) as Setting<SettingName>).codec.format(value);
 }

@@ -56,7 +56,7 @@ export function splitWords(line: string): string[] | null {
 /** Fewer characters end a word than isSpace() skips between words, as in Redis. */
 const WORD_ENDS = ' \t\r\n';
 
-/** Reads the word at `start`, which is not a blank. `end` is the position after it. Null: unbalanced quotes. */
+/** Reads the word at `start`, which is not a blank. `end` is the position after it. Returns null if the quotes do not balance. */
 function readWord(line: string, start: number): { text: string; end: number } | null {
   let text = '';
   let at = start;
@@ -110,12 +110,12 @@ export function joinWords(words: readonly string[]): string {
   return words.map((word) => (/^[!-~]+$/.test(word) && !/["']/.test(word) ? word : quoteWord(word))).join(' ');
 }
 
-/** JavaScript string to byte string. */
+/** Converts a JavaScript string to a byte string with UTF-8. */
 export function toByteString(text: string): string {
   return Buffer.from(text, 'utf8').toString('latin1');
 }
 
-/** Byte string with UTF-8 (a path, for example) to JavaScript string. */
+/** Converts a byte string with UTF-8 (a path, for example) to a JavaScript string. */
 export function fromByteString(bytes: string): string {
   return Buffer.from(bytes, 'latin1').toString('utf8');
 }
@@ -124,7 +124,7 @@ const INT64_MIN = -(2n ** 63n);
 const INT64_MAX = 2n ** 63n - 1n;
 const UINT64_MAX = 2n ** 64n - 1n;
 
-/** Parses a signed 64-bit integer without plus sign, blanks and leading zeros. Null: it is none. */
+/** Parses a signed 64-bit integer without plus sign, blanks and leading zeros. Returns null for any other word. */
 export function parseStrictInteger(word: string): bigint | null {
   if (!/^(0|-?[1-9][0-9]{0,18})$/.test(word)) return null;
   const value = BigInt(word);
@@ -133,7 +133,7 @@ export function parseStrictInteger(word: string): bigint | null {
 
 /**
  * Parses an integer like strtoll in C: leading blanks, a sign and leading zeros are allowed, the empty word is 0, and numbers out of range
- * become the nearest limit. Null if anything follows the digits.
+ * become the nearest limit. Returns null if anything follows the digits.
  */
 export function parseLooseInteger(word: string, base: 8 | 10 = 10): bigint | null {
   const parts = /^[ \t-\r]*([+-]?)([0-9]+)$/.exec(word);
@@ -156,7 +156,7 @@ const MEMORY_UNITS: Record<string, bigint> = {
 };
 
 /**
- * Parses a memory size ("1gb", "64MB", "100k", "123") to bytes. Null: it is none. As in Redis, digits beyond 64 bits count as the largest
+ * Parses a memory size ("1gb", "64MB", "100k", "123") to bytes. Returns null for other words. As in Redis, digits beyond 64 bits count as the largest
  * number, and the product with the unit wraps at 64 bits.
  */
 export function parseMemory(word: string): bigint | null {
@@ -168,7 +168,7 @@ export function parseMemory(word: string): bigint | null {
   return BigInt.asUintN(64, (digits > UINT64_MAX ? UINT64_MAX : digits) * unit);
 }
 
-/** The shortest exact notation of a size: 64mb, 3gb, 1000. */
+/** Returns the shortest exact notation of a size: 64mb, 3gb, 1000. */
 export function memoryText(bytes: bigint): string {
   for (const unit of ['gb', 'mb', 'kb']) {
     const size = MEMORY_UNITS[unit];

@@ -2,6 +2,7 @@
 import type { SettingsStore } from './settings-store.ts';
 import { enumWord } from './settings-table.ts';
 
+/** Returns 'no' unless the init system has set its variable in `env`: UPSTART_JOB or NOTIFY_SOCKET. */
 export function supervisorOf(
   settings: SettingsStore,
   env: Readonly<Record<string, string | undefined>>,

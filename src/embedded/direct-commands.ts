@@ -8,7 +8,7 @@ import { PROCESS_BITS, STATE } from '../storage/shard/shared-memory.ts';
 
 const MINUS = 45;
 
-/** Some commands, of which other clients see all or none, unless a latch is taken: a snapshot may be written at the same time. */
+/** Runs the commands. Other clients see all or none of them, unless a latch is busy, as it can be while a snapshot is written. */
 export async function runDirectly(thread: WorkerThread, commands: Iterable<DirectCommand>): Promise<void> {
   thread.readClock();
   for (const command of commands) {
@@ -25,12 +25,12 @@ export interface DirectCommand {
   readonly args: Args;
 }
 
-/** False: a latch is busy, and nothing has happened. Throws an error reply. */
+/** Runs one command. Returns false, with nothing done, if a latch is busy. Throws an error reply as an Error. */
 function run({ access, executor, reply }: WorkerThread, { db, args }: DirectCommand): boolean {
   args.located = 0;
   executor.router.route(executor.commands.lookupOwn(args)!, args, db);
   executor.gateBits = access.stateBits() & PROCESS_BITS;
-  // the master would not know of the change, so the data would differ from then on
+  // The master would not know of the change, so the data would differ from then on.
   if ((executor.gateBits & STATE.readOnly) !== 0) throw new Error('The server is a read-only replica');
   const start = reply.mark();
   const outcome = executor.execute(executor.commands.lookupOwn(args)!, args, reply, db, true);

@@ -9,7 +9,7 @@ import { performance } from 'node:perf_hooks';
 import { type Clock, microsecondClock } from '../env/clock.ts';
 import { type Host, type ProcessEvents, ServerEndedError, type Timer } from '../env/host.ts';
 
-// a test may replace the global ones (fake timers), but the server has to go on
+// These are kept because a test may replace the global ones (fake timers), and the server has to go on.
 const { setTimeout, clearTimeout, setImmediate } = globalThis;
 const { timeOrigin } = performance;
 const wallNow = Date.now;
@@ -22,16 +22,16 @@ const WEIGHT_BYTES = 4 * 2 ** 20;
 const ENDED = new ServerEndedError('the server has ended');
 
 interface Waiting extends Timer {
-  /** Steady ms of the server. */
+  /** The server's uptime at which the timer is due. */
   readonly dueMs: number;
   fire(): void;
 }
 
-/** Iterations of the event loop from the call of a client's function until the server has read the command. */
+/** The number of event loop iterations from the call of a client's function until the server has read the command. */
 const TURNS_OF_A_REQUEST = 4;
 
 export class EmbeddedHost implements Host {
-  /** V8 does not count shared memory. This counts for it, so that closed servers are collected before they are many. */
+  /** V8 does not count shared memory. This buffer stands in for it, so that closed servers are collected before there are many. */
   readonly weight = new ArrayBuffer(WEIGHT_BYTES, { maxByteLength: WEIGHT_BYTES });
   /** Hundreds of servers may wait for their collection, and a process has 128 TiB. */
   readonly maxShardBytes = 8 * 2 ** 30;
@@ -53,7 +53,7 @@ export class EmbeddedHost implements Host {
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     this.closed = promise;
     this.settle = (failure) => (failure === null ? resolve() : reject(failure));
-    // a program that does not look at it goes on
+    // A program that ignores `closed` must not get an unhandled rejection.
     promise.catch(() => {});
   }
 
@@ -67,13 +67,13 @@ export class EmbeddedHost implements Host {
 
   /** Lets `ms` pass for the server. Timers that become due run now, in their order. */
   async advance(ms: number): Promise<void> {
-    // a command that a client of this thread has sent already begins before
+    // A command that a client in this thread has already sent must begin first.
     await turns(TURNS_OF_A_REQUEST);
     this.advancedMs += ms;
     const nowMs = this.clock.uptimeMs();
     const due = [...this.waiting].filter(({ dueMs }) => dueMs <= nowMs).sort((a, b) => a.dueMs - b.dueMs);
     for (const timer of due) if (this.waiting.has(timer)) timer.fire();
-    // maintenance continues in the next iterations
+    // Maintenance continues in the next iterations.
     await turns(1);
   }
 
@@ -125,7 +125,7 @@ export class EmbeddedHost implements Host {
     this.onError = onError;
   };
 
-  /** An error that would have ended the process of a server. */
+  /** Ends the server for an error that would have ended a server's own process. */
   readonly fail = (error: unknown): void => {
     if (error === ENDED || this.hasEnded) return;
     this.failure ??= error;
@@ -140,10 +140,10 @@ export class EmbeddedHost implements Host {
 
   readonly print = (line: string): void => this.onLine(line);
 
-  /** `closed` has the cause. */
+  /** Does nothing, because `closed` has the cause. */
   readonly complain = (): void => {};
 
-  /** Paths of an embedded server are absolute (server-options.ts). */
+  /** Does nothing, because the paths of an embedded server are absolute (server-options.ts). */
   readonly enterDirectory = (): void => {};
 
   readonly exit = (code: number, cause: string): never => {
@@ -151,7 +151,7 @@ export class EmbeddedHost implements Host {
     throw ENDED;
   };
 
-  /** The program decides itself when it collects garbage. */
+  /** Does nothing, because the program itself decides when it collects garbage. */
   readonly trimMemory = (): void => {};
 
   readonly kill = (signal: string): never => this.exit(1, `The server was ended by ${signal}`);
@@ -160,7 +160,7 @@ export class EmbeddedHost implements Host {
     this.frees.push(free);
   };
 
-  /** `failure`: null if the server was closed. */
+  /** Ends the server: cancels its timers, frees its resources and settles `closed`. `failure` is null if the server was closed. */
   end(failure: unknown): void {
     if (this.hasEnded) return;
     this.hasEnded = true;

@@ -20,7 +20,7 @@ import { AdvancingClock } from './server-clock.ts';
 import { settingsOf } from './server-options.ts';
 import { startThread } from './thread-server.ts';
 
-// servers come and go here
+// Servers come and go in this process, so their memory must be given back.
 giveBackPages();
 
 /** Starts a server. Without options it listens on a free port, keeps everything in memory and logs nothing. */
@@ -33,12 +33,12 @@ export async function createServer(options: ServerOptions = {}): Promise<SkeinSe
   try {
     const acceptor = new Acceptor(await prepareFeatures(FEATURES, loaded, host), [worker], host);
     if (loaded.values.get('port') === 0) await acceptor.listeners.openFreePort();
-    // a failure may end the server without an end of `run`
+    // A failure may end the server while `run` stays pending.
     await Promise.race([acceptor.run(), host.closed]);
     return new EmbeddedServer(host, acceptor, worker.thread!);
   } catch (error) {
     host.end(error);
-    // rejects with the cause
+    // This rejects with the cause.
     await host.closed;
     throw error;
   }
@@ -105,7 +105,7 @@ class EmbeddedServer implements SkeinServer {
         }),
       );
     stop(false);
-    // `closed` has the cause if it ended earlier
+    // If the server ended earlier, `closed` has the cause.
     await this.closed.catch(() => {});
     if (errorText !== '') throw new Error(`The data could not be saved: ${errorText}`);
   }

@@ -2,7 +2,7 @@
  * Keeps all keys of a server, and puts them back.
  *
  *   bytes    RESTORE | key | lifetime | value | key | lifetime | value | …       value: as DUMP returns it
- *   places   for each key its database, and where its three parts begin; one more place for the end
+ *   places   for each key its database, and the offsets at which its three parts begin; one more offset for the end
  */
 
 import { Args } from '../resp/args.ts';
@@ -16,7 +16,7 @@ import type { ServerSnapshot } from './program-api.ts';
 const RESTORE = Buffer.from('RESTORE');
 const PLACES_PER_KEY = 4;
 
-/** Can be sent to another thread without its class. */
+/** The data of KeptKeys without its class, which can be sent to another thread. */
 export type KeptBytes = Pick<KeptKeys, 'bytes' | 'places'>;
 
 export class KeptKeys implements ServerSnapshot {
@@ -32,7 +32,7 @@ export class KeptKeys implements ServerSnapshot {
     return (this.places.length - 1) / PLACES_PER_KEY;
   }
 
-  /** A command for each key; the object is the same. */
+  /** Yields a RESTORE command for each key. It reuses one object for all of them. */
   *commands(): Generator<DirectCommand> {
     const { bytes, places, keys } = this;
     const args = new Args(PLACES_PER_KEY);
@@ -71,7 +71,7 @@ export async function keepKeys({ access, host }: WorkerThread): Promise<KeptKeys
           places.push(db);
           space.key(h);
           add(Buffer.from(space.kBuf.subarray(space.kStart, space.kEnd)));
-          // relative: the key will live as long as it has to live now
+          // The lifetime is relative, so the restored key lives as long as it has left now.
           add(Buffer.from(String(expiry === NO_EXPIRY ? 0 : expiry - nowMs)));
           const { buf, pos } = payloadOf(space, h, false, 'skein');
           add(Buffer.from(buf.subarray(0, pos)));

@@ -9,10 +9,10 @@ function ignore(): void {}
 
 export class LocalWorker implements WorkerLink {
   readonly isLocal = true;
-  /** Null until the acceptor has sent its memory. */
+  /** The worker, or null until the acceptor has sent its memory. */
   thread: WorkerThread | null = null;
   private readonly host: Host;
-  /** Of the acceptor. */
+  /** The acceptor's listeners. */
   private onMessage: (message: FromWorker) => void = ignore;
   private onError: (error: unknown) => void = ignore;
 
@@ -42,12 +42,12 @@ export class LocalWorker implements WorkerLink {
         this.receive = listener;
       },
     };
-    // as when a thread dies: the acceptor writes the journals, then ends the server
+    // As when a thread dies, the acceptor writes the journals and then ends the server.
     const exit = (_: number, cause: string): never => {
       this.onError(new Error(cause));
       return this.host.exit(1, cause);
     };
-    // while a script keeps the thread busy, the acceptor cannot send anything
+    // While a script keeps the thread busy, the acceptor cannot send anything.
     const thread = new WorkerThread(FEATURES, { ...this.host, exit }, memory, acceptor, () => undefined);
     this.thread = thread;
     this.host.atExit(() => {

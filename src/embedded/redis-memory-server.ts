@@ -10,13 +10,13 @@ export class RedisMemoryServer {
   private running: Promise<RedisInstance> | null = null;
   private instance: RedisInstance | false = false;
   private server: SkeinServer | null = null;
-  /** A server that starts again has the same port. */
+  /** The port, which is kept so that a server that starts again has the same one. */
   private port: number;
 
   constructor(options: RedisMemoryServerOptions = {}) {
     this.options = options;
     this.port = options.instance?.port ?? 0;
-    // the methods that wait for the start reject with its error
+    // The methods that wait for the start reject with its error.
     if (options.autoStart === true) this.start().catch(() => {});
   }
 
@@ -49,7 +49,7 @@ export class RedisMemoryServer {
     return true;
   }
 
-  /** False: it does not run. */
+  /** Returns the address of the server, or false if it is not running. */
   getInstanceInfo(): RedisInstance | false {
     return this.instance;
   }
@@ -72,7 +72,7 @@ export class RedisMemoryServer {
   }
 }
 
-/** `--name value …`, as redis-server takes them. */
+/** Parses arguments of the form `--name value …`, as redis-server takes them. */
 function settingsOfArguments(args: readonly string[]): ServerSettings {
   const settings: Record<string, string[]> = {};
   for (const line of parseCommandLine(args).options.split('\n')) {

@@ -4,7 +4,7 @@ import type { WorkerThread } from '../server/worker/worker-thread.ts';
 import type { EmbeddedHost } from './embedded-host.ts';
 import type { ServerClock } from './program-api.ts';
 
-/** Maintenance is not at work: it is switched off (DEBUG SET-ACTIVE-EXPIRE), or clients are paused. */
+/** After this many iterations without progress, maintenance is not at work: it is off (DEBUG SET-ACTIVE-EXPIRE), or clients are paused. */
 const IDLE_ITERATIONS = 16;
 
 export class AdvancingClock implements ServerClock {
@@ -37,7 +37,7 @@ export class AdvancingClock implements ServerClock {
     );
   }
 
-  /** Number of keys that will expire. */
+  /** Returns the number of keys that have an expiry time. */
   private expiries(): number {
     let sum = 0;
     for (const space of this.worker.access.spaces)

@@ -11,23 +11,23 @@ import { realDirectory } from '../env/files.ts';
 import { randomHex } from '../env/random.ts';
 import type { ServerSettings } from './server-settings.ts';
 
-/** Where they differ from a server without a configuration file: nothing is written. */
+/** The defaults that differ from those of a server without a configuration file. With them, nothing is written. */
 const DEFAULTS = { appendonly: 'no', save: '', shards: 1, 'max-workers': 1, bind: '127.0.0.1', supervised: 'no' };
-/** An embedded server has one worker. Its program follows signals itself, and reports to the init system. */
+/** Settings that an embedded server refuses. It has one worker, and its program handles signals and reports to the init system itself. */
 export const WITHOUT_MEANING: readonly string[] = [
   ...['workers', 'max-workers', 'shard-balancing', 'shutdown-on-sigterm', 'shutdown-on-sigint'],
   ...['supervised', 'daemonize'],
 ];
-/** With `namesFile`: paths that are relative to the program's working directory, not to `dir`. */
+/** These settings, and those with `namesFile`, are paths relative to the program's working directory, not to `dir`. */
 const PATHS: readonly SettingName[] = ['logfile', 'pidfile', 'unixsocket', 'aclfile'];
-/** Does not exist, and nobody can know its name: nothing is loaded from it, and SAVE fails. */
+/** The default of `dir`. It does not exist and nobody can know its name, so nothing is loaded from it and SAVE fails. */
 const NO_DIRECTORY = join(tmpdir(), `skein-without-files-${randomHex(8)}`);
 
 export function isForRaft(name: string): boolean {
   return name.startsWith('raft');
 }
 
-/** Throws TypeError if an option is unknown or has a bad value. */
+/** Returns the settings for these options. Throws TypeError if an option is unknown or has a bad value. */
 export function settingsOf(options: ServerSettings): LoadedSettings {
   const values = new Map<SettingName, SettingValue>();
   for (const { name, defaultWithoutFile, defaultValue } of SETTINGS)
@@ -67,7 +67,7 @@ function parse(
 ): SettingValue {
   const { name, codec } = setting;
   let value = values.get(name) as SettingValue;
-  // each element is a line of a configuration file
+  // Each element is a line of a configuration file.
   for (const [i, text] of (Array.isArray(given) ? given : [wordOf(given as string | number | boolean)]).entries()) {
     const isPath = text !== '' && (setting.namesFile === true || PATHS.includes(name));
     const path = isPath ? resolve(text) : text;

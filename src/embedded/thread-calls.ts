@@ -4,7 +4,7 @@ import { createServer } from './embedded-server.ts';
 import { type KeptBytes, KeptKeys } from './kept-keys.ts';
 import type { ServerOptions, SkeinServer } from './program-api.ts';
 
-/** The program calls a method. */
+/** A call of a server's method by the program. */
 export type Call =
   | { kind: 'flush' }
   | { kind: 'snapshot' }
@@ -12,7 +12,7 @@ export type Call =
   | { kind: 'advance'; ms: number }
   | { kind: 'close' };
 
-/** `number`: that of the call. */
+/** The messages from the server's thread to the program. `number` is that of the call that is answered. */
 export type FromThread =
   | { kind: 'started'; host: string; port: number; url: string }
   | { kind: 'answer'; number: number; kept: KeptBytes | null }
@@ -45,7 +45,7 @@ export async function serveProgram(port: MessagePort, options: ServerOptions, wa
       (kept) => send({ kind: 'answer', number, kept }),
       (error) => send({ kind: 'refusal', number, error }),
     );
-    // its answer is the last message
+    // The answer to `close` is the last one, and must be sent before the port closes.
     if (call.kind === 'close') closing = answered;
   });
   send({ kind: 'started', host: server.host, port: server.port, url: server.url });

@@ -8,14 +8,14 @@ import { type KeptBytes, KeptKeys } from './kept-keys.ts';
 import type { ServerClock, ServerOptions, ServerSnapshot, SkeinServer } from './program-api.ts';
 import type { Call, FromThread } from './thread-calls.ts';
 
-/** As in the threads of the program `skein`: scripts may nest 20,000 calls. */
+/** The stack size, as in the threads of the program `skein`: scripts may nest 20,000 calls. */
 const STACK_MB = 32;
 
 const HAS_ENDED = new Error('The server has ended');
 
 type Started = Extract<FromThread, { kind: 'started' }>;
 
-/** Rejects as createServer does. */
+/** Starts a server in a new thread. Rejects as createServer does. */
 export async function startThread({ log, ownThread: _, ...options }: ServerOptions): Promise<SkeinServer> {
   const thread = new Worker(threadUrl('embedded'), {
     name: 'skein',
@@ -38,7 +38,7 @@ class ThreadServer implements SkeinServer {
   private lastCall = 0;
   private advancedMs = 0;
   private hasEnded = false;
-  /** Why it ended; null: it was closed. */
+  /** Why the server ended, or null if it was closed. */
   private failure: unknown = new Error('The thread of the server has ended');
 
   constructor(thread: Worker, log: (line: string) => void) {
@@ -47,7 +47,7 @@ class ThreadServer implements SkeinServer {
     const closed = Promise.withResolvers<void>();
     this.started = started.promise;
     this.closed = closed.promise;
-    // a program that does not look at it goes on
+    // A program that ignores `closed` must not get an unhandled rejection.
     closed.promise.catch(() => {});
     thread.on('message', (message: FromThread) => {
       if (message.kind === 'log') log(message.line);

@@ -1,15 +1,15 @@
-/** Time. Tests replace it. */
-// the global of the same name costs a call each time
+/** The clocks of a server. Tests replace them. */
+// This is imported because the global of the same name costs a call each time.
 import { performance } from 'node:perf_hooks';
 
 export interface Clock {
-  /** Unix time in ms; may jump. */
+  /** Returns the Unix time in ms. It may jump. */
   wallMs(): number;
-  /** Milliseconds since some start; never runs backwards. */
+  /** Returns the milliseconds since some start. It never runs backwards. */
   uptimeMs(): number;
   /**
-   * The steady time in whole ms, counted on from the unix time at which the process began. It is the same in all threads and never 0. Use it
-   * for timeouts and ages, and never show it as a date: it does not follow when the system clock is set.
+   * Returns the uptime in whole ms, counted on from the Unix time at which the process began. It is the same in all threads and never 0.
+   * Use it for timeouts and ages, and never show it as a date: it does not follow when the system clock is set.
    */
   monotonicMs(): number;
 }
@@ -22,7 +22,7 @@ export const systemClock: Clock = {
   monotonicMs: () => Math.floor(ORIGIN_MS + performance.now()),
 };
 
-/** Returns a function that reads the unix time in µs. The steady clock gives the digits that the wall clock lacks. */
+/** Returns a function that reads the Unix time in µs. The uptime gives the digits that the wall clock lacks. */
 export function microsecondClock({ wallMs, uptimeMs }: Clock): () => number {
   let originMs = ORIGIN_MS;
   return () => {

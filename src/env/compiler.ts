@@ -29,16 +29,16 @@ type Collector = (how?: object) => void;
 
 let collect: Collector | undefined;
 
-/** V8's function `gc`. New contexts have it while a flag is set. The process may be that of another program, so the flag does not stay. */
+/** Returns V8's function `gc`. New contexts have it while a flag is set. The process may belong to another program, so the flag is cleared again. */
 export function collector(): Collector {
   const ofNewContext = () => runInNewContext('globalThis.gc') as Collector | undefined;
   collect ??= ofNewContext();
-  // another thread may clear the flag in between
+  // Another thread may clear the flag in between.
   for (let tries = 0; collect === undefined && tries < 100; tries++) {
     setFlagsFromString('--expose-gc');
     collect = ofNewContext();
     setFlagsFromString('--no-expose-gc');
   }
-  // with --expose-gc-as it has another name
+  // With --expose-gc-as it has another name.
   return (collect ??= () => {});
 }

@@ -7,13 +7,13 @@
 import fs from 'node:fs';
 import { getSystemErrorMessage } from 'node:util';
 
-/** How to open: read; read and write an existing file; create a file that must not exist. */
+/** The ways to open a file: read it, read and write an existing one, or create one that must not exist. */
 export const OPEN = { read: 0, update: 1, create: 2 } as const;
 export type OpenMode = (typeof OPEN)[keyof typeof OPEN];
 
 /** All calls throw the system's error (see `errnoOf`). Reads and writes may handle fewer bytes than requested: call them in a loop. */
 export interface Files {
-  /** A new file gets `permissions` (default 0644), less the umask. */
+  /** Opens a file and returns its number. A new file gets `permissions` (default 0644), less the umask. */
   open(path: string, mode: OpenMode, permissions?: number): number;
   close(fd: number): void;
   size(fd: number): number;
@@ -27,14 +27,14 @@ export interface Files {
   syncData(fd: number): void;
   /** Makes the entries of a directory durable. */
   syncDirectory(path: string): void;
-  /** A file may replace a file, and then gets its permissions; a directory may replace an empty directory. */
+  /** Renames an entry. A file may replace a file, and then gets its permissions; a directory may replace an empty directory. */
   rename(from: string, to: string): void;
-  /** Does nothing if the file does not exist. */
+  /** Removes a file. Does nothing if it does not exist. */
   remove(path: string): void;
   /** Removes a directory and its content; does nothing if it does not exist. */
   removeDirectory(path: string): void;
   exists(path: string): boolean;
-  /** Names in a directory, unordered; empty if it does not exist. */
+  /** Returns the names in a directory, unordered, or none if it does not exist. */
   list(path: string): string[];
   /** Creates a directory and its parents. */
   makeDirectory(path: string): void;
@@ -66,7 +66,7 @@ export const systemFiles: Files = {
     fs.fdatasyncSync(fd);
   },
   syncDirectory(path) {
-    // Windows can only sync files; its file systems journal the entries of directories
+    // Windows can only sync files; its file systems journal the entries of directories.
     if (process.platform === 'win32') return;
     const fd = fs.openSync(path, 'r');
     try {
@@ -106,7 +106,7 @@ export function inheritPermissions(replacement: string, path: string): void {
   if (old?.isFile() !== true) return;
   const own = fs.statSync(replacement);
   let permissions = old.mode & 0o777;
-  // Only root can give a file away. Others keep it, for they have written its content.
+  // Only root can give a file away. Others keep it, because they have written its content.
   if (own.uid !== old.uid) tryChown(replacement, old.uid, -1);
   // The rights of the old group must not go to another one.
   if (own.gid !== old.gid && !tryChown(replacement, -1, old.gid)) permissions &= ~GROUP_BITS;
@@ -123,12 +123,12 @@ function tryChown(path: string, uid: number, gid: number): boolean {
   }
 }
 
-/** For files whose content is durable or not needed: an error changes nothing, because the file number is free in any case. */
+/** Closes a file whose content is durable or not needed. Ignores errors, because the file number is free in any case. */
 export function closeQuietly(files: Files, fd: number): void {
   try {
     files.close(fd);
   } catch {
-    // see above
+    // The file number is free in any case.
   }
 }
 
@@ -137,19 +137,19 @@ export function removeQuietly(files: Files, path: string): void {
   try {
     files.remove(path);
   } catch {
-    // the next rewrite or start removes it
+    // The next rewrite or start removes it.
   }
 }
 
 const ERRNO_EIO = -5;
 
-/** The system's error number (negative) of a thrown value; EIO if it has none. */
+/** Returns the system's (negative) error number of a thrown value, or EIO if it has none. */
 export function errnoOf(error: unknown): number {
   const errno = error instanceof Error ? (error as NodeJS.ErrnoException).errno : undefined;
   return typeof errno === 'number' && errno < 0 ? errno : ERRNO_EIO;
 }
 
-/** The system's text for an error number, e.g. "no space left on device". */
+/** Returns the system's text for an error number, e.g. "no space left on device". */
 export function errnoText(errno: number): string {
   return getSystemErrorMessage(errno) ?? `error ${errno}`;
 }
@@ -157,7 +157,7 @@ export function errnoText(errno: number): string {
 /** Node.js counts the bytes of a write in an int32 and takes 2 GiB or more for an error. */
 const MAX_WRITE_BYTES = 2 ** 30;
 
-/** The first of `parts` that fit into one write. */
+/** Returns as much of the beginning of `parts` as fits into one write. */
 function firstParts(parts: Uint8Array[]): Uint8Array[] {
   let count = 0;
   let bytes = 0;
@@ -233,7 +233,7 @@ export function writeSynced(files: Files, path: string, content: Buffer, permiss
   }
 }
 
-/** The real path of an existing directory, or null. */
+/** Returns the real path of an existing directory, or null. */
 export function realDirectory(path: string): string | null {
   try {
     return fs.statSync(path).isDirectory() ? fs.realpathSync(path) : null;

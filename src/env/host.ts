@@ -8,47 +8,47 @@ import { collectGarbage } from './compiler.ts';
 
 export interface ProcessEvents {
   onSignal(name: 'SIGTERM' | 'SIGINT'): void;
-  /** SIGABRT: the process aborts when this returns. */
+  /** Called on SIGABRT. The process aborts when this returns. */
   onAbort(): void;
-  /** An error that nothing has caught. Must end the server. */
+  /** Called with an error that nothing has caught. Must end the server. */
   onError(error: unknown): void;
 }
 
-/** `close` takes the call back. */
+/** A pending call of `Host.after`. `close` cancels it. */
 export type Timer = Pick<NodeJS.Timeout, 'close' | 'unref'>;
 
 /** Thrown by the `exit` of a server whose process goes on, to leave the running functions. Whoever catches it must throw it again. */
 export class ServerEndedError extends Error {}
 
 export interface Host {
-  /** Address space for the data of a shard; Infinity: as the machine's memory allows. */
+  /** The address space for the data of a shard, or Infinity for as much as the machine's memory allows. */
   readonly maxShardBytes: number;
   readonly clock: Clock;
-  /** Unix time in µs. */
+  /** Returns the Unix time in µs. */
   nowMicros(): number;
   /** Runs `run` in the next iteration of the event loop. */
   soon(run: () => void): void;
   /** Runs `run` after `ms` of the server's time. */
   after(ms: number, run: () => void): Timer;
-  /** For functions that the event loop calls: an error in `run` ends the server. After the server's end they return `otherwise`. */
+  /** Wraps a function that the event loop calls, so that an error in it ends the server. After the server's end it returns `otherwise`. */
   guard<A extends unknown[], R>(run: (...args: A) => R, otherwise: R): (...args: A) => R;
-  /** For asynchronous work that nothing awaits: an error ends the server. */
+  /** Watches asynchronous work that nothing awaits, so that an error in it ends the server. */
   watch(work: Promise<unknown>): void;
   /** Reports signals and uncaught errors. */
   follow(events: ProcessEvents): void;
-  /** Takes the lines of the log if the setting logfile names no file. */
+  /** Prints a line of the log. Used if the setting logfile names no file. */
   print(line: string): void;
   /** Reports why the server ends: a line on standard error. */
   complain(text: string): void;
   /** Makes relative paths begin at `dir`, which it creates if `creates`. Throws the system's error. */
   enterDirectory(dir: string, creates?: boolean): void;
-  /** Ends the server, and with it what it owns: the process or thread. `cause`: '' if nothing has failed. */
+  /** Ends the server, and with it the process or thread that it owns. `cause` is '' if nothing has failed. */
   exit(code: number, cause: string): never;
   /** Gives memory back that the start of this thread has used. */
   trimMemory(): void;
   /** Ends the server as a signal would. */
   kill(signal: 'SIGSEGV'): void;
-  /** `free` gives back what the end of the process would. Called at the end of a server whose process goes on. */
+  /** Has `free` called at the end of a server whose process goes on. It should release what the end of the process would. */
   atExit(free: () => void): void;
 }
 
@@ -63,7 +63,7 @@ export const processHost: Host = {
   follow({ onSignal, onAbort, onError }) {
     process.on('SIGTERM', () => onSignal('SIGTERM'));
     process.on('SIGINT', () => onSignal('SIGINT'));
-    // as in Redis: the server continues when its terminal closes
+    // As in Redis: the server continues when its terminal closes.
     process.on('SIGHUP', () => {});
     const abort = (): void => {
       onAbort();
@@ -73,7 +73,7 @@ export const processHost: Host = {
     process.on('SIGABRT', abort);
     process.on('uncaughtException', onError);
     process.on('unhandledRejection', onError);
-    // the server continues when standard output is closed
+    // The server continues when standard output is closed.
     process.stdout.on('error', () => {});
   },
   print: (line) => void writeSync(1, line),

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 
 const MODE_FILE = '/sys/kernel/mm/transparent_hugepage/enabled';
 
-/** Does the kernel give huge pages to processes that request them (`madvise`)? False if it always or never does. */
+/** Returns true if the kernel gives huge pages to processes that request them (`madvise`), and false if it always or never does. */
 export function hugePagesOnRequest(): boolean {
   try {
     return readFileSync(MODE_FILE, 'latin1').includes('[madvise]');

@@ -11,10 +11,10 @@ interface CpuTimes {
 /** /proc/stat counts in hundredths of a second. */
 const TICK_MS = 10;
 
-/** Work of low priority gives way, so it counts as idle. */
+/** Reads the CPU times. Work of low priority gives way, so it counts as idle. */
 function cpuTimes(): CpuTimes {
   try {
-    // os.cpus() reads a file for each core, and leaves out the time in which a core waits for a disk
+    // os.cpus() reads a file for each core, and leaves out the time in which a core waits for a disk.
     const [user, nice, system, idle, disk] = readFileSync('/proc/stat', 'latin1').split(/ +/, 6).slice(1).map(Number);
     return { idle: (nice + idle + disk) * TICK_MS, all: (user + nice + system + idle + disk) * TICK_MS };
   } catch {
@@ -26,7 +26,7 @@ function cpuTimes(): CpuTimes {
 
 /**
  * Returns a function that gives the mean number of idle cores since its last call: 0 at the first one, Infinity if the system does not
- * count them, as some sandboxes do not. Its argument is the steady time in ms.
+ * count them, as some sandboxes do not. Its argument is the uptime in ms.
  */
 export function idleCoresMeter(): (uptimeMs: number) => number {
   let last: (CpuTimes & { uptimeMs: number }) | null = null;

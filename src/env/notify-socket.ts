@@ -47,11 +47,11 @@ function isExecutable(path: string): boolean {
 export interface Start {
   readonly path: string;
   readonly args: readonly string[];
-  /** Added to the environment. */
+  /** Variables to add to the environment. */
   readonly env: Readonly<Record<string, string>>;
 }
 
-/** How to start `command` with the socket open. Null: there is no such socket, this was tried before, or no program can open it. */
+/** Returns how to start `command` with the socket open, or null if there is no such socket, this was tried before, or no program can open it. */
 export function startWithNotifySocket(command: readonly string[], env: Environment): Start | null {
   if (!env['NOTIFY_SOCKET'] || env[DESCRIPTOR] !== undefined) return null;
   const directories = (env['PATH'] || '/usr/local/bin:/usr/bin:/bin').split(delimiter);

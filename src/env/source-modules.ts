@@ -1,5 +1,5 @@
 /** Faster imports for a server that runs from its TypeScript sources. */
-// as a whole: Node.js before 22.15 has no registerHooks, which the bundle does not need
+// The module is imported as a whole, because Node.js before 22.15 has no registerHooks, which the bundle does not need.
 import nodeModule from 'node:module';
 
 /**
@@ -7,7 +7,7 @@ import nodeModule from 'node:module';
  * module whether the file exists, whether it is a link, and which package.json applies: a third of the CPU time that a worker needs to load
  * its 375 modules. Not needed by the bundle (build.ts), which has some twenty files.
  *
- * `from`: file name of the caller.
+ * `from` is the file name of the caller.
  */
 export function findModulesByPath(from: string): void {
   if (!from.endsWith('.ts') || typeof nodeModule.registerHooks !== 'function') return;

@@ -23,13 +23,14 @@ const NO_BYTES = Buffer.alloc(0);
  */
 export const MAX_TEXT_BYTES = 16 * 1024 * 1024;
 
-/** An argument that must be a name, an option or a number is longer than MAX_TEXT_BYTES. */
+/** Thrown if an argument that must be a name, an option or a number is longer than MAX_TEXT_BYTES. */
 export class ArgumentTooLongError extends RangeError {
   constructor() {
     super(`argument is too long: only values can have more than ${MAX_TEXT_BYTES} bytes`);
   }
 }
 
+/** A parsed command: argument i is buf[starts[i], ends[i]), and argument 0 is the command's name. */
 export class Args {
   buf: Buffer = NO_BYTES;
   count = 0;
@@ -37,20 +38,20 @@ export class Args {
   ends: Int32Array;
   frameStart = -1;
   frameEnd = -1;
-  /** The argument whose hash and shard have been computed, 0: none yet. */
+  /** The argument whose hash and shard have been computed, or 0 if there is none yet. */
   located = 0;
   keyHash = 0;
   keyShard = 0;
-  /** Only in cluster mode, and only for a command that has just arrived. */
+  /** The slot of that argument. It is valid only in cluster mode, and only for a command that has just arrived. */
   keySlot = 0;
 
-  /** `capacity`: arguments that fit without growing. */
+  /** `capacity` is the number of arguments that fit without growing. */
   constructor(capacity: number = FIRST_CAPACITY) {
     this.starts = new Int32Array(capacity);
     this.ends = new Int32Array(capacity);
   }
 
-  /** Makes room for `count` arguments, at least doubling. Keeps the existing ones. */
+  /** Grows the capacity to `count` arguments, at least doubling. Keeps the existing ones. */
   grow(count: number): void {
     if (count <= this.starts.length) return;
     const capacity = Math.max(count, this.starts.length * 2, FIRST_CAPACITY);
@@ -69,18 +70,18 @@ export class Args {
     this.ends = new Int32Array(KEPT_CAPACITY);
   }
 
-  /** Bytes of argument i. */
+  /** Returns the length of argument i in bytes. */
   length(i: number): number {
     return this.ends[i] - this.starts[i];
   }
 
-  /** Argument i as a latin1 string, one character per byte. Cold. Throws ArgumentTooLongError beyond MAX_TEXT_BYTES. */
+  /** Returns argument i as a latin1 string, one character per byte. Not for hot paths. Throws ArgumentTooLongError beyond MAX_TEXT_BYTES. */
   text(i: number): string {
     if (this.length(i) > MAX_TEXT_BYTES) throw new ArgumentTooLongError();
     return this.buf.toString('latin1', this.starts[i], this.ends[i]);
   }
 
-  /** As `text`, but a long argument is cut after `maxBytes`. For logs, and for look-ups that must not throw. */
+  /** Works like `text`, but cuts a long argument after `maxBytes`. It suits logs, and look-ups that must not throw. */
   textPrefix(i: number, maxBytes: number = MAX_TEXT_BYTES): string {
     return this.buf.toString('latin1', this.starts[i], Math.min(this.ends[i], this.starts[i] + maxBytes));
   }
@@ -103,7 +104,7 @@ export class Args {
     return true;
   }
 
-  /** Does argument i have exactly these bytes? */
+  /** Returns true if argument i has exactly these bytes. */
   equals(i: number, bytes: Uint8Array): boolean {
     const start = this.starts[i];
     const length = bytes.length;
@@ -113,12 +114,12 @@ export class Args {
     return true;
   }
 
-  /** A copy of the bytes of argument i. */
+  /** Returns a copy of the bytes of argument i. */
   bytes(i: number): Buffer {
     return Buffer.from(this.buf.subarray(this.starts[i], this.ends[i]));
   }
 
-  /** The arguments from `first` on, as a command of their own in the same buffer. */
+  /** Returns the arguments from `first` on, as a command of their own in the same buffer. */
   from(first: number): Args {
     const rest = new Args(this.count);
     rest.buf = this.buf;
@@ -131,7 +132,7 @@ export class Args {
   }
 
   /**
-   * Arguments that stay valid, for a command that waits or goes to another thread (rule "waiting clients own their input"). A huge frame
+   * Returns arguments that stay valid, for a command that waits or goes to another thread (rule "waiting clients own their input"). A huge frame
    * stays in its buffer (lasting-buffers.ts), so the bytes must not be changed or transferred.
    */
   copyOwned(): Args {
@@ -152,12 +153,14 @@ export class Args {
     return own;
   }
 
-  /** A copy in which argument i has another text (latin1). */
+  /** Returns a copy in which argument i has another text (latin1). */
   replaced(i: number, text: string): Args {
     return this.rewritten((k) => (k === i ? text : null));
   }
 
-  /** A copy with the texts (latin1) that `textOf` returns; null keeps the argument. It is asked twice, so that nothing is kept per argument. */
+  /**
+   * Returns a copy with the texts (latin1) that `textOf` returns; null keeps the argument. It is asked twice, so that nothing is kept per argument.
+   */
   rewritten(textOf: (i: number) => string | null): Args {
     const copy = new Args(this.count);
     copy.count = this.count;

@@ -1,6 +1,6 @@
 /** Rounding of whole numbers to fewer bits, as IEEE 754 does by default: to the nearest, ties to even. */
 
-/** Bits of a number >= 0 up to its highest 1; 0 for 0. */
+/** Returns the number of bits of a number >= 0 up to its highest 1; 0 for 0. */
 export function bitLength(n: bigint): number {
   if (n < 4_294_967_296n) return 32 - Math.clz32(Number(n));
   const high = n >> 32n;
@@ -10,7 +10,7 @@ export function bitLength(n: bigint): number {
 }
 
 /**
- * n / 2^drop, rounded. `inexact`: the exact number is above n, by less than 1.
+ * Returns n / 2^drop, rounded. `inexact` means that the exact number is above n, by less than 1.
  * Rounding up can make the result one bit longer than the part of n that is kept.
  */
 export function dropBits(n: bigint, drop: number, inexact: boolean): bigint {

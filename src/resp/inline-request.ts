@@ -13,19 +13,19 @@ const SINGLE_QUOTE = 39;
 const BACKSLASH = 92;
 const LETTER_X = 120;
 
-/** Like isspace() in C: blank, \t \n \v \f \r. */
+/** Works like isspace() in C: it accepts blank, \t \n \v \f \r. */
 function isSpace(byte: number): boolean {
   return byte === SPACE || (byte >= TAB && byte <= CR);
 }
 
-/** Does this byte end an unquoted word? \v and \f do not: they are only skipped before a word. */
+/** Returns true if this byte ends an unquoted word. \v and \f do not: they are only skipped before a word. */
 function endsWord(byte: number): boolean {
   return byte === SPACE || byte === TAB || byte === CR || byte === LF;
 }
 
 /**
  * Splits the line buf[start, end) (no NUL, no line end) into the words of `args`.
- * False: a quote is not closed correctly. Without quotes the words are ranges of `buf`, otherwise of a new buffer.
+ * Returns false if a quote is not closed correctly. Without quotes the words are ranges of `buf`, otherwise of a new buffer.
  */
 export function splitInline(buf: Buffer, start: number, end: number, args: Args): boolean {
   args.frameStart = args.frameEnd = -1;
@@ -144,7 +144,7 @@ class QuotedLine {
   }
 }
 
-/** 0..15, or -1. */
+/** Returns the value of a hexadecimal digit, or -1. */
 function hexDigit(byte: number): number {
   if (byte >= 48 && byte <= 57) return byte - 48;
   const lower = byte | 32;

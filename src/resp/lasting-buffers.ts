@@ -1,18 +1,19 @@
 /** Buffers in which no byte is written twice. So a waiting command can keep its arguments there, without a copy. */
 const lasting = new WeakSet<ArrayBufferLike>();
 
+/** Allocates an uninitialized buffer in which the caller promises to write no byte twice. */
 export function lastingBuffer(bytes: number): Buffer {
   const buf = Buffer.allocUnsafeSlow(bytes);
   lasting.add(buf.buffer);
   return buf;
 }
 
-/** Also true for a part of such a buffer. */
+/** Returns true for a buffer from `lastingBuffer`, or a part of one. */
 export function isLasting(buf: Buffer): boolean {
   return lasting.has(buf.buffer);
 }
 
-/** These bytes, in a buffer that does not change. A short part is copied, because it would hold on to the whole buffer. */
+/** Returns these bytes, in a buffer that does not change. A short part is copied, because it would hold on to the whole buffer. */
 export function keptBytes(buf: Buffer, start: number, end: number): Buffer {
   const part = buf.subarray(start, end);
   return 2 * part.length > buf.buffer.byteLength && isLasting(buf) ? part : Buffer.from(part);

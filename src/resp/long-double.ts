@@ -9,7 +9,7 @@
 import { bitLength, dropBits } from './binary-rounding.ts';
 
 const MANTISSA_BITS = 64;
-/** Exponent of the mantissa's last bit. */
+/** The exponent of the mantissa's last bit. */
 const MIN_EXPONENT = -16445;
 const MAX_EXPONENT = 16383 - 63;
 /** Redis refuses longer texts. */
@@ -50,7 +50,7 @@ const HEXADECIMAL = /^([+-]?)0[xX]([\da-fA-F]*)(?:\.([\da-fA-F]*))?(?:[pP]([+-]?
 const INFINITE = /^([+-]?)inf(?:inity)?$/i;
 
 /**
- * Parses buf[start, end) like strtold. Null for blanks, trailing bytes, "nan", a finite number that overflows or rounds to zero, and
+ * Parses buf[start, end) like strtold. Returns null for blanks, trailing bytes, "nan", a finite number that overflows or rounds to zero, and
  * more than 5119 bytes.
  */
 export function parseLongDouble(buf: Buffer, start: number, end: number): LongDouble | null {
@@ -75,7 +75,7 @@ function parseDecimal(sign: string, whole: string, fraction: string, exponentTex
   if (digits === 0n) return { ...LONG_DOUBLE_ZERO, negative };
   const exponent = bounded(exponentText) - fraction.length;
   if (exponent >= 0) return inRange(rounded(negative, digits * powerOfTen(exponent), 0, false));
-  // the quotient needs all bits of the mantissa, and one more for rounding
+  // The quotient needs all bits of the mantissa, and one more for rounding.
   const divisor = powerOfTen(-exponent);
   const shift = Math.max(0, MANTISSA_BITS + 2 - (bitLength(digits) - bitLength(divisor)));
   const dividend = digits << BigInt(shift);
@@ -96,12 +96,12 @@ function bounded(exponentText: string): number {
   return Math.max(-EXPONENT_BOUND, Math.min(EXPONENT_BOUND, Number(exponentText)));
 }
 
-/** strtold reports numbers that overflow or round to zero, and Redis refuses them. */
+/** Returns null for a number that has overflowed or rounded to zero: strtold reports those, and Redis refuses them. */
 function inRange(value: LongDouble): LongDouble | null {
   return value.range === 'finite' && value.mantissa !== 0n ? value : null;
 }
 
-/** n * 2^exponent (n > 0; `inexact`: a little more than n), rounded to a long double. */
+/** Returns n * 2^exponent (n > 0), rounded to a long double. `inexact` means that the exact number is a little more than n. */
 function rounded(negative: boolean, n: bigint, exponent: number, inexact: boolean): LongDouble {
   const bits = bitLength(n);
   if (bits + exponent > MAX_EXPONENT + MANTISSA_BITS) return infinity(negative);
@@ -117,7 +117,7 @@ function rounded(negative: boolean, n: bigint, exponent: number, inexact: boolea
   return { negative, mantissa, exponent, range: 'finite' };
 }
 
-/** a + b, rounded once. Infinities of different sign give NaN. */
+/** Returns a + b, rounded once. Infinities of different sign give NaN. */
 export function addLongDoubles(a: LongDouble, b: LongDouble): LongDouble {
   if (a.range === 'nan' || b.range === 'nan') return NOT_A_NUMBER;
   if (a.range === 'infinite') return b.range === 'infinite' && a.negative !== b.negative ? NOT_A_NUMBER : a;
@@ -127,7 +127,7 @@ export function addLongDoubles(a: LongDouble, b: LongDouble): LongDouble {
   if (b.mantissa === 0n) return a;
   const [high, low] = a.exponent >= b.exponent ? [a, b] : [b, a];
   const distance = high.exponent - low.exponent;
-  // if the exponents are farther apart than this, the smaller number only affects the direction of rounding, so a nearer one replaces it
+  // If the exponents are farther apart than this, the smaller number only affects the direction of rounding, so a nearer one replaces it.
   const near = MANTISSA_BITS * 2 + 4;
   const lowMantissa = distance > near ? 1n : low.mantissa;
   const lowExponent = distance > near ? high.exponent - near : low.exponent;
@@ -137,11 +137,12 @@ export function addLongDoubles(a: LongDouble, b: LongDouble): LongDouble {
   return rounded(sum < 0n, sum < 0n ? -sum : sum, lowExponent, false);
 }
 
+/** Returns -value. The sign of zero changes, too. */
 export function negated(value: LongDouble): LongDouble {
   return { ...value, negative: !value.negative };
 }
 
-/** Negative: a < b; 0: they are equal. Neither may be NaN. */
+/** Returns a negative number if a < b, 0 if they are equal, and a positive one otherwise. Neither may be NaN. */
 export function compareLongDoubles(a: LongDouble, b: LongDouble): number {
   if (a.range === 'infinite' && b.range === 'infinite') return Number(b.negative) - Number(a.negative);
   const { negative, mantissa, range } = addLongDoubles(a, negated(b));

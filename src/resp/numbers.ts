@@ -11,7 +11,7 @@ const MAX_INT64 = 2n ** 63n - 1n;
 
 /**
  * Parses buf[start, end) as a whole number: no '+', no blanks, no leading zeros, no "-0".
- * NaN if it is not a number, or if it is outside ±(2^53 - 1) (then use `parseInt64`).
+ * Returns NaN if it is not a number, or if it is outside ±(2^53 - 1) (then use `parseInt64`).
  */
 export function parseInteger(buf: Uint8Array, start: number, end: number): number {
   if (start >= end) return Number.NaN;
@@ -26,19 +26,19 @@ export function parseInteger(buf: Uint8Array, start: number, end: number): numbe
     if (digit >>> 0 > 9) return Number.NaN;
     value = value * 10 + digit;
   }
-  // a value of 16 digits may have been rounded, but never from outside the range into it
+  // A value of 16 digits may have been rounded, but never from outside the range into it.
   if (value > Number.MAX_SAFE_INTEGER) return Number.NaN;
   return negative ? -value : value;
 }
 
-/** The same for all of int64; null: not a number, or out of range. It allocates, so try `parseInteger` first. */
+/** Works like `parseInteger` for all of int64. Returns null if it is not a number, or out of range. It allocates, so try `parseInteger` first. */
 export function parseInt64(buf: Uint8Array, start: number, end: number): bigint | null {
   const negative = start < end && buf[start] === MINUS;
   const first = negative ? start + 1 : start;
   const digits = end - first;
   if (digits < 1 || digits > 19) return null;
   if (buf[first] === ZERO) return digits === 1 && !negative ? 0n : null;
-  // two parts, because a double holds each of them exactly
+  // The digits are read in two parts, because a double holds each of them exactly.
   const middle = Math.max(first, end - 10);
   let high = 0;
   let low = 0;
@@ -54,8 +54,8 @@ export function parseInt64(buf: Uint8Array, start: number, end: number): bigint 
 }
 
 /**
- * The same for all of int64, but beyond ±2^53 it returns the nearest double. For limits, and for arguments that are only compared.
- * NaN: not a number, or out of range.
+ * Works like `parseInteger` for all of int64, but returns the nearest double beyond ±2^53. It suits limits, and arguments that are only compared.
+ * Returns NaN if it is not a number, or out of range.
  */
 export function parseLong(buf: Uint8Array, start: number, end: number): number {
   const value = parseInteger(buf, start, end);
@@ -64,11 +64,11 @@ export function parseLong(buf: Uint8Array, start: number, end: number): number {
   return wide === null ? Number.NaN : Number(wide);
 }
 
-/** The most digits that a 64-bit number has in base 8 or 10. */
+/** The max number of digits that a 64-bit number has in base 8 or 10. */
 const MAX_DIGITS = 22;
 
 /**
- * The value of decimal digits, or of octal ones with `base` 8. If it needs more than 64 bits, the result is some number that does, too:
+ * Returns the value of decimal digits, or of octal ones with `base` 8. If it needs more than 64 bits, the result is some number that does, too:
  * parsing takes more than linear time, and callers only need to see that the number is too large.
  */
 export function digitsValue(digits: string, base: 8 | 10 = 10): bigint {
@@ -77,7 +77,7 @@ export function digitsValue(digits: string, base: 8 | 10 = 10): bigint {
   return BigInt(significant === '' ? 0 : base === 8 ? `0o${significant}` : significant);
 }
 
-/** Does a bigint fit into int64? */
+/** Returns true if a bigint fits into int64. */
 export function isInt64(value: bigint): boolean {
   return value >= MIN_INT64 && value <= MAX_INT64;
 }
@@ -90,7 +90,7 @@ const POWERS_OF_TEN = [
 
 /**
  * Parses buf[start, end) as a floating point number, by the rules of C's strtod as Redis applies them: sign, decimal or hexadecimal digits,
- * exponent, "inf" and "infinity" in any case. NaN for leading blanks, trailing bytes, "nan", and a finite number that overflows or rounds
+ * exponent, "inf" and "infinity" in any case. Returns NaN for leading blanks, trailing bytes, "nan", and a finite number that overflows or rounds
  * to zero.
  */
 export function parseFloatStrict(buf: Buffer, start: number, end: number): number {
@@ -99,7 +99,7 @@ export function parseFloatStrict(buf: Buffer, start: number, end: number): numbe
   const first = buf[i];
   if (first === MINUS || first === PLUS) i++;
   const negative = first === MINUS;
-  // up to 15 digits with at most one point are exact, so only the division rounds
+  // Up to 15 digits with at most one point are exact, so only the division rounds.
   let mantissa = 0;
   let digits = 0;
   let point = -1;
@@ -136,7 +136,7 @@ const DECIMAL = /^(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?$/;
 const HEXADECIMAL = /^0[xX]([\da-fA-F]*)(?:\.([\da-fA-F]*))?(?:[pP]([+-]?\d+))?$/;
 const INFINITE = /^inf(?:inity)?$/i;
 
-/** Parses a number without its sign. NaN as in parseFloatStrict(). */
+/** Parses a number without its sign. Returns NaN as in parseFloatStrict(). */
 function parseFloatBody(text: string): number {
   if (DECIMAL.test(text)) {
     const value = Number(text);
@@ -153,30 +153,30 @@ function hexFloat(whole: string, fraction: string, exponentText: string): number
   if (whole.length + fraction.length === 0) return Number.NaN;
   const mantissa = BigInt('0x' + whole + fraction);
   if (mantissa === 0n) return 0;
-  // beyond ±2^40 every number overflows or becomes zero, because arguments have fewer digits than that
+  // Beyond ±2^40 every number overflows or becomes zero, because arguments have fewer digits than that.
   const exponent = Math.max(-(2 ** 40), Math.min(2 ** 40, Number(exponentText))) - 4 * fraction.length;
   const value = scaleToDouble(mantissa, exponent);
   return value === Number.POSITIVE_INFINITY || value === 0 ? Number.NaN : value;
 }
 
-/** mantissa * 2^exponent, rounded to the nearest double, ties to even. mantissa > 0. */
+/** Returns mantissa * 2^exponent, rounded to the nearest double, ties to even. The mantissa must be positive. */
 function scaleToDouble(mantissa: bigint, exponent: number): number {
   const bits = bitLength(mantissa);
   const top = bits + exponent;
   if (top > 1024) return Number.POSITIVE_INFINITY;
   if (top < -1074) return 0;
-  // a double holds 53 bits, a subnormal one fewer
+  // A double holds 53 bits, a subnormal one fewer.
   const drop = Math.max(0, bits - Math.min(53, top + 1074));
   const rounded = dropBits(mantissa, drop, false);
   exponent += drop;
-  // in two exact steps, because 2^exponent alone may be out of range
+  // Multiply in two exact steps, because 2^exponent alone may be out of range.
   const step = Math.trunc(exponent / 2);
   return Number(rounded) * 2 ** step * 2 ** (exponent - step);
 }
 
 /**
  * Writes a whole number (|n| < 2^53) in decimal at buf[pos]. Returns the position after it.
- * The caller must have made room for 17 bytes.
+ * The caller must have space for 17 bytes.
  */
 export function writeInteger(buf: Uint8Array, pos: number, n: number): number {
   if (n < 0) {
@@ -193,7 +193,7 @@ export function writeInteger(buf: Uint8Array, pos: number, n: number): number {
   return writeDigits(buf, pos, (n - high * 1e9) | 0, 9);
 }
 
-/** Decimal digits of 0..2^31-1. */
+/** Returns the number of decimal digits of n, from 0 to 2^31-1. */
 function digitsOf(n: number): number {
   if (n < 10000) return n < 100 ? (n < 10 ? 1 : 2) : n < 1000 ? 3 : 4;
   if (n < 1_000_000) return n < 100_000 ? 5 : 6;
@@ -201,7 +201,7 @@ function digitsOf(n: number): number {
   return n < 1_000_000_000 ? 9 : 10;
 }
 
-/** Bytes that `writeInteger` writes for n. */
+/** Returns the number of bytes that `writeInteger` writes for n. */
 export function integerBytes(n: number): number {
   const sign = n < 0 ? 1 : 0;
   if (n < 0) n = -n;
@@ -244,7 +244,7 @@ export function formatDouble(x: number): string {
     return Number.isSafeInteger(x) ? String(x) : BigInt(x).toString();
   }
   const size = Math.abs(x);
-  // in this range String() and Redis agree
+  // In this range String() and Redis agree.
   if (size >= 1e-3 && size < 1e4) return String(x);
   const sign = x < 0 ? '-' : '';
   const [mantissa, exponentText] = size.toExponential().split('e');
@@ -252,10 +252,10 @@ export function formatDouble(x: number): string {
   return sign + layOut(digits, Number(exponentText), sign.length);
 }
 
-/** Formats d.ddd × 10^exponent. `digits`: all digits, without the point. */
+/** Formats d.ddd × 10^exponent. `digits` has all digits, without the point. */
 function layOut(digits: string, exponent: number, signLength: number): string {
   const count = digits.length;
-  // place value of the last digit: 10^last
+  // The last digit has the place value 10^last.
   const last = exponent - count + 1;
   const height = Math.abs(exponent);
   if (last >= 0 && height < count + 7) return digits + '0'.repeat(last);
@@ -290,12 +290,12 @@ export function formatG17(x: number): string {
   return sign + whole + (fraction === '' ? '' : '.' + fraction);
 }
 
-/** 17 significant digits and the decimal exponent of the first; exact ties go to the even digit, as in C. */
+/** Returns 17 significant digits and the decimal exponent of the first; exact ties go to the even digit, as in C. */
 function seventeenDigits(x: number): [digits: string, exponent: number] {
   const [mantissa, exponentText] = x.toExponential(16).split('e');
   let digits = mantissa.replace('.', '');
   if (Number(digits[16]) % 2 === 1) {
-    // JavaScript rounds ties up. It is a tie only if the exact value ends after the next digit, and that is a 5
+    // JavaScript rounds ties up. It is a tie only if the exact value ends after the next digit, and that is a 5.
     const exact = x.toExponential(100).split('e')[0].replace('.', '');
     if (exact[17] === '5' && /^0*$/.test(exact.slice(18))) digits = exact.slice(0, 17);
   }

@@ -31,10 +31,13 @@ export function replyEnd(buf: Uint8Array, start: number): number {
 }
 
 const FIRST_LINE = /(?:[+-][^\r\n]*|[:(]-?\d+|,[\w.+-]+|#[tf]|_|[$*]-1|[$=*~%](\d{1,9}))\r\n/y;
-/** Some readers of replies are recursive. */
+/** The max nesting, because some readers of replies are recursive. */
 const MAX_DEPTH = 128;
 
-/** Are these bytes exactly one reply? `replyEnd` and other readers trust their input, so bytes that a client can write must pass this first. */
+/**
+ * Returns true if these bytes are exactly one reply. `replyEnd` and other readers trust their input, so bytes that a client can write must pass this
+ * first.
+ */
 export function isOneReply(bytes: Buffer, resp: number): boolean {
   const text = bytes.toString('latin1');
   let pos = 0;

@@ -5,12 +5,13 @@ const LF = 10;
 const MINUS = 45;
 const ZERO = 48;
 
+/** Keeps the progress through one incomplete RESP2 or RESP3 reply. It trusts the bytes to be valid. */
 export class ReplyScanner {
   /** Bytes of the current reply that are passed, or that a bulk string is known to have. */
   knownBytes = 0;
   private owed = 1;
 
-  /** The end of the reply that begins at `start`. -1: it is incomplete; the next call must be for the same reply. */
+  /** Returns the end of the reply that begins at `start`, or -1 if it is incomplete; the next call must then be for the same reply. */
   scan(buf: Buffer, start: number, end: number): number {
     let pos = start + this.knownBytes;
     while (this.owed > 0) {

@@ -5,7 +5,7 @@
  *         0            ^floor           ^pos                     ^buf.length
  *
  * The buffer doubles when it is full. `takeOver` hands the written bytes to a caller that keeps them, because a socket could not send them
- * at once. The writer continues after them, or in a new buffer if little room is left.
+ * at once. The writer continues after them, or in a new buffer if little space is left.
  *
  * The buffer does not grow for bytes beyond `max`. The output is then *cut*: further writes only advance `pos`, so a handler that has begun
  * to change data can finish. Whoever sets `max` must check `isCut` before using the bytes.
@@ -24,7 +24,7 @@ const WORTH_KEEPING_BYTES = 64 * 1024;
 
 const NOT_CUT = -1;
 
-/** Room for a header or number: type byte, sign, 19 digits, CR LF, and the CR LF after a payload. */
+/** The space for a header or number: type byte, sign, 19 digits, CR LF, and the CR LF after a payload. */
 const HEADER_BYTES = 32;
 /** Texts up to here are copied by a loop, which is faster than a call. */
 const LOOP_CHARACTERS = 24;
@@ -33,11 +33,11 @@ const VIEW_BYTES = 192;
 
 const CR = 13;
 const LF = 10;
-/** Both as one little-endian number. */
+/** CR and LF as one little-endian number. */
 const CR_LF = CR | (LF << 8);
 /** Smaller lengths have one or two digits. */
 const SHORT_BYTES = 100;
-/** By length of a bulk string: the first four bytes of its header, as one little-endian number. */
+/** The first four bytes of a bulk string's header as one little-endian number, indexed by the string's length. */
 const SHORT_HEADERS = Int32Array.from({ length: SHORT_BYTES }, (_, length) =>
   Buffer.from(`$${length}\r\n`).readInt32LE(0),
 );
@@ -63,10 +63,11 @@ const LETTER_T = 116;
 const LETTER_F = 102;
 const QUEUED = Buffer.from('+QUEUED\r\n');
 
+/** Encodes replies for the protocol version in `resp`. Texts are latin1, one byte per character. */
 export class ReplyWriter {
   buf: Buffer;
   pos = 0;
-  /** RESP version of the client. */
+  /** The RESP version of the client. */
   resp: 2 | 3 = 2;
   /** Output buffer limit: a client whose replies pass this position is disconnected, so a long reply may stop there unfinished. */
   max = Number.POSITIVE_INFINITY;
@@ -75,7 +76,7 @@ export class ReplyWriter {
   private cutAt = NOT_CUT;
   /** The length of `buf`. It is 0 while the output is cut, which sends every write to `grow`. */
   private limit: number;
-  /** Covers all of `buf`. */
+  /** A view of all of `buf`. */
   private view: DataView;
 
   constructor(firstBytes: number = FIRST_BYTES) {
@@ -98,7 +99,7 @@ export class ReplyWriter {
     this.pos = pos + 5;
   }
 
-  /** The reply to a command that is queued for EXEC. */
+  /** Writes the reply to a command that is queued for EXEC. */
   queued(): void {
     if (this.pos + HEADER_BYTES > this.limit && !this.grow(HEADER_BYTES)) return;
     const { buf, pos } = this;
@@ -106,17 +107,17 @@ export class ReplyWriter {
     this.pos = pos + QUEUED.length;
   }
 
-  /** A status reply; line ends in the text become blanks. */
+  /** Writes a status reply; line ends in the text become blanks. */
   simple(text: string): void {
     this.line(PLUS, text);
   }
 
-  /** An error reply; the text begins with its code ('ERR …'), line ends in it become blanks. */
+  /** Writes an error reply; the text begins with its code ('ERR …'), line ends in it become blanks. */
   error(text: string): void {
     this.line(MINUS, text);
   }
 
-  /** A whole number, |n| < 2^53. */
+  /** Writes a whole number, |n| < 2^53. */
   integer(n: number): void {
     if (this.pos + HEADER_BYTES > this.limit && !this.grow(HEADER_BYTES)) return;
     const buf = this.buf;
@@ -133,12 +134,12 @@ export class ReplyWriter {
     this.pos = pos + 2;
   }
 
-  /** A whole number of 64 bits. */
+  /** Writes a whole number of 64 bits. */
   bigInteger(n: bigint): void {
     this.line(COLON, n.toString());
   }
 
-  /** RESP3: #t or #f; RESP2: :1 or :0. */
+  /** Writes #t or #f in RESP3, and :1 or :0 in RESP2. */
   boolean(value: boolean): void {
     if (this.resp === 2) {
       this.integer(value ? 1 : 0);
@@ -150,31 +151,31 @@ export class ReplyWriter {
     this.endLine(this.pos + 2);
   }
 
-  /** A double, formatted by `formatDouble`. RESP2: as a bulk string. */
+  /** Writes a double, formatted by `formatDouble`. In RESP2 it is a bulk string. */
   double(x: number): void {
     this.doubleText(formatDouble(x));
   }
 
-  /** A number that is formatted already (long doubles). RESP2: as a bulk string. */
+  /** Writes a number that is formatted already (long doubles). In RESP2 it is a bulk string. */
   doubleText(text: string): void {
     if (this.resp === 2) this.bulkText(text);
     else this.line(COMMA, text);
   }
 
-  /** A number of any size in decimal. RESP2: as a bulk string. */
+  /** Writes a number of any size in decimal. In RESP2 it is a bulk string. */
   bigNumber(text: string): void {
     if (this.resp === 2) this.bulkText(text);
     else this.line(PAREN, text);
   }
 
-  /** Null. RESP2: the null bulk string. */
+  /** Writes null. In RESP2 it is the null bulk string. */
   null(): void {
     if (this.pos + HEADER_BYTES > this.limit && !this.grow(HEADER_BYTES)) return;
     if (this.resp === 2) this.minusOne(DOLLAR);
     else this.underscore();
   }
 
-  /** Null in place of an array. RESP2: the null array. */
+  /** Writes null in place of an array. In RESP2 it is the null array. */
   nullArray(): void {
     if (!this.capacity(HEADER_BYTES)) return;
     if (this.resp === 2) this.minusOne(STAR);
@@ -183,7 +184,7 @@ export class ReplyWriter {
 
   // ---- strings
 
-  /** bytes[start, end) as a bulk string. */
+  /** Writes bytes[start, end) as a bulk string. */
   bulk(bytes: Buffer, start: number, end: number): void {
     const length = end - start;
     if (this.pos + length + HEADER_BYTES > this.limit && !this.grow(length + HEADER_BYTES)) return;
@@ -197,7 +198,8 @@ export class ReplyWriter {
   }
 
   /**
-   * The same for callers that also have a DataView of the memory of `bytes`, with the same offsets. Four times as fast for 32 to 128 bytes.
+   * Works like `bulk`, for callers that also have a DataView of the memory of `bytes`, with the same offsets. It is four times as fast for 32 to 128
+   * bytes.
    */
   bulkView(view: DataView, bytes: Buffer, start: number, end: number): void {
     const length = end - start;
@@ -216,7 +218,7 @@ export class ReplyWriter {
       this.header(DOLLAR, length);
       pos = this.pos;
     }
-    // eight bytes at a time, the last eight overlapping those before them
+    // Copy eight bytes at a time; the last eight overlap those before them.
     const last = length - 8;
     for (let i = 0; i < last; i += 8) to.setBigInt64(pos + i, view.getBigInt64(start + i, true), true);
     to.setBigInt64(pos + last, view.getBigInt64(start + last, true), true);
@@ -224,7 +226,7 @@ export class ReplyWriter {
     this.pos = pos + length + 2;
   }
 
-  /** A text as a bulk string, one byte per character (latin1). */
+  /** Writes a text as a bulk string, one byte per character (latin1). */
   bulkText(text: string): void {
     const length = text.length;
     if (!this.capacity(length + HEADER_BYTES)) return;
@@ -233,20 +235,20 @@ export class ReplyWriter {
     this.endLine(this.pos);
   }
 
-  /** An array of texts. */
+  /** Writes an array of texts. */
   bulkTexts(texts: readonly string[]): void {
     this.array(texts.length);
     for (const text of texts) this.bulkText(text);
   }
 
-  /** A whole number, |n| < 2^53, as a bulk string. */
+  /** Writes a whole number, |n| < 2^53, as a bulk string. */
   bulkNumber(n: number): void {
     if (!this.capacity(2 * HEADER_BYTES)) return;
     this.header(DOLLAR, integerBytes(n));
     this.endLine(writeInteger(this.buf, this.pos, n));
   }
 
-  /** A verbatim string (latin1). `format` has three letters: 'txt', 'mkd'. RESP2: as a bulk string. */
+  /** Writes a verbatim string (latin1). `format` has three letters: 'txt', 'mkd'. In RESP2 it is a bulk string. */
   verbatim(text: string, format: string): void {
     if (this.resp === 2) {
       this.bulkText(text);
@@ -276,47 +278,47 @@ export class ReplyWriter {
     this.aggregate(STAR, 0);
   }
 
-  /** `pairs` keys, each followed by its value. RESP2: an array of twice as many elements. */
+  /** Begins a map of `pairs` keys, each followed by its value. In RESP2 it is an array of twice as many elements. */
   map(pairs: number): void {
     if (this.resp === 2) this.aggregate(STAR, pairs * 2);
     else this.aggregate(PERCENT, pairs);
   }
 
-  /** RESP2: an array. */
+  /** Begins a set. In RESP2 it is an array. */
   set(count: number): void {
     this.aggregate(this.resp === 2 ? STAR : TILDE, count);
   }
 
-  /** A push, which replies to no command. RESP2: an array. */
+  /** Begins a push, which replies to no command. In RESP2 it is an array. */
   push(count: number): void {
     this.aggregate(this.resp === 2 ? STAR : GREATER, count);
   }
 
-  /** Pairs that annotate the next reply. RESP3 only: callers must leave them out for RESP2. */
+  /** Begins pairs that annotate the next reply. Only RESP3 has them: callers must leave them out for RESP2. */
   attribute(pairs: number): void {
     if (this.resp === 2) throw new Error('RESP2 has no attributes');
     this.aggregate(BAR, pairs);
   }
 
-  /** Inserts the header of an array at `mark`. For arrays whose count is known only after their elements are written. */
+  /** Inserts the header of an array at `mark`, when its count is known only after its elements are written. */
   arrayBefore(mark: number, count: number): void {
     this.headerBefore(mark, STAR, count);
   }
 
-  /** The same for `pairs` keys and values. */
+  /** Works like `arrayBefore`, for a map of `pairs` keys and values. */
   mapBefore(mark: number, pairs: number): void {
     if (this.resp === 2) this.headerBefore(mark, STAR, pairs * 2);
     else this.headerBefore(mark, PERCENT, pairs);
   }
 
-  /** The same for a set. */
+  /** Works like `arrayBefore`, for a set. */
   setBefore(mark: number, count: number): void {
     this.headerBefore(mark, this.resp === 2 ? STAR : TILDE, count);
   }
 
   /**
-   * Inserts bulk strings into the written bytes: sources[i][starts[i], ends[i]) at places[i], for `first` <= i < `count`. Places ascend.
-   * The bytes after a place move, so marks after the first place become invalid.
+   * Inserts bulk strings into the written bytes: sources[i][starts[i], ends[i]) at the position places[i], for `first` <= i < `count`. The positions
+   * must ascend. The bytes after them move, so marks after the first one become invalid.
    */
   insertBulks(
     count: number,
@@ -349,7 +351,7 @@ export class ReplyWriter {
 
   // ---- the buffer
 
-  /** Start of the next reply: for `rewind`, or as the start of a range of `buf`. */
+  /** Returns the start of the next reply: for `rewind`, or as the start of a range of `buf`. */
   mark(): number {
     return this.pos;
   }
@@ -410,13 +412,13 @@ export class ReplyWriter {
     return bytes;
   }
 
-  /** Makes room for `bytes` more. Returns false if the output is cut instead. Callers that write to `buf` themselves need it, too. */
+  /** Ensures space for `bytes` more. Returns false if the output is cut instead. Callers that write to `buf` themselves need it, too. */
   capacity(bytes: number): boolean {
     return this.pos + bytes <= this.limit || this.grow(bytes);
   }
 
   private grow(bytes: number): boolean {
-    // `bytes` is an estimate that includes room for up to two headers.
+    // `bytes` is an estimate that includes space for up to two headers.
     const maxSize = this.max + 2 * HEADER_BYTES;
     if (this.isCut || this.pos + bytes > maxSize) {
       this.cut(Math.max(bytes, 1));
@@ -442,7 +444,7 @@ export class ReplyWriter {
     this.pos = 0;
   }
 
-  // ---- parts of replies; the caller has made room
+  // ---- parts of replies; the caller has ensured the space
 
   private shortBulk(bytes: Buffer, start: number, length: number): void {
     const buf = this.buf;
@@ -531,7 +533,7 @@ export class ReplyWriter {
   }
 }
 
-/** Bytes of a bulk string with `length` bytes: type, length, line end, payload, line end. */
+/** Returns the size of a bulk string with `length` bytes: type, length, line end, payload, line end. */
 export function bulkBytes(length: number): number {
   return 5 + integerBytes(length) + length;
 }

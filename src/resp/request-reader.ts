@@ -21,7 +21,7 @@ export const NEED_MORE = -1;
 /** The connection must be closed; `error` says why. */
 export const PROTOCOL_ERROR = -2;
 
-/** Limit for a line: an inline command, the count of arguments, or the length of an argument. */
+/** The limit for a line: an inline command, the count of arguments, or the length of an argument. */
 const MAX_LINE_BYTES = 64 * 1024;
 const MAX_ARGUMENTS = 0x7fffffff;
 const MAX_UNAUTHENTICATED_ARGUMENTS = 10;
@@ -48,34 +48,35 @@ const NO_RANGES = new Int32Array(0);
 /** A connection keeps `ranges` for its next incomplete frame, unless the array is longer than this. */
 const KEPT_RANGES = 128;
 
+/** The command parser of one connection or file. It keeps the state of an incomplete frame between calls of `read`. */
 export class RequestReader {
-  /** proto-max-bulk-len, at least MIN_BULK_LIMIT. */
+  /** The setting proto-max-bulk-len, at least MIN_BULK_LIMIT. */
   maxBulkBytes = DEFAULT_MAX_BULK_BYTES;
-  /** False: the client has not authenticated yet, and the lower limits of Redis apply. */
+  /** False until the client has authenticated; the lower limits of Redis apply then. */
   authenticated = true;
   /** A command is rejected when more arguments than this have arrived. At least FAST_ARGUMENTS. */
   readonly maxArguments: number;
-  /** After PROTOCOL_ERROR: the text of the error, without its code. */
+  /** The text of the error after PROTOCOL_ERROR, without its code. */
   error = '';
-  /** After NEED_MORE: the least size of the whole frame, so that the caller can allocate a large enough buffer at once. Otherwise 0. */
+  /** The min size of the whole frame after NEED_MORE, so that the caller can allocate a large enough buffer at once. Otherwise it is 0. */
   needBytes = 0;
 
-  // State of an incomplete frame; offsets from its first byte.
+  // The state of an incomplete frame follows. Offsets count from its first byte.
   private kind = KIND_NONE;
-  /** Start of the part that is not parsed yet: a line, or the bytes of an argument. */
+  /** The start of the part that is not parsed yet: a line, or the bytes of an argument. */
   private done = 0;
   /** The line that starts at `done` has no end before this offset. */
   private scanned = 0;
-  /** The line has a NUL. Redis searches for its end with strchr, which stops there, so the line never ends. */
+  /** True if the line has a NUL. Redis searches for its end with strchr, which stops there, so the line never ends. */
   private hidden = false;
-  /** Arguments announced, -1 = not known yet. */
+  /** The number of announced arguments, or -1 if it is not known yet. */
   private announced = -1;
   private parsed = 0;
-  /** Bytes of the argument that starts at `done`, -1 = its length line has not been read. */
+  /** The length of the argument that starts at `done`, or -1 if its length line has not been read. */
   private bulkBytes = -1;
-  /** All line ends so far were CR LF. */
+  /** True if all line ends so far were CR LF. */
   private canonical = true;
-  /** start, end of each parsed argument. */
+  /** The start and the end of each parsed argument. */
   private ranges: Int32Array = NO_RANGES;
 
   constructor(maxArguments = MAX_ARGUMENTS) {
@@ -113,7 +114,7 @@ export class RequestReader {
       let q = p + 2;
       let byte = buf[q];
       if (byte !== CR) {
-        // numbers do not begin with a zero
+        // Numbers do not begin with a zero.
         if (length === 0) return this.cut(buf, pos, end, args, count, i, p);
         do {
           const digit = byte - 48;
@@ -166,7 +167,7 @@ export class RequestReader {
     return this.resume(buf, pos, end, args);
   }
 
-  /** The fast path stops before argument `parsed`, at p. The slow path continues with its results. */
+  /** Switches to the slow path, which keeps the results of the fast path. That has stopped before argument `parsed`, at p. */
   private cut(buf: Buffer, pos: number, end: number, args: Args, count: number, parsed: number, p: number): number {
     this.kind = KIND_MULTIBULK;
     this.done = this.scanned = p - pos;
@@ -233,7 +234,7 @@ export class RequestReader {
     return this.complete(buf, pos, args);
   }
 
-  /** Reads `*count`. 0: done; otherwise the result of `read`. */
+  /** Reads `*count`. Returns 0 when done, otherwise the result for `read`. */
   private countLine(buf: Buffer, pos: number, end: number): number {
     const found = this.wholeLine(buf, pos, end, 'Protocol error: too big mbulk count string');
     if (found < 0) return found;
@@ -247,7 +248,7 @@ export class RequestReader {
     return 0;
   }
 
-  /** Reads `$length`. 0: done; otherwise the result of `read`. */
+  /** Reads `$length`. Returns 0 when done, otherwise the result for `read`. */
   private lengthLine(buf: Buffer, pos: number, end: number): number {
     const found = this.wholeLine(buf, pos, end, 'Protocol error: too big bulk count string');
     if (found < 0) return found;
@@ -265,7 +266,7 @@ export class RequestReader {
     return 0;
   }
 
-  /** Position of the CR of a line after its LF has arrived, too; otherwise NEED_MORE or PROTOCOL_ERROR. */
+  /** Returns the position of the CR of a line after its LF has arrived, too; otherwise NEED_MORE or PROTOCOL_ERROR. */
   private wholeLine(buf: Buffer, pos: number, end: number, tooBig: string): number {
     const found = this.lineEnd(buf, pos, end, CR);
     if (found < 0) return this.noLine(pos, end, tooBig);
@@ -276,13 +277,13 @@ export class RequestReader {
     return found;
   }
 
-  /** Like Redis, accepts any byte after the CR in place of the LF. */
+  /** Moves to the next line. Like Redis, it accepts any byte after the CR in place of the LF. */
   private nextLine(buf: Buffer, pos: number, found: number): void {
     if (buf[found + 1] !== LF) this.canonical = false;
     this.done = this.scanned = found + 2 - pos;
   }
 
-  /** Position of the byte that ends the line at `done`, or -1. */
+  /** Returns the position of the byte that ends the line at `done`, or -1. */
   private lineEnd(buf: Buffer, pos: number, end: number, mark: number): number {
     if (this.hidden) return -1;
     const limit = Math.min(end, pos + this.done + MAX_LINE_BYTES + 1);

@@ -10,7 +10,7 @@ import { isStringOrAbsent } from '../strings/string-value.ts';
 
 const BAD_BIT = 'ERR The bit argument must be 1 or 0.';
 
-/** Bits in the unit that argument `index` names: 8 for BYTE, 1 for BIT; 0 after an error reply. */
+/** Returns the number of bits in the unit that argument `index` names: 8 for BYTE, 1 for BIT. Returns 0 after an error reply. */
 function unitArgument(args: Args, index: number, reply: ReplyWriter): number {
   if (args.equalsIgnoreCase(index, 'bit')) return 1;
   if (args.equalsIgnoreCase(index, 'byte')) return 8;
@@ -18,7 +18,7 @@ function unitArgument(args: Args, index: number, reply: ReplyWriter): number {
   return 0;
 }
 
-/** Negative indexes count from the end. */
+/** Converts an index to one that counts from the start. Negative indexes count from the end. */
 function fromStart(index: number, total: number): number {
   return Math.max(index < 0 ? index + total : index, 0);
 }
@@ -35,7 +35,7 @@ export function bitcount(ctx: CommandContext, args: Args, reply: ReplyWriter): v
   const h = ctx.findRead(1);
   const ks = ctx.ks;
   if (!isStringOrAbsent(ks, h, reply)) return;
-  // negative indexes in the wrong order are an empty range, even if both are before the start
+  // Negative indexes in the wrong order are an empty range, even if both are before the start.
   if (h === 0 || (from < 0 && to < 0 && from > to)) return reply.integer(0);
   ks.value(h);
   const total = ((ks.vEnd - ks.vStart) * 8) / unitBits;
@@ -59,7 +59,7 @@ export function bitpos(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   const h = ctx.findRead(1);
   const ks = ctx.ks;
   if (!isStringOrAbsent(ks, h, reply)) return;
-  // an absent key is an infinite string of zeros
+  // An absent key is an infinite string of zeros.
   if (h === 0) return reply.integer(bit === 0 ? 0 : -1);
   ks.value(h);
   const total = ((ks.vEnd - ks.vStart) * 8) / unitBits;
@@ -68,6 +68,6 @@ export function bitpos(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   if (first > last) return reply.integer(-1);
   const end = (last + 1) * unitBits;
   const found = findBit(ks.vBuf, ks.vStart, first * unitBits, end - 1, bit);
-  // without an explicit end, infinitely many zeros follow the string
+  // Without an explicit end, infinitely many zeros follow the string.
   reply.integer(found < 0 && bit === 0 && !hasEnd ? end : found);
 }

@@ -41,7 +41,7 @@ interface FieldOperation {
   overflow: Overflow;
 }
 
-/** The width in bits of a type argument, negative for signed types; 0 after an error reply. */
+/** Returns the width in bits of a type argument, negative for signed types, or 0 after an error reply. */
 function typeArgument(args: Args, index: number, reply: ReplyWriter): number {
   const start = args.starts[index];
   const letter = args.length(index) > 0 ? args.buf[start] : 0;
@@ -60,7 +60,7 @@ function overflowArgument(args: Args, index: number, reply: ReplyWriter): Overfl
   return null;
 }
 
-/** An int64, as a number if sums with it are exact; null after an error reply. */
+/** Parses an int64. Returns a number if sums with it are exact, else a bigint, or null after an error reply. */
 function valueArgument(args: Args, index: number, reply: ReplyWriter): number | bigint | null {
   const value = parseInteger(args.buf, args.starts[index], args.ends[index]);
   if (Math.abs(value) < 2 ** EXACT_BITS) return value;
@@ -77,7 +77,7 @@ function actionAt(args: Args, index: number): Action | null {
   return null;
 }
 
-/** The operation that begins at argument `index`; null after an error reply. */
+/** Returns the operation that begins at argument `index`, or null after an error reply. */
 function operationAt(
   ctx: CommandContext,
   args: Args,
@@ -100,7 +100,7 @@ function operationAt(
   return { action, signed: type < 0, bits, bitOffset, value, overflow };
 }
 
-/** All operations of the command, or null after an error reply. */
+/** Returns all operations of the command, or null after an error reply. */
 function readOperations(ctx: CommandContext, args: Args, reply: ReplyWriter): FieldOperation[] | null {
   const operations: FieldOperation[] = [];
   let overflow: Overflow = OVERFLOW.wrap;
@@ -120,7 +120,7 @@ function readOperations(ctx: CommandContext, args: Args, reply: ReplyWriter): Fi
   return operations;
 }
 
-/** The length in bytes that the string needs for all writes; 0: there are none. */
+/** Returns the length in bytes that the string needs for all writes, or 0 if there are none. */
 function bytesWritten(operations: readonly FieldOperation[]): number {
   let bytes = 0;
   for (const { action, bitOffset, bits } of operations) {
@@ -135,10 +135,10 @@ function replyField(reply: ReplyWriter, buf: Buffer, start: number, end: number,
   else reply.bigInteger(readBigField(buf, start, end, bitOffset, bits, signed));
 }
 
-/** Runs SET or INCRBY on the value in the v registers and replies; true: the field changed. */
+/** Runs SET or INCRBY on the value that `ks.value` has loaded, and replies. Returns true if the field has changed. */
 function runWrite(ks: Keyspace, operation: FieldOperation, reply: ReplyWriter): boolean {
   const { action, bits, signed, value } = operation;
-  // an unsigned field gets a negative number as the unsigned one with the same 64 bits
+  // An unsigned field gets a negative number as the unsigned one with the same 64 bits.
   const castsSign = action === 'set' && !signed && value < 0;
   if (bits > EXACT_BITS || typeof value === 'bigint' || castsSign) return runBigWrite(ks, operation, reply);
   const { vBuf, vStart, vEnd } = ks;
@@ -155,8 +155,8 @@ function runWrite(ks: Keyspace, operation: FieldOperation, reply: ReplyWriter): 
 }
 
 /**
- * Redis computes the distance from a value to the maximum in int64, which overflows for values near -2^63: SET with OVERFLOW SAT
- * then stores the maximum in a signed field. Skein does the same, so that the same commands give the same data.
+ * Returns true if SET must store the maximum. Redis computes the distance from a value to the maximum in int64, which overflows for values near
+ * -2^63: SET with OVERFLOW SAT then stores the maximum in a signed field. Skein does the same, so that the same commands give the same data.
  */
 function saturatesUpwards({ signed, bits, overflow }: FieldOperation, value: bigint): boolean {
   if (!signed || bits === 64 || overflow !== OVERFLOW.saturate) return false;
@@ -211,7 +211,7 @@ function runWrites(
     if (operation.action === 'get') replyField(reply, ks.vBuf, ks.vStart, ks.vEnd, operation);
     else if (runWrite(ks, operation, reply)) changes++;
   }
-  // growth alone is a change, even if every write fails
+  // Growth alone is a change, even if every write fails.
   const counted = total === present ? changes : Math.max(changes, 1);
   if (counted > 0) ctx.signalModified(1, STRING_EVENT.setbit, counted);
 }

@@ -18,7 +18,7 @@ const OPERATIONS = Object.entries(BIT_OPERATION) as readonly [name: string, oper
 const buffer = Buffer.alloc(64 * 1024);
 const sources = new ByteRanges();
 
-/** The operation in argument 1; null after an error reply, also if the number of sources is wrong. */
+/** Returns the operation in argument 1, or null after an error reply, also if the number of sources is wrong. */
 function operationArgument(args: Args, reply: ReplyWriter): BitOperation | null {
   const named = OPERATIONS.find(([name]) => args.equalsIgnoreCase(1, name));
   if (named === undefined) {
@@ -38,7 +38,7 @@ function operationArgument(args: Args, reply: ReplyWriter): BitOperation | null 
   return operation;
 }
 
-/** Fills `sources`; false after an error reply. */
+/** Fills `sources`. Returns false after an error reply. */
 function readSources(ctx: CommandContext, args: Args, reply: ReplyWriter): boolean {
   sources.clear();
   for (let i = FIRST_SOURCE; i < args.count; i++) {

@@ -42,7 +42,7 @@ const WRITE_BLOCK = block(
   ),
 );
 
-/** Does this BITFIELD write? */
+/** Returns true if this BITFIELD writes. */
 function fieldsChange(args: Args): boolean {
   let i = 2;
   while (i < args.count) {

@@ -11,7 +11,7 @@ const MAX_I64 = 2n ** 63n - 1n;
 const OUT_OF_RANGE = 'ERR timeout is out of range';
 const NO_CAPACITY = 'OOM there is no room for another client that waits';
 
-/** A timeout in seconds, with fractions. Returns ms, 0 = no timeout; NaN after an error reply. */
+/** Parses a timeout in seconds, with fractions. Returns it in ms (0 means no timeout), or NaN after an error reply. */
 export function secondsArgument(args: Args, index: number, nowMs: number, reply: ReplyWriter): number {
   const seconds = parseLongDouble(args.buf, args.starts[index], args.ends[index]);
   if (seconds === null || seconds.range === 'nan') return refuse(reply, 'ERR timeout is not a float or out of range');
@@ -25,7 +25,7 @@ export function secondsArgument(args: Args, index: number, nowMs: number, reply:
   return checked(BigInt(Math.max(ms, -1)), nowMs, reply);
 }
 
-/** A timeout in whole ms, 0 = no timeout; NaN after an error reply. */
+/** Parses a timeout in whole ms (0 means no timeout). Returns NaN after an error reply. */
 export function msArgument(args: Args, index: number, nowMs: number, reply: ReplyWriter): number {
   const ms = parseInt64(args.buf, args.starts[index], args.ends[index]);
   if (ms === null) return refuse(reply, 'ERR timeout is not an integer or out of range');
@@ -44,8 +44,8 @@ function refuse(reply: ReplyWriter, text: string): number {
 }
 
 /**
- * Like typedWrite. But when a blocked client is served, keys of other types and keys in shards that are not held count as absent: the
- * client is served with another key, or stays blocked.
+ * Works like typedWrite. But when a blocked client is served, keys of other types and keys in shards that are not held count as absent: the client is
+ * served with another key, or stays blocked.
  */
 export function typedWaited(ctx: CommandContext, arg: number, type: number, reply: ReplyWriter): boolean {
   if (!ctx.servesWaiter) return typedWrite(ctx, arg, type, reply);
@@ -54,14 +54,14 @@ export function typedWaited(ctx: CommandContext, arg: number, type: number, repl
   return true;
 }
 
-/** May the running command block its client? */
+/** Returns true if the running command may block its client. */
 export function mayWait(ctx: CommandContext): boolean {
   return ctx.mayBlock && !ctx.servesWaiter && !ctx.isRecord && ctx.session !== null;
 }
 
 /**
- * Blocks the client until one of the key arguments first … first + keys - 1 is ready. `kind`: a WAITER_KIND. `runsAgain`: after the timeout the
- * command runs again with `args`, instead of a null reply.
+ * Blocks the client until one of the key arguments first … first + keys - 1 is ready. `kind` is a WAITER_KIND. With `runsAgain`, a timeout runs the
+ * command again with `args` instead of replying with null.
  */
 export function waitForKeys(
   ctx: CommandContext,

@@ -12,7 +12,7 @@ import { MoveManyRequest, moveMany } from '../lists/list-move-many.ts';
 import { effectPop, PopManyRequest, popElements, replyPopped } from '../lists/list-remove.ts';
 import { mayWait, secondsArgument, typedWaited, waitForKeys } from './blocking.ts';
 
-/** BLPOP and BRPOP. */
+/** Runs BLPOP and BRPOP. */
 export function popFromList(ctx: CommandContext, args: Args, atTail: boolean, reply: ReplyWriter): void {
   const timeoutArg = args.count - 1;
   const timeoutMs = secondsArgument(args, timeoutArg, ctx.nowMs, reply);
@@ -64,7 +64,7 @@ export function blmovem(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   else reply.nullArray();
 }
 
-/** For a client that waits in BLMOVEM: does the source have as many elements as it wants? */
+/** Returns true if the source has as many elements as a client that waits in BLMOVEM wants. */
 export function hasEnoughToMove(ctx: CommandContext, args: Args): boolean {
   if (!moveRequest.read(args, 6, ctx.reply)) return false;
   const h = ctx.findWrite(1);

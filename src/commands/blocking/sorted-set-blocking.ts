@@ -7,7 +7,7 @@ import { WAITER_KIND } from '../../storage/shard/waiter-queues.ts';
 import { effectPop, PopRequest, popElements, popForReply } from '../sorted-sets/sorted-set-pop.ts';
 import { mayWait, secondsArgument, typedWaited, waitForKeys } from './blocking.ts';
 
-/** BZPOPMIN and BZPOPMAX. */
+/** Runs BZPOPMIN and BZPOPMAX. */
 export function popFromSortedSet(ctx: CommandContext, args: Args, isMax: boolean, reply: ReplyWriter): void {
   const timeoutArg = args.count - 1;
   const timeoutMs = secondsArgument(args, timeoutArg, ctx.nowMs, reply);

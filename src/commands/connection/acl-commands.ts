@@ -43,7 +43,7 @@ function aclSubcommand(
 }
 
 const PER_USER = 'O(N) for N users';
-/** In a cluster, a client sends it to all nodes. */
+/** The tips of a command that a cluster client sends to all nodes. */
 const ALL_NODES = ['request_policy:all_nodes', 'response_policy:all_succeeded'];
 
 const ACL_HELP = [

@@ -42,7 +42,7 @@ export function aclGetuser({ server }: Session, args: Args, reply: ReplyWriter):
   }
 }
 
-/** Three pairs of a map. */
+/** Writes the commands, keys and channels of a selector as three pairs of a map. */
 function replySelector(selector: Selector, reply: ReplyWriter): void {
   reply.bulkText('commands');
   reply.bulkText(selector.commandText);
@@ -62,7 +62,7 @@ export function aclSetuser(session: Session, args: Args, reply: ReplyWriter): vo
   reply.error(rule === null ? `ERR ${message}` : `ERR Error in ACL SETUSER modifier '${rule}': ${message}`);
 }
 
-/** Replies OK when no client receives messages that its user may not have. `user` null: the rights of several users have changed. */
+/** Replies OK once no client receives messages that its user may not have. `user` is null if the rights of several users have changed. */
 function applyToSubscribers(session: Session, reply: ReplyWriter, user: User | null): void {
   const { clients, control, pushes } = session.server;
   const isAffected = ({ flags, userNumber }: ClientInfo): boolean =>

@@ -12,7 +12,7 @@ import { parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
 type Test = (info: ClientInfo) => boolean;
-/** Reads argument `i`. Null after an error reply. */
+/** Parses argument `i` into a test. Returns null after an error reply. */
 type TestReader = (session: Session, args: Args, i: number, reply: ReplyWriter) => Test | null;
 
 const CLIENT_TYPES = ['normal', 'slave', 'replica', 'pubsub', 'master', 'primary'];
@@ -22,7 +22,7 @@ function refuse(reply: ReplyWriter, error: string): null {
   return null;
 }
 
-/** A positive integer argument, or NaN after an error reply. */
+/** Parses a positive integer argument. Returns NaN after an error reply. */
 function positive(args: Args, i: number, name: string, reply: ReplyWriter): number {
   const value = parseLong(args.buf, args.starts[i], args.ends[i]);
   if (value > 0) return value;
@@ -30,7 +30,7 @@ function positive(args: Args, i: number, name: string, reply: ReplyWriter): numb
   return Number.NaN;
 }
 
-/** For a text of the record. */
+/** Returns the reader of a filter that compares a text of the client record. */
 function textTest(textOf: (info: ClientInfo) => string): TestReader {
   return (_session, args, i) => {
     const wanted = args.text(i);
@@ -38,7 +38,7 @@ function textTest(textOf: (info: ClientInfo) => string): TestReader {
   };
 }
 
-/** For seconds that have passed since a time of the record, at least. */
+/** Returns the reader of a filter that requires a min number of seconds to have passed since a time in the client record. */
 function ageTest(name: string, timeOf: (info: ClientInfo) => number): TestReader {
   return (session, args, i, reply) => {
     const seconds = positive(args, i, name, reply);
@@ -47,7 +47,7 @@ function ageTest(name: string, timeOf: (info: ClientInfo) => number): TestReader
   };
 }
 
-/** For letters, all of which a connection must have. */
+/** Returns the reader of a filter that lists letters, all of which a connection must have. */
 function letterTest(name: string, known: string, lettersOf: (info: ClientInfo) => string): TestReader {
   return (_session, args, i, reply) => {
     const wanted = [...new Set(args.text(i))];
@@ -80,7 +80,7 @@ const databaseTest: TestReader = (session, args, i, reply) => {
     : refuse(reply, `ERR DB number should be between 0 and ${last}`);
 };
 
-/** `127.0.0.1` of `127.0.0.1:6379`, `::1` of `[::1]:6379`. */
+/** Returns the host of an address: `127.0.0.1` for `127.0.0.1:6379`, `::1` for `[::1]:6379`. */
 const hostOf = (address: string): string => address.slice(0, address.lastIndexOf(':')).replace(/^\[|\]$/g, '');
 
 /** Options with one value. Each can have NOT- in front. */
@@ -89,7 +89,7 @@ const INVERTIBLE: Readonly<Record<string, TestReader>> = {
   user: userTest,
   addr: textTest((info) => info.addr),
   laddr: textTest((info) => info.laddr),
-  // a connection without a name is not found by the empty one
+  // An empty name does not match a connection without a name.
   name: textTest((info) => (info.name === '' ? '\0' : info.name)),
   flags: letterTest('flags', KNOWN_FLAG_LETTERS, flagLetters),
   'lib-name': textTest((info) => info.libName),
@@ -108,13 +108,13 @@ export class ClientFilter {
   private skipsCaller: boolean;
   private readonly session: Session;
 
-  /** `skipsCaller`: the default of SKIPME. */
+  /** `skipsCaller` is the default of SKIPME. */
   constructor(session: Session, skipsCaller: boolean) {
     this.session = session;
     this.skipsCaller = skipsCaller;
   }
 
-  /** Reads the options from argument 2 on. False after an error reply. */
+  /** Reads the options from argument 2 on. Returns false after an error reply. */
   read(args: Args, reply: ReplyWriter): boolean {
     for (let i = 2; i < args.count; ) {
       if (i + 1 >= args.count) {
@@ -146,7 +146,7 @@ export class ClientFilter {
     return i + 2;
   }
 
-  /** One id or more. */
+  /** Reads one or more ids after argument `i`. Returns the index behind them, or 0 after an error reply. */
   private readIds(args: Args, i: number, isInverted: boolean, reply: ReplyWriter): number {
     const ids = new Set<number>();
     let at = i + 1;

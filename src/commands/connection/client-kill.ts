@@ -1,4 +1,4 @@
-/** CLIENT KILL: marks connections for closing and rings their workers, which close them. */
+/** CLIENT KILL: marks connections for closing and wakes their workers, which close them. */
 
 import type { Session } from '../../engine/api/session.ts';
 import type { ClientInfo } from '../../engine/stats/client-records.ts';
@@ -6,12 +6,12 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { ClientFilter } from './client-filter.ts';
 
-/** Closes the connections of users that ACL DELUSER or LOAD has deleted, the own one after its reply. */
+/** Closes the connections of users that ACL DELUSER or LOAD has deleted. The caller's own connection closes after its reply. */
 export function killUsers(session: Session, numbers: ReadonlySet<number>): void {
   killAll(session, (info) => numbers.has(info.userNumber));
 }
 
-/** Has all connections closed that fit. Returns their number. */
+/** Marks all matching connections for closing and wakes their workers. Returns the number of these connections. */
 function killAll(session: Session, fits: (info: ClientInfo) => boolean): number {
   const { clients } = session.server;
   const workers = new Set<number>();

@@ -11,10 +11,10 @@ const BAD_NAME = `ERR The name of a session must have 1 to ${MAX_NAME_BYTES} byt
 const BAD_NUMBER = 'ERR The number of a request must be a positive integer below 2^53';
 
 export function clientOnce(session: Session, args: Args, reply: ReplyWriter): void {
-  // it took effect when it was queued
+  // The command took effect when it was queued.
   if (session.isExecuting) return reply.ok();
   const number = parseInteger(args.buf, args.starts[3], args.ends[3]);
-  // in a pipeline the request is on its way already, and must not run unprotected
+  // In a pipeline the request is on its way already, and must not run unprotected.
   session.onceNumber = BAD_ONCE;
   if (args.length(2) === 0 || args.length(2) > MAX_NAME_BYTES) return reply.error(BAD_NAME);
   if (!(number >= 1 && Number.isSafeInteger(number))) return reply.error(BAD_NUMBER);

@@ -8,7 +8,7 @@ export const BAD_CLIENT_NAME = 'ERR Client names cannot contain spaces, newlines
 export const MAX_CLIENT_TEXT_BYTES = 1024;
 export const CLIENT_TEXT_TOO_LONG = `ERR Client names and library attributes cannot be longer than ${MAX_CLIENT_TEXT_BYTES} bytes.`;
 
-/** Are all characters from '!' to '~'? Others could break the lines of CLIENT LIST, which are split at blanks. */
+/** Returns true if all characters are from '!' to '~'. Others could break the lines of CLIENT LIST, which are split at blanks. */
 export function isPrintable(args: Args, index: number): boolean {
   for (let i = args.starts[index]; i < args.ends[index]; i++) {
     if (args.buf[i] < 0x21 || args.buf[i] > 0x7e) return false;
@@ -16,6 +16,7 @@ export function isPrintable(args: Args, index: number): boolean {
   return true;
 }
 
+/** Sets the name in the session and in its shared client record. The caller has validated the name. */
 export function setClientName(session: Session, name: string): void {
   session.name = name;
   session.server.clients.describe(session.record, { name });

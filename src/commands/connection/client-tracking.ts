@@ -21,7 +21,7 @@ export const NO_CAPACITY_FOR_PREFIXES = 'OOM there is no room for more tracked p
 const NOT_TRACKING =
   'ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled';
 
-/** Reads the redirection in argument `i` into `options`; false after an error reply. */
+/** Reads the redirection in argument `i` into `options`. Returns false after an error reply. */
 function readRedirect(session: Session, args: Args, i: number, options: TrackingOptions, reply: ReplyWriter): boolean {
   if (options.redirect !== 0) {
     reply.error(REDIRECT_TWICE);
@@ -32,7 +32,7 @@ function readRedirect(session: Session, args: Args, i: number, options: Tracking
     reply.error(ERR.NOT_INTEGER);
     return false;
   }
-  // to redirect to itself means not to redirect
+  // A redirect to the client itself means no redirect.
   const info = session.server.clients.list().find((one) => one.id === id);
   if (info === undefined) {
     reply.error(REDIRECT_MISSING);
@@ -43,7 +43,7 @@ function readRedirect(session: Session, args: Args, i: number, options: Tracking
   return true;
 }
 
-/** The options after ON or OFF; null after an error reply. */
+/** Parses the options after ON or OFF. Returns null after an error reply. */
 function parseOptions(session: Session, args: Args, reply: ReplyWriter): TrackingOptions | null {
   const options: TrackingOptions = {
     broadcast: false,
@@ -71,10 +71,10 @@ function parseOptions(session: Session, args: Args, reply: ReplyWriter): Trackin
   return options;
 }
 
-/** The prefixes that are a prefix of another one, or have another one as their prefix. */
+/** Returns the prefixes that are a prefix of another one, or have another one as their prefix. */
 function overlapping(prefixes: readonly string[]): Set<string> {
   const found = new Set<string>();
-  // sorted, all strings with a prefix directly follow it; each element of `begun` is a prefix of the next
+  // In sorted order, all strings with a prefix directly follow it. Each element of `begun` is a prefix of the next.
   const begun: string[] = [];
   for (const prefix of [...prefixes].sort()) {
     while (begun.length > 0 && !prefix.startsWith(begun[begun.length - 1])) begun.pop();
@@ -84,7 +84,7 @@ function overlapping(prefixes: readonly string[]): Set<string> {
   return found;
 }
 
-/** The error for the first two prefixes that overlap (one is a prefix of the other); null: none do. */
+/** Returns the error for the first two prefixes that overlap (one is a prefix of the other), or null if none do. */
 function overlap(known: readonly string[], added: readonly string[]): string | null {
   const given = new Set(added);
   const found = overlapping([...known.filter((prefix) => !given.has(prefix)), ...added]);
@@ -102,7 +102,7 @@ function overlap(known: readonly string[], added: readonly string[]): string | n
   return null;
 }
 
-/** Why the options contradict each other or the current ones; null: they do not. */
+/** Returns an error if the options contradict each other or the current ones, otherwise null. */
 function refusal(options: TrackingOptions, before: Tracking | null): string | null {
   if (!options.broadcast && options.prefixes.length > 0) return PREFIX_NEEDS_BCAST;
   if (before !== null && before.broadcast !== options.broadcast) return SWITCH_MODE;
@@ -134,7 +134,7 @@ export function clientTracking(session: Session, args: Args, reply: ReplyWriter)
   reply.ok();
 }
 
-/** Ends tracking. Also used by RESET. */
+/** Ends tracking. RESET uses this, too. */
 export function clearTracking(session: Session): void {
   const { pushes, clients } = session.server;
   pushes.tracking.stop(session);

@@ -95,7 +95,7 @@ export function clientList(session: Session, args: Args, reply: ReplyWriter): vo
   );
 }
 
-/** Is there a word behind the ids? The first id decides: Redis has no other filters beside ID. */
+/** Returns true if a word follows the ids. The first id decides: Redis has no other filters beside ID. */
 function hasMoreFilters(args: Args): boolean {
   if (Number.isNaN(parseLong(args.buf, args.starts[3], args.ends[3]))) return false;
   for (let i = 4; i < args.count; i++) {
@@ -134,7 +134,7 @@ export function clientReply(session: Session, args: Args, reply: ReplyWriter): v
   }
 }
 
-/** CLIENT CAPA of Valkey. Unknown capabilities are ignored. */
+/** Runs Valkey's CLIENT CAPA. Unknown capabilities are ignored. */
 export function clientCapa(session: Session, args: Args, reply: ReplyWriter): void {
   for (let i = 2; i < args.count; i++) {
     if (!args.equalsIgnoreCase(i, 'redirect')) continue;
@@ -146,8 +146,8 @@ export function clientCapa(session: Session, args: Args, reply: ReplyWriter): vo
 const ENDPOINT_TYPES = ['internal-ip', 'internal-fqdn', 'external-ip', 'external-fqdn', 'none'];
 
 /**
- * Clients ask managed services for notifications about maintenance that moves them to another address. A server that never moves has none
- * to send, and says so by OK: clients that insist on an answer would not connect otherwise.
+ * Runs CLIENT MAINT_NOTIFICATIONS. Clients ask managed services for notifications about maintenance that moves them to another address. A server that
+ * never moves has none to send, and says so by OK: clients that insist on an answer would not connect otherwise.
  */
 export function clientMaintNotifications(_session: Session, args: Args, reply: ReplyWriter): void {
   const hasType = args.count === 5 && args.equalsIgnoreCase(3, 'moving-endpoint-type');
@@ -156,7 +156,7 @@ export function clientMaintNotifications(_session: Session, args: Args, reply: R
   if (onOff(args, reply) !== null) reply.ok();
 }
 
-/** ON or OFF in argument 2; null after an error reply. */
+/** Returns true for ON and false for OFF in argument 2, or null after an error reply. */
 function onOff(args: Args, reply: ReplyWriter): boolean | null {
   if (args.equalsIgnoreCase(2, 'on')) return true;
   if (args.equalsIgnoreCase(2, 'off')) return false;

@@ -25,7 +25,7 @@ const NO_PASSWORD_SET =
 const HELLO_NOAUTH =
   'NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time';
 
-/** The reply to a RESP2 client with subscriptions, which can read arrays only. */
+/** Answers the PING of a RESP2 client with subscriptions, which can read arrays only. */
 function pingSubscriber(args: Args, reply: ReplyWriter): void {
   reply.array(2);
   reply.bulkText('pong');
@@ -33,7 +33,10 @@ function pingSubscriber(args: Args, reply: ReplyWriter): void {
   else reply.bulkText('');
 }
 
-/** Only a client's own PING asks about health: not one in a script, a transaction or the stream of a master. */
+/**
+ * Returns the error for PING if the server is stuck, or null. Only a client's own PING asks about health: not one in a script, a transaction or the
+ * stream of a master.
+ */
 function healthError({ server, isExecuting, user }: Session): string | null {
   return isExecuting || user === server.users.server ? null : server.control.stuckError();
 }
@@ -51,7 +54,7 @@ export function echo(_session: Session, args: Args, reply: ReplyWriter): void {
   reply.bulk(args.buf, args.starts[1], args.ends[1]);
 }
 
-/** Both are argument indexes; `nameIndex` 0: the default user. */
+/** Authenticates with the user name and password at these argument indexes. A `nameIndex` of 0 means the default user. */
 function authenticateBy(session: Session, args: Args, nameIndex: number, passwordIndex: number): boolean {
   const name = nameIndex === 0 ? DEFAULT_USER : args.text(nameIndex);
   return authenticate(session, name, args.bytes(passwordIndex), args.text(0));
@@ -66,7 +69,7 @@ export function auth(session: Session, args: Args, reply: ReplyWriter): void {
   else reply.error(WRONG_PASSWORD);
 }
 
-/** The options of HELLO as argument indexes, 0 = absent; or an error text. */
+/** Returns the options of HELLO as argument indexes (0 if absent), or an error text. */
 function parseHello(args: Args): { user: number; name: number } | string {
   let user = 0;
   let name = 0;
@@ -151,7 +154,7 @@ export function reset(session: Session, _args: Args, reply: ReplyWriter): void {
 
 export function quit(session: Session, _args: Args, reply: ReplyWriter): void {
   session.closeAfterReply = true;
-  // other clients cannot redirect invalidations to it any more
+  // Other clients cannot redirect invalidations to it any more.
   session.server.clients.setFlag(session.record, CLIENT_FLAG.closing, true);
   reply.ok();
 }

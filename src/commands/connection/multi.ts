@@ -10,7 +10,7 @@ export function multi(session: Session, _args: Args, reply: ReplyWriter): void {
   reply.ok();
 }
 
-/** Called only without MULTI; otherwise the dispatcher runs the transaction. */
+/** Rejects an EXEC without MULTI. After MULTI the dispatcher runs the transaction instead of calling this. */
 export function exec(_session: Session, _args: Args, reply: ReplyWriter): void {
   reply.error('ERR EXEC without MULTI');
 }

@@ -38,12 +38,12 @@ export function dump(ctx: CommandContext, _args: Args, reply: ReplyWriter): void
 class RestoreOptions {
   replace = false;
   absolute = false;
-  /** -1 = not given. */
+  /** The value of IDLETIME, or -1 if it is not given. */
   idleSeconds = -1;
-  /** -1 = not given. It is checked, but not stored. */
+  /** The value of FREQ, or -1 if it is not given. */
   frequency = -1;
 
-  /** False after an error reply. */
+  /** Parses the options. Returns false after an error reply. */
   read(args: Args, reply: ReplyWriter): boolean {
     for (let i = 4; i < args.count; i++) {
       const more = args.count - i - 1;
@@ -75,7 +75,7 @@ function refuse(reply: ReplyWriter, text: string): false {
   return false;
 }
 
-/** Parses an int64, rounded beyond ±2^53; null if it is none. */
+/** Parses an int64, rounded beyond ±2^53. Returns null if the argument is not an int64. */
 function numberOf(args: Args, index: number): number | null {
   const big = parseInt64(args.buf, args.starts[index], args.ends[index]);
   return big === null ? null : Number(big);
@@ -119,13 +119,13 @@ export function restore(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   const h = createKey(ctx, ks, args, value, reader, expiry);
   setUsage(ks, h, options.idleSeconds, options.frequency);
   ctx.signalModified(1, GENERIC_EVENT.restore);
-  // a payload with a wrong checksum (DEBUG allows it) could not be loaded again, one of a newer version not by Redis 7.0
+  // A payload with a wrong checksum (DEBUG allows it) could not be loaded again, and Redis 7.0 could not load one of a newer version.
   if (isWhole && payloadVersion(args.buf, end) <= RDB_VERSION) journalRestored(ctx, args, expiry);
   else ctx.effectValue(1);
   reply.ok();
 }
 
-/** Creates key argument 1, which is absent; returns the entry. */
+/** Creates key argument 1, which must be absent, and returns its entry. */
 function createKey(
   ctx: CommandContext,
   ks: Keyspace,
@@ -145,7 +145,7 @@ function createKey(
   return ks.createStructure(db, hash, buf, start, end, value.type, value.root, value.encoding, expiry, 0);
 }
 
-/** Records the same payload with an absolute deadline and REPLACE. */
+/** Records the same payload with an absolute expiry time and REPLACE. */
 function journalRestored(ctx: CommandContext, args: Args, expiry: number): void {
   const effect = ctx.effect(1, expiry === NO_EXPIRY ? 5 : 6);
   effect.argText('RESTORE');

@@ -19,7 +19,7 @@ const CONDITIONS: readonly [word: string, bit: number][] = [
   ['lt', LT],
 ];
 
-/** Parses the conditions from argument 3 on; returns their bits, -1 after an error reply. */
+/** Parses the conditions from argument 3 on. Returns their bits, or -1 after an error reply. */
 function parseConditions(args: Args, reply: ReplyWriter): number {
   let bits = 0;
   for (let i = 3; i < args.count; i++) {
@@ -41,7 +41,7 @@ function parseConditions(args: Args, reply: ReplyWriter): number {
   return bits;
 }
 
-/** Does a new deadline meet the conditions? For GT and LT, a key without deadline expires at infinity. */
+/** Returns true if a new expiry time meets the conditions. For GT and LT, a key without one expires at infinity. */
 function isAllowed(conditions: number, expiry: number, current: number): boolean {
   if ((conditions & NX) !== 0 && current !== NO_EXPIRY) return false;
   if ((conditions & XX) !== 0 && current === NO_EXPIRY) return false;
@@ -53,7 +53,7 @@ function isAllowed(conditions: number, expiry: number, current: number): boolean
 const INT64_MAX = 2n ** 63n - 1n;
 const INT64_MIN = -(2n ** 63n);
 
-/** Parses argument 2; returns the deadline in Unix ms, NaN after an error reply. */
+/** Parses argument 2. Returns the expiry time in Unix ms, or NaN after an error reply. */
 function parseExpiry(args: Args, name: string, baseMs: number, unitMs: number, reply: ReplyWriter): number {
   const given = parseInteger(args.buf, args.starts[2], args.ends[2]);
   const expiry = given * unitMs + baseMs;
@@ -61,8 +61,8 @@ function parseExpiry(args: Args, name: string, baseMs: number, unitMs: number, r
 }
 
 /**
- * Skein stores deadlines in 53 bits: one after the year 287396 becomes the last one that can be stored. One that does not fit into
- * 64 bits is an error, as in Redis.
+ * Parses an expiry time that is not a safe integer. Skein stores them in 53 bits: one after the year 287396 becomes the last one that can be stored.
+ * One that does not fit into 64 bits is an error, as in Redis.
  */
 function parseBigExpiry(args: Args, name: string, baseMs: number, unitMs: number, reply: ReplyWriter): number {
   const given = parseInt64(args.buf, args.starts[2], args.ends[2]);
@@ -78,7 +78,7 @@ function parseBigExpiry(args: Args, name: string, baseMs: number, unitMs: number
   return given < 0n ? Number.MIN_SAFE_INTEGER : Number.MAX_SAFE_INTEGER;
 }
 
-/** EXPIRE and its variants: argument 2 of the command `name` counts units of `unitMs` from `baseMs` on. */
+/** Runs EXPIRE and its variants. Argument 2 of the command `name` counts units of `unitMs` from `baseMs` on. */
 export function expire(
   ctx: CommandContext,
   args: Args,
@@ -113,13 +113,13 @@ export function setExpiry(ctx: CommandContext, args: Args, h: number, expiry: nu
   effect.argNumber(expiry);
 }
 
-/** TTL and its variants: returns the time from `baseMs` to the deadline, -1 if there is none, -2 if there is no key. */
+/** Runs TTL and its variants. Replies with the time from `baseMs` to the expiry time, -1 if there is none, or -2 if there is no key. */
 export function ttl(ctx: CommandContext, baseMs: number, inSeconds: boolean, reply: ReplyWriter): void {
   const h = ctx.findPeek(1);
   const expiry = h === 0 ? -2 : ctx.ks.expiryOf(h);
   if (expiry < 0) return reply.integer(expiry);
   const ms = expiry - baseMs;
-  // rounded to the nearest second, as in Redis
+  // Seconds are rounded to the nearest one, as in Redis.
   reply.integer(inSeconds ? Math.floor((ms + 500) / 1000) : ms);
 }
 

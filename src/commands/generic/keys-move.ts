@@ -22,7 +22,7 @@ const JOURNAL_BEHIND = 'ERR The journal is behind and cannot take a value of thi
 const SAME_OBJECT = 'ERR source and destination objects are the same';
 /** The size of a structure is estimated from this many elements. */
 const SIZE_SAMPLES = 5;
-/** Memory for header, deadline and heap place of an entry. */
+/** The memory for an entry's header, expiry time and position in the expiry heap. */
 const ENTRY_SLACK_BYTES = 4096;
 
 function sameBytes(args: Args, a: number, b: number): boolean {
@@ -30,8 +30,8 @@ function sameBytes(args: Args, a: number, b: number): boolean {
 }
 
 /**
- * Reserves memory in `to` and in its journal for a copy of entry `h` of `from` at key argument 2; false after an error reply. The
- * reader of a structure also reserves what it allocates.
+ * Reserves memory in `to` and in its journal for a copy of entry `h` of `from` at key argument 2. Returns false after an error reply. The reader of a
+ * structure also reserves what it allocates.
  */
 function reserveCopy(
   ctx: CommandContext,
@@ -51,8 +51,8 @@ function reserveCopy(
 }
 
 /**
- * Copies entry `h` of `from` to key argument 2 in database `dbTo`. The entry `old` there (0 = none) is removed: as in Redis, the key is a
- * new one. False after an error reply; nothing has changed then.
+ * Copies entry `h` of `from` to key argument 2 in database `dbTo`. The entry `old` there (0 if absent) is removed: as in Redis, the key is a new one.
+ * Returns false after an error reply; nothing has changed then.
  */
 function writeCopy(
   ctx: CommandContext,
@@ -84,7 +84,7 @@ function writeCopy(
     return false;
   }
   if (outcome !== READ.ok) {
-    // the reader has freed what it allocated: nothing has changed, and the process can continue
+    // The reader has freed what it allocated: nothing has changed, and the process can continue.
     reply.error(`ERR internal error: the value cannot be copied: ${value.damage?.message}`);
     return false;
   }
@@ -93,7 +93,7 @@ function writeCopy(
   return true;
 }
 
-/** RENAME and RENAMENX. */
+/** Runs RENAME and RENAMENX. */
 export function rename(ctx: CommandContext, args: Args, onlyNew: boolean, reply: ReplyWriter): void {
   const db = ctx.db;
   const h = ctx.findWrite(1);
@@ -119,7 +119,7 @@ export function rename(ctx: CommandContext, args: Args, onlyNew: boolean, reply:
   else reply.ok();
 }
 
-/** The database of COPY's option DB, -1 = none. As in `copy`, which reports errors, the last of several counts. */
+/** Returns the database of COPY's option DB, or -1 without it. The last of several counts, as in `copy`, which reports the errors. */
 export function copyDatabase(args: Args): number {
   for (let i = args.count - 2; i >= 3; i--) {
     if (args.equalsIgnoreCase(i, 'db')) return parseInteger(args.buf, args.starts[i + 1], args.ends[i + 1]);
@@ -161,7 +161,7 @@ export function move(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   if (dbTo === ctx.db) return reply.error(SAME_OBJECT);
   const h = ctx.findWrite(1);
   if (h === 0 || ctx.findWriteIn(dbTo, 1) !== 0) return reply.integer(0);
-  // a key is in the same shard in every database
+  // A key is in the same shard in every database.
   ctx.ks.rename(ctx.db, h, dbTo, ctx.hashOf(1), args.buf, args.starts[1], args.ends[1]);
   ctx.signalModified(1, GENERIC_EVENT.move_from);
   ctx.signalModified(1, GENERIC_EVENT.move_to, 0, dbTo);

@@ -28,7 +28,7 @@ const SMALL_DATABASE_KEYS = 1024;
 const request = new ScanRequest(1);
 const readRequest = (args: Args): string | null => request.parseCursor(args) ?? request.parseOptions(args);
 
-/** Which shards a SCAN call latches: that of its cursor, or all if the database has at most about COUNT keys. */
+/** Returns the shards that a SCAN call latches: that of its cursor, or all if the database has at most about COUNT keys. */
 export function scanShard(args: Args, spaces: readonly Keyspace[], db: number): number {
   if (readRequest(args) !== null) return 0;
   const shard = Math.floor(request.cursor / SHARD_STEP);
@@ -55,12 +55,12 @@ function isWanted(ks: Keyspace, h: number, args: Args): boolean {
   return matches(ks, h, request.pattern);
 }
 
-/** Does the pattern in argument `arg` have a hash tag without wildcards? Only nodes of cluster-ports need to know. */
+/** Returns true if the pattern in argument `arg` has a hash tag without wildcards. Only nodes of cluster-ports need to know. */
 export function hasHashTag(ctx: CommandContext, args: Args, arg: number): boolean {
   return arg !== 0 && ctx.isAtNode && /^[^{]*\{[^}*?[]+\}/.test(args.textPrefix(arg));
 }
 
-/** The first shard from `shard` on that the command reports, or the number of shards. */
+/** Returns the first shard from `shard` on that the command reports, or the number of shards. */
 export function nextReported(ctx: CommandContext, shard: number, isTagged: boolean): number {
   let next = shard;
   while (next < ctx.shards && !isReported(ctx, next, isTagged)) next++;
@@ -100,6 +100,7 @@ export function scan(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   for (let i = 0; i < entries.length; i++) replyKey(reply, owners[i], entries[i]);
 }
 
+/** Replies with the key of entry `h` as a bulk string. */
 export function replyKey(reply: ReplyWriter, ks: Keyspace, h: number): void {
   ks.key(h);
   reply.bulk(ks.kBuf, ks.kStart, ks.kEnd);
@@ -129,7 +130,7 @@ export function keys(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   for (let i = 0; i < entries.length; i++) replyKey(reply, owners[i], entries[i]);
 }
 
-/** A random shard, weighted by its number of keys; null if all are empty. */
+/** Returns a random shard, weighted by its number of keys, or null if all are empty. */
 function randomShard(ctx: CommandContext): Keyspace | null {
   const spaces = reportedSpaces(ctx);
   let total = 0;
@@ -155,7 +156,7 @@ export function randomkey(ctx: CommandContext, _args: Args, reply: ReplyWriter):
   anyLiveKey(ctx, reply);
 }
 
-/** RANDOMKEY while expired keys cannot be removed: a random one of the keys that have not expired. */
+/** Replies with a random key that has not expired. RANDOMKEY falls back on this while expired keys cannot be removed. */
 function anyLiveKey(ctx: CommandContext, reply: ReplyWriter): void {
   let seen = 0;
   let chosen = 0;

@@ -5,10 +5,10 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { typeName } from '../../storage/keyspace/data-type-table.ts';
 import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 
-/** By argument of the running DEL: 1 if the key existed. Used if the keys are in several shards. */
+/** A flag for each argument of the running DEL: 1 if the key existed. It is used if the keys are in several shards. */
 let removedArgs = new Uint8Array(64);
 
-/** One record per shard, with the keys of that shard only (rule "closed records"). */
+/** Writes one record per shard, with the keys of that shard only (rule "closed records"). */
 function effectRemovals(ctx: CommandContext, args: Args): void {
   for (let i = 0; i < ctx.heldCount; i++) {
     const shard = ctx.held[i];
@@ -24,7 +24,7 @@ function effectRemovals(ctx: CommandContext, args: Args): void {
   }
 }
 
-/** DEL and UNLINK: the keyspace always frees large values in steps. */
+/** Runs DEL and UNLINK. They are the same, because the keyspace always frees large values in steps. */
 export function del(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (removedArgs.length < args.count) removedArgs = new Uint8Array(args.count * 2);
   let removed = 0;
@@ -46,7 +46,7 @@ export function exists(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   reply.integer(found);
 }
 
-/** TOUCH updates the access time also under CLIENT NO-TOUCH, because that is all it is for. */
+/** Runs TOUCH. It updates the access time also under CLIENT NO-TOUCH, because that is all it is for. */
 export function touch(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   let found = 0;
   for (let i = 1; i < args.count; i++) {

@@ -19,7 +19,7 @@ const SWITCHING =
 const NO_FREQUENCY = `ERR An LFU maxmemory policy is not selected, access frequency not tracked.${SWITCHING}`;
 const NO_IDLE_TIME = `ERR An LFU maxmemory policy is selected, idle time not tracked.${SWITCHING}`;
 
-/** Redis's name for the encoding of a value. */
+/** Returns Redis's name for the encoding of a value. */
 export function encodingName(ks: Keyspace, h: number): string {
   const type = ks.typeOf(h);
   if (type !== TYPE_STRING) return ks.values.kind(type).encodingName(ks.encodingOf(h));
@@ -58,17 +58,17 @@ export function objectRefcount(ctx: CommandContext, _args: Args, reply: ReplyWri
   else reply.integer(1);
 }
 
-/** A missing key has a version, too: it may have existed in between. */
+/** Runs OBJECT VERSION key. A missing key has a version, too: it may have existed in between. */
 export function objectVersion(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const shard = ctx.shardOfArg[2];
   const hash = ctx.hashOf(2);
-  // old versions are not kept: this one equals no other
+  // Old versions are not kept, so the reply is one that equals no other.
   if (ctx.past?.hasChanged(ctx, shard, ctx.db, hash, args.bytes(2)))
     return reply.bulkText(newEra(ctx.random32).toString(36));
   const versions = ctx.versions!;
   versions.switchOn();
   const h = ctx.findPeek(2);
-  // keys and fields count as gone from their deadline on, before they are removed
+  // Keys and fields count as gone from their expiry time on, before they are removed.
   const parts = ctx.ks.unexpiredParts(h, ctx.expiryMs);
   reply.bulkText(`${versions.shards[shard].versionOf(hash, ctx.random32)}-${parts}`);
 }

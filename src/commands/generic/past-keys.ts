@@ -13,7 +13,7 @@ import { hasHashTag, nextReported, SHARD_STEP } from './keys-scan.ts';
 
 const request = new ScanRequest(1);
 
-/** Opens the next key of the walk that had not expired. False: there is none. */
+/** Opens the next key of the walk that had not expired. Returns false if there is none. */
 function nextKey(ctx: CommandContext, { walk, keys }: PastTable): boolean {
   for (let h = walk.next(); h !== 0; h = walk.next()) {
     keys.entry(h);
@@ -51,7 +51,7 @@ export function pastScan(ctx: CommandContext, args: Args, reply: ReplyWriter): v
   reply.bulkTexts(names);
 }
 
-/** Adds the wanted keys of a bucket to `names`. Returns what it counts for COUNT. */
+/** Adds the wanted keys of a bucket to `names`. Returns how much the bucket counts towards COUNT. */
 function scanBucket(ctx: CommandContext, table: PastTable, bucket: number, names: string[]): number {
   let seen = 0;
   for (table.walk.onlyBucket(bucket); nextKey(ctx, table); seen++) {
@@ -69,11 +69,12 @@ export function pastKeys(ctx: CommandContext, args: Args, reply: ReplyWriter): v
   reply.bulkTexts(names);
 }
 
+/** Runs DBSIZE on the snapshot of the connection. */
 export function pastDbsize(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
   reply.integer(tablesOf(ctx).reduce((keys, { walk }) => keys + walk.count, 0));
 }
 
-/** A key of a random bucket, or of the next one that has any. */
+/** Runs RANDOMKEY on the snapshot: replies with a key of a random bucket, or of the next one that has any. */
 export function pastRandomkey(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
   const tables = tablesOf(ctx);
   const buckets = tables.reduce((sum, { walk }) => sum + walk.buckets, 0);

@@ -18,7 +18,7 @@ export class SortPattern {
   vBuf: Buffer = Buffer.alloc(0);
   vStart = 0;
   vEnd = 0;
-  /** The pattern is "#", the element itself. */
+  /** True if the pattern is "#", the element itself. */
   private isElement = false;
   private hasStar = false;
   private prefix: Buffer = Buffer.alloc(0);
@@ -40,7 +40,7 @@ export class SortPattern {
     this.field = hasField ? text.subarray(arrow + ARROW.length) : text.subarray(0, 0);
   }
 
-  /** Looks up the value for the element bytes[start, end); false: there is none. */
+  /** Looks up the value for the element bytes[start, end). Returns false if there is none. */
   lookUp(ctx: CommandContext, bytes: Buffer, start: number, end: number): boolean {
     if (this.isElement) {
       this.vBuf = bytes;
@@ -54,7 +54,7 @@ export class SortPattern {
     return h !== 0 && this.load(ctx, ctx.ks, h);
   }
 
-  /** Writes the name for an element to `key`; returns its length. */
+  /** Writes the name for an element to `key` and returns its length. */
   private makeKey(bytes: Buffer, start: number, end: number): number {
     const { prefix, suffix } = this;
     const length = prefix.length + end - start + suffix.length;
@@ -65,7 +65,7 @@ export class SortPattern {
     return length;
   }
 
-  /** Finds the entry of `key` and sets `ctx.ks`; 0: absent or expired. */
+  /** Finds the entry of `key` and sets `ctx.ks`. Returns 0 if the key is absent or expired. */
   private find(ctx: CommandContext, length: number): number {
     const shard = ctx.shardOfKey(this.key, 0, length);
     if (!ctx.holds(shard)) throw new Error(`SORT reads shard ${shard} without its latch`);

@@ -9,7 +9,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 const STAR = 42;
 const FIRST_OPTION = 2;
 
-/** Does the pattern at argument `i` have a star, so that it refers to other keys? */
+/** Returns true if the pattern at argument `i` has a star, so that it refers to other keys. */
 function hasStar(args: Args, i: number): boolean {
   const { buf, ends } = args;
   for (let at = args.starts[i]; at < ends[i]; at++) if (buf[at] === STAR) return true;
@@ -19,19 +19,19 @@ function hasStar(args: Args, i: number): boolean {
 export class SortRequest {
   isDescending = false;
   isAlpha = false;
-  /** BY has no star: the elements keep their order. */
+  /** True if BY has no star: the elements keep their order. */
   isUnsorted = false;
-  /** Argument index of the pattern of BY, 0 = none with a star. */
+  /** The argument index of the pattern of BY, or 0 if there is none with a star. */
   by = 0;
   /** Argument indexes of the patterns of GET. */
   readonly gets: number[] = [];
   start = 0;
-  /** Negative: all. */
+  /** The count of LIMIT. A negative one means all elements. */
   count = -1;
-  /** Argument index of the key of STORE, 0 = none. */
+  /** The argument index of the key of STORE, or 0 without STORE. */
   store = 0;
 
-  /** False after an error reply. */
+  /** Parses the options. Returns false after an error reply. */
   parse(args: Args, mayStore: boolean, reply: ReplyWriter): boolean {
     this.isDescending = this.isAlpha = this.isUnsorted = false;
     this.by = this.store = this.start = this.gets.length = 0;
@@ -63,13 +63,13 @@ export class SortRequest {
   }
 
   private takeBy(args: Args, i: number): void {
-    // of several BY, one without a star is enough
+    // If there are several BY options, one without a star is enough to turn sorting off.
     if (hasStar(args, i)) this.by = i;
     else this.isUnsorted = true;
   }
 }
 
-/** BY with a star and GET read keys that only the elements name. */
+/** Returns the name of the first option that reads keys which only the elements name (GET, or BY with a star), or null. */
 export function unnamedKeysOption(args: Args): string | null {
   for (let i = FIRST_OPTION; i + 1 < args.count; i += 1 + valuesOf(args, i)) {
     const option = args.equalsIgnoreCase(i, 'get') ? 'GET' : args.equalsIgnoreCase(i, 'by') ? 'BY' : null;
@@ -83,7 +83,7 @@ export function sortReadsUnnamedKeys(args: Args): string | null {
   return option === null ? null : `ERR ${option} option of SORT denied due to insufficient ACL permissions.`;
 }
 
-/** Patterns with a star refer to keys in any shard, so all shards are latched. */
+/** Returns the shards that SORT latches: all if a pattern has a star, because it refers to keys in any shard. */
 export function sortShards(args: Args): number {
   for (let i = FIRST_OPTION; i < args.count; i++) {
     const isPattern = args.equalsIgnoreCase(i, 'by') || args.equalsIgnoreCase(i, 'get');
@@ -93,13 +93,13 @@ export function sortShards(args: Args): number {
   return SHARD_CHOICE.keys;
 }
 
-/** How many arguments option `i` has. */
+/** Returns the number of arguments that option `i` has. */
 function valuesOf(args: Args, i: number): number {
   if (args.equalsIgnoreCase(i, 'limit')) return 2;
   return args.equalsIgnoreCase(i, 'by') || args.equalsIgnoreCase(i, 'get') || args.equalsIgnoreCase(i, 'store') ? 1 : 0;
 }
 
-/** The key arguments of SORT: the source, and the destination of the last STORE. */
+/** Writes the key arguments of SORT to `out`: the source, and the destination of the last STORE. Returns their number. */
 export function sortKeys(args: Args, out: Int32Array): number {
   out[0] = 1;
   let keys = 1;
@@ -113,7 +113,7 @@ export function sortKeys(args: Args, out: Int32Array): number {
   return keys;
 }
 
-/** The key argument of SORT_RO. */
+/** Writes the key argument of SORT_RO to `out` and returns 1. */
 export function sortReadKeys(_args: Args, out: Int32Array): number {
   out[0] = 1;
   return 1;

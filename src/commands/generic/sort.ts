@@ -31,7 +31,7 @@ const gets: SortPattern[] = [];
 const cursor = new SetCursor();
 /** The elements; without ALPHA their scores are the weights by which they are sorted. */
 const elements = new ScoreCollector();
-/** By index of the element, for BY with ALPHA: the weights; score 0: none. */
+/** The weights for BY with ALPHA, indexed like the elements. A score of 0 means that the element has no weight. */
 const weights = new ScoreCollector();
 const results = new ScoreCollector();
 /** Indexes of the sorted elements; the result is order[from … to - 1]. */
@@ -42,7 +42,7 @@ let to = 0;
 export function sort(ctx: CommandContext, args: Args, mayStore: boolean, reply: ReplyWriter): void {
   if (!request.parse(args, mayStore, reply)) return;
   if (request.gets.length > MAX_GETS && !ctx.isRecord) return reply.error(TOO_MANY_GETS);
-  // a master of Redis 7.4 allows patterns within the slot, and sends the command
+  // A master of Redis 7.4 allows patterns within the slot, and sends the command.
   const option = !ctx.splitsBySlot || ctx.isRecord ? null : unnamedKeysOption(args);
   if (option !== null) return reply.error(`ERR ${option} option of SORT denied in Cluster mode.`);
   const h = ctx.findRead(1);
@@ -51,7 +51,7 @@ export function sort(ctx: CommandContext, args: Args, mayStore: boolean, reply: 
   if (type !== TYPE_LIST && type !== TYPE_SET && type !== TYPE_SORTED_SET) return reply.error(ERR.WRONGTYPE);
   let { isUnsorted, isAlpha, by: byArg } = request;
   if (isUnsorted && type === TYPE_SET && (request.store !== 0 || ctx.inScript)) {
-    // a set has no order, but a stored result, or one that a script gets, must be deterministic
+    // A set has no order, but a stored result, or one that a script gets, must be deterministic.
     isUnsorted = false;
     isAlpha = true;
     byArg = 0;
@@ -101,7 +101,10 @@ function limit(count: number): void {
   to = request.count < 0 ? count : Math.min(from + request.count, count);
 }
 
-/** Elements may repeat, and each gets a copy of its weight. Without repetitions the copies are no larger than the data. */
+/**
+ * Returns the limit for the copied weights. Elements may repeat, and each gets a copy of its weight. Without repetitions the copies are no larger
+ * than the data.
+ */
 function maxWeightBytes(ctx: CommandContext): number {
   if (ctx.isRecord) return Number.POSITIVE_INFINITY;
   return ctx.spaces.reduce((sum, ks) => sum + ks.arena.liveBytes(), MAX_REPEATED_WEIGHT_BYTES);
@@ -158,7 +161,7 @@ function compareScores(a: number, b: number): number {
   return scores[a] > scores[b] ? 1 : compareElements(a, b);
 }
 
-/** Elements without a weight come first. */
+/** Compares two elements by their weights. Elements without a weight come first. */
 function compareWeights(a: number, b: number): number {
   const { bytes, starts, lengths, scores } = weights;
   if (scores[a] !== scores[b]) return scores[a] - scores[b];

@@ -1,4 +1,4 @@
-/** Places, distances and units in the arguments of the geo commands. Each function sends its own error reply. */
+/** Coordinates, distances and units in the arguments of the geo commands. Each function sends its own error reply. */
 
 import { ERR } from '../../engine/api/errors.ts';
 import { rangeArgument } from '../../engine/api/integer-arguments.ts';
@@ -20,7 +20,7 @@ export function refuse(reply: ReplyWriter, error: string): false {
   return false;
 }
 
-/** Reads longitude and latitude from argument `index` on; false after an error reply. */
+/** Reads longitude and latitude from argument `index` on. Returns false after an error reply. */
 export function placeArgument(args: Args, index: number, place: GeoPoint, reply: ReplyWriter): boolean {
   place.longitude = number(args, index);
   place.latitude = number(args, index + 1);
@@ -35,7 +35,7 @@ function fixed(n: number): string {
   return Math.abs(n) < 1e21 ? n.toFixed(6) : `${BigInt(n)}.000000`;
 }
 
-/** The unit in argument `index`, in meters; NaN after an error reply. */
+/** Returns the unit in argument `index`, in meters, or NaN after an error reply. */
 export function unitArgument(args: Args, index: number, reply: ReplyWriter): number {
   if (args.equalsIgnoreCase(index, 'm')) return 1;
   if (args.equalsIgnoreCase(index, 'km')) return 1000;
@@ -45,7 +45,7 @@ export function unitArgument(args: Args, index: number, reply: ReplyWriter): num
   return Number.NaN;
 }
 
-/** Reads radius and unit from argument `index` on; false after an error reply. */
+/** Reads radius and unit from argument `index` on. Returns false after an error reply. */
 export function radiusArgument(args: Args, index: number, shape: GeoShape, reply: ReplyWriter): boolean {
   shape.isBox = false;
   shape.radius = number(args, index);
@@ -57,7 +57,9 @@ export function radiusArgument(args: Args, index: number, shape: GeoShape, reply
 
 const MAX_VERTICES = 2 ** 31 - 1;
 
-/** Reads the number of vertices and their places from argument `index` on. Returns the number of arguments it took, 0 after an error reply. */
+/**
+ * Reads the number of vertices and their coordinates from argument `index` on. Returns the number of arguments it took, or 0 after an error reply.
+ */
 export function polygonArgument(args: Args, index: number, shape: GeoShape, reply: ReplyWriter): number {
   const count = rangeArgument(args, index, -MAX_VERTICES, MAX_VERTICES, reply, 'ERR invalid number of vertices');
   if (Number.isNaN(count)) return 0;
@@ -78,7 +80,7 @@ export function polygonArgument(args: Args, index: number, shape: GeoShape, repl
   return 1 + count * 2;
 }
 
-/** Reads width, height and unit from argument `index` on; false after an error reply. */
+/** Reads width, height and unit from argument `index` on. Returns false after an error reply. */
 export function boxArgument(args: Args, index: number, shape: GeoShape, reply: ReplyWriter): boolean {
   shape.isBox = true;
   shape.width = number(args, index);

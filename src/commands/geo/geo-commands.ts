@@ -34,7 +34,7 @@ const READ_KEY = oneKey(1, 'RO', 'access');
 const READS: FlagName[] = ['readonly'];
 const STORES: FlagName[] = ['write', 'denyoom'];
 
-/** COUNT with ANY; `anySince`: the version that added ANY. */
+/** Describes the option COUNT with ANY. `anySince` is the version that added ANY. */
 function count(anySince?: string): CommandDocArgument {
   const number: CommandDocArgument = { ...integer('count'), token: 'COUNT' };
   return optional(block('count-block', number, optionalToken('ANY', anySince)));
@@ -68,7 +68,7 @@ function storedKey(keyword: string, begin: number): KeySpec {
   return { ...oneKey(begin, 'OW', 'update'), keyword };
 }
 
-/** The older commands; `centre` is between key and radius. With `stores` they take STORE and STOREDIST. */
+/** Describes one of the older GEORADIUS commands. `centre` is between key and radius. With `stores` it takes STORE and STOREDIST. */
 function radiusSearch(
   name: string,
   centre: readonly CommandDocArgument[],

@@ -25,7 +25,7 @@ export interface SearchForm {
   readonly options: number;
   /** The centre is given by longitude and latitude after the key, by a member after it, or by options. */
   readonly centre: 'place' | 'member' | 'options';
-  /** What it stores: nothing, the result at key argument 1, or the result at the key of an option STORE or STOREDIST. */
+  /** What the command stores: nothing, the result at key argument 1, or the result at the key of an option STORE or STOREDIST. */
   readonly stores: 'never' | 'always' | 'by option';
 }
 
@@ -35,7 +35,7 @@ const NO_MEMBER = 'ERR could not decode requested zset member';
 class GeoFinder {
   readonly shape = new GeoShape();
   readonly collector = new ScoreCollector();
-  /** Argument index of the key that gets the result, 0: none. */
+  /** The argument index of the key that gets the result, or 0 if there is none. */
   storeKey = 0;
   storesDistances = false;
   private scores: number[] = [];
@@ -51,7 +51,7 @@ class GeoFinder {
   private hasBox = false;
   private readonly centre = new GeoPoint();
 
-  /** Reads the arguments. Call it after looking up the searched key. False after an error reply. */
+  /** Reads the arguments. Call it after looking up the searched key. Returns false after an error reply. */
   parse(ctx: CommandContext, args: Args, form: SearchForm, reply: ReplyWriter): boolean {
     this.storeKey = form.stores === 'always' ? 1 : 0;
     this.storesDistances = false;
@@ -77,7 +77,7 @@ class GeoFinder {
     if (form.centre === 'place') {
       if (!placeArgument(args, 2, this.centre, reply)) return false;
     } else {
-      // without the key only the options are checked
+      // Without the key only the options are checked.
       if (ctx.entry === 0) return true;
       if (!memberPlace(ctx, args, 2, this.centre)) return refuse(reply, NO_MEMBER);
     }
@@ -90,7 +90,7 @@ class GeoFinder {
     this.shape.latitude = this.centre.latitude;
   }
 
-  /** Reads an option without arguments; false: it is none. */
+  /** Reads an option without arguments. Returns false if argument `i` is not one. */
   private parsePlain(args: Args, i: number): boolean {
     if (args.equalsIgnoreCase(i, 'withdist')) this.withDistance = true;
     else if (args.equalsIgnoreCase(i, 'withhash')) this.withHash = true;
@@ -102,7 +102,7 @@ class GeoFinder {
     return true;
   }
 
-  /** Reads an option with arguments. Returns the number of words it took, 0 after an error reply. */
+  /** Reads an option with arguments. Returns the number of words it took, or 0 after an error reply. */
   private parseOption(ctx: CommandContext, args: Args, i: number, form: SearchForm, reply: ReplyWriter): number {
     const left = args.count - i - 1;
     if (left >= 1 && args.equalsIgnoreCase(i, 'count')) {
@@ -134,7 +134,7 @@ class GeoFinder {
       this.storesDistances = true;
       return 1;
     }
-    // a polygon has its own middle
+    // A polygon has its own centre.
     if (this.shape.polygon !== null) return refuse(reply, ERR.SYNTAX) ? 1 : 0;
     if (left >= 1 && !this.hasPlace && args.equalsIgnoreCase(i, 'frommember')) {
       this.hasMember = true;
@@ -229,7 +229,7 @@ class GeoFinder {
     }
   }
 
-  /** The found members, sorted by the scores that they get at the destination: distances, or their own scores. */
+  /** Returns the found members, sorted by the scores that they get at the destination: distances, or their own scores. */
   storedResult(): ScoreCollector {
     const found = this.collector;
     const { order, bytes, starts, lengths, scores: distances } = found;
@@ -246,7 +246,7 @@ class GeoFinder {
 
 const finder = new GeoFinder();
 
-/** All search commands. */
+/** Runs any of the search commands. `form` tells which. */
 export function search(ctx: CommandContext, args: Args, form: SearchForm, reply: ReplyWriter): void {
   if (!typedRead(ctx, form.source, TYPE_SORTED_SET, reply) || !finder.parse(ctx, args, form, reply)) return;
   finder.find(ctx);
@@ -254,7 +254,7 @@ export function search(ctx: CommandContext, args: Args, form: SearchForm, reply:
   const event = form.stores === 'always' ? SORTED_SET_EVENT.geosearchstore : SORTED_SET_EVENT.georadiusstore;
   const result = finder.storedResult();
   storeCollected(ctx, args, finder.storeKey, result, event, reply, result.count);
-  // Redis 7 does not know BYPOLYGON, and its sine may differ in the last bit
+  // Redis 7 does not know BYPOLYGON, and its sine may differ in the last bit.
   const recordsResult = finder.shape.polygon !== null || finder.storesDistances;
   if (recordsResult && ctx.dirty > 0 && !ctx.hasExplicitEffects) ctx.effectValue(finder.storeKey);
 }

@@ -36,7 +36,7 @@ export function geoadd(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   addScored(ctx, args, first + 2, 3, members, flags, reply);
 }
 
-/** Decodes the place of member argument `arg` in the sorted set of the last look-up; false: there is no such member. */
+/** Decodes the position of member argument `arg` in the sorted set of the last look-up. Returns false if there is no such member. */
 export function memberPlace(ctx: CommandContext, args: Args, arg: number, into: GeoPoint): boolean {
   const { ks, entry } = ctx;
   if (entry === 0) return false;
@@ -70,7 +70,7 @@ export function geohash(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   }
 }
 
-/** A distance with four decimals. */
+/** Formats a distance with four decimals. */
 export function distanceText(distance: number): string {
   return distance.toFixed(4);
 }

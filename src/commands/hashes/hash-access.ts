@@ -10,7 +10,7 @@ import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 import { MAX_FIELD_BYTES } from '../../storage/types/hash-fields.ts';
 import type { Hashes } from '../../storage/types/hash-value.ts';
 
-// V8 compiles a module's own constants as immediate values
+// V8 compiles a module's own constants as immediate values.
 const HASH = TYPE_HASH;
 const MAX_LATCHED_BYTES = MAX_LATCHED_COPY_BYTES;
 const MAX_FIELD = MAX_FIELD_BYTES;
@@ -20,14 +20,14 @@ const FIELD_TOO_LONG = `ERR field is too long: ${MAX_FIELD_BYTES} bytes at most`
 const FREE_PAIRS = 64;
 const FREE_BYTES = 64 * 1024;
 
-/** Looks up key argument 1 for reading and opens its hash; `ctx.entry` is 0 if it is absent. False after a WRONGTYPE reply. */
+/** Looks up key argument 1 for reading and opens its hash; `ctx.entry` is 0 if it is absent. Returns false after a WRONGTYPE reply. */
 export function readHash(ctx: CommandContext, reply: ReplyWriter): boolean {
   if (!typedRead(ctx, 1, HASH, reply)) return false;
   if (ctx.entry !== 0) openHash(ctx);
   return true;
 }
 
-/** Like readHash, for a write. */
+/** Works like readHash, for a write. */
 export function writeHash(ctx: CommandContext, reply: ReplyWriter): boolean {
   if (!typedWrite(ctx, 1, HASH, reply)) return false;
   if (ctx.entry !== 0) openHash(ctx);
@@ -51,7 +51,7 @@ export function createHash(ctx: CommandContext, args: Args): void {
   ctx.entry = ks.createStructure(ctx.db, hash, buf, starts[1], ends[1], HASH, root, encoding, NO_EXPIRY, 0);
 }
 
-/** After a change of the open hash of `ctx.entry`, already signalled: stores its new root, or removes the key if the hash is empty. */
+/** Stores the new root of the open hash of `ctx.entry`, or removes the key if the hash is empty. Call it after a change that is already signalled. */
 export function storeHash(ctx: CommandContext): void {
   const { ks, entry, db } = ctx;
   const { hashes } = ks.values;
@@ -63,7 +63,7 @@ export function storeHash(ctx: CommandContext): void {
   ctx.signalModified(1, GENERIC_EVENT.del, 0);
 }
 
-/** Replies with the value at a place of the open hash. Long values are copied after the latch is released. */
+/** Replies with the value at a position of the open hash. Long values are copied after the latch is released. */
 export function replyValueAt(ctx: CommandContext, hashes: Hashes, place: number, reply: ReplyWriter): void {
   hashes.loadValue(place);
   const { vBuf, vStart, vEnd } = hashes;
@@ -72,7 +72,7 @@ export function replyValueAt(ctx: CommandContext, hashes: Hashes, place: number,
 }
 
 /**
- * Reserves memory for `pairs` fields and values in the arguments from `first` on; the hash is open if `ctx.entry` is not 0. False after an
+ * Reserves memory for `pairs` fields and values in the arguments from `first` on; the hash is open if `ctx.entry` is not 0. Returns false after an
  * error reply: out of memory, or a field is too long. Fields are every `step` arguments.
  */
 export function reserveForPairs(

@@ -39,7 +39,7 @@ const UNORDERED = ['nondeterministic_output_order'];
 const PER_FIELD = 'O(N) for N field arguments';
 const ALL_FIELDS = 'O(N) for N fields in the hash';
 
-/** `FIELDS numfields …`. */
+/** Describes the arguments `FIELDS numfields …`. */
 function fieldsBlock(...what: CommandDocArgument[]): CommandDocArgument {
   return { ...block('fields', COUNT, ...what), token: 'FIELDS' };
 }
@@ -57,7 +57,7 @@ const LIFETIMES = [
 
 const CONDITION = optional(oneOf('condition', token('NX'), token('XX'), token('GT'), token('LT')));
 
-/** HEXPIRE, HPEXPIRE, HEXPIREAT and HPEXPIREAT. */
+/** Describes HEXPIRE, HPEXPIRE, HEXPIREAT or HPEXPIREAT. */
 function expirySetter(name: string, isRelative: boolean, unitMs: number, summary: string): CommandSpec {
   const unit = unitMs === 1 ? 'milliseconds' : 'seconds';
   const time: CommandDocArgument = isRelative ? integer(unit) : { name: `unix-time-${unit}`, type: 'unix-time' };
@@ -69,7 +69,7 @@ function expirySetter(name: string, isRelative: boolean, unitMs: number, summary
   });
 }
 
-/** HTTL, HPTTL, HEXPIRETIME and HPEXPIRETIME. */
+/** Describes HTTL, HPTTL, HEXPIRETIME or HPEXPIRETIME. */
 function expiryReader(name: string, isRelative: boolean, unitMs: number, summary: string): CommandSpec {
   return command(name, '7.4.0', -5, ['readonly', 'fast'], [oneKey(1, 'RO', 'access')], {
     summary,

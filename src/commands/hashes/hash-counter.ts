@@ -1,4 +1,4 @@
-/** HINCRBY and HINCRBYFLOAT. A field keeps its deadline. */
+/** HINCRBY and HINCRBYFLOAT. A field keeps its expiry time. */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
@@ -19,7 +19,7 @@ const LIST_PAIR_BYTES = 16;
 /** The new value before it is stored. A long double may have thousands of digits. */
 const digits = Buffer.alloc(8192);
 
-/** The place of the field in argument 2, 0 if it is absent or expired. */
+/** Returns the position of the field in argument 2, or 0 if it is absent or expired. */
 function placeOf(ctx: CommandContext, hashes: Hashes, args: Args): number {
   return ctx.entry === 0 ? 0 : hashes.find(args.buf, args.starts[2], args.ends[2]);
 }
@@ -37,7 +37,7 @@ function storeDigits(ctx: CommandContext, hashes: Hashes, args: Args, length: nu
   ctx.signalModified(1, event);
 }
 
-/** Journals the new value and deadline of the field. */
+/** Journals the new value and expiry time of the field. */
 function journalSet(ctx: CommandContext, args: Args, length: number, expiry: number): void {
   const effect = ctx.effect(1, 4);
   effect.argText('HSET');
@@ -73,13 +73,13 @@ export function hincrby(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
     : addBig(hashes, present !== 0 && !lapsed, big ?? BigInt(by), reply);
   if (length < 0 || !reserveForPairs(ctx, args, 2, 2, 1, reply)) return;
   storeDigits(ctx, hashes, args, length, HASH_EVENT.hincrby);
-  // a replay would find the expired field alive
+  // A replay would find the expired field alive.
   if (lapsed) journalSet(ctx, args, length, -1);
   if (Number.isSafeInteger(sum)) reply.integer(sum);
   else reply.bigInteger(BigInt(digits.toString('latin1', 0, length)));
 }
 
-/** Adds `by` to the loaded value in int64 and writes the sum to `digits`. Returns its length, -1 after an error reply. */
+/** Adds `by` to the loaded value in int64 and writes the sum to `digits`. Returns its length, or -1 after an error reply. */
 function addBig(hashes: Hashes, isPresent: boolean, by: bigint, reply: ReplyWriter): number {
   const value = isPresent ? parseInt64(hashes.vBuf, hashes.vStart, hashes.vEnd) : 0n;
   if (value === null) {

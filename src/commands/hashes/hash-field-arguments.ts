@@ -1,4 +1,4 @@
-/** `FIELDS numfields field …` and the deadlines of fields, with Redis's checks. Each function sends its own error reply. */
+/** `FIELDS numfields field …` and the expiry times of fields, with Redis's checks. Each function sends its own error reply. */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR, invalidExpireTime } from '../../engine/api/errors.ts';
@@ -8,12 +8,12 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
 const MISPLACED = 'ERR Mandatory argument FIELDS is missing or not at the right position';
 const MISCOUNTED = 'ERR The `numfields` parameter must match the number of arguments';
-/** The latest deadline of a field, in unix ms, as in Redis. */
+/** The latest expiry time of a field, in unix ms, as in Redis. */
 export const MAX_FIELD_EXPIRY_MS = 2 ** 46 - 1;
 
 /**
- * Reads the word FIELDS at argument `at` and the count after it, and checks that `count` groups of `step` arguments follow. Returns the
- * count, 0 after an error reply. The first group is at `at` + 2.
+ * Reads the word FIELDS at argument `at` and the count after it, and checks that `count` groups of `step` arguments follow. Returns the count, or 0
+ * after an error reply. The first group is at `at` + 2.
  */
 export function fieldCount(args: Args, at: number, step: number, notPositive: string, reply: ReplyWriter): number {
   if (at >= args.count || !args.equalsIgnoreCase(at, 'fields')) {
@@ -34,16 +34,16 @@ export function fieldCount(args: Args, at: number, step: number, notPositive: st
 
 const MAX_FIELDS = 2 ** 31 - 1;
 
-/** `FIELDS numfields …` of commands that have options before and behind it. */
+/** The `FIELDS numfields …` block of commands that have options before and behind it. */
 export class FieldBlock {
-  /** Argument index of FIELDS; 0: not found yet. */
+  /** The argument index of FIELDS, or 0 while it has not been found. */
   at = 0;
   /** Number of groups of arguments, which begin at `at` + 2. */
   count = 0;
 
   /**
-   * Reads the block at argument `at`. `step`: arguments of a group. `notPositive`: the error for a bad number. Returns the index of the
-   * block's last argument, 0 after an error reply.
+   * Reads the block at argument `at`. `step` is the number of arguments in a group, and `notPositive` is the error for a bad number. Returns the
+   * index of the block's last argument, or 0 after an error reply.
    */
   read(args: Args, at: number, step: number, notPositive: string, reply: ReplyWriter): number {
     if (this.at !== 0) return refuse(reply, 'ERR FIELDS keyword specified multiple times');
@@ -55,7 +55,7 @@ export class FieldBlock {
     return last < args.count ? last : refuse(reply, 'ERR wrong number of arguments');
   }
 
-  /** Was there a block? False after an error reply. */
+  /** Returns true if a block has been read, or false after an error reply. */
   isComplete(reply: ReplyWriter): boolean {
     return this.at !== 0 || refuse(reply, MISPLACED) > 0;
   }
@@ -66,7 +66,7 @@ function refuse(reply: ReplyWriter, error: string): 0 {
   return 0;
 }
 
-/** Returns `baseMs` plus argument `at` in units of `unitMs`, a deadline in unix ms; NaN after an error reply. */
+/** Returns `baseMs` plus argument `at` in units of `unitMs`, an expiry time in unix ms, or NaN after an error reply. */
 export function fieldExpiry(
   ctx: CommandContext,
   args: Args,

@@ -1,8 +1,8 @@
 /**
- * Deadlines of single fields: HEXPIRE, HPEXPIRE, HEXPIREAT, HPEXPIREAT, HPERSIST, HTTL, HPTTL, HEXPIRETIME and HPEXPIRETIME.
+ * Expiry times of single fields: HEXPIRE, HPEXPIRE, HEXPIREAT, HPEXPIREAT, HPERSIST, HTTL, HPTTL, HEXPIRETIME and HPEXPIRETIME.
  *
- * They reply with a number for each field: -2 no such field, -1 no deadline, 0 condition not met, 1 done, 2 deleted because the deadline
- * has passed. The journal gets HPEXPIREAT, HPERSIST and HDEL of the changed fields.
+ * They reply with a number for each field: -2 no such field, -1 no expiry time, 0 condition not met, 1 done, 2 deleted because the expiry time has
+ * passed. The journal gets HPEXPIREAT, HPERSIST and HDEL of the changed fields.
  */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -45,14 +45,14 @@ export class FieldOutcomes {
     return this.codes[index];
   }
 
-  /** The number of fields with this outcome. */
+  /** Returns the number of fields with this outcome. */
   howMany(code: number): number {
     let many = 0;
     for (let i = 0; i < this.count; i++) if (this.codes[i] === code) many++;
     return many;
   }
 
-  /** Journals `NAME key [deadline] [FIELDS n] field …` for the fields with this outcome. The fields are every `step` arguments. */
+  /** Journals `NAME key [expiry-time] [FIELDS n] field …` for the fields with this outcome. The fields are every `step` arguments. */
   journal(
     ctx: CommandContext,
     args: Args,
@@ -82,7 +82,7 @@ export class FieldOutcomes {
 
 const outcomes = new FieldOutcomes();
 
-/** The condition at argument `at`, or 0. */
+/** Returns the condition at argument `at`, or 0. */
 function conditionAt(args: Args, at: number): number {
   if (args.equalsIgnoreCase(at, 'nx')) return NX;
   if (args.equalsIgnoreCase(at, 'xx')) return XX;
@@ -90,7 +90,7 @@ function conditionAt(args: Args, at: number): number {
   return args.equalsIgnoreCase(at, 'lt') ? LT : 0;
 }
 
-/** Reads a condition, which may be before or behind the fields. Returns 0: none, -1 after an error reply. */
+/** Reads a condition, which may be before or behind the fields. Returns it, 0 if there is none, or -1 after an error reply. */
 function readCondition(args: Args, block: FieldBlock, reply: ReplyWriter): number {
   let condition = 0;
   for (let i = 3; i < args.count; i++) {
@@ -109,7 +109,7 @@ function readCondition(args: Args, block: FieldBlock, reply: ReplyWriter): numbe
   return block.isComplete(reply) ? condition : -1;
 }
 
-/** Does a field with the deadline `present` meet the condition? No deadline counts as infinitely late. */
+/** Returns true if a field with the expiry time `present` meets the condition. A field without one counts as expiring infinitely late. */
 function isAllowed(condition: number, expiry: number, present: number): boolean {
   switch (condition) {
     case NX:
@@ -124,7 +124,7 @@ function isAllowed(condition: number, expiry: number, present: number): boolean 
   return true;
 }
 
-/** HEXPIRE, HPEXPIRE, HEXPIREAT and HPEXPIREAT. */
+/** Runs HEXPIRE, HPEXPIRE, HEXPIREAT and HPEXPIREAT. */
 export function expireFields(
   ctx: CommandContext,
   args: Args,
@@ -159,8 +159,8 @@ export function expireFields(
 }
 
 /**
- * Reserves memory for `count` deadlines in the open hash, whose encoding may have to change; false after an error reply. The fields are every
- * `step` arguments from `first` on.
+ * Reserves memory for `count` expiry times in the open hash, whose encoding may have to change. Returns false after an error reply. The fields are
+ * every `step` arguments from `first` on.
  */
 export function reserveForExpiries(
   ctx: CommandContext,
@@ -171,9 +171,9 @@ export function reserveForExpiries(
   reply: ReplyWriter,
 ): boolean {
   const { hashes } = ctx.ks.values;
-  // a field that gets a deadline moves to a longer block
+  // A field that gets an expiry time moves to a longer block.
   if (ctx.reserve(hashes.growthBytes(count, hashes.embeddedBytes(count)))) return true;
-  // that bound is some KiB for each field: measure if there are many short ones; a new value is stored first, and then moved
+  // That bound is some KiB for each field, too high for many short ones, so measure them. A new value is stored first, and then moved.
   let bytes = step * (args.ends[args.count - 1] - args.starts[first]);
   for (let arg = first; arg < first + count * step; arg += step)
     bytes += hashes.entryBytes(args.buf, args.starts[arg], args.ends[arg]);
@@ -196,7 +196,7 @@ function expireField(
   return giveExpiry(ctx, hashes, args, arg, place, expiry);
 }
 
-/** Sets the deadline of the field in argument `arg`, which is at `place`; deletes the field if the deadline has passed. */
+/** Sets the expiry time of the field in argument `arg`, which is at `place`; deletes the field if the expiry time has passed. */
 export function giveExpiry(
   ctx: CommandContext,
   hashes: Hashes,
@@ -246,7 +246,7 @@ export function hpersist(ctx: CommandContext, args: Args, reply: ReplyWriter): v
   replyOutcomes(count, reply);
 }
 
-/** Removes the deadline of the field in argument `arg`. */
+/** Removes the expiry time of the field in argument `arg`. */
 export function persistField(hashes: Hashes, args: Args, arg: number): number {
   const place = hashes.find(args.buf, args.starts[arg], args.ends[arg]);
   if (place === 0) return NO_FIELD;
@@ -255,7 +255,7 @@ export function persistField(hashes: Hashes, args: Args, arg: number): number {
   return DONE;
 }
 
-/** HTTL, HPTTL, HEXPIRETIME and HPEXPIRETIME. */
+/** Runs HTTL, HPTTL, HEXPIRETIME and HPEXPIRETIME. */
 export function replyExpiry(
   ctx: CommandContext,
   args: Args,
@@ -273,7 +273,7 @@ export function replyExpiry(
   for (let i = 4; i < 4 + count; i++) {
     const place = hashes.find(args.buf, args.starts[i], args.ends[i]);
     const expiry = place === 0 ? NO_FIELD : hashes.expiryAt(place);
-    // seconds are rounded up
+    // Seconds are rounded up.
     reply.integer(expiry < 0 ? expiry : Math.ceil((expiry - baseMs) / unitMs));
   }
 }

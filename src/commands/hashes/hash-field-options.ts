@@ -29,7 +29,7 @@ const outcomes = new FieldOutcomes();
 /** The arguments of HGETEX and HSETEX: options in any order, and FIELDS. */
 class FieldOptions {
   block = new FieldBlock();
-  /** Unix ms, or NO_TIME. */
+  /** The expiry time in Unix ms, or NO_TIME. */
   expiry = NO_TIME;
   removesExpiries = false;
   keepsExpiries = false;
@@ -39,7 +39,7 @@ class FieldOptions {
   onlyNewKey = false;
   onlyPresentKey = false;
 
-  /** `sets`: of HSETEX, not HGETEX. False after an error reply. */
+  /** Parses the options of HSETEX if `sets`, otherwise those of HGETEX. Returns false after an error reply. */
   read(ctx: CommandContext, args: Args, sets: boolean, reply: ReplyWriter): boolean {
     this.expiry = NO_TIME;
     this.removesExpiries = this.keepsExpiries = this.onlyNew = this.onlyPresent = false;
@@ -111,7 +111,7 @@ class FieldOptions {
     }
     const expiry = fieldExpiry(ctx, args, i, sets ? 'hsetex' : 'hgetex', isRelative ? ctx.nowMs : 0, unitMs, reply);
     if (Number.isNaN(expiry)) return false;
-    // 0 is NO_TIME; a deadline of 1 has passed as well
+    // 0 is NO_TIME; an expiry time of 1 has passed as well.
     this.expiry = Math.max(expiry, 1);
     return true;
   }
@@ -142,7 +142,7 @@ export function hgetdel(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   outcomes.open(count);
   reply.array(count);
   for (let i = 0; i < count; i++) {
-    // a repeated field is absent the second time
+    // A repeated field is absent the second time.
     const place = hashes.find(args.buf, args.starts[4 + i], args.ends[4 + i]);
     outcomes.put(i, place === 0 ? NO_FIELD : DELETED);
     if (place === 0) {
@@ -176,21 +176,21 @@ export function hgetex(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   outcomes.open(count);
   reply.array(count);
   for (let i = 0; i < count; i++) {
-    // a repeated field is absent the second time if its deadline has passed
+    // A repeated field is absent the second time if its expiry time has passed.
     replyValue(ctx, args, first + i, reply);
     outcomes.put(i, changeExpiry(ctx, hashes, args, first + i, expiry));
   }
   settleExpiries(ctx, args, expiry, first, 1);
 }
 
-/** Sets the deadline of the field in argument `arg`, or removes it (NO_TIME). */
+/** Sets the expiry time of the field in argument `arg`, or removes it (NO_TIME). */
 function changeExpiry(ctx: CommandContext, hashes: Hashes, args: Args, arg: number, expiry: number): number {
   if (expiry === NO_TIME) return persistField(hashes, args, arg);
   const place = hashes.find(args.buf, args.starts[arg], args.ends[arg]);
   return place === 0 ? NO_FIELD : giveExpiry(ctx, hashes, args, arg, place, expiry);
 }
 
-/** Signals and journals the changed deadlines, by the outcomes, and stores the hash. */
+/** Signals and journals the changed expiry times according to `outcomes`, and stores the hash. */
 function settleExpiries(ctx: CommandContext, args: Args, expiry: number, first: number, step: number): void {
   const done = outcomes.howMany(DONE);
   const removesExpiries = expiry === NO_TIME;
@@ -230,7 +230,7 @@ function conditionHolds(ctx: CommandContext, hashes: Hashes, args: Args, first: 
   return true;
 }
 
-/** Deletes the fields instead of setting them, because the deadline has passed. */
+/** Deletes the fields instead of setting them, because the expiry time has passed. */
 function deletePairs(ctx: CommandContext, hashes: Hashes, args: Args, first: number, pairs: number): void {
   for (let i = 0; i < pairs; i++) {
     const arg = first + i * 2;
@@ -268,7 +268,7 @@ function setPairs(
   journalPairs(ctx, args, first, pairs, expiry, keepsExpiries);
 }
 
-/** Journals an HSETEX without conditions and with an absolute time. HPERSIST removes the old deadlines of fields that had expired. */
+/** Journals an HSETEX without conditions and with an absolute time. HPERSIST removes the old expiry times of fields that had expired. */
 function journalPairs(
   ctx: CommandContext,
   args: Args,

@@ -1,4 +1,4 @@
-/** HRANDFIELD. Few distinct fields are drawn one by one until they differ; many are drawn from a list of all places. */
+/** HRANDFIELD. Few distinct fields are drawn one by one until they differ; many are drawn from a list of all positions. */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { drawnCount, drawRepeatedly, openDrawn, randomBelow } from '../../engine/api/repeated-draws.ts';
@@ -11,7 +11,7 @@ const LIST = 0;
 /** Distinct fields are drawn one by one if the hash has more than this many times as many. */
 const SPARSE = 3;
 
-/** Places of the running call to draw from. */
+/** The positions of the fields that the running call draws from. */
 const places: number[] = [];
 
 export function hrandfield(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
@@ -36,13 +36,13 @@ function replyOne(ctx: CommandContext, reply: ReplyWriter): void {
   replyField(ctx, hashes, draw(ctx, hashes), false, reply);
 }
 
-/** Fills `places` with the places of all fields that have not expired. */
+/** Fills `places` with the positions of all fields that have not expired. */
 function gather(hashes: Hashes): void {
   places.length = 0;
   for (hashes.rewind(); hashes.next(); ) places.push(hashes.at);
 }
 
-/** A random place from `places`, or from the whole hash if that is empty. */
+/** Returns a random position from `places`, or from the whole hash if `places` is empty. */
 function draw(ctx: CommandContext, hashes: Hashes): number {
   return places.length === 0 ? hashes.randomPlace(ctx.random32) : places[randomBelow(ctx, places.length)];
 }

@@ -11,7 +11,7 @@ const LIST = 0;
 /** What a reply contains of each field. */
 export const PART = { field: 1, value: 2, both: 3 } as const;
 const { field: FIELD, value: VALUE, both: BOTH } = PART;
-/** First bytes of strings up to 63 bytes in a compact list (compact-element.ts). */
+/** The range of first bytes that marks strings of up to 63 bytes in a compact list (compact-element.ts). */
 const SHORT_STRING = 0x80;
 const LONGER_STRING = 0xc0;
 const SHORT_BYTES_MASK = 63;
@@ -56,7 +56,7 @@ export function hexists(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   reply.integer(place === 0 ? 0 : 1);
 }
 
-/** HKEYS, HVALS and HGETALL. */
+/** Runs HKEYS, HVALS and HGETALL. */
 export function replyAll(ctx: CommandContext, parts: number, reply: ReplyWriter): void {
   if (!readHash(ctx, reply)) return;
   const { hashes } = ctx.ks.values;
@@ -86,7 +86,7 @@ function replyList(hashes: Hashes, parts: number, reply: ReplyWriter): void {
       const start = p + 1;
       p = start + (first & SHORT_BYTES_MASK);
       if ((parts & part) !== 0) reply.bulkView(view, buf, start, p);
-      // skip the backward length
+      // Skip the backward length.
       p++;
     } else {
       if ((parts & part) !== 0) replyElement(list, root, p - base, view, reply);

@@ -38,7 +38,7 @@ export function pfdebug(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   reply.error(`ERR Unknown PFDEBUG subcommand '${args.text(1)}'`);
 }
 
-/** Converts the value to the dense encoding; false after an error reply. */
+/** Converts the value to the dense encoding. Returns false after an error reply. */
 function makeDense(ctx: CommandContext, h: number, reply: ReplyWriter): boolean {
   const { ks } = ctx;
   if (!scratch.load(ks.vBuf, ks.vStart, ks.vEnd) || !scratch.makeDense()) {
@@ -46,7 +46,7 @@ function makeDense(ctx: CommandContext, h: number, reply: ReplyWriter): boolean 
     return false;
   }
   storeBytes(ctx, 2, scratch.buf, scratch.length, KEEP_EXPIRY, h, true);
-  // Redis has no event for this change
+  // Redis has no event for this change.
   ctx.dirty++;
   const { args } = ctx;
   ctx.signalKeyEvent(ks, ctx.db, args.buf, args.starts[2], args.ends[2], null);
@@ -74,10 +74,10 @@ function replyRuns(ks: Keyspace, reply: ReplyWriter): void {
 
 const TESTED_REGISTERS = 20_000;
 const TESTED_ELEMENTS = 100_000;
-/** Five standard errors. */
+/** The allowed relative error of an estimate: five standard errors. */
 const TOLERANCE = (5 * 1.04) / Math.sqrt(REGISTERS);
 
-/** Compares dense registers with an array, and estimates with known cardinalities. */
+/** Runs PFSELFTEST: compares dense registers with an array, and estimates with known cardinalities. */
 export function pfselftest(_session: Session, _args: Args, reply: ReplyWriter): void {
   const model = new Uint8Array(REGISTERS);
   scratch.clear();

@@ -38,7 +38,7 @@ const scratch = new HyperLogLogScratch();
 const histogram = new HeightHistogram();
 const heights = new Uint8Array(REGISTERS);
 
-/** True: the entry `h` has the header of a HyperLogLog, and the v registers cover it. False after an error reply. */
+/** Loads the value of entry `h` with `ks.value`. Returns true if it has the header of a HyperLogLog, or false after an error reply. */
 export function openHyperLogLog(ks: Keyspace, h: number, reply: ReplyWriter): boolean {
   if (ks.typeOf(h) !== TYPE_STRING) {
     reply.error(ERR.WRONGTYPE);
@@ -110,7 +110,7 @@ function addToDense(ctx: CommandContext, args: Args, h: number): number {
 function addToSparse(ctx: CommandContext, args: Args, h: number): number {
   const { ks } = ctx;
   const { buf, starts, ends, count } = args;
-  // most elements change no register: copy the value only when one does
+  // Most elements change no register: copy the value only when one does.
   for (let i = 2; i < count; i++) {
     place.locate(buf, starts[i], ends[i]);
     const height = sparseRegister(ks.vBuf, ks.vStart, ks.vEnd, place.index);
@@ -141,7 +141,7 @@ export function pfcount(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   replyCardinality(cardinality, reply);
 }
 
-/** Only forged registers give more than 2^53; 2^63 and more becomes -2^63. */
+/** Replies with a cardinality. Only forged registers give more than 2^53; 2^63 and more becomes -2^63. */
 function replyCardinality(cardinality: number, reply: ReplyWriter): void {
   if (Number.isSafeInteger(cardinality)) reply.integer(cardinality);
   else reply.bigInteger(BigInt.asIntN(64, BigInt(Math.min(cardinality, 2 ** 63))));
@@ -162,7 +162,7 @@ function cacheCardinality(ctx: CommandContext, h: number, cardinality: number): 
   ctx.dirty++;
 }
 
-/** Merges the value in the v registers into `heights`; false: it is corrupt. */
+/** Merges the value that `ks.value` has loaded into `heights`. Returns false if it is corrupt. */
 function raiseHeights(ks: Keyspace): boolean {
   if (!isDense(ks.vBuf, ks.vStart)) return raiseToSparse(heights, ks.vBuf, ks.vStart, ks.vEnd);
   raiseToDense(heights, ks.vBuf, ks.vStart);

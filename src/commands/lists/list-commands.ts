@@ -37,7 +37,7 @@ const TO_THE_ELEMENT = 'O(N) for N elements between it and the nearer end';
 
 const command = commandFamily('list', 'list');
 
-/** LPUSH, RPUSH, LPUSHX and RPUSHX. */
+/** Describes LPUSH, RPUSH, LPUSHX or RPUSHX. */
 function pusher(name: string, since: string, summary: string, atTail: boolean, onlyPresent: boolean): CommandSpec {
   return command(name, since, -3, ['write', 'denyoom', 'fast'], [oneKey(1, 'RW', 'insert')], {
     summary,
@@ -48,7 +48,7 @@ function pusher(name: string, since: string, summary: string, atTail: boolean, o
   });
 }
 
-/** LPOP and RPOP. */
+/** Describes LPOP or RPOP. */
 function popper(name: string, summary: string, atTail: boolean): CommandSpec {
   return command(name, '1.0.0', -2, ['write', 'fast'], [oneKey(1, 'RW', 'access', 'delete')], {
     summary,
@@ -63,7 +63,7 @@ function popper(name: string, summary: string, atTail: boolean): CommandSpec {
 const moveKeys: KeySpec[] = [oneKey(1, 'RW', 'access', 'delete'), oneKey(2, 'RW', 'insert')];
 const moveArguments = [keyArgument('source', 0), keyArgument('destination', 1)];
 
-/** Of LMOVEM and BLMOVEM. */
+/** The optional arguments of LMOVEM and BLMOVEM that say how many elements move, and in which order. */
 export const HOW_MANY = optional(
   block(
     'how-many',

@@ -6,7 +6,7 @@ import { GENERIC_EVENT, type KeyEvent, LIST_EVENT } from '../../storage/keyspace
 export const HEAD = false;
 export const TAIL = true;
 
-/** Argument `index` as an end: LEFT is the head, RIGHT the tail; null: it is neither. */
+/** Parses argument `index` as an end of a list. Returns HEAD for LEFT, TAIL for RIGHT, and null for anything else. */
 export function tailArgument(args: Args, index: number): boolean | null {
   if (args.equalsIgnoreCase(index, 'right')) return TAIL;
   return args.equalsIgnoreCase(index, 'left') ? HEAD : null;
@@ -21,8 +21,8 @@ export function pushEvent(atTail: boolean): KeyEvent {
 }
 
 /**
- * After a removal from the open list at key argument `arg`, whose entry is `h`: stores its new root, or removes the key if the list is
- * empty, and signals `event`.
+ * Finishes a removal from the open list at key argument `arg`, whose entry is `h`: stores its new root, or removes the key if the list is empty, and
+ * signals `event`.
  */
 export function settleRemoval(ctx: CommandContext, arg: number, h: number, event: KeyEvent, changes: number): void {
   const { ks } = ctx;

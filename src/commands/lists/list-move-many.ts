@@ -17,7 +17,7 @@ import { atLeastArgument } from '../sorted-sets/sorted-set-arguments.ts';
 import { popEvent, pushEvent, settleRemoval, tailArgument } from './list-end.ts';
 import { effectPop } from './list-remove.ts';
 
-/** For new nodes and the growth of the table, besides the elements. */
+/** The memory reserved for new nodes and the growth of the table, besides the elements. */
 const MOVE_CAPACITY_BYTES = 512 * 1024;
 
 /** The arguments of LMOVEM and BLMOVEM. */
@@ -25,12 +25,12 @@ export class MoveManyRequest {
   fromTail = false;
   toTail = false;
   count = 1;
-  /** Fewer than `count` elements are not moved. */
+  /** If true, nothing is moved unless the source has at least `count` elements. */
   isExact = false;
-  /** The elements arrive in the opposite order. */
+  /** If true, the elements arrive in the opposite order. */
   isReversed = false;
 
-  /** `options`: index of the argument behind the required ones. False after an error reply. */
+  /** Parses the arguments. `options` is the index of the argument behind the required ones. Returns false after an error reply. */
   read(args: Args, options: number, reply: ReplyWriter): boolean {
     const fromTail = tailArgument(args, 3);
     const toTail = tailArgument(args, 4);
@@ -50,7 +50,7 @@ export class MoveManyRequest {
     return true;
   }
 
-  /** How many of the `length` elements of the source are moved. */
+  /** Returns how many of the `length` elements of the source are moved. */
   moved(length: number): number {
     return this.isExact && length < this.count ? 0 : Math.min(this.count, length);
   }
@@ -64,7 +64,7 @@ function refuse(reply: ReplyWriter): false {
 /** The moved elements, as they stand in the source. */
 const block = new ScoreCollector();
 
-/** Moves elements from key argument 1 to 2, and replies with them. False: there are too few, and there is no reply, or an error reply. */
+/** Moves elements from key argument 1 to 2, and replies with them. Returns false without a reply if there are too few, and after an error reply. */
 export function moveMany(ctx: CommandContext, args: Args, request: MoveManyRequest, reply: ReplyWriter): boolean {
   if (!typedWrite(ctx, 1, TYPE_LIST, reply) || ctx.entry === 0) return false;
   const source = ctx.entry;
@@ -83,7 +83,7 @@ export function moveMany(ctx: CommandContext, args: Args, request: MoveManyReque
     return false;
   }
   replyBlock(request.isReversed, reply);
-  // a list that moves whole gets the elements first: empty, it would lose its deadline
+  // A list that moves as a whole gets the elements first: it would lose its expiry time if it became empty.
   if (isSame && count === length) {
     push(ctx, target, request.toTail, request.isReversed);
     remove(ctx, source, request, request.toTail ? 0 : count, count);
@@ -98,7 +98,7 @@ export function moveMany(ctx: CommandContext, args: Args, request: MoveManyReque
   return true;
 }
 
-/** Copies `count` elements of the open list from `index` on: both lists change. */
+/** Copies `count` elements of the open list from `index` on, because both lists change. */
 function collect(ctx: CommandContext, arg: number, index: number, count: number): void {
   const { lists } = ctx.spaces[ctx.shardOfArg[arg]].values;
   block.clear();
@@ -125,7 +125,7 @@ function replyBlock(isReversed: boolean, reply: ReplyWriter): void {
   visit(isReversed, (start, end) => reply.bulk(block.bytes, start, end));
 }
 
-/** Adds the block to the list at key argument 2, whose entry is `h` (0: creates it). */
+/** Adds the block to the list at key argument 2, whose entry is `h`. Creates the list if `h` is 0. */
 function push(ctx: CommandContext, h: number, toTail: boolean, isReversed: boolean): void {
   const ks = ctx.space(2);
   const { lists } = ks.values;
@@ -133,7 +133,7 @@ function push(ctx: CommandContext, h: number, toTail: boolean, isReversed: boole
   if (h === 0) lists.create(count, memberBytes, memberBytes + count * 2);
   else lists.open(ks.structure(h), ks.encodingOf(h));
   lists.expect(count, memberBytes);
-  // at the head the last element comes first
+  // At the head the last element comes first.
   visit(isReversed === toTail, (start, end) => lists.push(!toTail, block.bytes, start, end));
   if (h === 0 && count > 1) lists.cutNew();
   const { root, encoding } = lists;
@@ -158,7 +158,7 @@ function effectPush(ctx: CommandContext, args: Args, toTail: boolean, isReversed
   visit(isReversed === toTail, (start, end) => effect.arg(block.bytes, start, end));
 }
 
-/** Removes the old elements of a list that was moved whole, behind or in front of the new ones. */
+/** Journals the removal of the old elements of a list that was moved as a whole. They are behind or in front of the new ones. */
 function effectTrim(ctx: CommandContext, args: Args, toTail: boolean, count: number): true {
   const effect = ctx.effect(1, 4);
   effect.argText('LTRIM');

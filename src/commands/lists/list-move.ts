@@ -10,14 +10,14 @@ import { popEvent, pushEvent, settleRemoval, tailArgument } from './list-end.ts'
 import { pushBytes } from './list-push.ts';
 import { effectPop } from './list-remove.ts';
 
-/** For a new node and the growth of the table, besides the element. */
+/** The memory reserved for a new node and the growth of the table, besides the element. */
 const MOVE_CAPACITY_BYTES = 512 * 1024;
 
 /** A copy of the moved element, because both lists change. */
 let carried = Buffer.alloc(256);
 
 /**
- * Moves an element from key argument `from` to key argument `to`, and replies with it. False: nothing moved; either the source is
+ * Moves an element from key argument `from` to key argument `to`, and replies with it. Returns false if nothing has moved: either the source is
  * absent and there is no reply yet, or there was an error reply.
  */
 export function moveElement(
@@ -61,7 +61,7 @@ export function moveElement(
   return true;
 }
 
-/** Copies the element at an end into `carried`; returns its length. */
+/** Copies the element at an end into `carried` and returns its length. */
 function carry(ctx: CommandContext, from: number, source: number, fromTail: boolean): number {
   const ks = ctx.space(from);
   const { lists } = ks.values;
@@ -90,7 +90,7 @@ function rotate(ctx: CommandContext, h: number, bytes: number, fromTail: boolean
   lists.open(ks.structure(h), ks.encodingOf(h));
   lists.push(!toTail, carried, 0, bytes);
   const count = lists.length();
-  // if the copy is at the same end, the old element is next to it
+  // If the copy is at the same end, the old element is next to it.
   const last = toTail ? count - 2 : count - 1;
   const first = toTail ? 0 : 1;
   lists.removeRange(fromTail ? last : first, 1);

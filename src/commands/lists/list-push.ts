@@ -15,8 +15,8 @@ const INDEX_OUT_OF_RANGE = 'ERR index out of range';
 const SMALL_GROWTH_BYTES = 640 * 1024;
 
 /**
- * Adds an element at an end of the list at key argument `arg`, whose entry is `h` (0: creates it). The caller has reserved memory, and
- * the bytes are not in that list.
+ * Adds an element at an end of the list at key argument `arg`, whose entry is `h`, or creates the list if `h` is 0. The caller has reserved memory,
+ * and the bytes are not in that list.
  */
 export function pushBytes(
   ctx: CommandContext,
@@ -46,7 +46,7 @@ function link(ctx: CommandContext, arg: number, h: number): void {
   ks.createStructure(ctx.db, ctx.hashOf(arg), buf, starts[arg], ends[arg], TYPE_LIST, root, encoding, NO_EXPIRY, 0);
 }
 
-/** LPUSH and RPUSH; with `onlyPresent` LPUSHX and RPUSHX. */
+/** Runs LPUSH and RPUSH, or with `onlyPresent` LPUSHX and RPUSHX. */
 export function push(ctx: CommandContext, args: Args, atTail: boolean, onlyPresent: boolean, reply: ReplyWriter): void {
   if (!typedWrite(ctx, 1, TYPE_LIST, reply)) return;
   const h = ctx.entry;
@@ -69,7 +69,7 @@ export function push(ctx: CommandContext, args: Args, atTail: boolean, onlyPrese
   reply.integer(count);
 }
 
-/** Reserves memory for this many more elements; false after an error reply. */
+/** Reserves memory for this many more elements. Returns false after an error reply. */
 function reserveFor(ctx: CommandContext, elements: number, bytes: number, reply: ReplyWriter): boolean {
   const need = ctx.ks.values.lists.growthBytes(elements, bytes);
   if (need <= SMALL_GROWTH_BYTES || ctx.reserve(need)) return true;
@@ -113,7 +113,7 @@ export function lset(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   if (!reserveFor(ctx, 1, args.length(3), reply)) return;
   const { buf, starts, ends } = args;
   lists.open(ks.structure(h), ks.encodingOf(h));
-  // Redis also counts the new element as an additional one here
+  // Redis also counts the new element as an additional one here.
   lists.expect(1, args.length(3));
   lists.seek(index);
   lists.replace(buf, starts[3], ends[3]);

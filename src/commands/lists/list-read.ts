@@ -80,12 +80,12 @@ function replyNext(reader: ElementReader, reply: ReplyWriter): void {
 /** Options of LPOS. */
 class PositionOptions {
   rank = 1;
-  /** -1: no COUNT, the reply is the first match alone. */
+  /** The value of COUNT, or -1 without it: then the reply is the first match alone. */
   count = -1;
-  /** 0: all elements. */
+  /** The max number of elements to compare, or 0 for all. */
   maxCompared = 0;
 
-  /** False after an error reply. */
+  /** Parses the options. Returns false after an error reply. */
   read(args: Args, reply: ReplyWriter): boolean {
     for (let i = 3; i < args.count; i += 2) {
       const hasValue = i + 1 < args.count;
@@ -109,7 +109,7 @@ class PositionOptions {
   }
 }
 
-/** An int64 except -2^63, rounded beyond ±2^53; NaN after an error reply. */
+/** Parses an int64 except -2^63, rounded beyond ±2^53. Returns NaN after an error reply. */
 function rankArgument(args: Args, index: number, reply: ReplyWriter): number {
   const rank = parseInt64(args.buf, args.starts[index], args.ends[index]);
   if (rank === null || rank === -(2n ** 63n)) {

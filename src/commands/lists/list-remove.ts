@@ -50,7 +50,7 @@ function listCount(ctx: CommandContext): number {
   return ks.values.lists.count(ks.structure(entry), ks.encodingOf(entry));
 }
 
-/** LPOP and RPOP. */
+/** Runs LPOP and RPOP. */
 export function pop(ctx: CommandContext, args: Args, atTail: boolean, reply: ReplyWriter): void {
   if (args.count > 3) return reply.error(`ERR wrong number of arguments for '${atTail ? 'rpop' : 'lpop'}' command`);
   const hasCount = args.count === 3;
@@ -75,7 +75,7 @@ export class PopManyRequest {
   atTail = false;
   count = 1;
 
-  /** Reads the arguments from `index` on, where the number of keys is; false after an error reply. */
+  /** Reads the arguments from `index` on, where the number of keys is. Returns false after an error reply. */
   read(args: Args, index: number, reply: ReplyWriter): boolean {
     this.keys = atLeastArgument(args, index, 1, reply, 'ERR numkeys should be greater than 0');
     if (Number.isNaN(this.keys)) return false;
@@ -98,7 +98,7 @@ function refuse(reply: ReplyWriter): false {
   return false;
 }
 
-/** Replies to LMPOP from the first of its keys that exists. False: none does, or there was an error reply. */
+/** Replies to LMPOP from the first of its keys that exists. Returns false if none does, and after an error reply. */
 export function popFirst(ctx: CommandContext, args: Args, request: PopManyRequest, reply: ReplyWriter): boolean {
   for (let i = 0; i < request.keys; i++) {
     const arg = request.firstKey + i;
@@ -162,7 +162,7 @@ export function lrem(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   reply.integer(removed);
 }
 
-/** Removes matches from the tail to the head; returns their number. */
+/** Removes matches from the tail to the head and returns their number. */
 function removeBackwards(ctx: CommandContext, args: Args, wanted: number): number {
   const { lists } = ctx.ks.values;
   const { buf, starts, ends } = args;

@@ -14,15 +14,15 @@ const PATTERN: CommandDocArgument = { name: 'pattern', type: 'pattern' };
 const CHANNEL = text('channel');
 const SHARD_CHANNEL = text('shardchannel');
 const MESSAGE = text('message');
-/** By TOPIC. */
+/** The documented argument for each TOPIC. */
 const TOPIC_ARGUMENTS = [CHANNEL, PATTERN, SHARD_CHANNEL];
 
-/** Shard channels have hash slots like keys, but are not keys. */
+/** Returns the key specs for shard channels, which have hash slots like keys, but are not keys. */
 function shardChannelKeys(last: number): KeySpec[] {
   return [{ flags: ['not_key'], begin: 1, find: { kind: 'range', last, step: 1, limit: 0 } }];
 }
 
-/** SUBSCRIBE, UNSUBSCRIBE and their forms for patterns and shard channels. */
+/** Describes SUBSCRIBE, UNSUBSCRIBE or one of their forms for patterns and shard channels. */
 function subscription(name: string, since: string, topic: number, isEnd: boolean, summary: string): CommandSpec {
   const names = several(TOPIC_ARGUMENTS[topic]);
   return command(
@@ -53,7 +53,7 @@ function publisher(name: string, since: string, isShard: boolean, summary: strin
   });
 }
 
-/** PUBSUB CHANNELS, NUMSUB and their forms for shard channels. */
+/** Describes PUBSUB CHANNELS, NUMSUB or one of their forms for shard channels. */
 function inspector(name: string, since: string, topic: number, isCount: boolean, summary: string): CommandSpec {
   return command(name, since, -2, INSPECT, [], {
     summary,

@@ -16,7 +16,7 @@ const NO_CAPACITY = 'OOM there is no room for another subscription';
 const SUBSCRIBED = ['subscribe', 'psubscribe', 'ssubscribe'];
 const UNSUBSCRIBED = ['unsubscribe', 'punsubscribe', 'sunsubscribe'];
 
-/** The number of subscriptions for a reply: channels and patterns together, or shard channels. */
+/** Returns the number of subscriptions for a reply: channels and patterns together, or shard channels. */
 function countOf(session: Session, topic: number): number {
   const { subscriptions } = session;
   if (subscriptions === null) return 0;
@@ -76,7 +76,7 @@ export function publish(session: Session, args: Args, isShard: boolean, reply: R
   if (isDeferred && receivers > 0) transactionMessages.add(isShard, buf, starts[1], ends[1], starts[2], ends[2]);
   reply.integer(receivers);
   if (remoteLog === null) return session.server.propagate(session, isShard ? 'SPUBLISH' : 'PUBLISH', args, 1);
-  // replicas get it over the bus, too
+  // Replicas get it over the bus, too.
   remoteLog.append(
     isShard ? EVENT.shardMessage : EVENT.message,
     -1,
@@ -91,12 +91,15 @@ export function publish(session: Session, args: Args, isShard: boolean, reply: R
   );
 }
 
-/** Cluster clients add up the replies of all nodes. So one node of cluster-ports reports a name: the one that would count it as a key. */
+/**
+ * Returns true if this node reports the name. Cluster clients add up the replies of all nodes, so only one node of cluster-ports does: the one that
+ * would count it as a key.
+ */
 function isCounted({ share, server }: Session, buf: Buffer, start: number, end: number): boolean {
   return share === null || share.counts[shardOfSlot(slotOf(buf, start, end), server.shards)];
 }
 
-/** Returns the number of names that match the pattern, and writes them to `reply`. Null stands for all names, and for no output. */
+/** Returns the number of names that match the pattern, and writes them to `reply`. A null `pattern` matches all names; a null `reply` only counts. */
 function countNames(session: Session, topic: number, pattern: Buffer | null, reply: ReplyWriter | null): number {
   let count = 0;
   session.server.pushes.registry.forEachName(topic, (buf, start, end) => {
@@ -142,6 +145,7 @@ export const PUBSUB_HELP = [
   '    Like NUMSUB, for shard channels.',
 ];
 
+/** Runs MONITOR: from now on the connection receives the commands that clients run. */
 export function monitor(session: Session, _args: Args, reply: ReplyWriter): void {
   session.server.pushes.setMonitor(session, true);
   reply.ok();

@@ -31,12 +31,15 @@ function record(ctx: CommandContext, words: readonly (string | Buffer)[]): void 
   ctx.dirty++;
 }
 
-/** Is this a record that shard 0 has too? */
+/** Returns true while another shard than shard 0 replays a record, which shard 0 has too. */
 function isRepeated(ctx: CommandContext): boolean {
   return ctx.replaysRecords && ctx.held[0] !== 0;
 }
 
-/** A cluster client sends a library to each node, and the nodes of cluster-ports share their libraries: the same code is no conflict. */
+/**
+ * Returns true if another node of cluster-ports may have loaded this very code. A cluster client sends a library to each node, and these nodes share
+ * their libraries, so the same code is no conflict.
+ */
 function cameByOtherNode(ctx: CommandContext, code: Buffer): boolean {
   if (!ctx.isAtNode) return false;
   const { store } = ctx.scripting!;
@@ -45,7 +48,7 @@ function cameByOtherNode(ctx: CommandContext, code: Buffer): boolean {
   return typeof named !== 'string' && store.libraries.get(named.name)?.equals(code) === true;
 }
 
-/** The limit for `LoadedLibraries.add`. */
+/** Returns the limit in bytes for `LoadedLibraries.add`, or null (no limit) for a master's commands and in a replay. */
 function libraryBudget(ctx: CommandContext): number | null {
   return ctx.obeysMaster || ctx.replaysRecords ? null : ctx.scripting!.budgetBytes;
 }
@@ -74,8 +77,8 @@ export function functionDelete(ctx: CommandContext, args: Args, reply: ReplyWrit
   const { store } = ctx.scripting!;
   store.sync();
   if (!isRepeated(ctx)) {
-    // a cluster client sends this command to each node, and the first has deleted the library for all
-    // Journals that an earlier version began with CONFIG SET appendonly yes lack the libraries of that moment.
+    // A cluster client sends this command to each node, and the first has deleted the library for all. Journals that an earlier version began with
+    // CONFIG SET appendonly yes lack the libraries of that moment.
     const mayBeMissing = ctx.isAtNode || ctx.replaysRecords;
     if (!store.libraries.has(name)) return mayBeMissing ? reply.ok() : reply.error('ERR Library not found');
     store.deleteLibrary(name);
@@ -118,7 +121,7 @@ export function functionRestore(ctx: CommandContext, args: Args, reply: ReplyWri
       return reply.error('ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.');
     policy = chosen;
   }
-  // the dump of a server without libraries has no body
+  // The dump of a server without libraries has no body.
   if (!isPayload(args.buf, args.starts[2], args.ends[2], 0)) return reply.error(BAD_PAYLOAD);
   const codes = codesIn(args.bytes(2));
   if (codes === null) return reply.error('ERR failed loading functions payload');
@@ -143,7 +146,7 @@ function codesIn(payload: Buffer): Buffer[] | null {
   return codes;
 }
 
-/** Loads all libraries or none. Returns null, or why not. */
+/** Loads all libraries or none. Returns null on success, otherwise the error. */
 function restore(ctx: CommandContext, codes: readonly Buffer[], policy: Policy): string | null {
   const scripting = ctx.scripting!;
   const { store } = scripting;
@@ -159,7 +162,7 @@ function restore(ctx: CommandContext, codes: readonly Buffer[], policy: Policy):
     if (typeof loaded !== 'string') continue;
     store.flushLibraries();
     for (const [name, old] of before) store.putLibrary(name, old);
-    // Redis has no quotes in this error
+    // Redis has no quotes in this error.
     return loaded.replace(/'(.*)' already exists$/, '$1 already exists');
   }
   if (policy === 'flush') record(ctx, ['FUNCTION', 'FLUSH']);
@@ -239,7 +242,7 @@ export function functionStats(session: Session, _args: Args, reply: ReplyWriter)
   reply.integer(scripting.libraries.functionCount);
 }
 
-/** The function or script for which other clients get BUSY, or null. */
+/** Replies with the function or script for which other clients get BUSY, or with null. */
 function replyRunning(session: Session, reply: ReplyWriter): void {
   const { server } = session;
   const { store } = server.scripting;

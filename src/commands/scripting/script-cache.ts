@@ -33,7 +33,7 @@ export function scriptExists(session: Session, args: Args, reply: ReplyWriter): 
   }
 }
 
-/** SCRIPT SHOW of Valkey. */
+/** Runs Valkey's SCRIPT SHOW sha1. */
 export function scriptShow(session: Session, args: Args, reply: ReplyWriter): void {
   const source = session.server.scripting.sourceOf(shaOfArgument(args, 2));
   if (source === undefined) reply.error('NOSCRIPT No matching script.');
@@ -55,7 +55,7 @@ export function scriptDebug(_session: Session, args: Args, reply: ReplyWriter): 
   reply.error('ERR Use SCRIPT DEBUG YES/SYNC/NO');
 }
 
-/** SCRIPT KILL and FUNCTION KILL: ends the script that has been running longest. */
+/** Runs SCRIPT KILL and FUNCTION KILL: ends the script that has been running longest. */
 export function killRunning(session: Session, kind: number, reply: ReplyWriter): void {
   const { server } = session;
   const { store } = server.scripting;
@@ -68,7 +68,7 @@ export function killRunning(session: Session, kind: number, reply: ReplyWriter):
   reply.ok();
 }
 
-/** The BUSY error if a slow script is running, else null. For commands that the gate lets pass, but not with these arguments. */
+/** Returns the BUSY error if a slow script is running, else null. It serves commands that the gate lets pass, but not with these arguments. */
 export function busyRefusal({ server }: Session): string | null {
   const { store } = server.scripting;
   const threshold = server.settings.number('busy-reply-threshold');

@@ -45,7 +45,7 @@ const ALL_NODES = ['request_policy:all_nodes', 'response_policy:all_succeeded'];
 const ALL_SHARDS = ['request_policy:all_shards', 'response_policy:all_succeeded'];
 const ONE_SHARD = ['request_policy:all_shards', 'response_policy:one_succeeded'];
 
-/** Never called: the dispatcher runs these commands itself. */
+/** Throws. It is never called, because the dispatcher runs these commands itself. */
 function runElsewhere(): void {
   throw new Error('the dispatcher did not run a script command');
 }

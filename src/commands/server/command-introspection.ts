@@ -70,7 +70,7 @@ function replyPairs(pairs: readonly KeyFact[], reply: ReplyWriter): void {
   }
 }
 
-/** One half of a key spec: its type, and the fields of that type. */
+/** Writes one half of a key spec: its type, and the fields of that type. */
 function replyKeyStep(title: string, type: string, pairs: readonly KeyFact[], reply: ReplyWriter): void {
   reply.bulkText(title);
   reply.map(2);
@@ -120,7 +120,7 @@ function replyKeySpec(spec: KeySpec, reply: ReplyWriter): void {
   replyKeyStep('find_keys', find.kind, numbers, reply);
 }
 
-/** The ten elements of a command in COMMAND INFO. */
+/** Writes the ten elements of a command in COMMAND INFO. */
 function replyCommandInfo(command: Command, reply: ReplyWriter): void {
   const { spec } = command;
   reply.array(10);
@@ -143,7 +143,7 @@ function replyCommandInfo(command: Command, reply: ReplyWriter): void {
   reply.set(spec.keys.length);
   for (const key of spec.keys) replyKeySpec(key, reply);
   const subcommands = command.shownSubcommands();
-  // Redis: an empty set if there are no subcommands, else an array
+  // Redis replies with an empty set if there are no subcommands, and otherwise with an array.
   if (subcommands.length === 0) reply.set(0);
   else reply.array(subcommands.length);
   for (const subcommand of subcommands) replyCommandInfo(subcommand, reply);
@@ -174,7 +174,7 @@ export function commandInfo(session: Session, args: Args, reply: ReplyWriter): v
   }
 }
 
-/** Full names of all matching commands and subcommands. */
+/** Returns the full names of all matching commands and subcommands. */
 function listNames({ topLevel: commands }: CommandTable, fits: (command: Command) => boolean): string[] {
   const names: string[] = [];
   for (const command of commands) {
@@ -184,13 +184,13 @@ function listNames({ topLevel: commands }: CommandTable, fits: (command: Command
   return names;
 }
 
-/** Full names of the commands in an ACL category; none if it does not exist. */
+/** Returns the full names of the commands in an ACL category, or none if it does not exist. */
 export function namesInCategory(table: CommandTable, category: string): string[] {
   const bit = (CATEGORIES as readonly string[]).indexOf(category.toLowerCase());
   return bit < 0 ? [] : listNames(table, (command) => (command.categoryBits & (1 << bit)) !== 0);
 }
 
-/** The filter of COMMAND LIST FILTERBY; null if there is no such kind of filter. */
+/** Returns the filter of COMMAND LIST FILTERBY, or null if there is no such kind of filter. */
 function listFilter(args: Args): ((command: Command) => boolean) | null {
   if (args.equalsIgnoreCase(3, 'module')) return () => false;
   if (args.equalsIgnoreCase(3, 'aclcat')) {
@@ -213,7 +213,7 @@ export function commandList(session: Session, args: Args, reply: ReplyWriter): v
   for (const name of names) reply.bulkText(name);
 }
 
-/** Looks up the inner command and checks its arguments; null after an error reply. */
+/** Looks up the inner command and checks its arguments. Returns null after an error reply. */
 function innerCommand({ server }: Session, inner: Args, reply: ReplyWriter): Command | null {
   const command = server.commands.lookup(inner);
   if (command === null || command.isContainer) reply.error('ERR Invalid command specified');

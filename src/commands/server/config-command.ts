@@ -49,7 +49,7 @@ export function configSetCommand(session: Session, args: Args, reply: ReplyWrite
       return control.settingsChanged(names.filter((name) => !opensSockets(name)));
     },
     askAcceptor: (kind, undo) => {
-      // EXEC cannot wait for the acceptor
+      // EXEC cannot wait for the acceptor.
       isAnsweredLater = !session.isExecuting;
       if (isAnsweredLater) control.ask(session, { kind }, undo);
     },

@@ -46,7 +46,7 @@ export function debugSubcommand(name: string, session: SessionHandler): CommandS
   return { ...base(name), session };
 }
 
-/** A subcommand on data. It is refused while data is loaded, because it would let time pass in the shard. */
+/** Declares a subcommand on data. It is refused while data is loaded, because it would let time pass in the shard. */
 function onData(name: string): CommandSpec {
   return { ...base(name), flags: FLAGS.filter((flag) => flag !== 'loading') };
 }

@@ -19,7 +19,7 @@ function bigEndian(n: number): Buffer {
   return bytes;
 }
 
-/** Adds type and value, and whether there is a deadline, but not its time. */
+/** Adds type and value to the digest, and whether the key expires, but not when. */
 function addValue(digest: Buffer, ks: Keyspace, h: number): void {
   const type = ks.typeOf(h);
   mixInto(digest, bigEndian(type));
@@ -30,7 +30,7 @@ function addValue(digest: Buffer, ks: Keyspace, h: number): void {
   if (ks.expiryOf(h) !== NO_EXPIRY) xorInto(digest, HAS_EXPIRY_MARK);
 }
 
-/** DEBUG DIGEST: all databases of all held shards. */
+/** Runs DEBUG DIGEST over all databases of all held shards. */
 export function debugDigest(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (args.count !== 2) return reply.error(wrongFormError(args, 'DEBUG'));
   const total = Buffer.alloc(DIGEST_BYTES);
@@ -51,7 +51,7 @@ export function debugDigest(ctx: CommandContext, args: Args, reply: ReplyWriter)
   reply.simple(total.toString('hex'));
 }
 
-/** DEBUG DIGEST-VALUE: zeros for an absent key. An expired key that is not removed yet has a digest. */
+/** Runs DEBUG DIGEST-VALUE. An absent key gives zeros. An expired key that is not removed yet has a digest. */
 export function debugDigestValue(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   reply.array(args.count - 2);
   for (let i = 2; i < args.count; i++) {

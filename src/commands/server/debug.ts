@@ -11,12 +11,12 @@ import { newHistoryId } from '../../storage/backlog/history-id.ts';
 import { globMatch } from '../../storage/keyspace/glob.ts';
 import { encodingName } from '../generic/object.ts';
 
-/** DEBUG with an unknown subcommand. */
+/** Rejects DEBUG with an unknown subcommand. */
 export function debug(_session: Session, args: Args, reply: ReplyWriter): void {
   reply.error(wrongFormError(args, 'DEBUG'));
 }
 
-/** Blocks this thread and all its clients. Other threads continue. */
+/** Runs DEBUG SLEEP seconds, which blocks this thread and all its clients. Other threads continue. */
 export function debugSleep(session: Session, args: Args, reply: ReplyWriter): void {
   if (args.count !== 3) return reply.error(wrongFormError(args, 'DEBUG'));
   const seconds = parseFloatStrict(args.buf, args.starts[2], args.ends[2]);
@@ -52,7 +52,7 @@ function flagOf(args: Args): boolean {
   return flag !== 0 && !Number.isNaN(flag);
 }
 
-/** SET-DISABLE-DENY-SCRIPTS: allows scripts to run commands with the flag `noscript`. */
+/** Runs DEBUG SET-DISABLE-DENY-SCRIPTS: allows scripts to run commands with the flag `noscript`. */
 export function debugDenyScripts(session: Session, args: Args, reply: ReplyWriter): void {
   if (args.count !== 3) return reply.error(wrongFormError(args, 'DEBUG'));
   session.server.scripting.store.setFree(args.text(2) !== '0');
@@ -60,8 +60,8 @@ export function debugDenyScripts(session: Session, args: Args, reply: ReplyWrite
 }
 
 /**
- * RELOAD and LOADAOF load the data set from the journal files and reply afterwards. With `appendonly no`, LOADAOF takes the files of
- * the last BGREWRITEAOF, if there was one.
+ * Runs DEBUG RELOAD and LOADAOF, which load the data set from the journal files and reply afterwards. With `appendonly no`, LOADAOF takes the files
+ * of the last BGREWRITEAOF, if there was one.
  */
 export function debugReload(session: Session, isLoadAof: boolean): void {
   session.server.control.ask(session, { kind: 'reload', loadsAof: isLoadAof });
@@ -85,20 +85,20 @@ export function debugError(_session: Session, args: Args, reply: ReplyWriter): v
   reply.error(args.text(2));
 }
 
-/** Matches like KEYS, to test slow patterns. */
+/** Runs DEBUG STRINGMATCH-LEN pattern text. It matches like KEYS, to test slow patterns. */
 export function debugStringmatch(_session: Session, args: Args, reply: ReplyWriter): void {
   if (args.count !== 4) return reply.error(wrongFormError(args, 'DEBUG'));
   const { buf, starts, ends } = args;
   reply.integer(globMatch(buf, starts[2], ends[2], buf, starts[3], ends[3], false) ? 1 : 0);
 }
 
-/** Switches for parts of Redis that Skein does not have. */
+/** Accepts and ignores switches for parts of Redis that Skein does not have. */
 export function debugNothing(_session: Session, args: Args, reply: ReplyWriter): void {
   if (args.count < 3) reply.error(wrongFormError(args, 'DEBUG'));
   else reply.ok();
 }
 
-/** Also shows an expired key that is not removed yet. */
+/** Runs DEBUG OBJECT key. It also shows an expired key that is not removed yet. */
 export function debugObject(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const ks = ctx.spaces[ctx.shardOfArg[2]];
   const h = ks.find(ctx.db, ctx.hashes[2], args.buf, args.starts[2], args.ends[2]);

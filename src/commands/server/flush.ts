@@ -8,7 +8,7 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 
-/** Together about 32,000 keys, which holds the latches for a few milliseconds. */
+/** These two limits allow about 32,000 keys to be freed, which holds the latches for a few milliseconds. */
 const FREE_STEPS = 128;
 const BLOCKS_PER_STEP = 256;
 
@@ -19,7 +19,7 @@ export function dbsize(ctx: CommandContext, _args: Args, reply: ReplyWriter): vo
   reply.integer(keys);
 }
 
-/** With ASYNC and with SYNC the keys are gone at once, and the memory of a large data set is freed in steps. */
+/** Returns true if the mode is absent, SYNC or ASYNC. In all cases the keys are gone at once, and a large data set is freed in steps. */
 function flushModeFits(args: Args): boolean {
   return (
     args.count === 1 || (args.count === 2 && (args.equalsIgnoreCase(1, 'sync') || args.equalsIgnoreCase(1, 'async')))
@@ -63,7 +63,7 @@ export function flushall(ctx: CommandContext, args: Args, reply: ReplyWriter): v
 
 export function swapdb(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (ctx.splitsBySlot) return reply.error('ERR SWAPDB is not allowed in cluster mode');
-  // a change of leader could leave half of the keys swapped
+  // A change of leader could leave half of the keys swapped.
   if (ctx.hasRegions) return reply.error(ERR.CROSS_REGION);
   const a = int32Argument(args, 1, reply, 'ERR invalid first DB index');
   if (Number.isNaN(a)) return;

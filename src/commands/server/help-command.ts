@@ -1,7 +1,7 @@
 import { replyHelp } from '../../engine/api/help-reply.ts';
 import type { CommandGroup, CommandSpec } from '../../engine/api/spec.ts';
 
-/** The HELP subcommand of `container`; `lines` as for replyHelp. */
+/** Describes the HELP subcommand of `container`. `lines` are passed to replyHelp. */
 export function helpCommand(
   container: string,
   since: string,

@@ -21,7 +21,7 @@ export function hotkeysStart({ server }: Session, args: Args, reply: ReplyWriter
   reply.ok();
 }
 
-/** The options of HOTKEYS START, or the error. */
+/** Returns the options of HOTKEYS START, or the error. */
 function readOptions(args: Args, isCluster: boolean): HotKeysOptions | string {
   const options = { byTime: false, byTraffic: false, count: DEFAULT_COUNT, ratio: 1, durationMs: Infinity };
   if (args.count < 4 || !args.equalsIgnoreCase(2, 'metrics')) return 'ERR METRICS parameter is required';

@@ -4,7 +4,7 @@ import { GENERAL_POLICY, MemoryRules } from '../../engine/api/memory-rules.ts';
 import { CHOICE, evictionPolicy } from '../../storage/keyspace/eviction-policy.ts';
 import { type KeyUsage, USAGE } from '../../storage/keyspace/key-usage.ts';
 
-/** The policies that choose by use: that of maxmemory first, then those of the rules. */
+/** Returns the policies that choose by use: that of maxmemory first, then those of the rules. */
 function policiesByUse(settings: SettingsStore): { name: string; usage: number }[] {
   const names = [settings.text('maxmemory-policy')];
   for (const { policy } of new MemoryRules(settings.text('memory-rule')).rules)
@@ -13,12 +13,12 @@ function policiesByUse(settings: SettingsStore): { name: string; usage: number }
   return all.filter(({ choice }) => choice === CHOICE.usage);
 }
 
-/** Does a policy need to know how keys are used? */
+/** Returns true if a policy needs to know how keys are used. */
 export function needsUsage(settings: SettingsStore): boolean {
   return policiesByUse(settings).length > 0;
 }
 
-/** Null, or why these policies cannot be used together. */
+/** Returns an error if the configured policies cannot be used together, otherwise null. */
 export function usageConflict(settings: SettingsStore): string | null {
   const [first, ...others] = policiesByUse(settings);
   const other = others.find(({ usage }) => usage !== first.usage);
@@ -26,7 +26,7 @@ export function usageConflict(settings: SettingsStore): string | null {
   return `the policies ${first.name} and ${other.name} cannot be used together: the use of a key is recorded in one way, for lru, lrm or lfu`;
 }
 
-/** Copies the settings for this thread. Called after every change of a setting. */
+/** Copies the settings into this thread's `usage`. It is called after every change of a setting. */
 export function readKeyUsage(settings: SettingsStore, usage: KeyUsage): void {
   usage.mode = policiesByUse(settings)[0]?.usage ?? USAGE.recency;
   usage.logFactor = settings.number('lfu-log-factor');

@@ -8,7 +8,7 @@ const GRAPH_COLUMNS = 80;
 const MARKS = ['_', 'o', '#'];
 const GRAPH_LINES = 4;
 
-/** 12s, 3m, 2h, 1d. */
+/** Formats an age like 12s, 3m, 2h or 1d. */
 function age(seconds: number): string {
   if (seconds < 60) return `${Math.max(0, seconds)}s`;
   if (seconds < 3600) return `${Math.floor(seconds / 60)}m`;
@@ -16,7 +16,7 @@ function age(seconds: number): string {
   return `${Math.floor(seconds / 86_400)}d`;
 }
 
-/** One column per sample, the newest on the right. The age of each sample is below it, written vertically. */
+/** Draws one column per sample, the newest on the right. The age of each sample is below it, written vertically. */
 export function latencyGraphText(series: LatencySeries, nowMs: number): string {
   const samples = series.samples.slice(-GRAPH_COLUMNS);
   const values = samples.map(({ latencyMs }) => latencyMs);

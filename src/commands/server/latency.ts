@@ -47,7 +47,7 @@ export function latencyDoctor(session: Session, _args: Args, reply: ReplyWriter)
   reply.verbatim(latencyReport(latencyEvents.all(), settings, session.server.nowMs()), 'txt');
 }
 
-/** By shown name, the ids of the commands that count for it. Hidden subcommands count for their container. */
+/** Maps each shown name to the ids of the commands that count for it. Hidden subcommands count for their container. */
 function idsByShownName(named: readonly Command[]): Map<string, number[]> {
   const shown = new Map<string, number[]>();
   const add = (command: Command): void => {

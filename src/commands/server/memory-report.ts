@@ -1,6 +1,6 @@
 /**
- * MEMORY STATS, DOCTOR, MALLOC-STATS and PURGE. Figures of Redis without a counterpart in Skein are missing, as in INFO. The numbers are
- * read without latches, so those of different shards are not from the same moment.
+ * MEMORY STATS, DOCTOR, MALLOC-STATS and PURGE. Statistics of Redis without a counterpart in Skein are missing, as in INFO. The numbers are read
+ * without latches, so those of different shards are not from the same moment.
  */
 
 import type { ServerContext, Session } from '../../engine/api/session.ts';
@@ -10,7 +10,7 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
 const MIB = 1024 * 1024;
-/** With less data, DOCTOR reports nothing. */
+/** The min amount of data for which DOCTOR reports findings. */
 const LITTLE_BYTES = 5 * MIB;
 /** DOCTOR reports a peak this many times higher than the current use. */
 const HIGH_PEAK_RATIO = 1.5;
@@ -23,23 +23,23 @@ function sum<T>(items: readonly T[], of: (item: T) => number): number {
   return total;
 }
 
-/** The current figures. Sizes are in bytes. */
+/** The current statistics. Sizes are in bytes. */
 class MemoryStats {
   readonly used: number;
-  /** Blocks of the shards. */
+  /** The bytes in the blocks of the shards. */
   readonly allocated: number;
   readonly peak: number;
-  /** Pages in use. */
+  /** The bytes of the pages in use. */
   readonly active: number;
-  /** Pages that have ever been used. They are not returned to the system. */
+  /** The bytes of the pages that have ever been used. They are not returned to the system. */
   readonly resident: number;
   readonly clients: number;
   readonly clientCount: number;
   readonly journals: number;
   readonly keys: number;
-  /** Databases with keys. */
+  /** The databases that have keys. */
   readonly databases: { db: number; table: number; expiries: number }[] = [];
-  /** Tables, deadline heaps, scripts and buffers of connections. `used` does not include journals, so they do not count here. */
+  /** The bytes of tables, expiry heaps, scripts and buffers of connections. `used` does not include journals, so they do not count here. */
   overhead = 0;
 
   constructor(server: ServerContext) {
@@ -83,7 +83,7 @@ export function memoryStats(session: Session, _args: Args, reply: ReplyWriter): 
   const head: [name: string, value: number, isRatio?: boolean][] = [
     ['peak.allocated', peak],
     ['total.allocated', used],
-    // as in INFO: nothing that counts exists at the start
+    // As in INFO: nothing that counts exists at the start.
     ['startup.allocated', 0],
     ['replication.backlog', session.server.replication.keptBytes().backlog],
     ['clients.slaves', session.server.replication.keptBytes().replicas],

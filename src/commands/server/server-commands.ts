@@ -75,7 +75,7 @@ function configSubcommand(
 const REPORT_TIPS = ['nondeterministic_output', 'request_policy:all_shards', 'response_policy:special'];
 const PURGE_TIPS = ['request_policy:all_shards', 'response_policy:all_succeeded'];
 
-/** MEMORY STATS and DOCTOR. */
+/** Describes MEMORY STATS or DOCTOR. */
 function memoryReport(name: string, summary: string, session: SessionHandler): CommandSpec {
   return command(name, '4.0.0', 2, [], [], { summary, complexity: 'O(N) for N clients', tips: REPORT_TIPS, session });
 }

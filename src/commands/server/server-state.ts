@@ -8,14 +8,14 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { busyRefusal } from '../scripting/script-cache.ts';
 
-/** When the running script began, or else the present, in unix microseconds. Most scripts never ask, so none reads the clock for this. */
+/** Returns when the running script began, or else the present, in Unix microseconds. Most scripts never ask, so none reads the clock for this. */
 function startMicros({ server }: Session): number {
   const { store } = server.scripting;
   const elapsedMs = store.runsOn(server.thread) ? store.runsForMs(server.thread, server.uptimeMs()) : 0;
   return server.clockMicros() - Math.floor(elapsedMs * 1000);
 }
 
-/** As in Redis, the time stands still during a script and during EXEC. */
+/** Runs TIME. As in Redis, the time stands still during a script and during EXEC. */
 export function time(session: Session, _args: Args, reply: ReplyWriter): void {
   const micros = session.isExecuting
     ? (session.executionMicros ||= startMicros(session))
@@ -26,7 +26,7 @@ export function time(session: Session, _args: Args, reply: ReplyWriter): void {
   reply.bulkText(String(micros - seconds * 1_000_000));
 }
 
-/** Before the first snapshot this is the start of the process, as in Redis. */
+/** Runs LASTSAVE. Before the first snapshot it gives the start of the process, as in Redis. */
 export function lastsave(session: Session, _args: Args, reply: ReplyWriter): void {
   reply.integer(Math.floor(session.server.saves[SAVE.lastSaveMs] / 1000));
 }
@@ -37,7 +37,7 @@ export function bgsave(session: Session, args: Args, reply: ReplyWriter): void {
   session.server.control.ask(session, { kind: 'save', how: scheduled ? 'schedule' : 'bgsave' });
 }
 
-/** Redis draws pictures for some versions, and returns the version for all others. */
+/** Runs LOLWUT, which replies with the version. Redis draws pictures for some versions, and does this for all others. */
 export function lolwut(_session: Session, _args: Args, reply: ReplyWriter): void {
   reply.verbatim(`Redis ver. ${REDIS_VERSION}\n`, 'txt');
 }

@@ -2,7 +2,7 @@
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { SizeLimits } from '../../storage/types/size-limits.ts';
 
-/** Copies the settings for this thread. Called after every change of a setting. */
+/** Copies the settings into this thread's `limits`. It is called after every change of a setting. */
 export function readSizeLimits(settings: SettingsStore, limits: SizeLimits): void {
   limits.hashMaxListpackEntries = settings.number('hash-max-listpack-entries');
   limits.hashMaxListpackValue = settings.number('hash-max-listpack-value');

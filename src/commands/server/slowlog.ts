@@ -20,7 +20,7 @@ export function slowlogGet(session: Session, args: Args, reply: ReplyWriter): vo
   replyNewest(session.server.slowLog, count, reply);
 }
 
-/** Replies with the newest `count` entries, -1: with all. */
+/** Replies with the newest `count` entries, or with all if `count` is -1. */
 function replyNewest(log: SlowLog, count: number, reply: ReplyWriter): void {
   const entries = log.newest(count === -1 ? SLOWLOG_SLOTS : count);
   reply.array(entries.length);
@@ -45,7 +45,7 @@ export function slowlogReset(session: Session, _args: Args, reply: ReplyWriter):
   reply.ok();
 }
 
-/** The log that argument `index` names, or null after an error reply. */
+/** Returns the log that argument `index` names, or null after an error reply. */
 function logArgument({ server }: Session, args: Args, index: number, reply: ReplyWriter): SlowLog | null {
   if (args.equalsIgnoreCase(index, 'slow')) return server.slowLog;
   if (args.equalsIgnoreCase(index, 'large-request')) return server.sizeLogs.requests;

@@ -38,8 +38,8 @@ const inputs: SetInput[] = [];
 let found = 0;
 
 /**
- * Looks up the keys in arguments `first` to `last`, and clears the result; false after an error reply. Among many keys, repetitions after
- * the first key are skipped: they do not change the result, but could take hours.
+ * Looks up the keys in arguments `first` to `last`, and clears the result. Returns false after an error reply. Among many keys, repetitions after the
+ * first key are skipped: they do not change the result, but could take hours.
  */
 function openInputs(ctx: CommandContext, first: number, last: number, reply: ReplyWriter): boolean {
   collector.clear();
@@ -87,7 +87,7 @@ function keep(sink: number, reply: ReplyWriter): void {
   else if (sink === SINK.collector) collector.append(cursor.mBuf, cursor.mStart, cursor.mEnd, 0);
 }
 
-/** Finds the members that are in all inputs, at most `limit` (0: all). */
+/** Finds the members that are in all inputs, at most `limit` (0 means all). */
 function intersect(sink: number, limit: number, reply: ReplyWriter): void {
   inputs.sort(bySize);
   if (inputs[0].count === 0) return;
@@ -104,7 +104,7 @@ function bySize(a: SetInput, b: SetInput): number {
   return a.count - b.count;
 }
 
-/** Finds the members of the first input that are in no other, at most `limit` (0: all). */
+/** Finds the members of the first input that are in no other, at most `limit` (0 means all). */
 function subtract(sink: number, limit: number, reply: ReplyWriter): void {
   for (let more = openCursor(inputs[0]); more; more = cursor.next()) {
     let other = 1;
@@ -115,7 +115,7 @@ function subtract(sink: number, limit: number, reply: ReplyWriter): void {
   }
 }
 
-/** Collects the members of all inputs without duplicates, at most `limit` (0: all). */
+/** Collects the members of all inputs without duplicates, at most `limit` (0 means all). */
 function unite(limit: number): void {
   for (const input of inputs) {
     for (let more = openCursor(input); more; more = cursor.next()) {
@@ -169,7 +169,7 @@ export function sunion(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
 let limit = 0;
 let isApproximate = false;
 
-/** Reads the arguments and looks the keys up; false after an error reply. */
+/** Reads the arguments and looks the keys up. Returns false after an error reply. */
 function openCounted(ctx: CommandContext, args: Args, mayEstimate: boolean, reply: ReplyWriter): boolean {
   const keys = atLeastArgument(args, 1, 1, reply, 'ERR numkeys should be greater than 0');
   if (Number.isNaN(keys)) return false;
@@ -220,13 +220,13 @@ export function sunioncard(ctx: CommandContext, args: Args, reply: ReplyWriter):
 export function sinterstore(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!openInputs(ctx, 2, args.count - 1, reply)) return;
   intersect(SINK.collector, 0, reply);
-  // the result starts with the encoding of the smallest input
+  // The result starts with the encoding of the smallest input.
   const isIntegers = inputs[0].count > 0 && inputs[0].encoding === SET_ENCODING.integers;
   const encoding = isIntegers ? SET_ENCODING.integers : SET_ENCODING.list;
   storeMembers(ctx, 1, collector, encoding, allIntegers(inputs[0].sets!), SET_EVENT.sinterstore, reply);
 }
 
-/** Are all collected members integers? */
+/** Returns true if all collected members are integers. */
 function allIntegers(sets: Sets): boolean {
   const { bytes, starts, lengths, count } = collector;
   let i = 0;

@@ -47,7 +47,7 @@ const INTERSECTION = 'O(N*M) at worst: N members in the smallest set, M sets';
 const command = commandFamily('set', 'set');
 
 const readKey: KeySpec[] = [oneKey(1, 'RO', 'access')];
-/** The reply contains no data of the key. */
+/** The key spec of commands whose reply contains no data of the key. */
 const inspectKey: KeySpec[] = [oneKey(1, 'RO')];
 
 const WRITERS: CommandSpec[] = [
@@ -125,7 +125,7 @@ const READERS: CommandSpec[] = [
   }),
 ];
 
-/** SINTER, SUNION and SDIFF. */
+/** Describes SINTER, SUNION or SDIFF. */
 function combiner(name: string, summary: string, complexity: string, run: DataHandler): CommandSpec {
   const keys = [keysFrom(1, 'RO', 'access')];
   return command(name, '1.0.0', -2, ['readonly'], keys, {
@@ -137,7 +137,7 @@ function combiner(name: string, summary: string, complexity: string, run: DataHa
   });
 }
 
-/** Their STORE forms. */
+/** Describes SINTERSTORE, SUNIONSTORE or SDIFFSTORE. */
 function storer(
   name: string,
   ownFlag: 'RW' | 'OW',
@@ -154,7 +154,7 @@ function storer(
   });
 }
 
-/** SINTERCARD and the like. */
+/** Describes SINTERCARD, SUNIONCARD or SDIFFCARD. */
 function counter(
   name: string,
   since: string,

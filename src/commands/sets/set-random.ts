@@ -13,7 +13,7 @@ import { atLeastArgument } from '../sorted-sets/sorted-set-arguments.ts';
 import { replyMembers } from './set-read.ts';
 import { settleRemoval } from './set-store.ts';
 
-/** Most members that one journal record of SPOP removes. */
+/** The max number of members that one journal record of SPOP removes. */
 const MEMBERS_PER_RECORD = 1024;
 /** Distinct members are picked one by one if the set has at least this many times as many; else in one pass over the set. */
 const FEW_OF = 3;
@@ -110,7 +110,7 @@ function replyDistinct(
   const wanted = Math.min(count, present);
   reply.array(wanted);
   if (encoding === SET_ENCODING.table && wanted * FEW_OF <= present) return replyPicked(ctx, sets, root, wanted, reply);
-  // take each member with probability left / rest
+  // Take each member with probability left / rest.
   let left = wanted;
   let rest = present;
   for (let more = cursor.open(sets, root, encoding); more && left > 0; more = cursor.next(), rest--) {

@@ -14,7 +14,7 @@ const FEW_BYTES = 64 * 1024;
 /** A page of a set's table; with short members only its directory can be longer. */
 const PAGE_BLOCK_BYTES = 192 * 1024;
 
-/** Reserves memory for `members` more members of the set `entry` (0: a new one) of the last look-up; false after an OOM reply. */
+/** Reserves memory for `members` more members of the set `entry` (0 for a new one) of the last look-up. Returns false after an OOM reply. */
 export function reserveMembers(
   ctx: CommandContext,
   entry: number,
@@ -27,7 +27,7 @@ export function reserveMembers(
   const root = entry === 0 ? 0 : ks.structure(entry);
   const encoding = entry === 0 ? 0 : ks.encodingOf(entry);
   if (members <= FEW_MEMBERS && memberBytes <= FEW_BYTES) {
-    // a conversion to another encoding then needs little memory, too
+    // A conversion to another encoding then needs little memory, too.
     if (entry === 0 || encoding === SET_ENCODING.table || ks.arena.blockBytes(root) <= FEW_BYTES / 4) return true;
   }
   if (ctx.reserve(sets.growthBytes(root, encoding, members, memberBytes))) return true;
@@ -45,7 +45,7 @@ export function createSet(ctx: CommandContext, arg: number, sets: Sets): number 
   );
 }
 
-/** After a removal from the set at key argument `arg`: stores its new root, signals `event`, and removes the key if the set is empty. */
+/** Finishes a removal from the set at key argument `arg`: stores its new root, signals `event`, and removes the key if the set is empty. */
 export function settleRemoval(
   ctx: CommandContext,
   arg: number,
@@ -62,7 +62,7 @@ export function settleRemoval(
   ctx.signalModified(arg, GENERIC_EVENT.del, 0);
 }
 
-/** The result to store at key argument `arg`, whose entry is `old`, is empty: removes the key. */
+/** Stores an empty result: replies 0 and removes key argument `arg`, whose entry is `old`. */
 export function storeNothing(ctx: CommandContext, arg: number, old: number, reply: ReplyWriter): void {
   reply.integer(0);
   if (old === 0) return;

@@ -12,7 +12,7 @@ import { createSet, reserveMembers, settleRemoval } from './set-store.ts';
 
 const MEMBER_TOO_LONG = `ERR member is too long: ${MAX_SET_MEMBER_BYTES} bytes at most`;
 
-/** Checks the lengths of the members from argument `first` on; false after an error reply. */
+/** Checks the lengths of the members from argument `first` on. Returns false after an error reply. */
 function lengthsAllowed(args: Args, first: number, reply: ReplyWriter): boolean {
   if (args.ends[args.count - 1] - args.starts[first] <= MAX_SET_MEMBER_BYTES) return true;
   for (let i = first; i < args.count; i++) {
@@ -74,7 +74,7 @@ export function smove(ctx: CommandContext, args: Args, reply: ReplyWriter): void
   const isMember = from.values.sets.has(root, encoding, buf, start, end);
   if (!isMember || (source === target && from === to)) return reply.integer(isMember ? 1 : 0);
   if (!reserveMembers(ctx, target, 1, end - start, reply)) return;
-  // remove first: key events show Redis's order; the memory for the addition is reserved
+  // Remove first, so that key events come in Redis's order. The memory for the addition is already reserved.
   ctx.space(1).values.sets.remove(root, encoding, buf, start, end);
   settleRemoval(ctx, 1, source, from.values.sets, SET_EVENT.srem, 1);
   const isNew = addTo(ctx, target, args);
@@ -83,7 +83,7 @@ export function smove(ctx: CommandContext, args: Args, reply: ReplyWriter): void
   reply.integer(1);
 }
 
-/** Adds argument 3 to the set `target` (0: creates it) at key argument 2; false: it was a member before. */
+/** Adds argument 3 to the set `target` at key argument 2, or creates the set if `target` is 0. Returns false if it was a member before. */
 function addTo(ctx: CommandContext, target: number, args: Args): boolean {
   const ks = ctx.space(2);
   const { sets } = ks.values;

@@ -24,7 +24,7 @@ const MEMBER_TOO_LONG = `ERR member is too long: ${MAX_MEMBER_BYTES} bytes at mo
 /** Scores of the running command, by pair. */
 let scores = new Float64Array(256);
 
-/** The flag of the option at argument `i`, 0 if it is none. */
+/** Returns the flag of the option at argument `i`, or 0 if it is none. */
 function optionAt(args: Args, i: number): number {
   if (args.length(i) > 4) return 0;
   if (args.equalsIgnoreCase(i, 'nx')) return ONLY_NEW;
@@ -76,15 +76,15 @@ export function addPairs(ctx: CommandContext, args: Args, first: number, flags: 
   addScored(ctx, args, first + 1, 2, pairs, flags, reply);
 }
 
-/** The buffer from which `addScored` takes the scores of `pairs` members. */
+/** Returns the buffer from which `addScored` takes the scores of `pairs` members. */
 export function reserveForScores(pairs: number): Float64Array {
   if (scores.length < pairs) scores = new Float64Array(pairs * 2);
   return scores;
 }
 
 /**
- * Adds the members at arguments first, first + step … to the sorted set at key argument 1, and replies. Their scores are in the
- * buffer of `reserveForScores`. `flags`: ADD_FLAGs and CHANGED.
+ * Adds the members at arguments first, first + step … to the sorted set at key argument 1, and replies. Their scores are in the buffer of
+ * `reserveForScores`. `flags` combines ADD_FLAGs and CHANGED.
  */
 export function addScored(
   ctx: CommandContext,
@@ -132,7 +132,7 @@ export function addScored(
   else reply.double(sets.score);
 }
 
-/** False after an error reply. */
+/** Checks the lengths of the members. Returns false after an error reply. */
 function lengthsFit(args: Args, first: number, step: number, reply: ReplyWriter): boolean {
   for (let arg = first; arg < args.count; arg += step) {
     if (args.length(arg) <= MAX_MEMBER_BYTES) continue;
@@ -142,7 +142,7 @@ function lengthsFit(args: Args, first: number, step: number, reply: ReplyWriter)
   return true;
 }
 
-/** Creates key argument 1 with the sorted set in the registers. */
+/** Creates key argument 1 with the open sorted set, and returns its entry. */
 function createAt(ctx: CommandContext, args: Args): number {
   const { ks } = ctx;
   const { root, encoding } = ks.values.sortedSets;

@@ -5,7 +5,7 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { LexRange, ScoreRange } from '../../storage/types/score-range.ts';
 
-/** As longArgument, at least `min`. */
+/** Works like longArgument, but also rejects values below `min`. */
 export function atLeastArgument(args: Args, index: number, min: number, reply: ReplyWriter, errorText: string): number {
   const value = longArgument(args, index, reply, errorText);
   if (!(value < min)) return value;

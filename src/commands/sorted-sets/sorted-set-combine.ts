@@ -16,7 +16,7 @@ import { atLeastArgument } from './sorted-set-arguments.ts';
 import { CombineInput, type ElementVisitor } from './sorted-set-inputs.ts';
 import { storeCollected } from './sorted-set-store.ts';
 
-/** `count` adds up the weights of the inputs that have the member, not its scores. */
+/** The modes of AGGREGATE. `count` adds up the weights of the inputs that have the member, not its scores. */
 const AGGREGATE = { sum: 0, min: 1, max: 2, count: 3 } as const;
 export const OPERATION = { union: 0, inter: 1, diff: 2 } as const;
 
@@ -29,12 +29,12 @@ const POOLED_INPUTS = 1024;
 export interface CombineForm {
   readonly name: string;
   readonly operation: number;
-  /** The event of a command that stores its result; null: the result is the reply. */
+  /** The event of a command that stores its result, or null if the result is the reply. */
   readonly event: KeyEvent | null;
   readonly cardinalityOnly: boolean;
 }
 
-/** Parses the arguments and collects the result. One per thread. */
+/** Parses the arguments and collects the result. Each thread has one instance. */
 class Combination implements ElementVisitor {
   readonly collector = new ScoreCollector();
   withScores = false;
@@ -47,7 +47,7 @@ class Combination implements ElementVisitor {
   private operation = 0;
   private cardinalityOnly = false;
 
-  /** Looks the keys up and parses the options; false after an error reply. */
+  /** Looks the keys up and parses the options. Returns false after an error reply. */
   parse(ctx: CommandContext, args: Args, form: CombineForm, reply: ReplyWriter): boolean {
     this.withScores = false;
     this.aggregate = AGGREGATE.sum;
@@ -110,17 +110,17 @@ class Combination implements ElementVisitor {
     return true;
   }
 
-  /** Redis 7 does not know AGGREGATE COUNT, so the journal gets the result. */
+  /** True for AGGREGATE COUNT. Redis 7 does not know it, so the journal gets the result. */
   get isForeign(): boolean {
     return this.aggregate === AGGREGATE.count;
   }
 
-  /** Collects the result, unsorted; returns the number of members. */
+  /** Collects the result, unsorted, and returns the number of members. */
   run(): number {
     const { inputs } = this;
     this.collector.clear();
     this.count = 0;
-    // smallest first, as in Redis: sums of doubles depend on the order
+    // The smallest input goes first, as in Redis: sums of doubles depend on the order.
     if (this.operation !== OPERATION.diff) inputs.sort((a, b) => a.count - b.count);
     const rounds = this.operation === OPERATION.union ? inputs.length : 1;
     if (this.operation === OPERATION.inter && inputs[0].count === 0) return 0;
@@ -131,7 +131,7 @@ class Combination implements ElementVisitor {
     return this.count;
   }
 
-  /** Processes an element of the current input; false: the limit is reached. */
+  /** Processes an element of the current input. Returns false if the limit is reached. */
   element(buf: Buffer, start: number, end: number, score: number): boolean {
     if (this.operation === OPERATION.union) this.unite(buf, start, end, this.weighted(this.current, score));
     else this.keepIfMatched(buf, start, end, score);
@@ -153,7 +153,7 @@ class Combination implements ElementVisitor {
   private keepIfMatched(buf: Buffer, start: number, end: number, score: number): void {
     const { collector, inputs } = this;
     const isInter = this.operation === OPERATION.inter;
-    // a copy of the member, because look-ups can overwrite `buf`
+    // Copy the member, because look-ups can overwrite `buf`.
     const kept = collector.append(buf, start, end, 0);
     const from = collector.starts[kept];
     const to = from + collector.lengths[kept];

@@ -102,7 +102,7 @@ const REMOVERS: CommandSpec[] = [
   }),
 ];
 
-/** ZREMRANGEBYRANK, ZREMRANGEBYSCORE and ZREMRANGEBYLEX. */
+/** Describes ZREMRANGEBYRANK, ZREMRANGEBYSCORE or ZREMRANGEBYLEX. */
 function remover(by: string, since: string, ends: CommandDocArgument[], run: DataHandler, which: string): CommandSpec {
   return command(`zremrangeby${by}`, since, 4, ['write'], [oneKey(1, 'RW', 'delete')], {
     summary: `Removes the members ${which}.`,
@@ -184,7 +184,7 @@ function ranker(name: string, isReversed: boolean): CommandSpec {
 
 const SORT_BY = optional(oneOf('sortby', token('BYSCORE'), token('BYLEX')));
 
-/** ZRANGE and its older forms. `options` follow the key. */
+/** Describes ZRANGE or one of its older forms. `options` follow the key. */
 function ranger(
   name: string,
   since: string,

@@ -19,14 +19,14 @@ export class CombineInput {
   /** Number of members. */
   count = 0;
   weight = 1;
-  /** Set by `find`. */
+  /** The score of the member that `find` has found. */
   score = 0;
   private ks: Keyspace | null = null;
   private root = 0;
   private encoding = 0;
   private type = TYPE_SORTED_SET;
 
-  /** Looks up key argument `arg`; false: it is neither a set nor a sorted set. */
+  /** Looks up key argument `arg`. Returns false if it is neither a set nor a sorted set. */
   open(ctx: CommandContext, arg: number): boolean {
     const h = ctx.findRead(arg);
     const { ks } = ctx;
@@ -67,7 +67,7 @@ export class CombineInput {
     }
   }
 
-  /** Looks a member up; true: its score is in `score`. */
+  /** Looks a member up. Returns true if it exists; its score is then in `score`. */
   find(buf: Buffer, start: number, end: number): boolean {
     if (this.count === 0) return false;
     const { values } = this.space;

@@ -11,7 +11,7 @@ import type { SortedSets } from '../../storage/types/sorted-set-value.ts';
 import { atLeastArgument } from './sorted-set-arguments.ts';
 import { settleRemoval } from './sorted-set-store.ts';
 
-/** ZPOPMIN and ZPOPMAX. */
+/** Runs ZPOPMIN and ZPOPMAX. */
 export function zpop(ctx: CommandContext, args: Args, isMax: boolean, reply: ReplyWriter): void {
   if (args.count > 3) return reply.error(ERR.SYNTAX);
   const hasCount = args.count === 3;
@@ -83,7 +83,7 @@ export class PopRequest {
   isMax = false;
   count = 1;
 
-  /** Parses from the number of keys on; false after an error reply. */
+  /** Parses from the number of keys on. Returns false after an error reply. */
   parse(args: Args, numkeysAt: number, reply: ReplyWriter): boolean {
     this.keys = atLeastArgument(args, numkeysAt, 1, reply, NUMKEYS_ERROR);
     if (Number.isNaN(this.keys)) return false;

@@ -41,7 +41,7 @@ function replyElement(sets: SortedSets, withScores: boolean, reply: ReplyWriter)
   if (withScores) reply.double(sets.score);
 }
 
-/** `count` random elements; they can repeat. */
+/** Replies with `count` random elements, which can repeat. */
 function replyRepeated(
   ctx: CommandContext,
   sets: SortedSets,
@@ -60,7 +60,7 @@ function replyRepeated(
   });
 }
 
-/** `count` distinct random elements, at most all, in order of rank. Every selection has the same probability (Floyd's algorithm). */
+/** Replies with `count` distinct random elements, at most all, in order of rank. Every selection has the same probability (Floyd's algorithm). */
 function replyDistinct(
   ctx: CommandContext,
   sets: SortedSets,

@@ -14,14 +14,14 @@ import type { SortedSets } from '../../storage/types/sorted-set-value.ts';
 import { parseLexArguments, parseScoreArguments, RankRange } from './sorted-set-arguments.ts';
 import { storeCollected } from './sorted-set-store.ts';
 
-/** `open`: the options BYSCORE, BYLEX and REV decide. */
+/** The kinds of range. With `open` the options BYSCORE, BYLEX and REV decide. */
 export const BY = { open: 0, rank: 1, score: 2, lex: 3 } as const;
 export const DIRECTION = { open: 0, forward: 1, reverse: 2 } as const;
 
 const LIMIT_BY_RANK = 'ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX';
 const SCORES_BY_LEX = 'ERR syntax error, WITHSCORES not supported in combination with BYLEX';
 
-/** The parsed arguments. One per thread. */
+/** The parsed arguments of a range command. Each thread has one instance. */
 class RangeRequest {
   by: number = BY.open;
   isReversed = false;
@@ -38,7 +38,7 @@ class RangeRequest {
   private readonly scores = new ScoreRange();
   private readonly members = new LexRange();
 
-  /** Parses the arguments after the key at `key`; false after an error reply. */
+  /** Parses the arguments after the key at `key`. Returns false after an error reply. */
   parse(args: Args, key: number, stores: boolean, by: number, direction: number, reply: ReplyWriter): boolean {
     this.by = by;
     this.withScores = false;
@@ -118,7 +118,7 @@ class RangeRequest {
 const request = new RangeRequest();
 const collector = new ScoreCollector();
 
-/** ZRANGE, and its older forms, which fix `by` and `direction`. */
+/** Runs ZRANGE, and its older forms, which fix `by` and `direction`. */
 export function zrange(ctx: CommandContext, args: Args, by: number, direction: number, reply: ReplyWriter): void {
   if (!request.parse(args, 1, false, by, direction, reply) || !typedRead(ctx, 1, TYPE_SORTED_SET, reply)) return;
   const { ks, entry } = ctx;

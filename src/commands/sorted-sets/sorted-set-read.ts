@@ -38,7 +38,7 @@ export function zmscore(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   for (let arg = 2; arg < args.count; arg++) replyScore(ctx, args, arg, reply);
 }
 
-/** ZRANK and ZREVRANK. */
+/** Runs ZRANK and ZREVRANK. */
 export function zrank(ctx: CommandContext, args: Args, isReversed: boolean, reply: ReplyWriter): void {
   const withScore = args.count === 4;
   if (args.count > 4 || (withScore && !args.equalsIgnoreCase(3, 'withscore'))) return reply.error(ERR.SYNTAX);

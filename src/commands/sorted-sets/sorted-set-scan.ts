@@ -33,7 +33,7 @@ export const SORTED_SET_WALK: MemberWalk = {
   },
 };
 
-/** `score` null: the reply leaves scores out. */
+/** Writes the loaded member if it matches the pattern, and `score` unless that is null. Returns the number of replies written. */
 function replyLoaded(score: string | null, pattern: GlobPattern, reply: ReplyWriter): number {
   if (!pattern.fits(sets.mBuf, sets.mStart, sets.mEnd)) return 0;
   reply.bulkView(sets.mView, sets.mBuf, sets.mStart, sets.mEnd);

@@ -10,11 +10,11 @@ import type { ScoreCollector } from '../../storage/types/score-collector.ts';
 import type { SortedSets } from '../../storage/types/sorted-set-value.ts';
 import { storeNothing } from '../sets/set-store.ts';
 
-/** Up to this size the memory that the executor reserves for each command is enough. */
+/** The memory that the executor reserves for each command is enough up to these limits. */
 const FEW_MEMBERS = 64;
 const FEW_BYTES = 64 * 1024;
 
-/** Reserves memory for `members` more members of the set that was looked up; false after an error reply. */
+/** Reserves memory for `members` more members of the set that was looked up. Returns false after an error reply. */
 export function reserveMembers(ctx: CommandContext, members: number, memberBytes: number, reply: ReplyWriter): boolean {
   const { ks, entry } = ctx;
   const sets = ks.values.sortedSets;
@@ -27,7 +27,7 @@ export function reserveMembers(ctx: CommandContext, members: number, memberBytes
   return false;
 }
 
-/** Call it after removing elements of the set at key argument `arg`: removes the key if the set is empty. */
+/** Finishes a removal from the set at key argument `arg`: stores its new root, signals `event`, and removes the key if the set is empty. */
 export function settleRemoval(
   ctx: CommandContext,
   arg: number,

@@ -26,7 +26,7 @@ export function putStream(ctx: CommandContext, args: Args, arg: number, root: nu
   ctx.ks.createStructure(ctx.db, ctx.hashOf(arg), buf, starts[arg], ends[arg], TYPE_STREAM, root, 0, NO_EXPIRY, 0);
 }
 
-/** Sets `id` to the id of the new entry; false: it would not be greater than `lastId`. */
+/** Sets `id` to the id of the new entry. Returns false if it would not be greater than `lastId`. */
 function chooseId(nowMs: number): boolean {
   if (trimming.idForm === ID_FORM.whole) {
     id.copy(trimming.id);
@@ -46,7 +46,7 @@ function chooseId(nowMs: number): boolean {
   return id.compare(lastId) > 0;
 }
 
-/** Chooses the id of the new entry; returns an error text if it cannot be added, or null. */
+/** Chooses the id of the new entry. Returns an error text if it cannot be added, or null. */
 function refusal(streams: Streams, root: number, nowMs: number, bytes: number): string | null {
   if (root === 0) lastId.setZero();
   else streams.loadId(root, STREAM_LAST_ID, lastId);
@@ -73,7 +73,7 @@ export function xadd(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
     idempotent.open(args, first);
     if (trimming.idForm === ID_FORM.none && idempotent.find(ctx, streams, root, id))
       return repeated(ctx, args, streams, root, reply);
-    // Redis 8 journals a repetition as it was sent
+    // Redis 8 journals a repetition as it was sent.
     if (trimming.idForm === ID_FORM.none && ctx.isRecord) return reply.null();
   }
   let bytes = 0;
@@ -99,7 +99,7 @@ export function xadd(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   if (isIdempotent) idempotent.note(ctx, args, streams, root, id, false);
 }
 
-/** The producer has added the entry `id` already. */
+/** Answers a repeated XADD, whose producer has already added the entry `id`. */
 function repeated(ctx: CommandContext, args: Args, streams: Streams, root: number, reply: ReplyWriter): void {
   replyId(reply, id);
   trimming.idempotent.note(ctx, args, streams, root, id, true);

@@ -17,19 +17,19 @@ export const INVALID_ID = 'ERR Invalid stream ID specified as stream command arg
 const text = Buffer.alloc(ID_TEXT_BYTES);
 const MAX_I64 = 2n ** 63n - 1n;
 
-/** Streams of the keyspace of the last look-up. */
+/** Returns the streams of the keyspace of the last look-up. */
 export function streamsOf(ctx: CommandContext): Streams {
   return ctx.ks.values.streams;
 }
 
-/** Parses an id, whose default sequence is 0; false after an error reply. */
+/** Parses an id, whose default sequence is 0. Returns false after an error reply. */
 export function idArgument(args: Args, index: number, id: StreamId, reply: ReplyWriter): boolean {
   if (id.parse(args.buf, args.starts[index], args.ends[index], false) === ID_FORM.whole) return true;
   reply.error(INVALID_ID);
   return false;
 }
 
-/** Parses an end of an interval; an exclusive one is moved by one id, so that `id` is inclusive. False after an error reply. */
+/** Parses an end of an interval; an exclusive one is moved by one id, so that `id` is inclusive. Returns false after an error reply. */
 export function endArgument(args: Args, index: number, id: StreamId, isStart: boolean, reply: ReplyWriter): boolean {
   const end = id.parseEnd(args.buf, args.starts[index], args.ends[index], isStart);
   if (end === INTERVAL_END.included) return true;
@@ -39,19 +39,19 @@ export function endArgument(args: Args, index: number, id: StreamId, isStart: bo
   return false;
 }
 
-/** Parses a 64-bit integer; null after an error reply. */
+/** Parses a 64-bit integer. Returns null after an error reply. */
 export function exactArgument(args: Args, index: number, reply: ReplyWriter): bigint | null {
   const value = parseInt64(args.buf, args.starts[index], args.ends[index]);
   if (value === null) reply.error(ERR.NOT_INTEGER);
   return value;
 }
 
-/** Is argument `index` this single ASCII character? */
+/** Returns true if argument `index` is this single ASCII character. */
 export function isCharacterArgument(args: Args, index: number, character: string): boolean {
   return args.length(index) === 1 && args.buf[args.starts[index]] === character.charCodeAt(0);
 }
 
-/** Argument `index` for an error message: as in Redis, it ends before the first NUL byte. */
+/** Returns argument `index` for an error message: as in Redis, it ends before the first NUL byte. */
 export function quoted(args: Args, index: number): string {
   const words = args.text(index);
   const nul = words.indexOf('\0');
@@ -87,7 +87,7 @@ export function effectTimes(effect: RecordWriter, times: number): void {
   else effect.argNumber(times);
 }
 
-/** Writes the entry at the cursor: id, fields and values. `more`: number of elements that the caller writes after these two. */
+/** Writes the entry at the cursor: id, fields and values. `more` is the number of elements that the caller writes after these two. */
 export function replyEntry(reply: ReplyWriter, cursor: StreamCursor, more = 0): void {
   reply.array(2 + more);
   replyId(reply, cursor.id);

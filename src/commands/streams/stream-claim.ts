@@ -35,7 +35,7 @@ let force = false;
 let justId = false;
 let count = 0;
 
-/** Parses the options of XCLAIM from argument `at` on; false after an error reply. */
+/** Parses the options of XCLAIM from argument `at` on. Returns false after an error reply. */
 function parseClaim(ctx: CommandContext, args: Args, at: number, reply: ReplyWriter): boolean {
   deliveredMs = times = -1;
   force = justId = false;
@@ -85,7 +85,7 @@ function claimant(ctx: CommandContext, args: Args): number {
   return made;
 }
 
-/** Reserves memory for a new consumer and `entries` claimed entries; false after an error reply. */
+/** Reserves memory for a new consumer and `entries` claimed entries. Returns false after an error reply. */
 function hasCapacity(ctx: CommandContext, args: Args, entries: number, reply: ReplyWriter): boolean {
   const { groups } = access.streams;
   const { pending } = groups;
@@ -109,7 +109,7 @@ function forget(ctx: CommandContext, args: Args, entry: number, entryId: StreamI
   ctx.dirty++;
 }
 
-/** Writes the entry at the cursor; with JUSTID its id only. */
+/** Writes the entry at the cursor, or with JUSTID only its id. */
 function replyClaimed(reply: ReplyWriter): void {
   const cursor = access.streams.cursor;
   if (justId) replyId(reply, cursor.id);
@@ -128,7 +128,7 @@ export function xclaim(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
     groups.setLastId(access.group, lastId);
     recount(access.streams, access.root, access.group, lastId);
   }
-  // a replayed record is right about times
+  // The times in a replayed record are trusted.
   const isReplay = ctx.isRecord && deliveredMs >= 0;
   if (!isReplay && (deliveredMs < 0 || deliveredMs > ctx.nowMs)) deliveredMs = ctx.nowMs;
   const consumer = claimant(ctx, args);
@@ -139,7 +139,7 @@ export function xclaim(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
     if (!claim(ctx, args, consumer)) continue;
     replyClaimed(reply);
     claimed++;
-    // the effect of the claim contains the group's last id
+    // The effect of the claim contains the group's last id.
     isAhead = false;
   }
   reply.arrayBefore(mark, claimed);
@@ -148,7 +148,7 @@ export function xclaim(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   ctx.dirty++;
 }
 
-/** Claims the entry `id` for the consumer if the options allow it; true: the cursor is at the entry. */
+/** Claims the entry `id` for the consumer if the options allow it. Returns true if it did; the cursor is then at the entry. */
 function claim(ctx: CommandContext, args: Args, consumer: number): boolean {
   const { streams, group, root } = access;
   const { groups } = streams;
@@ -169,7 +169,7 @@ function claim(ctx: CommandContext, args: Args, consumer: number): boolean {
   return true;
 }
 
-/** Parses the options of XAUTOCLAIM; false after an error reply. */
+/** Parses the options of XAUTOCLAIM. Returns false after an error reply. */
 function parseAutoClaim(args: Args, reply: ReplyWriter): boolean {
   if (!parseMinIdle(args, 'XAUTOCLAIM', reply) || !endArgument(args, 5, id, true, reply)) return false;
   count = DEFAULT_COUNT;
@@ -216,7 +216,7 @@ export function xautoclaim(ctx: CommandContext, args: Args, reply: ReplyWriter):
       replyClaimed(reply);
       claimed++;
     }
-    // the look-ups have moved the cursor
+    // The look-ups have moved the cursor.
     isMore = id.increment() && pending.seek(tree, id);
   }
   reply.arrayBefore(mark, claimed);

@@ -1,4 +1,4 @@
-/** Stream commands. Those on consumer groups: stream-group-commands.ts. */
+/** Stream commands. Those on consumer groups are in stream-group-commands.ts. */
 import type { CommandDocArgument, CommandSpec, KeySpec } from '../../engine/api/spec.ts';
 import {
   block,

@@ -14,7 +14,10 @@ import { GroupAccess } from './stream-group-lookup.ts';
 import { GroupReferences, REFERENCES, referencesArgument } from './stream-references.ts';
 
 const GROUP = 2;
-/** Replies for each id. `missing`: no such entry, or it is not pending in the group. `kept`: a group still refers to it. */
+/**
+ * The replies for each id. `missing` means that there is no such entry, or that it is not pending in the group; `kept` that a group still refers to
+ * it.
+ */
 const OUTCOME = { missing: -1, deleted: 1, kept: 2 } as const;
 
 const access = new GroupAccess();
@@ -27,7 +30,7 @@ let firstId = 0;
 let ids = 0;
 let outcomes = new Int8Array(64);
 
-/** Parses `[KEEPREF | DELREF | ACKED] IDS numids id …` from argument `at` on; false after an error reply. */
+/** Parses `[KEEPREF | DELREF | ACKED] IDS numids id …` from argument `at` on. Returns false after an error reply. */
 function parse(args: Args, at: number, reply: ReplyWriter): boolean {
   references = firstId = 0;
   for (; at < args.count; at++) {
@@ -65,7 +68,7 @@ function replyMissing(reply: ReplyWriter): void {
   for (let i = 0; i < ids; i++) reply.integer(OUTCOME.missing);
 }
 
-/** Records `name key … id …` of those that are not missing; `group`: the name of a group follows the key. */
+/** Records `name key … id …` for the ids that are not missing. With `group`, the name of the group follows the key. */
 function effectOutcomes(ctx: CommandContext, args: Args, name: string, group: boolean, onlyDeleted: boolean): void {
   let count = 0;
   for (let i = 0; i < ids; i++) if (isRecorded(outcomes[i], onlyDeleted)) count++;
@@ -99,9 +102,9 @@ export function xdelex(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   let deleted = 0;
   for (let i = 0; i < ids; i++) {
     id.parse(args.buf, args.starts[firstId + i], args.ends[firstId + i], false);
-    // also those of entries that were deleted before
+    // This also drops the references to entries that were deleted before.
     if (references === REFERENCES.drop) groupReferences.drop(id);
-    // as in Redis, also where there is no such entry
+    // As in Redis, a referenced id counts as kept even if there is no such entry.
     if (references === REFERENCES.protect && groupReferences.isReferenced(id)) {
       outcomes[i] = OUTCOME.kept;
     } else if (streams.remove(root, id)) {

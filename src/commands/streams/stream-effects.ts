@@ -8,7 +8,7 @@ import type { StreamIdList } from '../../storage/types/stream-id-list.ts';
 import type { Streams } from '../../storage/types/stream-value.ts';
 import { effectArgument, effectId, effectTimes } from './stream-arguments.ts';
 
-/** Most ids in one record. */
+/** The max number of ids in one record. */
 const IDS_PER_RECORD = 1000;
 
 const id = new StreamId();

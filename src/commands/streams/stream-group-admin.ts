@@ -27,7 +27,7 @@ const id = new StreamId();
 let makesStream = false;
 let entriesRead = -1n;
 
-/** Parses the options after the id; false after an error reply. */
+/** Parses the options after the id. Returns false after an error reply. */
 function parseOptions(ctx: CommandContext, args: Args, isCreate: boolean, reply: ReplyWriter): boolean {
   makesStream = false;
   entriesRead = -1n;
@@ -37,7 +37,7 @@ function parseOptions(ctx: CommandContext, args: Args, isCreate: boolean, reply:
     } else if (i + 1 < args.count && args.equalsIgnoreCase(i, 'entriesread')) {
       const count = exactArgument(args, ++i, reply);
       if (count === null) return false;
-      // Redis records a negative number after its counter has overflowed; the group's position must move anyway
+      // Redis records a negative number after its counter has overflowed; the group's position must move anyway.
       if (count < -1n && !ctx.isRecord) {
         reply.error('ERR value for ENTRIESREAD must be positive or -1');
         return false;
@@ -51,7 +51,7 @@ function parseOptions(ctx: CommandContext, args: Args, isCreate: boolean, reply:
   return true;
 }
 
-/** Looks up the key, which must exist, and the group, which must exist if `needsGroup`; false after an error reply. */
+/** Looks up the key, which must exist, and the group, which must exist if `needsGroup`. Returns false after an error reply. */
 function open(ctx: CommandContext, args: Args, reply: ReplyWriter, needsGroup: boolean): boolean {
   if (!access.open(ctx, args, KEY, GROUP, true, reply)) return false;
   if (access.root === 0) {

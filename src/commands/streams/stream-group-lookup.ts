@@ -13,10 +13,10 @@ import { quoted, streamsOf } from './stream-arguments.ts';
 export class GroupAccess {
   streams!: Streams;
   root = 0;
-  /** 0 = absent. */
+  /** The group, or 0 if it is absent. */
   group = 0;
 
-  /** Looks up key argument `key` and the group named by argument `name`; false after WRONGTYPE. */
+  /** Looks up key argument `key` and the group named by argument `name`. Returns false after a WRONGTYPE reply. */
   open(ctx: CommandContext, args: Args, key: number, name: number, isWrite: boolean, reply: ReplyWriter): boolean {
     const isFit = isWrite ? typedWrite(ctx, key, TYPE_STREAM, reply) : typedRead(ctx, key, TYPE_STREAM, reply);
     if (!isFit) return false;
@@ -29,7 +29,7 @@ export class GroupAccess {
     return true;
   }
 
-  /** As `open`, but the group must exist; false after an error reply. */
+  /** Works like `open`, but the group must exist. Returns false after an error reply. */
   require(ctx: CommandContext, args: Args, key: number, name: number, isWrite: boolean, reply: ReplyWriter): boolean {
     if (!this.open(ctx, args, key, name, isWrite, reply)) return false;
     if (this.group !== 0) return true;
@@ -37,18 +37,18 @@ export class GroupAccess {
     return false;
   }
 
-  /** The consumer named by argument `name`, 0 = absent. */
+  /** Returns the consumer named by argument `name`, or 0 if it is absent. */
   consumer(args: Args, name: number): number {
     return this.streams.groups.findConsumer(this.group, args.buf, args.starts[name], args.ends[name]);
   }
 }
 
-/** The error text if the key exists, but not the group. */
+/** Returns the error text for a key that exists, but lacks the group. */
 export function noGroupError(args: Args, key: number, name: number): string {
   return `NOGROUP No such consumer group '${quoted(args, name)}' for key name '${quoted(args, key)}'`;
 }
 
-/** An error text if argument `index` is too long for the name of a group or consumer, or null. */
+/** Returns an error text if argument `index` is too long for the name of a group or consumer, or null. */
 export function nameRefusal(args: Args, index: number): string | null {
   return args.length(index) > MAX_GROUP_NAME_BYTES ? 'ERR the name of a group or consumer is too long' : null;
 }

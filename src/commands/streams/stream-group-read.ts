@@ -1,8 +1,8 @@
 /**
- * XREADGROUP. Its effects are XCLAIM for each entry and XGROUP SETID for the position of a group. CLAIM: stream-idle-claim.ts.
+ * XREADGROUP. Its effects are XCLAIM for each entry and XGROUP SETID for the position of a group. CLAIM is in stream-idle-claim.ts.
  *
- * A blocked client runs it again when one of its streams has grown, was removed or replaced, or lost the group; then the reply is an
- * error. That run reads only the streams whose shards are held.
+ * A blocked client runs it again when one of its streams has grown, was removed or replaced, or lost the group; then the reply is an error. That run
+ * reads only the streams whose shards are held.
  */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -27,7 +27,7 @@ import { StreamReadRequest } from './stream-read-request.ts';
 
 const NONE: readonly number[] = [];
 const request = new StreamReadRequest();
-/** By index of the key: the id after which to read the consumer's pending entries; the greatest id: read new entries. */
+/** The id after which to read the consumer's pending entries, for each key. The greatest id means that new entries are read. */
 const after: StreamId[] = [];
 const start = new StreamId();
 const lastId = new StreamId();
@@ -79,12 +79,12 @@ function waitForIdle(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   waitForKeys(ctx, rest, firstKey, keys, WAITER_KIND.group, waitMs, reply, true);
 }
 
-/** A blocked client is served, and the shard of key number `i` is not held. */
+/** Returns true if a blocked client is being served and the shard of key number `i` is not held. */
 function isElsewhere(ctx: CommandContext, i: number): boolean {
   return ctx.servesWaiter && !ctx.holds(ctx.shardOfArg[request.firstKey + i]);
 }
 
-/** Would a blocked client get new entries, or an error? */
+/** Returns true if a blocked client would get new entries, or an error. */
 export function isGroupReady(ctx: CommandContext, args: Args): boolean {
   if (request.parse(args, true) !== null) return true;
   for (let i = 0; i < request.keys; i++) {
@@ -96,7 +96,7 @@ export function isGroupReady(ctx: CommandContext, args: Args): boolean {
   return false;
 }
 
-/** Looks up key number `i` and its group, and parses its id; false after an error reply. */
+/** Looks up key number `i` and its group, and parses its id. Returns false after an error reply. */
 function resolve(ctx: CommandContext, args: Args, i: number, reply: ReplyWriter): boolean {
   key = request.firstKey + i;
   if (!typedWrite(ctx, key, TYPE_STREAM, reply)) return false;
@@ -122,7 +122,7 @@ function resolve(ctx: CommandContext, args: Args, i: number, reply: ReplyWriter)
   return false;
 }
 
-/** Sets the registers for the entry `h` of `key`; false: no key, or no such group. */
+/** Sets `streams`, `root` and `group` for the entry `h` of `key`. Returns false if the key or the group does not exist. */
 function openGroup(ctx: CommandContext, args: Args, h: number): boolean {
   if (h === 0) return false;
   streams = streamsOf(ctx);
@@ -138,13 +138,13 @@ function hasNewEntries(): boolean {
   return greatest.compare(lastId) > 0;
 }
 
-/** Up to `max` pending entries that CLAIM asks for. */
+/** Returns up to `max` pending entries that CLAIM asks for. */
 function idleOnes(ctx: CommandContext, max: number): readonly number[] {
   if (request.claimIdleMs < 0) return NONE;
   return idleEntries(streams, root, group, ctx.nowMs, request.claimIdleMs, max);
 }
 
-/** The most that reading key number `i` can allocate. */
+/** Returns the max number of bytes that reading key number `i` can allocate. */
 function growthBytes(ctx: CommandContext, args: Args, i: number): number {
   const { groups } = streams;
   const { pending } = groups;
@@ -155,7 +155,7 @@ function growthBytes(ctx: CommandContext, args: Args, i: number): number {
   const byTime = pending.byTimeOf(group);
   const max = request.count === 0 ? Number.POSITIVE_INFINITY : request.count;
   if (!after[i].isMax()) {
-    // entries of the history are delivered again, and move in the order of time
+    // Entries of the history are delivered again, so they move in the index by delivery time.
     const again = known === 0 || byTime === 0 ? 0 : Math.min(groups.ownCount(known), max);
     return creation + (again === 0 ? 0 : pending.byTime.tree.growthBytes(again, byTime));
   }
@@ -168,7 +168,7 @@ function growthBytes(ctx: CommandContext, args: Args, i: number): number {
   return creation + orderBytes + (entries === 0 ? 0 : pending.growthBytes(entries, group, own));
 }
 
-/** Writes the entries for the consumer; false: there are none, and nothing is written. */
+/** Writes the entries for the consumer. Returns false, and writes nothing, if there are none. */
 function serveGroups(ctx: CommandContext, args: Args, reply: ReplyWriter): boolean {
   const mark = reply.mark();
   let served = 0;
@@ -241,7 +241,7 @@ function replyNewEntries(ctx: CommandContext, args: Args, max: number, reply: Re
 /** Makes the entry pending for the consumer. */
 function deliver(ctx: CommandContext, args: Args, id: StreamId): void {
   const { groups } = streams;
-  // it is pending already if XGROUP SETID has moved the group back
+  // The entry is already pending if XGROUP SETID has moved the group back.
   const present = groups.pending.find(groups.pendingOf(group), id);
   const entry = groups.deliver(group, present, consumer, id, ctx.nowMs, 1);
   groups.setActiveMs(consumer, ctx.usedMs);

@@ -16,14 +16,14 @@ const AUTO_ID_BYTES = 16;
 
 /** The option of the running XADD. */
 export class IdempotentAdd {
-  /** Argument index of the producer's name; 0: the option is not there. Set it to 0 before each XADD. */
+  /** The argument index of the producer's name, or 0 without the option. Set it to 0 before each XADD. */
   producerAt = 0;
-  /** Argument index of the entry's id; 0: it is made from the fields. */
+  /** The argument index of the entry's id, or 0 if the id is made from the fields. */
   private idAt = 0;
   private producer!: Buffer;
   private entryId!: Buffer;
 
-  /** Parses the option at argument `at`; returns its last index, 0: there is another word, -1: after an error reply. */
+  /** Parses the option at argument `at`. Returns its last index, 0 if the argument is another word, or -1 after an error reply. */
   parse(args: Args, at: number, reply: ReplyWriter): number {
     const isAuto = args.equalsIgnoreCase(at, 'idmpauto');
     const last = at + (isAuto ? 1 : 2);
@@ -47,13 +47,13 @@ export class IdempotentAdd {
     return longest > MAX_PRODUCER_ID_BYTES ? PRODUCER_ID_TOO_LONG : null;
   }
 
-  /** Reads the ids of the producer and of its entry. `first`: argument index of the first field. */
+  /** Reads the ids of the producer and of its entry. `first` is the argument index of the first field. */
   open(args: Args, first: number): void {
     this.producer = args.bytes(this.producerAt);
     this.entryId = this.idAt === 0 ? fieldsId(args, first) : args.bytes(this.idAt);
   }
 
-  /** Loads the id of the entry that the producer has already added; false: it is a new entry. `root`: of the stream, 0 = absent. */
+  /** Loads the id of the entry that the producer has already added. Returns false for a new entry. `root` is the stream's, or 0 if absent. */
   find(ctx: CommandContext, streams: Streams, root: number, found: StreamId): boolean {
     const own = root === 0 ? 0 : streams.producersOf(root);
     if (own === 0) return false;
@@ -61,19 +61,19 @@ export class IdempotentAdd {
     return streams.producers.find(own, this.producer, this.entryId, since, found);
   }
 
-  /** Most bytes that `note` may allocate. */
+  /** Returns the max number of bytes that `note` may allocate. */
   growthBytes(streams: Streams, root: number): number {
     const own = root === 0 ? 0 : streams.producersOf(root);
     return streams.producers.growthBytes(own, this.producer, this.entryId);
   }
 
-  /** The producer has added the entry `id`, or sent it again. */
+  /** Notes that the producer has added the entry `id`, or sent it again. */
   note(ctx: CommandContext, args: Args, streams: Streams, root: number, id: StreamId, isRepetition: boolean): void {
     noteId(ctx, args, streams, root, this.producer, this.entryId, id, isRepetition);
   }
 }
 
-/** An id for the fields and values from argument `first` on. Their order does not matter. */
+/** Returns an id for the fields and values from argument `first` on. Their order does not matter. */
 function fieldsId(args: Args, first: number): Buffer {
   const pairs: Buffer[] = [];
   for (let i = first; i + 1 < args.count; i += 2) {

@@ -13,8 +13,8 @@ const MIN_RETRY_MS = 100;
 const id = new StreamId();
 
 /**
- * Up to `max` entries that have been idle for `minIdleMs`, the idlest first. Entries that were deleted from the stream are left out. The
- * group must have the order of time.
+ * Returns up to `max` entries that have been idle for `minIdleMs`, the idlest first. Entries that were deleted from the stream are left out. The
+ * group must have an index by delivery time.
  */
 export function idleEntries(
   streams: Streams,
@@ -68,11 +68,11 @@ export function claimIdle(
   ctx.dirty += entries.length;
 }
 
-/** When a client that has found nothing looks again, unix ms. `minIdleMs`: the idle time that it asks for. */
+/** Returns the Unix time in ms at which a client that has found nothing looks again. `minIdleMs` is the idle time that it asks for. */
 export function nextLookMs(streams: Streams, group: number, nowMs: number, minIdleMs: number): number {
   const { pending } = streams.groups;
   const next = pending.byTime.deliveredAfter(pending.byTimeOf(group), nowMs - minIdleMs);
-  // entries that are delivered from now on cannot be idle before that
+  // Entries that are delivered from now on cannot be idle before that.
   const latest = nowMs + Math.max(minIdleMs, MIN_RETRY_MS);
   return next === 0 ? latest : Math.min(pending.entries.deliveredMs(next) + minIdleMs, latest);
 }

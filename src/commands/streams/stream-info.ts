@@ -56,7 +56,7 @@ export function xinfoStream(ctx: CommandContext, args: Args, reply: ReplyWriter)
   replyFullGroups(reply, streams, root, count);
 }
 
-/** How many entries of each kind FULL shows, Infinity = all; 0 without FULL; NaN after an error reply. */
+/** Returns how many entries of each kind FULL shows (Infinity for all), 0 without FULL, or NaN after an error reply. */
 function fullCount(args: Args, reply: ReplyWriter): number {
   if (args.count === 3) return 0;
   if ((args.count !== 4 && args.count !== 6) || !args.equalsIgnoreCase(3, 'full')) return refuseForm(args, reply);
@@ -180,7 +180,7 @@ function replyProgress(reply: ReplyWriter, streams: Streams, root: number, group
   replyCount(reply, lagOf(streams, root, group, id));
 }
 
-/** Up to `count` pending entries of a tree, with the names of their consumers if it is a group's tree. */
+/** Writes up to `count` pending entries of a tree, with the names of their consumers if it is a group's tree. */
 function replyPending(reply: ReplyWriter, streams: Streams, tree: number, count: number, isGroup: boolean): void {
   const { groups } = streams;
   const { pending } = groups;

@@ -22,11 +22,11 @@ const id = new StreamId();
 // ---- arguments of the running command
 let firstId = 0;
 let ids = 0;
-/** Number of deliveries that the entries get; -1: the mode decides. */
+/** The number of deliveries that the entries get, or -1 if the mode decides. */
 let times = -1;
 let force = false;
 
-/** Parses the arguments after the mode; false after an error reply. */
+/** Parses the arguments after the mode. Returns false after an error reply. */
 function parse(args: Args, reply: ReplyWriter): boolean {
   firstId = 0;
   times = -1;
@@ -59,12 +59,12 @@ function refuse(reply: ReplyWriter, text: string): false {
   return false;
 }
 
-/** The new number of deliveries of an entry that has had `before`. */
+/** Returns the new number of deliveries of an entry that has had `before`. */
 function timesAfter(args: Args, before: number): number {
   if (times >= 0) return times;
-  // the entry itself is at fault: nobody should try it again
+  // The entry itself is at fault: nobody should try it again.
   if (args.equalsIgnoreCase(MODE, 'fatal')) return MAX_TIMES;
-  // the consumer has not tried it
+  // The consumer has not tried it.
   const isLess = args.equalsIgnoreCase(MODE, 'silent') && before > 0 && before !== MAX_TIMES;
   return isLess ? before - 1 : before;
 }
@@ -90,6 +90,6 @@ export function xnack(ctx: CommandContext, args: Args, reply: ReplyWriter): void
     nacked++;
   }
   reply.integer(nacked);
-  // as in Redis, there is no keyspace event
+  // As in Redis, there is no keyspace event.
   ctx.dirty += nacked;
 }

@@ -20,7 +20,7 @@ const to = new StreamId();
 // ---- arguments of the running XPENDING
 let minIdleMs = 0;
 let count = 0;
-/** Argument index of the consumer's name, 0 = all. */
+/** The argument index of the consumer's name, or 0 for all consumers. */
 let consumerName = 0;
 
 function parseRange(args: Args, reply: ReplyWriter): boolean {
@@ -135,7 +135,7 @@ export function xack(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
     groups.acknowledge(access.group, entry);
     acknowledged++;
   }
-  // as in Redis, there is no keyspace event
+  // As in Redis, there is no keyspace event.
   ctx.dirty += acknowledged;
   reply.integer(acknowledged);
 }

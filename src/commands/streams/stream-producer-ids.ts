@@ -23,22 +23,22 @@ export const PRODUCER_ID_TOO_LONG = 'ERR the id of a producer or of its entry is
 const id = new StreamId();
 const present = new StreamId();
 
-/** Seconds for which ids count. `own`: the root of the stream's producers; 0: it has none, and the settings of the server hold. */
+/** Returns for how many seconds ids count. `own` is the root of the stream's producers, or 0 if it has none: then the server's setting holds. */
 export function idmpDuration(streams: Streams, own: number): number {
   return own === 0 ? streams.limits.streamIdmpDuration : streams.producers.duration(own);
 }
 
-/** Most ids of each producer. */
+/** Returns the max number of ids that are kept for each producer. */
 export function idmpMaxSize(streams: Streams, own: number): number {
   return own === 0 ? streams.limits.streamIdmpMaxSize : streams.producers.maxIds(own);
 }
 
-/** The time from which on ids count, unix ms. */
+/** Returns the Unix time in ms from which on ids count. */
 export function idsCountSince(streams: Streams, own: number, nowMs: number): number {
   return nowMs - idmpDuration(streams, own) * MS_PER_S + 1;
 }
 
-/** The producer has added the entry `entryId` under `producersId`, or sent it again. `root`: of the stream. The key is argument 1. */
+/** Notes that the producer has added the entry `entryId` under `producersId`, or sent it again. `root` is the stream at key argument 1. */
 export function noteId(
   ctx: CommandContext,
   args: Args,
@@ -70,7 +70,7 @@ export function noteId(
   effectId(effect, entryId);
 }
 
-/** Records the settings of the stream: those of the server may be others in a replay. */
+/** Records the settings of the stream, because those of the server may differ in a replay. */
 function effectLimits(ctx: CommandContext, args: Args, streams: Streams, root: number): void {
   const own = streams.producersOf(root);
   const effect = ctx.effect(1, 6);
@@ -83,7 +83,7 @@ function effectLimits(ctx: CommandContext, args: Args, streams: Streams, root: n
 }
 
 /**
- * XIDMPRECORD key producer id entry-id. In a replay it also stands for repetitions, the entry may be gone, and an id that no longer counts may
+ * Runs XIDMPRECORD key producer id entry-id. In a replay it also stands for repetitions, the entry may be gone, and an id that no longer counts may
  * come again.
  */
 export function xidmprecord(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
@@ -111,7 +111,7 @@ export function xidmprecord(ctx: CommandContext, args: Args, reply: ReplyWriter)
   ctx.dirty++;
 }
 
-/** Parses a setting of XCFGSET; NaN after an error reply. `before`: the value that was given before, 0: none. */
+/** Parses a setting of XCFGSET. Returns NaN after an error reply. `before` is the value that was given before, or 0. */
 function limitArgument(args: Args, at: number, before: number, max: number, unit: string, reply: ReplyWriter): number {
   const name = args.text(at).toUpperCase();
   if (before !== 0) {
@@ -146,7 +146,10 @@ export function xcfgset(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   reply.ok();
 }
 
-/** Sets the limits of the entry of the last look-up; 0: as before. If one changes, the stream forgets all ids. False: no memory. */
+/**
+ * Sets the limits of the stream of the last look-up; 0 keeps a limit. If one changes, the stream forgets all ids. Returns false if there is no
+ * memory.
+ */
 function setLimits(ctx: CommandContext, args: Args, duration: number, maxIds: number): boolean {
   const streams = streamsOf(ctx);
   const { producers } = streams;

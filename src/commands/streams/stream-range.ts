@@ -21,7 +21,7 @@ export function xlen(ctx: CommandContext, _args: Args, reply: ReplyWriter): void
   reply.integer(ctx.entry === 0 ? 0 : streamsOf(ctx).length(ctx.ks.structure(ctx.entry)));
 }
 
-/** XRANGE and XREVRANGE. */
+/** Runs XRANGE and XREVRANGE. */
 export function xrange(ctx: CommandContext, args: Args, isReversed: boolean, reply: ReplyWriter): void {
   if (!endArgument(args, isReversed ? 3 : 2, from, true, reply)) return;
   if (!endArgument(args, isReversed ? 2 : 3, to, false, reply)) return;
@@ -84,7 +84,7 @@ export function xsetid(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   const streams = streamsOf(ctx);
   const root = ctx.ks.structure(ctx.entry);
   streams.loadId(root, STREAM_MAX_DELETED_ID, present);
-  // Redis 7.0 accepts this, and its next XADD relies on it
+  // Redis 7.0 accepts this, and its next XADD relies on it.
   if (from.compare(present) < 0 && !ctx.isRecord)
     return reply.error('ERR The ID specified in XSETID is smaller than current max_deleted_entry_id');
   if (streams.length(root) > 0) {

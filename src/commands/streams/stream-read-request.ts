@@ -16,22 +16,22 @@ export const STREAM_KEYS: Omit<KeySpec, 'begin'> = {
 };
 
 export class StreamReadRequest {
-  /** Entries for each key, 0 = all. */
+  /** The max number of entries for each key, or 0 for all. */
   count = 0;
-  /** Timeout of BLOCK in ms, 0 = none; -1 without BLOCK. */
+  /** The timeout of BLOCK in ms (0 means no timeout), or -1 without BLOCK. */
   blockMs = -1;
-  /** Index of that timeout, 0 without BLOCK. */
+  /** The argument index of that timeout, or 0 without BLOCK. */
   blockAt = 0;
   /** Idle time of pending entries that CLAIM asks for, in ms; -1 without CLAIM. */
   claimIdleMs = -1;
   noAck = false;
-  /** Argument index of the group's name; the consumer's follows. 0 = none. */
+  /** The argument index of the group's name, or 0 without GROUP. The consumer's name follows it. */
   group = 0;
   /** Index of the first key, and number of keys; their ids follow. */
   firstKey = 0;
   keys = 0;
 
-  /** Returns an error text, or null. */
+  /** Parses the arguments. Returns an error text, or null on success. */
   parse(args: Args, isGroup: boolean): string | null {
     this.count = 0;
     this.blockMs = -1;
@@ -72,7 +72,7 @@ export class StreamReadRequest {
     const timeout = parseInt64(args.buf, args.starts[at], args.ends[at]);
     if (timeout === null) return 'ERR timeout is not an integer or out of range';
     if (timeout < 0n) return 'ERR timeout is negative';
-    // Redis adds the current time to it
+    // Redis adds the current time to it.
     if (timeout > MAX_MS - 2n ** 41n) return 'ERR timeout is out of range';
     this.blockMs = Number(timeout);
     this.blockAt = at;

@@ -16,9 +16,9 @@ import { idArgument, isCharacterArgument, replyEntry, streamsOf } from './stream
 import { StreamReadRequest } from './stream-read-request.ts';
 
 const request = new StreamReadRequest();
-/** By index of the key: the id after which to read. */
+/** The id after which to read, for each key. */
 const after: StreamId[] = [];
-/** By index of the key: only the last entry is wanted, and `after` is 0-0. */
+/** A flag for each key: true if only the last entry is wanted. Then `after` is 0-0. */
 const lastOnly: boolean[] = [];
 const start = new StreamId();
 const greatest = new StreamId();
@@ -39,13 +39,13 @@ export function xread(ctx: CommandContext, args: Args, reply: ReplyWriter): void
   else waitForKeys(ctx, withIds(args), firstKey, keys, WAITER_KIND.stream, blockMs, reply);
 }
 
-/** The arguments, with each `$` replaced by the last id of its stream. */
+/** Returns the arguments, with each `$` replaced by the last id of its stream. */
 function withIds(args: Args): Args {
   const firstId = request.firstKey + request.keys;
   return args.rewritten((i) => (i < firstId || lastOnly[i - firstId] ? null : after[i - firstId].toString()));
 }
 
-/** Does a stream in a held shard have new entries for a blocked client? */
+/** Returns true if a stream in a held shard has new entries for a blocked client. */
 export function isReadReady(ctx: CommandContext, args: Args): boolean {
   if (request.parse(args, false) !== null) return false;
   for (let i = 0; i < request.keys; i++) {
@@ -64,7 +64,7 @@ export function isReadReady(ctx: CommandContext, args: Args): boolean {
   return false;
 }
 
-/** Finds the id after which to read key number `i`; false after an error reply. */
+/** Finds the id after which to read key number `i`. Returns false after an error reply. */
 function resolve(ctx: CommandContext, args: Args, i: number, reply: ReplyWriter): boolean {
   if (!ctx.servesWaiter && !typedRead(ctx, request.firstKey + i, TYPE_STREAM, reply)) return false;
   const at = request.firstKey + request.keys + i;
@@ -83,7 +83,7 @@ function resolve(ctx: CommandContext, args: Args, i: number, reply: ReplyWriter)
   return false;
 }
 
-/** Writes the entries after the ids `after`; false: there are none, and nothing is written. */
+/** Writes the entries after the ids `after`. Returns false, and writes nothing, if there are none. */
 function serveRead(ctx: CommandContext, args: Args, reply: ReplyWriter): boolean {
   const mark = reply.mark();
   let served = 0;

@@ -10,10 +10,13 @@ import type { TrimJudge } from '../../storage/types/stream-selective-trim.ts';
 import type { Streams } from '../../storage/types/stream-value.ts';
 import { effectIds } from './stream-effects.ts';
 
-/** `keep`: the entry is deleted, and stays pending. `drop`: it also ends to be pending. `protect`: it is deleted only if no group refers to it. */
+/**
+ * With `keep` the entry is deleted, but stays pending. With `drop` it also stops being pending. With `protect` it is deleted only if no group refers
+ * to it.
+ */
 export const REFERENCES = { none: 0, keep: 1, drop: 2, protect: 3 } as const;
 
-/** The choice that argument `at` names; `none`: it is another word. */
+/** Returns the choice that argument `at` names, or `none` if it is another word. */
 export function referencesArgument(args: Args, at: number): number {
   if (args.equalsIgnoreCase(at, 'keepref')) return REFERENCES.keep;
   if (args.equalsIgnoreCase(at, 'delref')) return REFERENCES.drop;
@@ -28,20 +31,20 @@ export class GroupReferences implements TrimJudge {
   private ctx!: CommandContext;
   private args!: Args;
   private groups: readonly number[] = [];
-  /** By index of the group: what `drop` has acknowledged and `recordDropped` not yet recorded. */
+  /** The ids that `drop` has acknowledged and `recordDropped` has not yet recorded, for each group. */
   private readonly dropped: StreamIdList[] = [];
   /** The last id that all groups have read. */
   private readonly readByAll = new StreamId();
   private readonly other = new StreamId();
   private protects = false;
 
-  /** The key is argument 1. `choice`: one of REFERENCES. */
+  /** Prepares for a command on the stream at key argument 1. `choice` is one of REFERENCES. */
   open(ctx: CommandContext, args: Args, streams: Streams, root: number, choice: number): void {
     this.ctx = ctx;
     this.args = args;
     this.streams = streams;
     this.protects = choice === REFERENCES.protect;
-    // they are not recorded where there is no journal
+    // Ids of an earlier command can be left, because they are not recorded where there is no journal.
     for (const ids of this.dropped) ids?.clear();
     const table = streams.groupsOf(root);
     this.groups = table === 0 || choice === REFERENCES.keep ? [] : streams.groups.allGroups(table);
@@ -59,7 +62,7 @@ export class GroupReferences implements TrimJudge {
     return false;
   }
 
-  /** The entry is no longer pending in any group. */
+  /** Removes the entry from the pending entries of all groups. */
   drop(id: StreamId): void {
     const { groups } = this.streams;
     for (let i = 0; i < this.groups.length; i++) {
@@ -73,7 +76,7 @@ export class GroupReferences implements TrimJudge {
     }
   }
 
-  /** Call it once after the last `drop`. */
+  /** Records an XACK for the dropped entries. Call it once after the last `drop`. */
   recordDropped(): void {
     const { ctx, args, streams, groups, dropped } = this;
     for (let i = 0; i < groups.length; i++) {
@@ -81,7 +84,7 @@ export class GroupReferences implements TrimJudge {
       effectIds(ctx, args, streams, groups[i], dropped[i]);
       dropped[i].clear();
     }
-    // a stream may have thousands of groups
+    // A stream may have thousands of groups.
     if (dropped.length > KEPT_LISTS) dropped.length = 0;
   }
 

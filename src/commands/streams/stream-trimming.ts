@@ -28,7 +28,7 @@ export class StreamTrimming {
   approximate = false;
   private maxLength = 0;
   private readonly minId = new StreamId();
-  /** The form of XADD's id; none: `*`. */
+  /** The form of XADD's id; `none` stands for `*`. */
   idForm: number = ID_FORM.none;
   readonly id = new StreamId();
   onlyPresent = false;
@@ -38,7 +38,7 @@ export class StreamTrimming {
   references: number = REFERENCES.none;
   readonly idempotent = new IdempotentAdd();
 
-  /** Parses the options from argument 2 on; returns the index after them (for XADD that of the id), -1 after an error reply. */
+  /** Parses the options from argument 2 on. Returns the index after them (for XADD that of the id), or -1 after an error reply. */
   parse(ctx: CommandContext, args: Args, isAdd: boolean, reply: ReplyWriter): number {
     this.strategy = TRIM.none;
     this.approximate = this.onlyPresent = this.limitGiven = false;
@@ -46,7 +46,7 @@ export class StreamTrimming {
     this.idForm = ID_FORM.none;
     this.references = REFERENCES.none;
     this.idempotent.producerAt = 0;
-    // most entries are added without an option
+    // Most entries are added without an option.
     if (isAdd && isCharacterArgument(args, 2, '*')) return 2;
     let at = 2;
     for (; at < args.count; at++) {
@@ -77,11 +77,11 @@ export class StreamTrimming {
         return refuse(reply, ERR.SYNTAX);
       }
     }
-    // Redis 8 journals new entries of producers with their ids
+    // Redis 8 journals new entries of producers with their ids.
     if (this.idempotent.producerAt !== 0 && this.idForm !== ID_FORM.none && !ctx.isRecord)
       return refuse(reply, 'ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs');
     if (ctx.isRecord) {
-      // Redis records what it has trimmed exactly, with the LIMIT that did not matter
+      // Redis records what it has trimmed exactly, with the LIMIT that did not matter.
       this.limit = 0;
       return at;
     }
@@ -115,17 +115,17 @@ export class StreamTrimming {
     return false;
   }
 
-  /** Does the trimming look at each entry? */
+  /** True if the trimming looks at each entry. */
   private get isSelective(): boolean {
     return this.strategy !== TRIM.none && this.references > REFERENCES.keep;
   }
 
-  /** Must the command be recorded in another form? Redis 7 does not know all options, and nodes can differ in a replay. */
+  /** True if the command must be recorded in another form. Redis 7 does not know all options, and nodes can differ in a replay. */
   get needsEffect(): boolean {
     return this.approximate || this.references !== REFERENCES.none || this.idempotent.producerAt !== 0;
   }
 
-  /** Trims the stream of argument 1; returns the number of deleted entries. */
+  /** Trims the stream of argument 1 and returns the number of deleted entries. */
   apply(ctx: CommandContext, args: Args, streams: Streams, root: number): number {
     if (this.strategy === TRIM.none) return 0;
     const { strategy, maxLength, minId } = this;
@@ -160,7 +160,7 @@ export class StreamTrimming {
     effect.argText(byLength ? 'MAXLEN' : 'MINID');
     effect.argText('=');
     if (byLength) {
-      // greater numbers are not written exactly, and no stream is that long
+      // Greater numbers are not written exactly, and no stream is that long.
       effect.argNumber(this.approximate ? streams.length(root) : Math.min(this.maxLength, Number.MAX_SAFE_INTEGER));
     } else if (!this.approximate && !this.isSelective) {
       effectId(effect, this.minId);

@@ -17,7 +17,7 @@ const NO_BYTES = Buffer.alloc(0);
 
 const options = { wantsLength: false, wantsIndexes: false, minMatchBytes: 0, withMatchLength: false };
 
-/** Reads the options from argument 3 on; false after an error reply. */
+/** Reads the options from argument 3 on. Returns false after an error reply. */
 function readOptions(args: Args, reply: ReplyWriter): boolean {
   options.wantsLength = options.wantsIndexes = options.withMatchLength = false;
   options.minMatchBytes = 0;
@@ -41,7 +41,7 @@ function readOptions(args: Args, reply: ReplyWriter): boolean {
   return false;
 }
 
-/** The string at key argument `arg`; empty if the key is absent, null if it has another type. */
+/** Returns the string at key argument `arg`: an empty one if the key is absent, and null if it has another type. */
 function rangeOf(ctx: CommandContext, arg: number): ByteRange | null {
   const h = ctx.findRead(arg);
   if (h === 0) return { buf: NO_BYTES, start: 0, end: 0 };

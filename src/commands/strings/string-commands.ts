@@ -34,7 +34,7 @@ const command = commandFamily('string', 'string');
 const KEY = keyArgument();
 const VALUE = text('value');
 
-/** A word followed by a time, such as `EX seconds`. */
+/** Describes a word followed by a time, such as `EX seconds`. */
 function timeOption(name: string, word: string, since?: string): CommandDocArgument {
   const type = name.startsWith('unix-time') ? 'unix-time' : 'integer';
   return since === undefined ? { name, type, token: word } : { name, type, token: word, since };
@@ -71,7 +71,7 @@ const COMPARISONS = ['ifeq-value', 'ifne-value', 'ifdeq-digest', 'ifdne-digest']
 /** Keys, each followed by its value. */
 const PAIRS = several(block('data', KEY, VALUE));
 
-/** MSET and MSETNX. */
+/** Describes MSET or MSETNX. */
 function pairSetter(
   name: string,
   keyFlag: KeyFlag,
@@ -90,7 +90,7 @@ function pairSetter(
   });
 }
 
-/** A command on a counter. */
+/** Describes a command on a counter. */
 function counter(
   name: string,
   increment: CommandDocArgument | null,
@@ -106,7 +106,7 @@ function counter(
   });
 }
 
-/** SETEX and PSETEX. */
+/** Describes SETEX or PSETEX. */
 function expiringSetter(name: string, since: string, time: string, unitMs: number, option: string): CommandSpec {
   return command(name, since, 4, ['write', 'denyoom'], [oneKey(1, 'OW', 'update')], {
     summary: `Sets a key to a string that expires after a number of ${time}.`,
@@ -119,7 +119,7 @@ function expiringSetter(name: string, since: string, time: string, unitMs: numbe
   });
 }
 
-/** GETRANGE and SUBSTR. */
+/** Describes GETRANGE or SUBSTR. */
 function rangeReader(name: string, since: string, summary: string): CommandSpec {
   return command(name, since, 4, ['readonly'], [oneKey(1, 'RO', 'access')], {
     summary,
@@ -131,7 +131,7 @@ function rangeReader(name: string, since: string, summary: string): CommandSpec 
 
 const SET_READERS = ['get', 'ifeq', 'ifne', 'ifdeq', 'ifdne'];
 
-/** Does this SET have an option that depends on the old value? */
+/** Returns true if this SET has an option that depends on the old value. */
 function setReadsKey(args: Args): boolean {
   for (let i = 3; i < args.count; i++) {
     if (SET_READERS.some((word) => args.equalsIgnoreCase(i, word))) return true;

@@ -12,14 +12,14 @@ const DIGEST_DIGITS = 16;
 const BY_DIGEST = OPTION.ifdeq | OPTION.ifdne;
 const FOR_EQUAL = OPTION.ifeq | OPTION.ifdeq;
 
-/** Has argument `arg` the length that the comparison needs? False after an error reply. */
+/** Returns true if argument `arg` has the length that the comparison needs, or false after an error reply. */
 export function isComparable(args: Args, arg: number, bits: number, reply: ReplyWriter): boolean {
   if ((bits & BY_DIGEST) === 0 || args.length(arg) === DIGEST_DIGITS) return true;
   reply.error('ERR must be exactly 16 hexadecimal characters');
   return false;
 }
 
-/** Does the string `h` meet the comparison in `bits` with argument `arg`? */
+/** Returns true if the string `h` meets the comparison in `bits` with argument `arg`. */
 export function comparisonHolds(ks: Keyspace, h: number, args: Args, arg: number, bits: number): boolean {
   const isEqual =
     (bits & BY_DIGEST) === 0 ? equalsArgument(ks, h, args, arg) : args.equalsIgnoreCase(arg, digestOf(ks, h));

@@ -38,7 +38,7 @@ export function add(ctx: CommandContext, by: number, reply: ReplyWriter): void {
   reply.integer(sum);
 }
 
-/** The same for all of int64. */
+/** Works like `add`, for the whole range of int64. */
 function addBig(ctx: CommandContext, by: bigint, reply: ReplyWriter): void {
   const h = ctx.findWrite(1);
   const ks = ctx.ks;
@@ -57,13 +57,13 @@ function addBig(ctx: CommandContext, by: bigint, reply: ReplyWriter): void {
   reply.bigInteger(sum);
 }
 
-/** INCRBY (`sign` 1) and DECRBY (-1). */
+/** Runs INCRBY (`sign` 1) and DECRBY (-1). */
 export function addArgument(ctx: CommandContext, args: Args, sign: 1 | -1, reply: ReplyWriter): void {
   const by = parseInteger(args.buf, args.starts[2], args.ends[2]);
   if (!Number.isNaN(by)) return add(ctx, by * sign, reply);
   const big = parseInt64(args.buf, args.starts[2], args.ends[2]);
   if (big === null) return reply.error(ERR.NOT_INTEGER);
-  // its negation does not fit into int64
+  // The negation of -2^63 does not fit into int64.
   if (sign < 0 && big === MIN_INT64) return reply.error(DECREMENT_OVERFLOW);
   addBig(ctx, big * BigInt(sign), reply);
 }

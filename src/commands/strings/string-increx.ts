@@ -1,6 +1,6 @@
 /**
- * INCREX: adds to a counter within bounds, and sets its deadline. An increment that would leave the bounds is refused, or cut short with
- * SATURATE. The journal gets the result, because Redis 7 does not know the command.
+ * INCREX: adds to a counter within bounds, and sets its expiry time. An increment that would leave the bounds is refused, or cut short with SATURATE.
+ * The journal gets the result, because Redis 7 does not know the command.
  */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -28,7 +28,7 @@ import { isStringOrAbsent, removeKey, storeBytes } from './string-value.ts';
 
 interface Arithmetic<N> {
   parse(buf: Buffer, start: number, end: number): N | null;
-  /** Can a key hold this number? */
+  /** Returns true if a key can hold this number. */
   fits(value: N): boolean;
   readonly zero: N;
   readonly one: N;
@@ -42,7 +42,7 @@ interface Arithmetic<N> {
   /** What kind of number an argument, or the value, must be. */
   readonly argumentKind: string;
   readonly valueError: string;
-  /** What a difference does that does not fit. */
+  /** The end of the error text for a difference that does not fit. */
   readonly overflow: string;
   readonly event: typeof STRING_EVENT.incrby;
 }
@@ -85,7 +85,7 @@ const LONG_DOUBLES: Arithmetic<LongDouble> = {
 
 // ---- options
 
-/** Indexes of the arguments behind the options of the running call, 0: not given. */
+/** The index of the argument behind each option of the running call, or 0 if the option is not given. */
 const given = {
   byint: 0,
   byfloat: 0,
@@ -109,7 +109,7 @@ const GROUPS: readonly Word[][] = [
   ['enx', 'persist'],
 ];
 
-/** Reads all options, and checks the increment on the way. False after an error reply. */
+/** Reads all options, and checks the increment on the way. Returns false after an error reply. */
 function readOptions(args: Args, reply: ReplyWriter): boolean {
   for (const word of WORDS) given[word] = 0;
   for (let i = 2; i < args.count; i++) {
@@ -127,12 +127,12 @@ function readOptions(args: Args, reply: ReplyWriter): boolean {
   return true;
 }
 
-/** Was the option given before, or one that excludes it? */
+/** Returns true if this option, or one that excludes it, was given before. */
 function isExcluded(word: Word): boolean {
   return given[word] !== 0 || GROUPS.some((group) => group.includes(word) && group.some((other) => given[other] !== 0));
 }
 
-/** The new deadline; NaN after an error reply. */
+/** Returns the new expiry time, or NaN after an error reply. */
 function newExpiry(ctx: CommandContext, args: Args, reply: ReplyWriter): number {
   if (given.persist !== 0) return NO_EXPIRY;
   const at = given.ex || given.px || given.exat || given.pxat;
@@ -154,7 +154,7 @@ export function increx(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   else increase(ctx, args, LONG_DOUBLES, given.byfloat, reply);
 }
 
-/** Argument `at`, `fallback` if it is 0, or null after an error reply. */
+/** Returns argument `at` as a number, `fallback` if `at` is 0, or null after an error reply. */
 function operand<N>(
   args: Args,
   at: number,

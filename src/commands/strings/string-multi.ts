@@ -12,7 +12,7 @@ import { replyValue, store } from './string-value.ts';
 const FEW_PAIRS = 4096;
 /** Memory that a new entry takes besides its key and value. */
 const ENTRY_BYTES = 96;
-/** Tables and heaps grow by pages. */
+/** The extra memory for tables and heaps, which grow by pages. */
 const TABLE_SLACK_BYTES = 1 << 20;
 
 export function mget(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
@@ -28,7 +28,7 @@ export function mget(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   }
 }
 
-/** Does every key have a value? False after an error reply. */
+/** Returns true if every key has a value, or false after an error reply. */
 function pairsComplete(args: Args, reply: ReplyWriter, commandName: string): boolean {
   if ((args.count & 1) === 1) return true;
   reply.error(`ERR wrong number of arguments for '${commandName}' command`);
@@ -36,8 +36,8 @@ function pairsComplete(args: Args, reply: ReplyWriter, commandName: string): boo
 }
 
 /**
- * Reserves memory in every shard for the pairs from argument `first` to `end` - 1 (rule "nothing fails under a latch"). False after an
- * OOM reply.
+ * Reserves memory in every shard for the pairs from argument `first` to `end` - 1 (rule "nothing fails under a latch"). Returns false after an OOM
+ * reply.
  */
 export function reserveForPairs(
   ctx: CommandContext,
@@ -65,7 +65,7 @@ function setPairs(ctx: CommandContext, args: Args): void {
     store(ctx, args, i, i + 1, NO_EXPIRY, h);
     ctx.signalModified(i, STRING_EVENT.set);
   }
-  // in one shard the journal gets the command itself
+  // In one shard the journal gets the command itself.
   if (ctx.heldCount > 1) for (let i = 0; i < ctx.heldCount; i++) effectOfShard(ctx, args, ctx.held[i]);
 }
 

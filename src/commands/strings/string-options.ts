@@ -35,17 +35,17 @@ interface OptionRule {
   readonly bit: number;
   /** Options that must not come before it. */
   readonly excludes: number;
-  /** Takes an argument. */
+  /** True if the option takes an argument. */
   readonly valued: boolean;
 }
 
-/** An option that may be repeated; the last one counts. */
+/** Describes an option that may be repeated; the last one counts. */
 function rule(word: keyof typeof OPTION, group: number, valued: boolean): OptionRule {
   const bit = OPTION[word];
   return { word, bit, excludes: group & ~bit, valued };
 }
 
-/** An option that compares. It may not be repeated. */
+/** Describes an option that compares. It may not be repeated. */
 function comparison(word: 'ifeq' | 'ifne' | 'ifdeq' | 'ifdne'): OptionRule {
   return { word, bit: OPTION[word], excludes: CONDITIONS, valued: true };
 }
@@ -77,14 +77,13 @@ export const GETEX_RULES: readonly OptionRule[] = [...LIFETIME_RULES, rule('pers
 export class StringOptions {
   /** OPTION bits. */
   bits = 0;
-  /** Argument with the time of EX, PX, EXAT or PXAT. */
-  /** The argument with the time, where `hasTime`. */
+  /** The index of the argument with the time of EX, PX, EXAT or PXAT. It is valid only if `hasTime`. */
   timeArg = 0;
-  /** Argument that IFEQ, IFNE, IFDEQ or IFDNE compares with. */
+  /** The index of the argument that IFEQ, IFNE, IFDEQ or IFDNE compares with. */
   comparandArg = 0;
 
   /**
-   * Reads the arguments from `first` on; false: syntax error. A record (`isRecord`) may combine options that exclude each other, because
+   * Reads the arguments from `first` on. Returns false on a syntax error. A record (`isRecord`) may combine options that exclude each other, because
    * Redis and Valkey accept some such orders. Then the last lifetime counts, and the conditions are dropped: they have held on the master.
    */
   read(args: Args, first: number, rules: readonly OptionRule[], isRecord = false): boolean {
@@ -119,7 +118,7 @@ export class StringOptions {
     return (this.bits & EXPIRIES) !== 0;
   }
 
-  /** The deadline in unix ms, where `hasTime`; NaN after an error reply. */
+  /** Returns the expiry time in Unix ms, or NaN after an error reply. Call it only if `hasTime`. */
   expiry(args: Args, nowMs: number, commandName: string, reply: ReplyWriter): number {
     const unitMs = (this.bits & SECONDS) !== 0 ? 1000 : 1;
     const baseMs = (this.bits & RELATIVE) !== 0 ? nowMs : 0;
@@ -128,9 +127,8 @@ export class StringOptions {
 }
 
 /**
- * Returns `baseMs` plus argument `index` in units of `unitMs`, or NaN after an error reply. The argument must be positive.
- * A deadline that does not fit into 64 bits is an error, as in Redis. Skein stores 53 bits: later deadlines become the last one that
- * fits, in the year 287396.
+ * Returns `baseMs` plus argument `index` in units of `unitMs`, or NaN after an error reply. The argument must be positive. An expiry time that does
+ * not fit into 64 bits is an error, as in Redis. Skein stores 53 bits: later expiry times become the last one that fits, in the year 287396.
  */
 export function expiryArgument(
   args: Args,

@@ -12,7 +12,7 @@ import { GETEX_RULES, OPTION, StringOptions } from './string-options.ts';
 import { isStringOrAbsent, removeKey, replyBytes, replyValue } from './string-value.ts';
 
 const options = new StringOptions();
-// V8 compiles a module's own constants as immediate values
+// V8 compiles a module's own constants as immediate values.
 const MAX_LATCHED_BYTES = MAX_LATCHED_COPY_BYTES;
 
 export function get(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
@@ -21,7 +21,7 @@ export function get(ctx: CommandContext, _args: Args, reply: ReplyWriter): void 
   const ks = ctx.ks;
   if (ks.typeOf(h) !== TYPE_STRING) return reply.error(ERR.WRONGTYPE);
   ks.value(h);
-  // replyBytes without the call: this is the most frequent command
+  // This is replyBytes inlined, because GET is the most frequent command.
   if (ks.vEnd - ks.vStart > MAX_LATCHED_BYTES) ctx.large.reply(ks, h, ks.vStart, ks.vEnd, reply);
   else reply.bulkView(ks.vView, ks.vBuf, ks.vStart, ks.vEnd);
 }
@@ -32,7 +32,7 @@ export function strlen(ctx: CommandContext, _args: Args, reply: ReplyWriter): vo
   reply.integer(h === 0 ? 0 : ctx.ks.valueBytes(h));
 }
 
-/** GETRANGE and SUBSTR. */
+/** Runs GETRANGE and SUBSTR. */
 export function getrange(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const from = longArgument(args, 2, reply);
   if (Number.isNaN(from)) return;
@@ -41,7 +41,7 @@ export function getrange(ctx: CommandContext, args: Args, reply: ReplyWriter): v
   const h = ctx.findRead(1);
   const ks = ctx.ks;
   if (!isStringOrAbsent(ks, h, reply)) return;
-  // negative offsets in the wrong order are an empty range, even if both are before the start
+  // Negative offsets in the wrong order are an empty range, even if both are before the start.
   if (h === 0 || (from < 0 && to < 0 && from > to)) return reply.bulkText('');
   ks.value(h);
   const length = ks.vEnd - ks.vStart;

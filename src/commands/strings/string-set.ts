@@ -42,7 +42,7 @@ function setWithOptions(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   if (met) setWithExpiry(ctx, args, 1, 2, expiry, h);
 }
 
-/** Does the old entry `h` (0: none) meet NX, XX or a comparison? True without any of them. */
+/** Returns true if the old entry `h` (0 if absent) meets NX, XX or a comparison, or if none of them is given. */
 function conditionMet(ks: Keyspace, h: number, args: Args, bits: number): boolean {
   if ((bits & OPTION.nx) !== 0) return h === 0;
   if ((bits & OPTION.xx) !== 0) return h !== 0;
@@ -52,8 +52,8 @@ function conditionMet(ks: Keyspace, h: number, args: Args, bits: number): boolea
 }
 
 /**
- * Makes argument `valueArg` the value of key argument `keyArg`, whose entry is `h` (0: none), and journals a SET with the absolute
- * deadline. Removes the key if the deadline has passed (rule "expired keys stay gone").
+ * Makes argument `valueArg` the value of key argument `keyArg`, whose entry is `h` (0 if absent), and journals a SET with the absolute expiry time.
+ * Removes the key if the expiry time has passed (rule "expired keys stay gone").
  */
 export function setWithExpiry(
   ctx: CommandContext,
@@ -87,7 +87,7 @@ export function setnx(ctx: CommandContext, args: Args, reply: ReplyWriter): void
   reply.integer(1);
 }
 
-/** SETEX and PSETEX. */
+/** Runs SETEX and PSETEX. */
 export function setExpiring(
   ctx: CommandContext,
   args: Args,
@@ -107,7 +107,7 @@ export function getset(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   replyValue(ctx, h, reply);
   store(ctx, args, 1, 2, NO_EXPIRY, h);
   ctx.signalModified(1, SET);
-  // a replay need not read the old value
+  // A replay need not read the old value.
   const effect = ctx.effect(1, 3);
   effect.argText('SET');
   effect.arg(args.buf, args.starts[1], args.ends[1]);

@@ -9,21 +9,21 @@ import { MAX_LATCHED_COPY_BYTES, NO_EXPIRY, TYPE_STRING } from '../../storage/ke
 import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 
-// V8 compiles a module's own constants as immediate values
+// V8 compiles a module's own constants as immediate values.
 const MAX_LATCHED_BYTES = MAX_LATCHED_COPY_BYTES;
 /** The memory that is reserved for every write command suffices for values of this size. */
 const SMALL_GROWTH_BYTES = 64 * 1024;
-/** For the entry, the spare room of a growing value and the growth of tables. */
+/** The extra memory for the entry, the spare capacity of a growing value and the growth of tables. */
 const GROWTH_SLACK_BYTES = 3 * 1024 * 1024;
 
-/** Is `h` absent (0) or a string? False after a WRONGTYPE reply. */
+/** Returns true if `h` is absent (0) or a string, or false after a WRONGTYPE reply. */
 export function isStringOrAbsent(ks: Keyspace, h: number, reply: ReplyWriter): boolean {
   if (h === 0 || ks.typeOf(h) === TYPE_STRING) return true;
   reply.error(ERR.WRONGTYPE);
   return false;
 }
 
-/** Does the string `h` equal argument `arg`? */
+/** Returns true if the string `h` equals argument `arg`. */
 export function equalsArgument(ks: Keyspace, h: number, args: Args, arg: number): boolean {
   const length = args.length(arg);
   if (ks.valueBytes(h) !== length) return false;
@@ -39,14 +39,14 @@ export function replyValue(ctx: CommandContext, h: number, reply: ReplyWriter): 
   replyBytes(ctx, h, ks.vStart, ks.vEnd, reply);
 }
 
-/** Replies with bytes [start, end) of the v registers, which cover the string `h`. Long ranges are copied after the latch is released. */
+/** Replies with bytes [start, end) of the string `h`, which `ks.value` has loaded. Long ranges are copied after the latch is released. */
 export function replyBytes(ctx: CommandContext, h: number, start: number, end: number, reply: ReplyWriter): void {
   const ks = ctx.ks;
   if (end - start > MAX_LATCHED_BYTES) ctx.large.reply(ks, h, start, end, reply);
   else reply.bulkView(ks.vView, ks.vBuf, start, end);
 }
 
-/** Makes argument `valueArg` the value of key argument `keyArg`, whose entry is `old` (0: none). */
+/** Makes argument `valueArg` the value of key argument `keyArg`, whose entry is `old` (0 if absent). */
 export function store(
   ctx: CommandContext,
   args: Args,
@@ -62,7 +62,7 @@ export function store(
   ctx.ks.setString(ctx.db, ctx.hashOf(keyArg), buf, starts[keyArg], ends[keyArg], buf, from, to, expiry, old);
 }
 
-/** Stores a value that was copied to a private block before the latch was taken; false: there is no such block. */
+/** Stores a value that was copied to a private block before the latch was taken. Returns false if there is no such block. */
 function storePrivate(
   ctx: CommandContext,
   args: Args,
@@ -103,14 +103,14 @@ export function storeBytes(
   ctx.ks.setString(ctx.db, hash, buf, starts[keyArg], ends[keyArg], bytes, 0, length, expiry, old, raw);
 }
 
-/** May a string have this many bytes? False after an error reply. */
+/** Returns true if a string may have this many bytes, or false after an error reply. */
 export function lengthAllowed(ctx: CommandContext, valueBytes: number, reply: ReplyWriter): boolean {
   if (valueBytes <= ctx.maxBulkBytes) return true;
   reply.error(ERR.STRING_TOO_LONG);
   return false;
 }
 
-/** Reserves memory for a value that grows to `valueBytes`, in the keyspace of the last look-up; false after an OOM reply. */
+/** Reserves memory for a value that grows to `valueBytes`, in the keyspace of the last look-up. Returns false after an OOM reply. */
 export function reserveFor(ctx: CommandContext, valueBytes: number, reply: ReplyWriter): boolean {
   if (valueBytes <= SMALL_GROWTH_BYTES || ctx.reserve(valueBytes + GROWTH_SLACK_BYTES)) return true;
   reply.error(ERR.OOM);
@@ -118,8 +118,8 @@ export function reserveFor(ctx: CommandContext, valueBytes: number, reply: Reply
 }
 
 /**
- * Resizes the string at key argument `keyArg`, whose entry is `h` (0: creates it); new bytes are zeros. Call `reserveFor` first.
- * The keyspace's v registers then cover the value, and the caller may write through them.
+ * Resizes the string at key argument `keyArg`, whose entry is `h`, or creates it if `h` is 0. New bytes are zeros. Call `reserveFor` first. The
+ * keyspace's `vBuf`, `vStart` and `vEnd` then cover the value, and the caller may write through them.
  */
 export function resize(ctx: CommandContext, keyArg: number, h: number, valueBytes: number): void {
   const { ks, db } = ctx;

@@ -1,10 +1,10 @@
-/** The text of an ACL file: a line `user <name> <rules …>` for each user. */
+/** Parses and writes the text of an ACL file, which has a line `user <name> <rules …>` for each user. */
 import type { User } from './user.ts';
 import type { UserLine, Users } from './users.ts';
 
 const NOTHING_CHANGED = 'WARNING: ACL errors detected, no change to the previously active ACL rules was performed';
 
-/** Texts are byte strings (latin1). Returns all errors as one text, as Redis does. `path` is for their beginnings. */
+/** Returns the users of a file, or all its errors as one text, as Redis does. `text` is a byte string (latin1). `path` is only used in errors. */
 export function parseAclFile(text: string, path: string, users: Users): UserLine[] | string {
   const lines: UserLine[] = [];
   const names = new Set<string>();
@@ -27,7 +27,7 @@ export function parseAclFile(text: string, path: string, users: Users): UserLine
   return errors === '' ? lines : errors + NOTHING_CHANGED;
 }
 
-/** As ACL LIST shows it. */
+/** Returns the user's line, as ACL LIST shows it. */
 export function aclLine(user: User): string {
   return `user ${user.name} ${user.text}`;
 }

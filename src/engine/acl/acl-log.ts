@@ -1,5 +1,5 @@
 /**
- * ACL LOG: what users were refused, in shared memory.
+ * ACL LOG: the commands and logins that were denied, in shared memory.
  *
  *   control  Int32: | lock | entries | – … | order: the slots of the entries, oldest first, then the free slots |  then Float64: next id
  *   slots    2 KiB each:  Float64 id, count, first ms, last ms | Int32 reason, context, lengths of object, user and client | their bytes
@@ -10,15 +10,15 @@
 import { bufferOf, doublesOf, sparseBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
 import { underWordLock } from '../../../native-free-shm/word-lock.ts';
 
-/** Upper limit for acllog-max-len. */
+/** The upper limit for acllog-max-len. */
 export const ACL_LOG_SLOTS = 16_384;
 const SLOT_BYTES = 2048;
 const SLOT_DOUBLES = SLOT_BYTES / 8;
 const SLOT_WORDS = SLOT_BYTES / 4;
 const HEAD_BYTES = 64;
-/** An entry keeps this much of a key or channel. */
+/** An entry keeps at most this many bytes of a key or channel. */
 export const MAX_OBJECT_BYTES = 512;
-/** Sizes of object, user and client. */
+/** The max bytes of the object, the user and the client. */
 const CAPACITIES = [MAX_OBJECT_BYTES, 256, SLOT_BYTES - HEAD_BYTES - MAX_OBJECT_BYTES - 256] as const;
 
 const LOCK = 0;
@@ -33,7 +33,7 @@ const W_REASON = 8;
 const W_CONTEXT = 9;
 const W_LENGTHS = 10;
 
-/** As in Redis: an event joins one of the newest entries if that is like it and not older than this. */
+/** An event joins one of the newest SEARCHED entries if that is like it and not older than SAME_MS, as in Redis. */
 const SEARCHED = 10;
 const SAME_MS = 60_000;
 
@@ -42,7 +42,7 @@ export const REFUSAL_CONTEXTS = ['toplevel', 'multi', 'lua'] as const;
 export type RefusalReason = (typeof REFUSAL_REASONS)[number];
 export type RefusalContext = (typeof REFUSAL_CONTEXTS)[number];
 
-/** Texts are byte strings (latin1), and are cut to their room. */
+/** A denied command or login. Its texts are byte strings (latin1), and are cut to their capacity in a slot. */
 export interface Refusal {
   readonly reason: RefusalReason;
   readonly context: RefusalContext;
@@ -65,6 +65,7 @@ export interface AclLogMemory {
   slots: SharedArrayBuffer;
 }
 
+/** Allocates the shared memory of an empty ACL log. */
 export function createAclLog(): AclLogMemory {
   const control = new SharedArrayBuffer(CONTROL_WORDS * 4 + 8);
   const order = new Int32Array(control, ORDER * 4, ACL_LOG_SLOTS);
@@ -72,6 +73,7 @@ export function createAclLog(): AclLogMemory {
   return { control, slots: sparseBytes(ACL_LOG_SLOTS * SLOT_BYTES) };
 }
 
+/** A thread's view of the shared ACL log. Its public methods take the lock themselves. */
 export class AclLog {
   private readonly words: Int32Array;
   private readonly order: Int32Array;
@@ -89,7 +91,7 @@ export class AclLog {
     this.bytes = bufferOf(memory.slots);
   }
 
-  /** `maxEntries`: acllog-max-len. */
+  /** Records a refusal, or counts it in a recent entry that is like it. Keeps at most `maxEntries` (acllog-max-len) entries. */
   add(refusal: Refusal, nowMs: number, maxEntries: number): void {
     const texts = [refusal.object, refusal.user, refusal.client].map((text, i) => text.slice(0, CAPACITIES[i]));
     underWordLock(this.words, LOCK, () => {
@@ -105,7 +107,7 @@ export class AclLog {
     });
   }
 
-  /** The place in `order` of an entry that the refusal can join, or -1. */
+  /** Returns the index in `order` of an entry that the refusal can join, or -1. */
   private findAlike(refusal: Refusal, texts: readonly string[], nowMs: number): number {
     const entries = this.words[ENTRIES];
     for (let i = entries - 1; i >= Math.max(0, entries - SEARCHED); i--) {
@@ -172,7 +174,7 @@ export class AclLog {
     };
   }
 
-  /** Newest first. */
+  /** Returns up to `count` entries, newest first. */
   newest(count: number): AclLogEntry[] {
     return underWordLock(this.words, LOCK, () => {
       const entries = this.words[ENTRIES];
@@ -180,7 +182,7 @@ export class AclLog {
     });
   }
 
-  /** Ids continue. */
+  /** Drops all entries. The ids do not start again. */
   reset(): void {
     underWordLock(this.words, LOCK, () => this.trim(0));
   }

@@ -10,15 +10,16 @@ export interface NamedCommand {
   readonly parent: NamedCommand | null;
 }
 
+/** Finds commands by full name or by category, for the rules of ACL SETUSER. */
 export class CommandCatalog {
   readonly commands: readonly NamedCommand[];
-  /** Number of ids: all are below it. */
+  /** The number of ids. Every id is below it. */
   readonly ids: number;
   private readonly categories: readonly string[];
   private readonly byName: ReadonlyMap<string, NamedCommand>;
   private readonly containers: ReadonlySet<NamedCommand>;
 
-  /** `categories`: names by bit, without '@'. */
+  /** `categories` has the name of each bit of `categoryBits`, without '@'. */
   constructor(commands: readonly NamedCommand[], categories: readonly string[]) {
     this.commands = commands;
     this.categories = categories;
@@ -35,7 +36,7 @@ export class CommandCatalog {
     return this.containers.has(command);
   }
 
-  /** Null: there is no such category. */
+  /** Returns the commands of a category, or null if there is no such category. */
   inCategory(name: string): NamedCommand[] | null {
     const bit = this.categories.indexOf(name);
     if (bit < 0) return null;

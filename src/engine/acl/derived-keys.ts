@@ -13,7 +13,7 @@ export class DerivedKeys {
   /** The patterns of all history rules since the start. Those of removed rules stay, because their streams do. */
   readonly historyPatterns = new Map<string, KeyMatcher>();
 
-  /** `pattern` is the first word of a history rule, in latin1. */
+  /** Registers the pattern of a history rule, which is the rule's first word, in latin1. */
   addHistoryPattern(pattern: string): void {
     this.historyPatterns.set(pattern, new KeyMatcher(pattern));
   }

@@ -7,10 +7,10 @@ const SPECIAL = /[*?[\\]/;
 const RULE = { equal: 0, beginWith: 1, endWith: 2, match: 3 } as const;
 
 export class NamePattern {
-  /** latin1 */
+  /** The pattern, in latin1. */
   readonly text: string;
   private readonly rule: number;
-  /** What names are compared with: without '*', except for RULE.match. */
+  /** The bytes that names are compared with. They lack the '*', except for RULE.match. */
   private readonly bytes: Buffer;
 
   constructor(text: string) {
@@ -24,7 +24,7 @@ export class NamePattern {
 
   matches(buf: Buffer, start: number, end: number): boolean {
     const { bytes, rule } = this;
-    // as in Redis, `*` does not match the empty name: only allkeys allows it
+    // As in Redis, `*` does not match the empty name: only allkeys allows it.
     if (start === end) return this.text === '';
     if (rule === RULE.match) return globMatch(bytes, 0, bytes.length, buf, start, end, false);
     const { length } = bytes;

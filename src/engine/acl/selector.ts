@@ -30,22 +30,23 @@ const FIRST_ARG_OF_SUBCOMMAND = 'Allowing first-arg of a subcommand is not suppo
 /** These bytes separate the words of a user's text, or end it. The class \s would also reject bytes of UTF-8 letters. */
 const SEPARATOR = /[ \t-\r\0]/;
 
-/** True if `latin1` can be written into a user's text without becoming several words. */
+/** Returns true if `latin1` can be written into a user's text without becoming several words. */
 export function isOneWord(latin1: string): boolean {
   return !SEPARATOR.test(latin1);
 }
 
+/** The commands, keys and channels that one list of ACL rules allows. A new one allows no commands and no keys. */
 export class Selector {
   private readonly catalog: CommandCatalog;
   /** One bit for each command id. */
   private readonly commands: Int32Array;
-  /** `+select|0`: by command id, the first arguments in lower case that are allowed although the command is not. */
+  /** Maps a command id to the first arguments, in lower case, that are allowed although the command is not (`+select|0`). */
   private readonly firstArgs = new Map<number, string[]>();
   private allKeys = false;
   private keyPatterns: KeyPattern[] = [];
   private allChannels: boolean;
   private channelPatterns: NamePattern[] = [];
-  /** `rules` begin from all commands, or from none. */
+  /** True if `rules` start from all commands, false if they start from none. */
   private beginsWithAll = false;
   private rules: string[] = [];
 
@@ -55,7 +56,7 @@ export class Selector {
     this.commands = new Int32Array(Math.ceil(catalog.ids / 32));
   }
 
-  /** Nothing needs to be checked. */
+  /** True if everything is allowed, so nothing needs to be checked. */
   get allowsAll(): boolean {
     return this.allKeys && this.allChannels && this.allowsAllCommands;
   }
@@ -80,12 +81,12 @@ export class Selector {
     return this.firstArgs.has(id);
   }
 
-  /** Is the command allowed with this first argument, although it is not in general? `firstArg` is in lower case. */
+  /** Returns true if the command is allowed with this first argument, although it is not in general. `firstArg` is in lower case. */
   allowsFirstArg(id: number, firstArg: string): boolean {
     return this.firstArgs.get(id)?.includes(firstArg) === true;
   }
 
-  /** Compares the name only: DerivedKeys.allows has the whole decision. `use`: the bits of KEY_USE that the command needs. */
+  /** Checks the key's name only; DerivedKeys.allows makes the whole decision. `use` has the bits of KEY_USE that the command needs. */
   allowsKey(buf: Buffer, start: number, end: number, use: number): boolean {
     if (this.allKeys) return true;
     const { keyPatterns } = this;
@@ -96,7 +97,7 @@ export class Selector {
     return false;
   }
 
-  /** True if the pattern `*` allows these bits of KEY_USE, as `~*` or `%R~*` do. */
+  /** Returns true if the pattern `*` allows these bits of KEY_USE, as `~*` or `%R~*` do. */
   allowsEveryKey(use: number): boolean {
     return this.allKeys || this.keyPatterns.some((one) => (one.use & use) === use && one.pattern.text === '*');
   }
@@ -105,7 +106,7 @@ export class Selector {
     return this.allKeys || this.keyPatterns.some((one) => (one.use & KEY_USE.write) !== 0);
   }
 
-  /** `isPattern`: the client subscribes to a pattern, which must be one of the allowed patterns itself. */
+  /** Checks a channel. If `isPattern` is set, the client subscribes to a pattern, which must equal one of the allowed patterns. */
   allowsChannel(buf: Buffer, start: number, end: number, isPattern: boolean): boolean {
     if (this.allChannels) return true;
     if (!isPattern) return this.channelPatterns.some((one) => one.matches(buf, start, end));
@@ -146,7 +147,7 @@ export class Selector {
     this.noteRule(`@${name}`, on);
   }
 
-  /** `get`, `config|get`, or `select|0`: a command that is allowed with this first argument only. */
+  /** Allows a command (`get`), a subcommand (`config|get`), or a command with one first argument only (`select|0`). */
   private allow(name: string): void {
     const known = this.catalog.find(name);
     if (known !== null) this.setWithSubcommands(known, true);
@@ -203,7 +204,7 @@ export class Selector {
     this.channelPatterns = [];
   }
 
-  /** `~pattern`, or `%R~`, `%W~` and `%RW~pattern`. */
+  /** Applies a rule `~pattern`, `%R~pattern`, `%W~pattern` or `%RW~pattern`. */
   private addKeyPattern(rule: string): void {
     const parts = /^(?:%(r|w|rw|wr))?~(.*)$/is.exec(rule);
     if (this.allKeys) throw new AclRuleError(PATTERN_AFTER_ALL_KEYS);
@@ -232,7 +233,7 @@ export class Selector {
     if (this.allKeys) return '~*';
     return this.keyPatterns
       .map(({ pattern, use }) => {
-        // `~*` would be read as allkeys, behind which no other pattern is valid
+        // `~*` would be read as allkeys, after which no other pattern is valid.
         const prefix = pattern.text === '*' && PREFIXES[use] === '' ? '%RW' : PREFIXES[use];
         return `${prefix}~${pattern.text}`;
       })
@@ -243,14 +244,14 @@ export class Selector {
     return this.allChannels ? '&*' : this.channelPatterns.map(({ text }) => `&${text}`).join(' ');
   }
 
-  /** The rules that make this selector of a new one, as in ACL LIST. */
+  /** The rules that turn a new selector into this one, as in ACL LIST. */
   get text(): string {
     const { keyText, channelText } = this;
     return [keyText, this.allChannels ? '' : 'resetchannels', channelText, this.commandText].filter(Boolean).join(' ');
   }
 }
 
-/** By bits of KEY_USE. */
+/** The prefix of a key pattern, indexed by the bits of KEY_USE. */
 const PREFIXES: readonly string[] = ['', '%R', '%W', ''];
 
 function patternOf(latin1: string): NamePattern {

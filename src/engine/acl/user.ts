@@ -1,4 +1,4 @@
-/** A user: may be switched off, has passwords, and one or more selectors. */
+/** A user can be switched off, and has passwords and one or more selectors. */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import type { CommandCatalog } from './command-catalog.ts';
 import { DerivedKeys } from './derived-keys.ts';
@@ -12,31 +12,32 @@ const HIDDEN = '(redacted)';
 
 /** Why rules cannot be applied, in Redis's words. */
 export interface RuleError {
-  /** Without passwords. Null: a parenthesis is missing, and `message` says all. */
+  /** The rule that failed, with its password hidden. It is null if the error concerns no single rule, and then `message` says it all. */
   readonly rule: string | null;
   readonly message: string;
 }
 
+/** An ACL user on the heap of one thread. Users (users.ts) keeps the copies of all threads in sync. */
 export class User {
   readonly name: string;
   /** Identifies the user in shared memory. A user with the name of a deleted one gets a new number. */
   readonly number: number;
   isOn = false;
-  /** Any password is right. */
+  /** True if any password is accepted. */
   hasNoPassword = false;
-  /** RESTORE of Redis checks payloads of this user completely. Skein always does. */
+  /** True if Redis's RESTORE would check the payloads of this user completely. Skein always does. */
   sanitizesPayloads = true;
-  /** SHA-256 in hexadecimal. */
+  /** The SHA-256 hashes of the passwords, in hexadecimal. */
   passwords: readonly string[] = [];
   /** The first one is the user's own. */
   selectors: readonly Selector[];
-  /** Every command, key and channel is allowed: nothing needs to be checked. */
+  /** True if every command, key and channel is allowed, so nothing needs to be checked. */
   isUnrestricted = false;
   /** All users of a thread share it. */
   readonly derivedKeys: DerivedKeys;
   private readonly catalog: CommandCatalog;
 
-  /** A new user: switched off, without rights. `allChannels`: setting acl-pubsub-default. */
+  /** Creates a user that is switched off and has no rights. `allChannels` is the setting acl-pubsub-default. */
   constructor(
     name: string,
     number: number,
@@ -53,7 +54,7 @@ export class User {
 
   /**
    * Applies the rules of ACL SETUSER in order. If one cannot be applied, the user is half changed: so apply new rules to a copy.
-   * `allChannels`: as in the constructor.
+   * `allChannels` means the same as in the constructor.
    */
   apply(rules: readonly string[], allChannels: boolean): RuleError | null {
     const joined = joinSelectors(rules);
@@ -76,7 +77,7 @@ export class User {
     if (errorText !== null) throw new Error(`the description of user ${this.name} is not valid: ${errorText.message}`);
   }
 
-  /** The user has been deleted. */
+  /** Takes away all rights and passwords, as when the user is deleted. */
   revokeAll(): void {
     this.apply(['reset'], false);
   }
@@ -134,18 +135,18 @@ export class User {
     return fits;
   }
 
-  /** True if some selector lets the user read this key, with whatever command. */
+  /** Returns true if some selector lets the user read this key, with whatever command. */
   mayReadKey(key: Buffer): boolean {
     return this.selectors.some((selector) => this.derivedKeys.allows(selector, key, 0, key.length, KEY_USE.read));
   }
 
-  /** As ACL GETUSER shows them. */
+  /** The flags that ACL GETUSER shows. */
   get flags(): string[] {
     const payloads = this.sanitizesPayloads ? 'sanitize-payload' : 'skip-sanitize-payload';
     return [this.isOn ? 'on' : 'off', ...(this.hasNoPassword ? ['nopass'] : []), payloads];
   }
 
-  /** The rules as in ACL LIST. They make this user of a new one. */
+  /** The rules that turn a new user into this one, as in ACL LIST. */
   get text(): string {
     const hashes = this.passwords.map((hash) => `#${hash}`);
     return [...this.flags, ...hashes, this.rightsText].join(' ');
@@ -165,7 +166,7 @@ export class User {
   }
 }
 
-/** `>password`, `<password`, `#hash` or `!hash`. */
+/** Returns the password hash of a rule `>password`, `<password`, `#hash` or `!hash`. */
 function hashOf(rule: string): string {
   const text = rule.slice(1);
   if (/^[<>]/.test(rule)) return createHash('sha256').update(text, 'latin1').digest('hex');
@@ -173,7 +174,7 @@ function hashOf(rule: string): string {
   return text;
 }
 
-/** The words of a selector, `(+get ~a)`, come as several arguments: joins them. Returns an error text if a parenthesis stays open. */
+/** Joins the words of each selector, such as `(+get ~a)`, which come as several arguments. Returns an error text if a parenthesis stays open. */
 function joinSelectors(rules: readonly string[]): string[] | string {
   const joined: string[] = [];
   let open = -1;

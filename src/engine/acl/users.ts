@@ -53,6 +53,7 @@ export interface UserLine {
   readonly rules: readonly string[];
 }
 
+/** Allocates the shared memory for the users. `logBytes` is the capacity of the log of changes. */
 export function createUsers(logBytes = LOG_BYTES): UsersMemory {
   return { control: new SharedArrayBuffer(CONTROL_WORDS * 4), log: sparseBytes(logBytes) };
 }
@@ -60,12 +61,13 @@ export function createUsers(logBytes = LOG_BYTES): UsersMemory {
 export interface UsersParts {
   memory: UsersMemory;
   catalog: CommandCatalog;
-  /** Setting acl-pubsub-default: may new users use all channels? */
+  /** Returns true if new users may use all channels (the setting acl-pubsub-default). */
   opensChannels: () => boolean;
   /** Tells all threads that rights have changed. */
   announce: () => void;
 }
 
+/** A thread's copy of all users. Changes go through the shared log, and `sync` reads those of other threads. */
 export class Users {
   /** The user of connections that have not authenticated as another one. It cannot be deleted. */
   readonly default: User;
@@ -112,17 +114,17 @@ export class Users {
     return this.byName.get(name) ?? null;
   }
 
-  /** Null: the user has been deleted. */
+  /** Returns the user with this number, or null if it has been deleted. */
   withNumber(number: number): User | null {
     return this.byNumber.get(number) ?? null;
   }
 
-  /** Sorted by name. */
+  /** Returns all users, sorted by name. */
   all(): User[] {
     return [...this.byName.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
-  /** May clients run commands without authentication? */
+  /** True if clients may run commands without authentication. */
   get isOpen(): boolean {
     return this.default.isOn && this.default.hasNoPassword;
   }
@@ -143,7 +145,7 @@ export class Users {
     else this.sizes.set(name, bytes);
   }
 
-  /** A change that frees memory is always possible. */
+  /** Returns true if the users still fit into their share of the heap with this one. A change that frees memory is always possible. */
   private hasCapacityFor(user: User): boolean {
     const bytes = heapBytesOf(user.name, user.text.split(' '));
     const growth = bytes - (this.sizes.get(user.name) ?? 0);
@@ -167,7 +169,7 @@ export class Users {
     this.byNumber.delete(user.number);
   }
 
-  /** The log begins anew. Users that it does not name any more have been deleted. */
+  /** Forgets all users when the log begins anew. Users that it does not name again have been deleted. */
   private clear(): void {
     for (const user of this.byNumber.values()) {
       user.revokeAll();
@@ -178,14 +180,16 @@ export class Users {
     this.heapBytes = 0;
   }
 
-  /** Can the rules be applied to a new user? */
+  /** Returns the error that this name or these rules would cause for a new user, or null. */
   check({ name, rules }: UserLine): RuleError | null {
     return nameError(name) ?? this.newUser(name, -1).apply(rules, this.parts.opensChannels());
   }
 
-  // ---- changes. Each returns null, or a problem, and then nothing has changed.
+  // ---- changes. Each returns null, or an error, in which case nothing has changed.
 
-  /** ACL SETUSER: creates the user, or changes it. `isSetting`: the rules come from the configuration, which the heap's share does not limit. */
+  /**
+   * Creates or changes a user (ACL SETUSER). If `isSetting` is set, the rules come from the configuration and the heap's share does not limit them.
+   */
   set(name: string, rules: readonly string[], isSetting = false): RuleError | null {
     return this.change(() => {
       const known = this.byName.get(name);
@@ -201,7 +205,7 @@ export class Users {
     return this.change(() => names.filter((name) => this.byName.has(name)).map(deletion));
   }
 
-  /** ACL LOAD: replaces all users. Those that exist already keep their connections. */
+  /** Replaces all users (ACL LOAD). Those that exist already keep their connections. */
   replaceAll(lines: readonly UserLine[]): RuleError | null {
     return this.change(() => {
       const names = new Set(lines.map(({ name }) => name));
@@ -244,7 +248,7 @@ export class Users {
   }
 }
 
-/** A name must read back as the second word of a line in an ACL file. */
+/** Returns an error unless the name can be read back as the second word of a line in an ACL file. */
 function nameError(name: string): RuleError | null {
   if (name === '') return EMPTY_NAME;
   return isOneWord(name) ? null : BAD_NAME;

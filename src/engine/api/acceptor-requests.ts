@@ -17,31 +17,31 @@ export const NO_SESSION = 0;
 
 /** What commands ask the acceptor with `ServerControl.ask`. The client waits for the reply of the handler (src/server/main/acceptor-messages.ts). */
 export type CoreRequest =
-  /** DEBUG RELOAD; `loadsAof`: DEBUG LOADAOF. */
+  /** Runs DEBUG RELOAD, or DEBUG LOADAOF if `loadsAof` is true. */
   | { kind: 'reload'; loadsAof: boolean }
-  /** DEBUG SHUFFLE-CLIENTS. */
+  /** Runs DEBUG SHUFFLE-CLIENTS. */
   | { kind: 'shuffle-clients' }
   | { kind: 'save'; how: SaveHow }
   /** CONFIG SET has changed port, tls-port or bind. */
   | { kind: 'listen' }
   /** CONFIG SET has changed `workers`, and perhaps what `listen` follows. */
   | { kind: 'resize' }
-  /** DEBUG MOVE-SHARD. */
+  /** Runs DEBUG MOVE-SHARD. */
   | { kind: 'move-shard'; shard: number; to: number }
-  /** Gets a reply only if the shutdown is refused. */
+  /** Shuts the server down. It gets a reply only if the shutdown is refused. */
   | { kind: 'shutdown'; request: ShutdownRequest }
-  /** CLIENT PAUSE until monotonic ms `endMs`; 0 ends the pause. Gets its reply when the change is in force on all threads. */
+  /** Runs CLIENT PAUSE until monotonic ms `endMs`; 0 ends the pause. It gets its reply when the change is in force on all threads. */
   | { kind: 'pause'; endMs: number; all: boolean }
   | { kind: 'abort-shutdown' }
-  /** ACL SETUSER: gets its reply when no client receives messages that its user may not have. */
+  /** ACL SETUSER has changed a user. The reply comes when no client receives messages that its user may not have. */
   | { kind: 'users-changed' };
 
-/** Options of SHUTDOWN; `save` null: as the save points say. */
+/** The options of SHUTDOWN. If `save` is null, the save points decide. */
 export interface ShutdownRequest {
   save: boolean | null;
   now: boolean;
   force: boolean;
 }
 
-/** SAVE, BGSAVE, BGSAVE SCHEDULE, BGREWRITEAOF. */
+/** The command that asks for a save: SAVE, BGSAVE, BGSAVE SCHEDULE or BGREWRITEAOF. */
 export type SaveHow = 'save' | 'bgsave' | 'schedule' | 'rewrite';

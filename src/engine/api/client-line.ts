@@ -27,13 +27,14 @@ export const CAPABILITY_LETTERS = {
   of: (info: ClientInfo): string => ((info.flags & CLIENT_FLAG.takesRedirects) !== 0 ? 'r' : ''),
 };
 
-/** Is a connection of this type? With subscriptions it is not normal, but pubsub. */
+/** Returns true if a connection is of this type. One with subscriptions is not normal, but pubsub. */
 export function isOfType(info: ClientInfo, type: string): boolean {
   if ((info.flags & CLIENT_FLAG.replica) !== 0) return type === 'replica' || type === 'slave';
   if ((info.flags & CLIENT_FLAG.master) !== 0) return type === 'master' || type === 'primary';
   return type === ((info.flags & CLIENT_FLAG.subscriber) !== 0 ? 'pubsub' : 'normal');
 }
 
+/** Returns the `flags` field of CLIENT LIST, which is 'N' if no flag is set. */
 export function flagLetters(info: ClientInfo): string {
   const { flags } = info;
   let letters = '';
@@ -48,7 +49,7 @@ function wholeSeconds(fromMs: number, toMs: number): number {
 }
 
 /**
- * One line of CLIENT LIST, without its line end. Fields for parts that Skein does not have, such as a fixed reply buffer, are 0.
+ * Returns one line of CLIENT LIST, without its line end. Fields for parts that Skein does not have, such as a fixed reply buffer, are 0.
  */
 export function clientLine(info: ClientInfo, commands: CommandTable, nowMs: number): string {
   const capabilities = CAPABILITY_LETTERS.of(info);

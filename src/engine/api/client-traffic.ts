@@ -8,7 +8,7 @@ const HOME_ESTIMATES = 3;
 export const NO_HOME = -1;
 
 export class ClientTraffic {
-  /** Time of its batches since the last report. */
+  /** The time that its batches have taken since the last report. */
   busyMs = 0;
   /** The worker that may be the home. Counting for one candidate needs neither a table nor a branch. */
   private candidate = NO_HOME;
@@ -17,14 +17,14 @@ export class ClientTraffic {
   private lastOwner = NO_HOME;
   private streak = 0;
 
-  /** The connection has run `commands` on a shard of `owner`. */
+  /** Notes that the connection has run `commands` on a shard of `owner`. */
   note(owner: number, commands: number): void {
     this.hits += commands * +(owner === this.candidate);
     this.commands += commands;
     this.lastOwner = owner;
   }
 
-  /** Called periodically. Returns the worker that owns most of what the connection uses, or NO_HOME. */
+  /** Returns the worker that owns most of what the connection uses, or NO_HOME. It is called periodically. */
   estimateHome(): number {
     if (this.commands >= SAMPLE_COMMANDS) {
       this.streak = this.hits >= this.commands * HOME_SHARE ? this.streak + 1 : 0;

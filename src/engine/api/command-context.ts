@@ -36,31 +36,32 @@ import type { Session } from './session.ts';
 import type { StreamSink } from './stream-sink.ts';
 import { recordValue } from './value-record.ts';
 
-// the compiler turns constants of this module into immediates
+// The compiler turns constants of this module into immediates.
 const HITS = COUNTER.keyspaceHits;
 const MISSES = COUNTER.keyspaceMisses;
 const DURABILITY_VERSION = PROCESS.durabilityRules;
 const MEMORY_VERSION = PROCESS.memoryRules;
 
 export interface CommandContextParts {
-  /** By shard. */
+  /** The keyspace of each shard. */
   spaces: readonly Keyspace[];
   shardOfSlot: Uint8Array;
-  /** Who gets the records of changes; none: nothing is recorded. */
+  /** The sinks that get the records of changes. Without any, nothing is recorded. */
   sinks?: readonly RecordSink[];
-  /** Gets them, too, while there are replicas. */
+  /** The sink that also gets the records while there are replicas. */
   stream?: StreamSink;
   /** This thread's counters. */
   counters: Float64Array;
   args: Args;
   reply: ReplyWriter;
   random32: () => number;
-  /** From another context of this thread, whose operation also reports the keys that this one changes. */
+  /** The list of another context of this thread, whose operation then also reports the keys that this one changes. */
   modified?: ModifiedKeys;
-  /** From another context of this thread. */
+  /** The key changes of another context of this thread, if the two share them. */
   keyChanges?: KeyChanges;
 }
 
+/** Gives a data handler its keys, its time and its effects. It is valid only during an operation, while the latches of `held` are taken. */
 export class CommandContext {
   readonly spaces: readonly Keyspace[];
   /** The shard of each hash slot. */
@@ -79,17 +80,17 @@ export class CommandContext {
   reply: ReplyWriter;
   /** Keyspace of the last lookup. */
   ks: Keyspace;
-  /** Entry that typedRead or typedWrite found; 0: the key does not exist. */
+  /** The entry that typedRead or typedWrite found, or 0 if the key does not exist. */
   entry = 0;
-  /** Number of changes by the running command. 0: the command itself is not recorded. */
+  /** The number of changes by the running command. If it is 0, the command itself is not recorded. */
   dirty = 0;
   /** CLIENT NO-TOUCH: reads do not update the access time. */
   noTouch = false;
   /** Records of a journal are replayed; they are not commands of clients. */
   replaysRecords = false;
-  /** A command of the master of this replica runs: it is not refused, and sees keys whose time is over. */
+  /** A command of the master of this replica runs: it is not refused, and sees keys that have expired. */
   obeysMaster = false;
-  /** During a replay: unix ms of its start. It is the access time of everything that the records use. */
+  /** The start of the replay, in unix ms. It is the access time of everything that the records use. */
   loadedMs = 0;
   /** The running command may change something. */
   writes = false;
@@ -109,47 +110,47 @@ export class CommandContext {
   large = new LargeValues();
   /** The value of the running command's payload, if it was built beforehand (CommandSpec.payloadArg). */
   build: PayloadBuild | null = null;
-  /** Words of the process (PROCESS); null only in tests. */
+  /** The shared words of the process, indexed by PROCESS. It is null only in tests. */
   process: Int32Array | null = null;
   /** It is null on a server that has all its data alone, and in a context that applies records. */
   placement: Placement | null = null;
   /** True if `placement` admits the commands of this context. Blocked clients are served by one that may use any shard. */
   isAdmitted = false;
-  /** By shard: Int32 words of its header. SHARD.interest tells whether clients wait for keys or watch them. */
+  /** The Int32 words of each shard's header. SHARD.interest tells whether clients wait for keys or watch them. */
   headerWords: readonly Int32Array[] = [];
   /** Holds the SHARD_F64 words of each header, indexed by shard. */
   headerTimes: readonly Float64Array[] = [];
-  /** Is notified of changes; null: no client can wait, watch or subscribe (replay, tests). */
+  /** The listeners that are notified of changes, or null if no client can wait, watch or subscribe (replay, tests). */
   listeners: ChangeListeners | null = null;
-  /** Bits of INTEREST and NOTIFY, read when the operation began. 0: no client needs to know which keys change, so none are collected. */
+  /** Bits of INTEREST and NOTIFY, read when the operation began. If it is 0, no client needs to know which keys change, so none are collected. */
   listening = 0;
-  /** Keys that clients with CLIENT TRACKING read; null: tracking is not possible (replay, tests). */
+  /** Keys that clients with CLIENT TRACKING read, or null if tracking is not possible (replay, tests). */
   reads: ReadTracking | null = null;
   /** Keys that the operation has changed, if `listening` is not 0. */
   readonly modified: ModifiedKeys;
   readonly keyChanges: KeyChanges;
-  /** `keyChanges`, if it was on when the operation began. */
+  /** The same as `keyChanges` if that was on when the operation began, otherwise null. */
   changes: KeyChanges | null = null;
-  /** Set by the executor. */
+  /** The versions of keys. The executor sets this field. */
   versions: KeyVersions | null = null;
   /** The running command has changed keys that have a history. */
   owesHistory = false;
   /** The running command reads this instead of the present, and `nowMs` is its time. */
   past: Past | null = null;
-  /** proto-max-bulk-len: the longest string, in bytes. */
+  /** The max length of a string, in bytes (proto-max-bulk-len). */
   maxBulkBytes = 0;
 
-  /** Durability rules of this operation (rule "durability by key"); null: there are none. */
+  /** Durability rules of this operation (rule "durability by key"), or null if there are none. */
   rules: DurabilityRules | null = null;
   /** PROCESS.durabilityRules when `rules` was read. */
   private rulesVersion = 0;
-  /** Memory rules of this operation; null: there are none. */
+  /** The memory rules of this operation, or null if there are none. */
   memoryRules: MemoryRules | null = null;
   private memoryVersion = 0;
-  /** By argument index: hash and shard of the keys. The router fills both before the command runs. */
+  /** The hash and the shard of each key, by argument index. The router fills both before the command runs. */
   hashes = new Int32Array(64);
   shardOfArg = new Int32Array(64);
-  /** Shards whose latches the operation has, ascending; the first `heldCount`. */
+  /** The shards whose latches the operation holds, in ascending order. The first `heldCount` elements are valid. */
   readonly held: Int32Array;
   heldCount = 0;
 
@@ -174,12 +175,12 @@ export class CommandContext {
     return this.spaces.length;
   }
 
-  /** Access time of what the command uses, unix ms: the current time, or the start of the replay, in which `nowMs` is 0. */
+  /** The access time of what the command uses, in unix ms: the current time, or the start of the replay, in which `nowMs` is 0. */
   get usedMs(): number {
     return this.nowMs === 0 ? this.loadedMs : this.nowMs;
   }
 
-  /** Deadlines up to this time have passed. None has for a command of the master, which may come late and be followed by PERSIST. */
+  /** Expiry times up to this time have passed. It is 0 for a command of the master, which may come late and be followed by PERSIST. */
   get expiryMs(): number {
     return this.obeysMaster ? 0 : this.nowMs;
   }
@@ -189,12 +190,12 @@ export class CommandContext {
     return this.replaysRecords || this.obeysMaster;
   }
 
-  /** For commands with `runsOnClientThread`: the client has connected to the port of a node (cluster-ports). */
+  /** True if the client has connected to the port of a node (cluster-ports). It is valid only for commands with `runsOnClientThread`. */
   get isAtNode(): boolean {
     return this.session !== null && this.session.nodePort >= 0;
   }
 
-  /** A random unsigned 32-bit integer. */
+  /** Returns a random unsigned 32-bit integer. */
   readonly random32 = (): number => this.random();
 
   // ---- an operation and its commands
@@ -213,14 +214,14 @@ export class CommandContext {
     this.refreshRules();
   }
 
-  /** The next operation under the same latch: everything else that `begin` read is still valid. */
+  /** Starts the next operation under the same latch. Everything else that `begin` read is still valid. */
   beginNext(args: Args): void {
     this.args = args;
     this.dirty = 0;
     this.hasExplicitEffects = false;
   }
 
-  /** The next command of the same operation. Staged records and changed keys stay. */
+  /** Starts the next command of the same operation. Staged records and changed keys stay. */
   beginNextOfBatch(args: Args, db: number, noTouch: boolean): void {
     this.args = args;
     this.db = db;
@@ -229,18 +230,18 @@ export class CommandContext {
     this.hasExplicitEffects = false;
   }
 
-  /** After each command: stages the command itself as a record, if it changed something and named no effects. */
+  /** Stages the command itself as a record, if it changed something and named no effects. Call it after each command. */
   stageEffects(command: Command | null): void {
     this.counters[COUNTER.changes] += this.dirty;
     if (this.dirty > 0 && !this.hasExplicitEffects && command !== null) this.records.takeCommand(this, command);
     if (this.rules !== null) this.records.endCommand(this);
-    // in the order of the changes: the command may have deleted or renamed the history itself
+    // History is stored now, in the order of the changes: the command may have deleted or renamed the history itself.
     if (this.owesHistory) this.versions!.storeHistory();
   }
 
   /**
    * Ends the operation, once, before the latches are released: publishes the staged records as one transaction, then notifies the
-   * listeners. True: something was journalled.
+   * listeners. Returns true if something was journalled.
    */
   publish(): boolean {
     const isRecorded = this.records.publish(this);
@@ -278,7 +279,7 @@ export class CommandContext {
     for (const ks of this.spaces) ks.accounts.follow(this.memoryRules);
   }
 
-  /** Also for replies of commands that other threads ran: this thread may have run none since the rules changed. */
+  /** Reads the rules again if they have changed. Replies of commands that other threads ran need this too: this thread may have run none since. */
   refreshRules(): void {
     const { process } = this;
     if (process === null) return;
@@ -286,12 +287,12 @@ export class CommandContext {
     if (process[MEMORY_VERSION] !== this.memoryVersion) this.readMemoryRules(process);
   }
 
-  /** DEBUG: RESTORE accepts payloads with wrong checksums. */
+  /** True if DEBUG has made RESTORE accept payloads with wrong checksums. */
   get skipsChecksums(): boolean {
     return this.process !== null && this.process[PROCESS.checksumsSkipped] !== 0;
   }
 
-  /** The bits for `listening`. Read under the latches, because clients register under them (rule "watches live in the shard"). */
+  /** Returns the bits for `listening`. They are read under the latches, because clients register under them (rule "watches live in the shard"). */
   private interest(): number {
     const { headerWords, held } = this;
     let bits = this.process === null ? 0 : this.process[PROCESS.notify];
@@ -301,7 +302,7 @@ export class CommandContext {
     return bits;
   }
 
-  /** For an operation that began without a latch and has one now: is all still true that `begin` read of the process? */
+  /** Returns true if what `begin` read of the process is still valid. An operation that began without a latch asks this once it has one. */
   isCurrent(): boolean {
     const process = this.process!;
     return (
@@ -311,7 +312,7 @@ export class CommandContext {
     );
   }
 
-  /** Makes room for `count` arguments in `hashes` and `shardOfArg`. Their contents stay, because the command may be routed already. */
+  /** Grows `hashes` and `shardOfArg` to hold `count` arguments. Their contents stay, because the command may be routed already. */
   reserveForArgs(count: number): void {
     if (this.hashes.length >= count) return;
     const size = 1 << (32 - Math.clz32(count - 1));
@@ -322,7 +323,7 @@ export class CommandContext {
     this.shardOfArg.set(shardOfArg);
   }
 
-  /** The shard of the key bytes[start, end). */
+  /** Returns the shard of the key bytes[start, end). */
   shardOfKey(bytes: Buffer, start: number, end: number): number {
     return this.shardOfSlot[slotOf(bytes, start, end)];
   }
@@ -337,7 +338,7 @@ export class CommandContext {
     return this.placement?.splitsBySlot === true;
   }
 
-  /** May the running command use this shard? Not if it belongs to another region. */
+  /** Returns true if the running command may use this shard, and false if the shard belongs to another region. */
   mayUse(shard: number): boolean {
     return !this.isAdmitted || this.placement!.mayUse(shard);
   }
@@ -354,14 +355,14 @@ export class CommandContext {
 
   // ---- finding keys
 
-  /** Keyspace of key argument `arg` in database `db`, which the handler uses or changes next. */
+  /** Returns the keyspace of key argument `arg` in database `db`, which the handler uses or changes next. */
   space(arg: number, db: number = this.db): Keyspace {
     this.ks = this.spaces[this.shardOfArg[arg]];
     if (this.memoryRules !== null && this.writes) this.charge(db, arg);
     return this.ks;
   }
 
-  /** What the handler allocates and frees from now on belongs to key argument `arg` (memory rules). */
+  /** Charges what the handler allocates and frees from now on to key argument `arg`, for the memory rules. */
   private charge(db: number, arg: number): void {
     this.ks.accounts.charge(db, this.args.buf, this.args.starts[arg], this.args.ends[arg]);
   }
@@ -374,12 +375,15 @@ export class CommandContext {
     return this.hashes[arg];
   }
 
-  /** Reserves memory in the shard of the last lookup, before the first change (rule "nothing fails under a latch"). False: it is full. */
+  /**
+   * Reserves memory in the shard of the last lookup, before the first change (rule "nothing fails under a latch"). Returns false if the shard is
+   * full.
+   */
   reserve(bytes: number): boolean {
     return this.ks.reserve(bytes);
   }
 
-  /** The entry of key argument `arg`, 0: none. Removes it if it has expired, counts a hit or miss, and updates the access time. */
+  /** Returns the entry of key argument `arg`, or 0. Removes it if it has expired, counts a hit or miss, and updates the access time. */
   findRead(arg: number): number {
     const h = this.findWriteIn(this.db, arg);
     if (h === 0) {
@@ -392,7 +396,7 @@ export class CommandContext {
     return h;
   }
 
-  /** As findRead, but does not update the access time. */
+  /** Works like findRead, but does not update the access time. */
   findPeek(arg: number): number {
     const h = this.findWriteIn(this.db, arg);
     this.counters[h === 0 ? COUNTER.keyspaceMisses : COUNTER.keyspaceHits]++;
@@ -400,7 +404,7 @@ export class CommandContext {
     return h;
   }
 
-  /** As findRead, for commands that write: counts no hit or miss. */
+  /** Works like findRead for commands that write, and counts no hit or miss. */
   findWrite(arg: number): number {
     const h = this.findWriteIn(this.db, arg);
     if (h !== 0 && !this.noTouch) this.ks.touchWritten(h);
@@ -442,8 +446,8 @@ export class CommandContext {
   }
 
   /**
-   * Every handler calls this once for each key that it has changed: without it, nothing is journalled and no client is notified. `arg`: the
-   * key's argument. `changes`: what it adds to rdb_changes_since_last_save. `db`: the key's database, if it is not that of the command.
+   * Reports that the key in argument `arg` has changed. Every handler calls this once for each such key: without it, nothing is journalled and no
+   * client is notified. `changes` is added to rdb_changes_since_last_save. `db` is the key's database, if it is not that of the command.
    */
   signalModified(arg: number, event: KeyEvent, changes = 1, db: number = this.db): void {
     this.dirty += changes;
@@ -452,7 +456,7 @@ export class CommandContext {
     this.signalKeyEvent(this.spaces[this.shardOfArg[arg]], db, args.buf, args.starts[arg], args.ends[arg], event);
   }
 
-  /** For keys that are not arguments, or whose change is already counted. The shard must be held. `buf` may be a buffer of the keyspace. */
+  /** Reports a key that is not an argument, or whose change is already counted. The shard must be held. `buf` may be a buffer of the keyspace. */
   signalKeyEvent(ks: Keyspace, db: number, buf: Buffer, start: number, end: number, event: KeyEvent | null): void {
     if (this.listening !== 0) this.modified.add(ks, db, buf, start, end, event);
   }
@@ -462,14 +466,14 @@ export class CommandContext {
     reportNewKeys(this, on);
   }
 
-  /** Call it before SWAPDB swaps two databases of a held shard. */
+  /** Reports that SWAPDB is about to swap two databases of a held shard. */
   signalSwap(ks: Keyspace, a: number, b: number): void {
     if (this.listening !== 0) this.listeners!.swapping(this, ks, a, b);
   }
 
   // ---- effects: records that replace the command
 
-  /** Are changes of key argument `arg` recorded? If not, the handler can save the work of building an effect. */
+  /** Returns true if changes of key argument `arg` are recorded. If they are not, the handler can save the work of building an effect. */
   isRecorded(arg: number): boolean {
     return this.records.isWanted(this.shardOfArg[arg]);
   }
@@ -482,7 +486,7 @@ export class CommandContext {
     return this.effectIn(this.spaces[this.shardOfArg[arg]], this.db, argc);
   }
 
-  /** The same for any key in a database of a held shard. */
+  /** Starts an effect like `effect`, for any key in a database of a held shard. */
   effectIn(ks: Keyspace, db: number, argc: number): RecordWriter {
     this.hasExplicitEffects = true;
     return this.records.start(this, ks, db, argc);
@@ -501,7 +505,7 @@ export class CommandContext {
     return this.records.start(this, ks, db, argc);
   }
 
-  /** The effect `DEL key`. */
+  /** Records the effect `DEL key` for key argument `arg`. */
   effectDelete(arg: number): void {
     const effect = this.effect(arg, 2);
     effect.argText('DEL');

@@ -35,7 +35,7 @@ export function specPositions(spec: KeySpec, args: Args, out: Int32Array, found:
   const find = spec.find;
   if (find.kind === 'range') {
     last = find.last >= 0 ? first + find.last : args.count + find.last;
-    // a limit n > 1 means that only the first n-th part of the remaining arguments are keys (XREAD STREAMS k1 k2 id1 id2)
+    // A limit n > 1 means that only the first n-th part of the remaining arguments are keys (XREAD STREAMS k1 k2 id1 id2).
     if (find.last < 0 && find.limit > 1) last = first + Math.floor((args.count - first) / find.limit) + find.last;
   } else {
     const at = first + find.keynumIndex;
@@ -50,7 +50,7 @@ export function specPositions(spec: KeySpec, args: Args, out: Int32Array, found:
   return found;
 }
 
-/** Index of the argument after the keyword, which is searched from `begin` on, or backwards if that is negative. -1: not found. */
+/** Returns the index of the argument after the keyword, or -1. The search starts at `begin`, and goes backwards if that is negative. */
 function behindKeyword(args: Args, begin: number, lowerAscii: string): number {
   const last = args.count - 2;
   if (begin > 0) {
@@ -67,7 +67,7 @@ export interface KeyPlace {
   readonly spec: KeySpec;
 }
 
-/** The key arguments with their specs, sorted by spec. Null: the arguments are not valid, or there are no keys. */
+/** Returns the key arguments with their specs, sorted by spec, or null if the arguments are not valid or there are no keys. */
 export function keysWithSpecs(command: Command, args: Args): KeyPlace[] | null {
   const all = new Int32Array(args.count);
   const count = keyPositions(command, args, all);
@@ -80,7 +80,7 @@ export function keysWithSpecs(command: Command, args: Args): KeyPlace[] | null {
     const own = specPositions(spec, args, out, 0);
     for (let i = 0; i < own; i++) if (left.delete(out[i])) found.push({ at: out[i], spec });
   }
-  // those that only `findKeys` finds belong to the last spec
+  // Keys that only `findKeys` finds belong to the last spec.
   for (const at of left) found.push({ at, spec: keys[keys.length - 1] });
   return found;
 }

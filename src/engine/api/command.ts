@@ -49,6 +49,7 @@ export const CATEGORIES = [
 const QUOTED_BYTES = 128;
 const REMEMBERED_NAME_BYTES = 16;
 
+/** A command or subcommand at run time: its spec, and the numbers and bits that are computed from it once. */
 export class Command {
   readonly spec: CommandSpec;
   /** Index in CommandTable.byId and in the statistics. Other threads know the command by it. */
@@ -65,39 +66,39 @@ export class Command {
   readonly categoryBits: number;
   readonly isWrite: boolean;
   readonly handsOut: boolean;
-  /** Value of REACH. */
+  /** The shards that it latches, as a value of REACH. */
   readonly reach: number;
   readonly run: DataHandler | null;
   readonly session: SessionHandler | null;
   /** It only has subcommands. */
   readonly isContainer: boolean;
-  /** Positions of the keys for clients that do not know key specs; 0 0 0: no keys. */
+  /** Positions of the keys for clients that do not know key specs. All three are 0 if there are no keys. */
   readonly firstKey: number;
   readonly lastKey: number;
   readonly keyStep: number;
-  /** These three numbers describe all keys. */
+  /** True if the three numbers above describe all keys. */
   readonly singleRange: boolean;
-  /** Exactly one key, argument `firstKey`. It always exists, because of the arity. */
+  /** True if it has exactly one key, argument `firstKey`. The arity ensures that this argument exists. */
   readonly oneKey: boolean;
-  /** What it does with this key, as bits of KEY_USE; -1: that depends on the arguments, or it is not exactly one key. */
+  /** What it does with its only key, as bits of KEY_USE. It is -1 if that depends on the arguments, or if there is not exactly one key. */
   readonly onlyKeyUse: number;
-  /** Is never forwarded to another thread. */
+  /** It is never forwarded to another thread. */
   readonly runsOnClientThread: boolean;
-  /** Runs a script: src/engine/dispatch/scripts.ts. */
+  /** It runs a script (src/engine/dispatch/scripts.ts). */
   readonly isScript: boolean;
-  /** Runs what MULTI has queued: src/engine/dispatch/transactions.ts. */
+  /** It runs what MULTI has queued (src/engine/dispatch/transactions.ts). */
   readonly runsTransaction: boolean;
   /** CLIENT CACHING still applies to the command after this one. */
   readonly keepsCachingChoice: boolean;
   /** The gate checks nothing of its form except the number of arguments. */
   readonly isPlain: boolean;
-  /** With one of these bits of STATE the whole gate must be passed: src/engine/dispatch/gate.ts. */
+  /** The bits of STATE that make the command go through the whole gate (src/engine/dispatch/gate.ts). */
   readonly gateBits: number;
-  /** May run under a latch that is kept over several commands of a pipeline: src/engine/dispatch/pipeline-batch.ts. */
+  /** It may run under a latch that is kept over several commands of a pipeline: src/engine/dispatch/pipeline-batch.ts. */
   readonly fitsPipelineBatch: boolean;
-  /** First argument of `storedValues`; 0: none. */
+  /** The index of the first argument of `storedValues`, or 0 if there is none. */
   readonly firstValue: number;
-  /** As in the spec; 0: none. */
+  /** The spec's `payloadArg`, or 0 if it has none. */
   readonly payloadArg: number;
   subcommands: NameTable | null = null;
   /** Clients use another name (rename-command). */
@@ -142,12 +143,12 @@ export class Command {
       this.isPlain && this.oneKey && this.run !== null && this.session === null && !this.isScript;
   }
 
-  /** `count` includes the name. */
+  /** Returns true if the command accepts `count` arguments. The count includes the name. */
   arityFits(count: number): boolean {
     return this.arity >= 0 ? count === this.arity : count >= -this.arity;
   }
 
-  /** The subcommand that the second argument names, or this command. */
+  /** Returns the subcommand that the second argument names, or this command. */
   withSubcommand(args: Args): Command {
     if (this.subcommands === null || args.count < 2) return this;
     return this.subcommands.find(args.buf, args.starts[1], args.ends[1]) ?? this;
@@ -158,7 +159,7 @@ export class Command {
     return this.parent?.spec.hiddenSubcommands ? this.parent.fullName : this.fullName;
   }
 
-  /** Subcommands that COMMAND shows, in order of the spec. */
+  /** Returns the subcommands that COMMAND shows, in the order of the spec. */
   shownSubcommands(): readonly Command[] {
     return this.subcommands === null || this.spec.hiddenSubcommands ? [] : this.subcommands.commands;
   }
@@ -188,7 +189,7 @@ export class NameTable {
   private readonly slowCommands: (Command | null)[];
   private readonly slowNames: Uint8Array[];
 
-  /** `newNames`: names of renamed commands. */
+  /** `newNames` has the names of renamed commands. */
   constructor(commands: readonly Command[], newNames: ReadonlyMap<Command, string> = new Map()) {
     let size = 4;
     while (size < commands.length * 4) size *= 2;
@@ -202,7 +203,7 @@ export class NameTable {
     for (const command of commands) this.add(command, newNames.get(command) ?? command.spec.name);
   }
 
-  /** `text` is in lower case. */
+  /** Adds a command under the name `text`, which must be in lower case. */
   private add(command: Command, text: string): void {
     const name = Buffer.from(text, 'latin1');
     if (this.find(name, 0, name.length) !== null) throw new Error(`two commands are called ${text}`);
@@ -235,7 +236,7 @@ export class NameTable {
 
   find(bytes: Uint8Array, start: number, end: number): Command | null {
     if (end - start <= QUICK_BYTES) {
-      // words of different length always differ, because no folded byte is 0
+      // Words of different length always differ, because no folded byte is 0.
       const middle = Math.min(end, start + 4);
       const low = foldedWord(bytes, start, middle);
       const high = foldedWord(bytes, middle, end);
@@ -262,7 +263,7 @@ export class NameTable {
   }
 }
 
-/** Up to four bytes as one word, with bit 5 of each set. */
+/** Returns up to four bytes as one word, with bit 5 of each set. */
 function foldedWord(bytes: Uint8Array, start: number, end: number): number {
   let word = 0;
   for (let i = start; i < end; i++) word = (word << 8) | bytes[i] | 0x20;
@@ -305,14 +306,14 @@ export class CommandTable {
     this.names = this.ownNames = new NameTable(this.topLevel);
   }
 
-  /** A table of the same commands, which can be renamed without a change of this one. Servers in one thread share the commands. */
+  /** Returns a table of the same commands, which can be renamed without a change of this one. Servers in one thread share the commands. */
   copy(): CommandTable {
     return new CommandTable(this);
   }
 
   /**
-   * rename-command: clients must use `newName`; '': they cannot use the command. Journals keep the original name. Returns the error, or
-   * null.
+   * Applies rename-command: clients must use `newName`, and cannot use the command at all if it is empty. Journals keep the original name. Returns
+   * the error, or null.
    */
   rename(name: string, newName: string): string | null {
     const command = this.byName(name);
@@ -332,14 +333,14 @@ export class CommandTable {
     return null;
   }
 
-  // the last command: pipelines mostly repeat one command, spelled the same
+  // The last command is cached, because pipelines mostly repeat one command, spelled the same.
   private readonly lastName = new Uint8Array(REMEMBERED_NAME_BYTES);
   private lastLength = 0;
   private lastCommand: Command | null = null;
 
   /**
-   * A client's command or subcommand; null: it does not exist. Clears the frame of a renamed command, so that journals do not copy it with
-   * a name that only clients use.
+   * Returns a client's command or subcommand, or null if it does not exist. Clears the frame of a renamed command, so that journals do not copy it
+   * with a name that only clients use.
    */
   lookup(args: Args): Command | null {
     const buf = args.buf;
@@ -361,13 +362,13 @@ export class CommandTable {
     return command.withSubcommand(args);
   }
 
-  /** The command that its name alone tells; null: it does not exist, has subcommands, or clients call it by a new name. */
+  /** Finds a command by its name alone. Returns null if it does not exist, has subcommands, or has been renamed. */
   lookupName(args: Args): Command | null {
     const command = this.names.find(args.buf, args.starts[0], args.ends[0]);
     return command?.isKnownByName === true ? command : null;
   }
 
-  /** As lookup, for records of journals: by original names, not by those of rename-command. */
+  /** Works like `lookup` for records of journals: it uses the original names, not those of rename-command. */
   lookupOwn(args: Args): Command | null {
     if (this.names === this.ownNames) return this.lookup(args);
     return this.ownNames.find(args.buf, args.starts[0], args.ends[0])?.withSubcommand(args) ?? null;
@@ -379,7 +380,7 @@ export class CommandTable {
     this.lastCommand = command;
   }
 
-  /** For COMMAND INFO and similar: `fullName` is 'get' or 'client|list', in any case. */
+  /** Finds a command for COMMAND INFO and similar. `fullName` is 'get' or 'client|list', in any case. */
   byName(fullName: string): Command | null {
     const bar = fullName.indexOf('|');
     const first = Buffer.from(bar < 0 ? fullName : fullName.slice(0, bar), 'latin1');
@@ -391,7 +392,7 @@ export class CommandTable {
   }
 }
 
-/** Hidden subcommands get an id too, because commands are forwarded by id. */
+/** Creates the subcommands and appends them to `commands`. Hidden ones get an id too, because commands are forwarded by id. */
 function addSubcommands(parent: Command, commands: Command[]): Command[] {
   return parent.spec.subcommands!.map((spec) => {
     const command = new Command(spec, commands.length, parent);
@@ -400,7 +401,7 @@ function addSubcommands(parent: Command, commands: Command[]): Command[] {
   });
 }
 
-/** Bits of KEY_USE. 0: the command only tells whether a key exists or how long it is. Then a user needs any right for the key. */
+/** Returns bits of KEY_USE, or 0 if the command only tells whether a key exists or how long it is. Then any right for the key is enough. */
 export function keyUseOf(flags: readonly KeyFlag[]): number {
   const isWritten = flags.some((flag) => flag === 'update' || flag === 'insert' || flag === 'delete');
   return (flags.includes('access') ? KEY_USE.read : 0) | (isWritten ? KEY_USE.write : 0);
@@ -424,7 +425,7 @@ function categoryBits(spec: CommandSpec): number {
   return bits;
 }
 
-/** First, last and step of the key arguments, as older clients expect them. movable: they do not describe all keys. */
+/** Returns first, last and step of the key arguments, as older clients expect them. `movable` means that they do not describe all keys. */
 function legacyKeys(keys: readonly KeySpec[]): { first: number; last: number; step: number; movable: boolean } {
   const none = { first: 0, last: 0, step: 0 };
   if (keys.length === 0) return { ...none, movable: false };
@@ -449,12 +450,13 @@ function legacyKeys(keys: readonly KeySpec[]): { first: number; last: number; st
   return first === 0 ? { ...none, movable: true } : { first, last, step: 1, movable };
 }
 
-/** Client bytes for an error line. Line breaks, which would end the line, become blanks. */
+/** Returns an argument as text for an error line. Line breaks, which would end the line, become blanks. */
 function quotable(args: Args, index: number, maxBytes: number): string {
   const end = Math.min(args.ends[index], args.starts[index] + maxBytes);
   return args.buf.toString('latin1', args.starts[index], end).replace(/[\r\n]/g, ' ');
 }
 
+/** Returns the error text for an unknown command. It quotes the name and the first arguments, shortened as in Redis. */
 export function unknownCommandError(args: Args): string {
   let shown = '';
   for (let i = 1; i < args.count && shown.length < QUOTED_BYTES; i++) {
@@ -463,12 +465,13 @@ export function unknownCommandError(args: Args): string {
   return `ERR unknown command '${quotable(args, 0, QUOTED_BYTES)}', with args beginning with: ${shown}`;
 }
 
-/** Argument 1 is not a subcommand of the container. */
+/** Returns the error text for an argument 1 that is not a subcommand of the container. */
 export function unknownSubcommandError(args: Args): string {
   const container = quotable(args, 0, QUOTED_BYTES).toUpperCase();
   return `ERR unknown subcommand '${quotable(args, 1, QUOTED_BYTES)}'. Try ${container} HELP.`;
 }
 
+/** Returns the error text for a wrong number of arguments. */
 export function arityError(command: Command): string {
   return `ERR wrong number of arguments for '${command.fullName}' command`;
 }

@@ -27,7 +27,7 @@ interface LateRecord {
   key: Buffer;
 }
 
-/** Would entry `h` be journalled in database `db`? Leaves its key in the registers of `ks`. */
+/** Returns true if entry `h` would be journalled in database `db`. Leaves its key in the registers of `ks`. */
 function isJournalled(ctx: CommandContext, ks: Keyspace, db: number, h: number): boolean {
   ks.key(h);
   return !ctx.rules!.isNone(db, ks.kBuf, ks.kStart, ks.kEnd);
@@ -121,7 +121,7 @@ export class DurabilityFilter implements RecordWriter {
     for (const i of kept) to.arg(args.buf, args.starts[i], args.ends[i]);
   }
 
-  /** The running command would be its own record. True: it must not be, and its journalled keys are recorded later. */
+  /** Returns true if the running command must not be its own record. Its journalled keys are then recorded later. */
   replaces(ctx: CommandContext, command: Command): boolean {
     this.ctx = ctx;
     const { args, db } = ctx;
@@ -138,7 +138,7 @@ export class DurabilityFilter implements RecordWriter {
     return true;
   }
 
-  /** MOVE and COPY to another database: the value of the destination must be looked up and recorded there. */
+  /** Works like `replaces` for MOVE and COPY to another database. The value of the destination must be looked up and recorded there. */
   private replacesMove(arg: number, args: Args, ks: Keyspace, db: number, target: number): boolean {
     const isNone = (where: number, i: number): boolean =>
       this.ctx.rules!.isNone(where, args.buf, args.starts[i], args.ends[i]);
@@ -150,8 +150,8 @@ export class DurabilityFilter implements RecordWriter {
   }
 
   /**
-   * SWAPDB has exchanged two databases whose rules differ, so the journal lacks some of their keys and has others that it must not have.
-   * Both are recorded anew.
+   * Records two databases anew after SWAPDB has exchanged them. Their rules differ, so the journal lacks some of their keys and has others that it
+   * must not have.
    */
   recordDatabases(ctx: CommandContext, ks: Keyspace, a: number, b: number): void {
     for (const db of [a, b]) {

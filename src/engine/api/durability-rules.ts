@@ -13,6 +13,7 @@ interface Rule {
   policy: Policy;
 }
 
+/** The parsed setting durability-rule, which gives each key its sync policy. */
 export class DurabilityRules {
   /** Some rule has the policy `none`. */
   readonly hasNone: boolean;
@@ -24,7 +25,7 @@ export class DurabilityRules {
   readonly hasDatabases: boolean;
   private readonly rules: Rule[] = [];
 
-  /** `text`: the setting, patterns and policies alternating. */
+  /** `text` is the setting, in which patterns and policies alternate. */
   constructor(text: string) {
     const words = text === '' ? [] : text.split(' ');
     for (let i = 0; i + 1 < words.length; i += 2) {
@@ -36,9 +37,9 @@ export class DurabilityRules {
     this.hasDatabases = this.rules.some(({ keys }) => keys.db >= 0);
   }
 
-  /** The policy of key buf[start, end) in database `db`. `usual`: the policy of its shard. */
+  /** Returns the policy of key buf[start, end) in database `db`. `usual` is the policy of its shard. */
   policyOf(db: number, buf: Uint8Array, start: number, end: number, usual: Policy): Policy {
-    // a marker must be in the journal if any key of its slot is
+    // A marker must be in the journal if any key of its slot is.
     if (this.hasNone && isMarkerKey(buf, start, end)) return usual;
     for (const { keys, policy } of this.rules) {
       if (!keys.matches(db, buf, start, end)) continue;
@@ -48,12 +49,12 @@ export class DurabilityRules {
     return usual;
   }
 
-  /** Can a key be journalled in one of these databases and not in the other? */
+  /** Returns true if a key can be journalled in one of these databases and not in the other. */
   separates(a: number, b: number): boolean {
     return a !== b && this.hasNone && this.rules.some(({ keys }) => keys.db === a || keys.db === b);
   }
 
-  /** Is the policy of this key `none`? Such keys are not journalled. */
+  /** Returns true if the policy of this key is `none`. Such keys are not journalled. */
   isNone(db: number, buf: Uint8Array, start: number, end: number): boolean {
     return this.hasNone && this.policyOf(db, buf, start, end, POLICY.no) === POLICY.none;
   }

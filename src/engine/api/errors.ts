@@ -26,24 +26,24 @@ export const ERR = {
   NOT_POSITIVE: 'ERR value is out of range, must be positive',
 } as const;
 
-/** `commandName` in lower case. */
+/** Returns the error for an invalid expiry time. `commandName` must be in lower case. */
 export function invalidExpireTime(commandName: string): string {
   return `ERR invalid expire time in '${commandName}' command`;
 }
 
-/** The error reply for an exception in the command `name`, which has changed no data. */
+/** Returns the error reply for an exception in the command `name`, which has changed no data. */
 export function exceptionError(name: string, error: unknown): string {
   if (error instanceof ArgumentTooLongError) return `ERR ${error.message}`;
   return `ERR internal error in ${name}: ${error instanceof Error ? error.message : String(error)}`;
 }
 
-/** The arity of the subcommand allows these arguments, but its handler does not. */
+/** Returns the error for arguments that the arity of the subcommand allows, but its handler does not. */
 export function wrongFormError(args: Args, container: string): string {
   const name = args.textPrefix(1, 128).replace(/[\r\n]/g, ' ');
   return `ERR unknown subcommand or wrong number of arguments for '${name}'. Try ${container} HELP.`;
 }
 
-/** For other clients while a slow script runs. `kind`: a value of RUNS. */
+/** Returns the error that other clients get while a slow script runs. `kind` is a value of RUNS. */
 export function busyError(kind: number): string {
   const verb = kind === RUNS.function ? 'FUNCTION' : 'SCRIPT';
   return `BUSY Redis is busy running a script. You can only call ${verb} KILL or SHUTDOWN NOSAVE.`;

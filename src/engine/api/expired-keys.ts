@@ -8,20 +8,20 @@ import { PROCESS, STATE, WAIT_BITS } from '../../storage/shard/shared-memory.ts'
 import { COUNTER } from '../stats/server-counters.ts';
 import type { CommandContext } from './command-context.ts';
 
-/** Keys do not expire now, or their master removes them. */
+/** The states in which keys do not expire, or in which their master removes them. */
 const KEEPING_BITS = WAIT_BITS | STATE.replica;
 /** Fields that one call removes. */
 const expiredFields: number[] = [];
 
 /**
- * Removes the expired entry `h`. False: it stays for now, because a command that only reads may not wait for a full journal or for the end
+ * Removes the expired entry `h`. Returns false if it stays for now, because a command that only reads may not wait for a full journal or for the end
  * of CLIENT PAUSE. The caller treats it as absent in both cases.
  */
 export function removeExpiredKey(ctx: CommandContext, ks: Keyspace, db: number, h: number): boolean {
   if (!ctx.writes && ctx.process !== null && (ctx.process[PROCESS.state] & KEEPING_BITS) !== 0) return false;
   if (!ctx.leads(ks.shard)) return false;
   if (!ctx.writes && ctx.isHidden(ks, h)) return false;
-  // commands that write have waited for the journal at the gate, and need the key removed
+  // Commands that write have waited for the journal at the gate, and need the key removed.
   if (!ctx.writes && ctx.records.isBehind(ks.shard, ctx.monotonicMs)) return false;
   ks.key(h);
   const record = ctx.recordOnEntry(ks, db, h, 2);
@@ -38,7 +38,7 @@ export function removeExpiredKey(ctx: CommandContext, ks: Keyspace, db: number, 
 
 /**
  * Removes up to `max` expired fields from the hash whose field expires first in this database, and the hash if no field is left. Returns
- * the number of removed fields. 0: they stay for now, because the journal is full and the running command only reads.
+ * the number of removed fields, or 0 if they stay for now, because the journal is full and the running command only reads.
  */
 export function removeExpiredFields(ctx: CommandContext, ks: Keyspace, db: number, max: number): number {
   if (!ctx.writes && ctx.records.isBehind(ks.shard, ctx.monotonicMs)) return 0;

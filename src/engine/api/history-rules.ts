@@ -10,7 +10,7 @@ interface Rule {
   readonly text: string;
   readonly keys: KeyMatcher;
   readonly keepMs: number;
-  /** Unix ms when CONFIG SET added it; 0: the server started with it. */
+  /** The unix ms when CONFIG SET added it, or 0 if the server started with it. */
   readonly sinceMs: number;
 }
 
@@ -27,7 +27,7 @@ export function setHistoryRules(process: Int32Array, setting: string, nowMs: num
 export class HistoryRules {
   readonly rules: readonly Rule[];
 
-  /** `text`: pattern, duration and start of each rule. */
+  /** `text` has the pattern, duration and start time of each rule. */
   constructor(text: string) {
     this.rules = Array.from(text.matchAll(/([^ ]+) ([^ ]+) (\d+)/g), ([, pattern, duration, since]) => ({
       text: `${pattern} ${duration}`,
@@ -37,7 +37,7 @@ export class HistoryRules {
     }));
   }
 
-  /** How long earlier values of the key buf[start, end) are kept; 0: it has no history. */
+  /** Returns for how many ms earlier values of the key buf[start, end) are kept, or 0 if it has no history. */
   keepMs(db: number, buf: Buffer, start: number, end: number): number {
     let longest = 0;
     for (const { keys, keepMs } of this.rules)

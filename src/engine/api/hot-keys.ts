@@ -16,17 +16,17 @@ import { CONTROL, type HotKeysMemory, TOTALS } from '../stats/hot-keys-memory.ts
 import type { Command } from './command.ts';
 import { keyPositions } from './command-keys.ts';
 
-/** States. */
+/** The states of the tracking. */
 const NONE = 0;
 const TRACKING = 1;
 const STOPPED = 2;
 
 const SAMPLED = 2;
 
-/** Of this many calls of a quick command, one is timed (src/engine/dispatch/command-timing.ts). */
+/** One in this many calls of a quick command is timed (src/engine/dispatch/command-timing.ts). */
 export const SAMPLE_EVERY = 256;
 
-/** The size of a command in RESP. */
+/** Returns the size of a command in RESP, in bytes. */
 export function requestBytes({ count, starts, ends }: Args): number {
   let bytes = integerBytes(count) + 3;
   for (let i = 0; i < count; i++) bytes += ends[i] - starts[i] + integerBytes(ends[i] - starts[i]) + 5;
@@ -36,23 +36,23 @@ export function requestBytes({ count, starts, ends }: Args): number {
 export interface HotKeysOptions {
   byTime: boolean;
   byTraffic: boolean;
-  /** Keys to show. */
+  /** The number of keys to show. */
   count: number;
-  /** Of this number of commands, one is tracked. */
+  /** One in this many commands is tracked. */
   ratio: number;
-  /** Infinity: until HOTKEYS STOP. */
+  /** How long to track. Infinity means until HOTKEYS STOP. */
   durationMs: number;
 }
 
 export interface HotKeysReport extends Pick<HotKeysOptions, 'byTime' | 'byTraffic' | 'ratio'> {
   isTracking: boolean;
-  /** Monotonic ms. */
+  /** The start of the tracking, in monotonic ms. */
   beganMs: number;
   durationMs: number;
   /** Microseconds of CPU time of the process. */
   user: number;
   system: number;
-  /** Of all commands with keys. */
+  /** The total time of all commands with keys. */
   micros: number;
   netBytes: number;
   sampledNetBytes: number;
@@ -60,10 +60,11 @@ export interface HotKeysReport extends Pick<HotKeysOptions, 'byTime' | 'byTraffi
   busiest: HotKey[];
 }
 
+/** One worker's access to the HOTKEYS tracking, whose state and table are in shared memory. */
 export class HotKeys {
-  /** Do connections of this thread report their commands? */
+  /** True if connections of this thread report their commands. */
   isActive = false;
-  /** Does it get the timed commands instead? */
+  /** True if it gets the timed commands instead. */
   takesSamples = false;
   private readonly control: Float64Array;
   private readonly totals: Float64Array;
@@ -92,7 +93,7 @@ export class HotKeys {
     this.nowMs = nowMs;
   }
 
-  /** Runs after each change of the settings. */
+  /** Reads the shared state again. It runs after each change of the settings. */
   refresh(): void {
     const isTracking = this.control[CONTROL.state] === TRACKING;
     this.takesSamples = isTracking && this.control[CONTROL.ratio] >= SAMPLE_EVERY;
@@ -120,7 +121,7 @@ export class HotKeys {
     this.enter(TRACKING);
   }
 
-  /** Call only while it is tracking. */
+  /** Stops the tracking. Call it only while it is tracking. */
   stop(): void {
     const { control } = this;
     const cpu = this.cpuTime();
@@ -134,7 +135,7 @@ export class HotKeys {
     this.enter(NONE);
   }
 
-  /** Null: nothing has been tracked. */
+  /** Returns the results, or null if nothing has been tracked. */
   report(): HotKeysReport | null {
     const { control, table } = this;
     const { isTracking } = this;
@@ -153,18 +154,18 @@ export class HotKeys {
     };
   }
 
-  /** A command begins. `bytes`: the size of its request. */
+  /** Notes that a command begins, whose request has `requestBytes` bytes. */
   begin(requestBytes: number): void {
     this.requestBytes = requestBytes;
     this.beganAt = performance.now();
   }
 
-  /** As `begin`, for a command whose request is no longer at hand. */
+  /** Works like `begin` for a command whose request is no longer at hand. */
   beginWaited(args: Args): void {
     this.begin(requestBytes(args));
   }
 
-  /** The command that began last has ended. */
+  /** Counts the command that began last, which has now ended. */
   end(command: Command | null, args: Args, replyBytes: number): void {
     if (command !== null)
       this.add(command, args, (performance.now() - this.beganAt) * 1000, this.requestBytes + replyBytes, 1);
@@ -205,7 +206,7 @@ export class HotKeys {
     return sum;
   }
 
-  /** Since the begin. */
+  /** Returns the CPU time of the process since the tracking began, in microseconds. */
   private cpuTime(): { user: number; system: number } {
     const cpu = process.cpuUsage();
     return { user: cpu.user - this.control[CONTROL.user], system: cpu.system - this.control[CONTROL.system] };

@@ -13,7 +13,7 @@ const LOG_PAUSE_MS = 60_000;
 
 let quietUntilMs = 0;
 
-/** Is this "command" a line of an HTTP request? */
+/** Returns true if this "command" is a line of an HTTP request. */
 export function isHttpRequest(args: Args): boolean {
   return HTTP_WORDS.some((word) => args.equalsIgnoreCase(0, word));
 }

@@ -8,12 +8,12 @@ import { ERR } from './errors.ts';
 const INT32_MIN = -2147483648;
 const INT32_MAX = 2147483647;
 
-/** A 32-bit integer. Without `errorText`, the error tells whether the form or the range is wrong. */
+/** Parses a 32-bit integer. Without `errorText`, the error tells whether the form or the range is wrong. */
 export function int32Argument(args: Args, index: number, reply: ReplyWriter, errorText: string | null = null): number {
   return rangeArgument(args, index, INT32_MIN, INT32_MAX, reply, errorText);
 }
 
-/** An integer from `min` to `max`, both within ±2^53. */
+/** Parses an integer from `min` to `max`, both within ±2^53. */
 export function rangeArgument(
   args: Args,
   index: number,
@@ -30,7 +30,7 @@ export function rangeArgument(
   return Number.NaN;
 }
 
-/** A 64-bit integer. Beyond ±2^53 it is rounded, which does not matter for indexes: they are out of range anyway. */
+/** Parses a 64-bit integer. Beyond ±2^53 it is rounded, which does not matter for indexes: they are out of range anyway. */
 export function longArgument(
   args: Args,
   index: number,
@@ -42,7 +42,7 @@ export function longArgument(
   return value;
 }
 
-/** The index of a database. */
+/** Parses the index of a database, which must be below `databases`. */
 export function databaseArgument(args: Args, index: number, databases: number, reply: ReplyWriter): number {
   const db = int32Argument(args, index, reply);
   if (Number.isNaN(db)) return db;
@@ -52,8 +52,8 @@ export function databaseArgument(args: Args, index: number, databases: number, r
 }
 
 /**
- * Is the argument the expiry time of a record, and too large for 64 bits? Earlier versions rounded times near 2^63 up when they recorded
- * SET and RESTORE. Their files must still load, so the caller takes MAX_EXPIRY_MS for it.
+ * Returns true if the argument is the expiry time of a record, and too large for 64 bits. Earlier versions rounded times near 2^63 up when they
+ * recorded SET and RESTORE. Their files must still load, so the caller takes MAX_EXPIRY_MS for it.
  */
 export function isRoundedExpiry(ctx: CommandContext, args: Args, index: number): boolean {
   if (!ctx.isRecord || args.length(index) !== 19) return false;

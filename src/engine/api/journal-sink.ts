@@ -11,6 +11,7 @@ import { DurabilityFilter } from './durability-filter.ts';
 import { RecordSink, type RecordWriter, writeCommand } from './record-sink.ts';
 import { FanOut } from './records.ts';
 
+/** The sink that appends records to the journals, except those of keys whose durability rule is `none`. */
 export class JournalSink extends RecordSink {
   private readonly journals: readonly Journal[];
   /** Journals that have records of this operation; the first `openCount`. */
@@ -112,7 +113,7 @@ export class JournalSink extends RecordSink {
     return !journal.enabled || journal.reserve(this.stagedBytes(journal) + bytes, isEstimate);
   }
 
-  /** Unpublished bytes of this operation, which Journal.reserve does not count. */
+  /** Returns the unpublished bytes of this operation, which Journal.reserve does not count. */
   private stagedBytes(journal: Journal): number {
     for (let i = 0; i < this.openCount; i++) if (this.open[i] === journal) return journal.end() - journal.head();
     return 0;

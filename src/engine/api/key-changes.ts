@@ -11,15 +11,16 @@ import { POLICY } from '../../storage/journal/journal-memory.ts';
 export const MAX_NAMED_KEYS = 1024;
 const ALL_KEYS = MAX_NAMED_KEYS + 1;
 
+/** The hashes of the keys that the running operation has changed, by shard. */
 export class KeyChanges {
   /** Some policy can hold replies. If it is false by mistake, replies only wait longer. */
   isOn = false;
-  /** Changes with each call of `addKey` and `addAll`. */
+  /** A counter that changes with each call of `addKey` and `addAll`. */
   additions = 0;
   /** A shard of the last publication, and the position behind its records there. */
   lastShard = 0;
   lastEnd = 0;
-  /** By shard: the hashes of the keys, and their number or ALL_KEYS. */
+  /** The hashes of each shard's keys, and their number or ALL_KEYS. */
   private readonly hashes: (Int32Array | null)[];
   private readonly counts: Int32Array;
   /** Shards whose count is not 0; the first `shardCount`. */
@@ -51,7 +52,7 @@ export class KeyChanges {
     this.additions = (this.additions + 1) | 0;
   }
 
-  /** As publishTransaction, and enters the keys. `isRuled`: a durability rule can hold replies in shards of every policy. */
+  /** Calls publishTransaction and enters the keys. `isRuled` means that a durability rule can hold replies in shards of every policy. */
   publish(journals: readonly Journal[], count: number, isRuled: boolean): void {
     const { starts } = this;
     for (let i = 0; i < count; i++) starts[i] = journals[i].latchedHead();
@@ -70,7 +71,7 @@ export class KeyChanges {
     else for (let i = 0; i < count; i++) changes.setKey(this.hashes[shard]![i]);
   }
 
-  /** The operation has ended. */
+  /** Forgets the keys when the operation has ended. */
   clear(): void {
     while (this.shardCount > 0) this.counts[this.shards[--this.shardCount]] = 0;
   }

@@ -32,7 +32,7 @@ const FIELDS = 3;
 /** Histories begin anew when the clock is set back by more. A smaller step blurs their times, as a failover between two clocks does. */
 export const MAX_HISTORY_BLUR_MS = 5000;
 
-/** `value` is latin1. */
+/** What a key was before a change. `value` is latin1. */
 export interface OldValue {
   readonly type: string;
   readonly value: string;
@@ -44,7 +44,7 @@ export const NOT_KEPT: OldValue = { type: 'unknown', value: '', expires: NO_EXPI
 export interface HistoryEntry {
   readonly ks: Keyspace;
   readonly db: number;
-  /** Of the stream. */
+  /** The key of the stream. */
   readonly name: Buffer;
   readonly keepMs: number;
   readonly old: OldValue;
@@ -52,10 +52,10 @@ export interface HistoryEntry {
 
 const id = new StreamId();
 const otherId = new StreamId();
-/** Not those of rdb-payload.ts: a key can expire in a command that is using a payload. */
+/** The histories have their own writers, not those of rdb-payload.ts: a key can expire in a command that is using a payload. */
 const writers = new WeakMap<Keyspace, RdbValueWriter>();
 
-/** The value of entry `h` (0: none). Changes no register of the keyspace. */
+/** Returns the value of entry `h`, or NO_KEY if `h` is 0. Changes no register of the keyspace. */
 export function oldValueOf(ks: Keyspace, h: number): OldValue {
   if (h === 0) return NO_KEY;
   if (!writers.has(ks)) writers.set(ks, new RdbValueWriter(new LiveView(ks.arena), new RdbWriter()));
@@ -79,7 +79,7 @@ function payload(ks: Keyspace, writer: RdbValueWriter): Buffer | null {
   return out.buf.subarray(0, out.pos);
 }
 
-/** The fields of the entry, if shard and journal have room for them. */
+/** Returns the fields of the entry, or null if the shard or the journal has no space for them. */
 function fieldsOf(ctx: CommandContext, { ks, name }: HistoryEntry, root: number, old: OldValue): Args | null {
   const fields = Args.of('type', old.type, 'value', old.value, 'expires', String(old.expires));
   const bytes = ks.values.streams.growthBytes(root, FIELDS, fields.buf.length) + 2 * name.length + SLACK_BYTES;
@@ -112,7 +112,7 @@ export function addToHistory(ctx: CommandContext, entry: HistoryEntry): void {
   ctx.signalKeyEvent(ks, db, name, 0, name.length, STREAM_EVENT.xadd);
 }
 
-/** Was the history in entry `h` written before the shard's time was set back, at a time that has not come again yet? */
+/** Returns true if the history in entry `h` was written before the shard's time was set back, at a time that has not come again yet. */
 function isOutdated(ctx: CommandContext, ks: Keyspace, h: number): boolean {
   const f64 = ctx.headerTimes[ks.shard];
   if (f64[SHARD_F64.setBackToMs] === 0) return false;
@@ -128,7 +128,7 @@ function removeHistory(ctx: CommandContext, { ks, db, name }: HistoryEntry, h: n
   ks.remove(db, h);
 }
 
-/** False: a client has used up the ids. */
+/** Sets `id` for the next entry. Returns false if a client has used up the ids. */
 function chooseId(ks: Keyspace, root: number, nowMs: number): boolean {
   id.setMs(nowMs);
   if (root === 0) return true;
@@ -150,7 +150,7 @@ function record(ctx: CommandContext, { ks, db, name }: HistoryEntry, h: number, 
   expire.argNumber(ks.expiryOf(h));
 }
 
-/** What a key was at the end of millisecond `atMs`. Null: it has not changed since. */
+/** Returns what a key was at the end of millisecond `atMs`, or null if it has not changed since. */
 export function valueInHistory(
   ctx: CommandContext,
   ks: Keyspace,

@@ -11,13 +11,14 @@ import type { CommandContext } from './command-context.ts';
 import { HistoryRules } from './history-rules.ts';
 import { addToHistory, type HistoryEntry, oldValueOf } from './key-history.ts';
 
+/** Marks changed keys in the version tables of their shards, and collects their history entries until the command ends. */
 export class KeyVersions {
   readonly shards: readonly ShardVersions[];
   private readonly ctx: CommandContext;
   private readonly process: Int32Array;
   private knownRules: HistoryRules | null = null;
   private rulesVersion = 0;
-  /** By database and name: what `storeHistory` adds. */
+  /** The entries that `storeHistory` will add, by database and name. */
   private readonly pending = new Map<string, HistoryEntry>();
 
   constructor(ctx: CommandContext, shards: readonly ShardVersions[], process: Int32Array) {
@@ -26,12 +27,12 @@ export class KeyVersions {
     this.process = process;
   }
 
-  /** From now on every command that gets a latch of this operation notes its changes. */
+  /** Switches versioning on: from now on every command that gets a latch of this operation notes its changes. */
   switchOn(): void {
     if (this.process[PROCESS.versioning] === 0) Atomics.store(this.process, PROCESS.versioning, 1);
   }
 
-  /** Null: there are none. */
+  /** The history rules, or null if there are none. */
   get rules(): HistoryRules | null {
     const version = this.process[HISTORY_RULES.version];
     if (version !== this.rulesVersion) {
@@ -41,18 +42,18 @@ export class KeyVersions {
     return this.knownRules;
   }
 
-  /** Records of a journal, a master or a leader bring their histories with them. */
+  /** True if changes add to histories here. Records of a journal, a master or a leader bring their histories with them. */
   get writesHistory(): boolean {
     return this.rules !== null && !this.ctx.isRecord;
   }
 
-  /** Is the key a history, or does it have one? */
+  /** Returns true if the key is a history or has one. */
   belongsToHistory(db: number, buf: Buffer, start: number, end: number): boolean {
     const { rules } = this;
     return rules !== null && (isHistoryKey(buf, start, end) || rules.keepMs(db, buf, start, end) > 0);
   }
 
-  /** Before entry `h` expires or changes without a command. */
+  /** Notes that entry `h` is about to expire or to change without a command. */
   noteEntry(ks: Keyspace, db: number, h: number): void {
     if (this.process[PROCESS.versioning] === 0) return;
     this.shards[ks.shard].noteKey(ks.hashOf(h));
@@ -61,7 +62,7 @@ export class KeyVersions {
     this.keep(this.entryFor(ks, db, ks.hashOf(h), ks.kBuf, ks.kStart, ks.kEnd));
   }
 
-  /** With `writesHistory`: the entry that the history of a key gets if the key changes now. Null: it has no history. */
+  /** Returns the entry that a key's history gets if the key changes now, or null if it has no history. `writesHistory` must be true. */
   entryFor(ks: Keyspace, db: number, hash: number, buf: Buffer, start: number, end: number): HistoryEntry | null {
     const keepMs = this.rules!.keepMs(db, buf, start, end);
     if (keepMs === 0) return null;
@@ -74,7 +75,7 @@ export class KeyVersions {
     };
   }
 
-  /** The entry is added when the command has ended, because a handler may be using the stream. */
+  /** Keeps an entry for later. It is added when the command has ended, because a handler may be using the stream. */
   keep(entry: HistoryEntry | null): void {
     if (entry === null) return;
     const place = `${entry.db} ${entry.name.toString('latin1')}`;

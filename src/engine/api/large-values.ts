@@ -16,7 +16,7 @@ import type { Args } from '../../resp/args.ts';
 import { bulkBytes, type ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 
-/** Private blocks of one command, and the argument in each. Handle 0: it has become a value of a key. */
+/** Private blocks of one command, and the argument in each. A handle is 0 once its block has become a value of a key. */
 export interface PrivateBlocks {
   readonly arenas: Arena[];
   readonly args: number[];
@@ -24,6 +24,7 @@ export interface PrivateBlocks {
   bytes: number;
 }
 
+/** Keeps the pinned and the private blocks of the running command, so that long values are copied outside the latches. */
 export class LargeValues {
   /** The running command has pinned or private blocks. */
   active = false;
@@ -53,7 +54,7 @@ export class LargeValues {
     this.replyBlock(ks.arena, ks.largeBlock(h), ks.vBuf, start, end, reply);
   }
 
-  /** The same for source[start, end) in the long block `handle`. */
+  /** Works like `reply` for source[start, end) in the long block `handle`. */
   replyBlock(arena: Arena, handle: number, source: Buffer, start: number, end: number, reply: ReplyWriter): void {
     const bytes = this.pinnedBytes + end - start;
     if (reply.isCut || reply.pos + bytes > reply.max) return reply.cut(bytes);
@@ -74,7 +75,7 @@ export class LargeValues {
     return this.outCount;
   }
 
-  /** By how many bytes the end of the reply will move when the values are inserted. */
+  /** The number of bytes by which the end of the reply will move when the values are inserted. */
   get insertedBytes(): number {
     let bytes = 0;
     for (let i = 0; i < this.outCount; i++) bytes += bulkBytes(this.outEnds[i] - this.outStarts[i]);
@@ -93,7 +94,7 @@ export class LargeValues {
 
   // ---- writing
 
-  /** Under the latch of the shard: allocates a private block for argument `arg`. False: the shard is full. */
+  /** Allocates a private block for argument `arg`, under the latch of the shard. Returns false if the shard is full. */
   prepare(arena: Arena, args: Args, arg: number): boolean {
     const bytes = args.length(arg);
     const handle = arena.allocatePrivate(bytes);
@@ -107,7 +108,7 @@ export class LargeValues {
     return true;
   }
 
-  /** Without latches: copies the arguments into their private blocks. */
+  /** Copies the arguments into their private blocks. It runs without latches. */
   fill(args: Args): void {
     if (this.privates === null) return;
     const { arenas, handles, args: indices } = this.privates;
@@ -117,19 +118,19 @@ export class LargeValues {
     }
   }
 
-  /** The private block with the bytes of argument `arg`, or 0. */
+  /** Returns the private block with the bytes of argument `arg`, or 0. */
   privateOf(arg: number): number {
     if (this.privates === null) return 0;
     const i = this.privates.args.indexOf(arg);
     return i < 0 ? 0 : this.privates.handles[i];
   }
 
-  /** The private block of argument `arg` is now the value of a key. */
+  /** Notes that the private block of argument `arg` is now the value of a key. */
   linked(arg: number): void {
     this.privates!.handles[this.privates!.args.indexOf(arg)] = 0;
   }
 
-  /** The command has to wait: its private blocks are kept with it. */
+  /** Detaches and returns the private blocks of a command that has to wait, so that they can be kept with it. */
   leave(): PrivateBlocks | null {
     const { privates } = this;
     this.privates = null;
@@ -137,7 +138,7 @@ export class LargeValues {
     return privates;
   }
 
-  /** The command runs at last, with the private blocks that `leave` returned. */
+  /** Takes back the private blocks that `leave` returned, when the command is tried again. */
   use(privates: PrivateBlocks | null): void {
     this.privates = privates;
     this.active = privates !== null;
@@ -153,7 +154,7 @@ export class LargeValues {
   }
 
   /**
-   * After the latches are released: completes the reply and unpins its blocks. The first `kept` values belong to another reply, and stay.
+   * Completes the reply and unpins its blocks, after the latches are released. The first `kept` values belong to another reply, and stay.
    * Throws if there is no memory for the reply.
    */
   finish(reply: ReplyWriter, kept = 0): void {

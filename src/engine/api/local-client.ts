@@ -5,12 +5,12 @@ import type { Session } from './session.ts';
 
 const LOOPBACK = /^(127\.\d+\.\d+\.\d+|\[?::1\]?|\[?::ffff:127\.\d+\.\d+\.\d+\]?):\d+$/;
 
-/** True for the Unix socket and for connections from a loopback address. */
+/** Returns true for the Unix socket and for connections from a loopback address. */
 export function isLocal(session: Pick<Session, 'isUnixSocket' | 'addr'>): boolean {
   return session.isUnixSocket || LOOPBACK.test(session.addr);
 }
 
-/** The error if this client may not use a command with the flag `protected` (DEBUG, MODULE), or null. */
+/** Returns the error if this client may not use a command with the flag `protected` (DEBUG, MODULE), or null. */
 export function protectedRefusal(session: Session, command: Command): string | null {
   const isModule = command.fullName.startsWith('module|');
   const setting = isModule ? 'enable-module-command' : 'enable-debug-command';

@@ -10,15 +10,15 @@ import type { CommandContext } from './command-context.ts';
 import { type NamesOnlyWord, ScanRequest } from './scan-request.ts';
 import { typedRead } from './typed-entry.ts';
 
-/** Most buckets that a call visits for each requested member: it also limits calls on sparse tables. */
+/** The max number of buckets that a call visits for each requested member. It also limits calls on sparse tables. */
 const BUCKETS_PER_MEMBER = 10;
 
-/** Access to the members of one type. A place identifies a member until the command ends. */
+/** Access to the members of one type. A position (`place`) identifies a member until the command ends. */
 export interface MemberWalk {
   readonly type: number;
-  /** The option that leaves out what belongs to the members; absent: nothing does. */
+  /** The option that leaves out what belongs to the members, if the command has one. */
   readonly namesOnlyWord?: NamesOnlyWord;
-  /** Opens the value of `ctx.entry`. True: it is compact. */
+  /** Opens the value of `ctx.entry`. Returns true if it is compact. */
   open(ctx: CommandContext): boolean;
   /** Writes all members that match. Returns the number of elements written. */
   replyAll(pattern: GlobPattern, reply: ReplyWriter, namesOnly: boolean): number;
@@ -29,12 +29,13 @@ export interface MemberWalk {
 }
 
 const request = new ScanRequest(2);
-/** Places of the members that the running call found. */
+/** The positions of the members that the running call found. */
 const places: number[] = [];
 const collect = (place: number): void => {
   places.push(place);
 };
 
+/** Runs SSCAN, HSCAN or ZSCAN key cursor [option …] on the type that `walk` reads, and writes the reply. */
 export function scanMembers(walk: MemberWalk, ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const cursorError = request.parseCursor(args);
   if (cursorError !== null) return reply.error(cursorError);

@@ -5,23 +5,24 @@
 import type { KeyRules } from '../../storage/keyspace/key-accounts.ts';
 import { KeyMatcher } from '../../storage/keyspace/key-matcher.ts';
 
-/** In place of a policy: the one of maxmemory. */
+/** The policy name by which a rule uses the policy of maxmemory. */
 export const GENERAL_POLICY = 'maxmemory-policy';
 
 export interface MemoryRule {
   readonly name: string;
   readonly keys: KeyMatcher;
-  /** 0: no limit, the rule only protects its keys. */
+  /** The limit in bytes. With 0 there is none, and the rule only protects its keys. */
   readonly maxBytes: number;
   /** A value of maxmemory-policy, or GENERAL_POLICY. */
   readonly policy: string;
 }
 
+/** The parsed setting memory-rule. `ruleOf` returns the index of a key's rule, or -1. */
 export class MemoryRules implements KeyRules {
   readonly rules: readonly MemoryRule[];
   readonly hasDatabases: boolean;
 
-  /** `text`: the setting, with pattern, bytes and policy of each rule. */
+  /** `text` is the setting, with pattern, bytes and policy of each rule. */
   constructor(text: string) {
     const words = text === '' ? [] : text.split(' ');
     const rules: MemoryRule[] = [];

@@ -26,7 +26,7 @@ export class ModifiedKeys {
   readonly dbs: number[] = [];
   readonly starts: number[] = [];
   readonly ends: number[] = [];
-  /** What happened to the key; null: a change that has no keyspace event. */
+  /** What happened to the key, or null for a change that has no keyspace event. */
   readonly events: (KeyEvent | null)[] = [];
   /** The keys; valid until `clear`. */
   bytes: Buffer = Buffer.alloc(FIRST_BYTES);
@@ -51,7 +51,7 @@ export class ModifiedKeys {
     return last >= 0 && this.bytes.compare(buf, start, end, this.starts[last], this.ends[last]) === 0;
   }
 
-  /** True if key `i` shares its bytes with the key before it. */
+  /** Returns true if key `i` shares its bytes with the key before it. */
   repeatsKey(i: number): boolean {
     return i > 0 && this.starts[i] < this.ends[i - 1];
   }
@@ -73,24 +73,24 @@ export class ModifiedKeys {
 
 /** Is notified of changes, under the latches of the operation. No method may wait (rule "nothing fails under a latch"). */
 export interface ChangeListeners {
-  /** A database of a held shard is about to be emptied. */
+  /** Reports that a database of a held shard is about to be emptied. */
   flushing(ctx: CommandContext, ks: Keyspace, db: number): void;
-  /** Two databases of a held shard are about to be swapped. `b` may be a hidden one. */
+  /** Reports that two databases of a held shard are about to be swapped. `b` may be a hidden one. */
   swapping(ctx: CommandContext, ks: Keyspace, a: number, b: number): void;
-  /** A command wanted to read key argument `arg`, which does not exist. */
+  /** Reports that a command wanted to read key argument `arg`, which does not exist. */
   missed(ctx: CommandContext, ks: Keyspace, arg: number): void;
-  /** The records of the operation are published, and `ctx.modified` has keys. Keys that are added during the call are handled too. */
+  /** Reports that the records of the operation are published, and `ctx.modified` has keys. Keys that are added during the call are handled too. */
   touched(ctx: CommandContext): void;
 }
 
-/** CommandContext.signalNewKeys. */
+/** Implements CommandContext.signalNewKeys. */
 export function reportNewKeys(ctx: CommandContext, on: boolean): void {
   const onNewKey = (ks: Keyspace, db: number, h: number): void => addNewKey(ctx, ks, db, h);
   for (const ks of ctx.spaces) ks.onNewKey = on ? onNewKey : null;
 }
 
 function addNewKey(ctx: CommandContext, ks: Keyspace, db: number, h: number): void {
-  // keys that are loaded are not new
+  // Keys that are loaded are not new.
   if (db >= ks.databases) return;
   if (ctx.process !== null && (ctx.process[PROCESS.state] & STATE.loading) !== 0) return;
   const { kBuf, kStart, kEnd } = ks;

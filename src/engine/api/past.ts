@@ -15,24 +15,24 @@ export interface PastTable {
 
 /** The methods need the latch of the shard, and may throw PastError. */
 export interface Past {
-  /** Unix ms. */
+  /** The moment that it shows, in unix ms. */
   readonly atMs: number;
-  /** The entry that a key had, or 0. Sets `ctx.ks` to the keyspace of the entry: the shard's, or a private one with a copy. */
+  /** Returns the entry that a key had, or 0. Sets `ctx.ks` to the keyspace of the entry: the shard's, or a private one with a copy. */
   find(ctx: CommandContext, shard: number, db: number, hash: number, key: Buffer): number;
   table(shard: number, db: number): PastTable;
-  /** May the key differ now from what `find` returns? */
+  /** Returns true if the key may differ now from what `find` returns. */
   hasChanged(ctx: CommandContext, shard: number, db: number, hash: number, key: Buffer): boolean;
-  /** Needs no latch. */
+  /** Ends the past. It needs no latch. */
   close(): void;
 }
 
 /** The pasts of one thread's clients. They are opened under all latches. */
 export interface PastOpener {
-  /** Open snapshots of all threads, and the old bytes that they keep. */
+  /** The number of open snapshots of all threads, and the old bytes that they keep. */
   readonly count: number;
   readonly keptBytes: number;
   sweep(): void;
-  /** Null: there is no memory. */
+  /** Opens a snapshot of the present. Returns null if there is no memory. */
   snapshot(ctx: CommandContext, session: Session): Past | null;
   history(ctx: CommandContext, session: Session, atMs: number): Past;
 }

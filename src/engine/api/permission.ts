@@ -1,4 +1,4 @@
-/** May a user run a command with these arguments? */
+/** Decides whether a user may run a command with given arguments. */
 
 import { type Args, MAX_TEXT_BYTES } from '../../resp/args.ts';
 import { CommandCatalog } from '../acl/command-catalog.ts';
@@ -17,18 +17,20 @@ export const DENIED = { command: 1, key: 2, channel: 3, unnamedKeys: 4 } as cons
 export const ALLOWED = 0;
 const PER_REASON = 2 ** 32;
 
+/** Returns the DENIED value in a result of `findDenial`, or 0 if everything is allowed. */
 export function deniedPart(denial: number): number {
   return Math.floor(denial / PER_REASON);
 }
 
+/** Returns the index of the refused key or channel argument in a result of `findDenial`. */
 export function deniedArgument(denial: number): number {
   return denial % PER_REASON;
 }
 
-/** By the commands of a table, which copies of it share. */
+/** The catalogs, by the command list of a table, which its copies share. */
 const catalogs = new WeakMap<CommandTable['byId'], CommandCatalog>();
 
-/** The names that ACL rules can use. */
+/** Returns the names that ACL rules can use. */
 export function aclCatalog({ byId }: CommandTable): CommandCatalog {
   let catalog = catalogs.get(byId);
   if (catalog === undefined) {
@@ -38,7 +40,9 @@ export function aclCatalog({ byId }: CommandTable): CommandCatalog {
   return catalog;
 }
 
-/** If several selectors refuse the command, the result is that of the one which allows most of it, as in Redis. */
+/**
+ * Returns ALLOWED, or what is denied. If several selectors refuse the command, the result is that of the one which allows most of it, as in Redis.
+ */
 export function findDenial(user: User, command: Command, args: Args): number {
   const { selectors } = user;
   let closest = ALLOWED;
@@ -50,18 +54,18 @@ export function findDenial(user: User, command: Command, args: Args): number {
   return closest;
 }
 
-/** True if the user may run the command. Every path on which a command can run asks this function or `findDenial`. */
+/** Returns true if the user may run the command. Every path on which a command can run asks this function or `findDenial`. */
 export function mayRun(user: User, command: Command, args: Args): boolean {
   return user.isUnrestricted || findDenial(user, command, args) === ALLOWED;
 }
 
-/** As `findDenial`, for ACL DRYRUN and redis.acl_check_cmd. As in Redis, they judge only the keys that the arguments name. */
+/** Works like `findDenial` for ACL DRYRUN and redis.acl_check_cmd. As in Redis, they judge only the keys that the arguments name. */
 export function findDryRunDenial(user: User, command: Command, args: Args): number {
   const denial = user.isUnrestricted ? ALLOWED : findDenial(user, command, args);
   return deniedPart(denial) === DENIED.unnamedKeys ? ALLOWED : denial;
 }
 
-/** False: the user can only read. */
+/** Returns true if the user may write some key, and false if it can only read. */
 export function mayWriteSomeKey({ user, server }: Session): boolean {
   const hasWriteCommand = (selector: Selector): boolean =>
     server.commands.byId.some(({ isWrite, id, aclId }) => isWrite && id === aclId && selector.allowsCommand(id));
@@ -70,7 +74,7 @@ export function mayWriteSomeKey({ user, server }: Session): boolean {
 
 function selectorDenial(user: User, selector: Selector, command: Command, args: Args): number {
   if (!allowsCommand(selector, command, args)) return DENIED.command * PER_REASON;
-  // a hidden subcommand (DEBUG OBJECT) has no keys of its own in Redis
+  // A hidden subcommand (DEBUG OBJECT) has no keys of its own in Redis.
   if (!selector.allowsAllKeys && command.spec.keys.length > 0 && command.aclId === command.id) {
     const key = deniedKey(user, selector, command, args);
     if (key > 0) return DENIED.key * PER_REASON + key;
@@ -84,7 +88,7 @@ function selectorDenial(user: User, selector: Selector, command: Command, args: 
 
 function allowsCommand(selector: Selector, command: Command, args: Args): boolean {
   if (selector.allowsCommand(command.aclId)) return true;
-  // AUTH, HELLO, QUIT and RESET
+  // AUTH, HELLO, QUIT and RESET are always allowed.
   if ((command.flagBits & FLAG.no_auth) !== 0) return true;
   const hasOwnRights = command.parent !== null && command.aclId === command.id;
   if (hasOwnRights || args.count < 2 || !selector.hasFirstArgs(command.aclId)) return false;
@@ -95,18 +99,18 @@ function allowsCommand(selector: Selector, command: Command, args: Args): boolea
 function deniedKey(user: User, selector: Selector, command: Command, args: Args): number {
   const { spec, firstKey, onlyKeyUse } = command;
   if (onlyKeyUse >= 0) return isKeyAllowed(user, selector, args, firstKey, onlyKeyUse) ? 0 : firstKey;
-  // the specs of MIGRATE also name arguments that are no keys
+  // The specs of MIGRATE also name arguments that are not keys.
   if (spec.findKeys !== undefined && spec.keys.some(({ flags }) => flags.includes('incomplete')))
     return deniedUnspecified(user, selector, command, args);
   const variable = spec.keyUse?.(args);
   const positions = new Int32Array(args.count);
   let denied = 0;
   for (const own of spec.keys) {
-    // names of shard channels
+    // These arguments are names of shard channels.
     if (own.flags.includes('not_key')) continue;
     const use = keyUseOf(variable ?? own.flags);
     const count = specPositions(own, args, positions, 0);
-    // the command will not run: it replies with the error
+    // The command will not run: it replies with the error.
     if (count === INVALID_KEYS) return 0;
     for (let i = 0; i < count && denied === 0; i++)
       if (!isKeyAllowed(user, selector, args, positions[i], use)) denied = positions[i];
@@ -132,7 +136,7 @@ function deniedChannel(selector: Selector, { spec }: Command, args: Args): numbe
   return 0;
 }
 
-/** Why it is refused. `args`: names the key or channel, too, as ACL DRYRUN does. */
+/** Returns why the command is refused. With `args` the text also names the key or channel, as ACL DRYRUN does. */
 export function denialText(user: User, command: Command, denial: number, args: Args | null): string {
   const part = deniedPart(denial);
   if (part === DENIED.command) return `User ${user.name} has no permissions to run the '${command.shownName}' command`;
@@ -141,7 +145,7 @@ export function denialText(user: User, command: Command, denial: number, args: A
   return `User ${user.name} has no permissions to access the '${args.text(deniedArgument(denial))}' ${what}`;
 }
 
-/** May the client keep all its subscriptions? */
+/** Returns true if the client may keep all its subscriptions. */
 export function mayKeepSubscriptions({ user, subscriptions }: Session): boolean {
   if (user.isUnrestricted || subscriptions === null || subscriptions.total === 0) return true;
   return subscriptions.byTopic.every((names, topic) =>

@@ -15,6 +15,7 @@ export interface LocalSlots {
   hasAllKeys(slot: number): boolean;
 }
 
+/** The hooks by which Raft or cluster mode decide where a command runs and which data this node serves. */
 export abstract class Placement {
   /** The error reply after the verdict REDIRECT. */
   error = '';
@@ -27,7 +28,7 @@ export abstract class Placement {
    */
   abstract arrive(session: Session, command: Command | null, args: Args, bits: number): Verdict;
 
-  /** The client's command has been parked, and is about to arrive again. */
+  /** Notes that the client's command has been parked, and is about to arrive again. */
   repeat(_session: Session): void {}
 
   /** Sees a command of the right form just before it runs, if the state word has gate bits. Returns RUN, ANSWERED or PARKED. */
@@ -52,7 +53,7 @@ export abstract class Placement {
   }
 
   /**
-   * A script begins. `slot` is that of its declared keys, or -1; with `mayCross` it may use other slots too. `latch` adds a shard to the
+   * Notes that a script begins. `slot` is that of its declared keys, or -1; with `mayCross` it may use other slots too. `latch` adds a shard to the
    * script, and returns false if the script starts again.
    */
   beginScript(_slot: number, _mayCross: boolean, _latch: (shard: number) => boolean): void {}

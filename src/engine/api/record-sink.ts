@@ -27,54 +27,55 @@ export interface RecordWriter {
 /** Ignores the arguments of a record. */
 export const NO_WRITER: RecordWriter = { arg() {}, argText() {}, argNumber() {}, argBig() {} };
 
+/** Receives the records of each operation under its latches, and publishes or discards them together. */
 export abstract class RecordSink {
   /** Starts a record on keys of `ks` in database `db`. The caller writes exactly `argc` arguments. */
   abstract start(ctx: CommandContext, ks: Keyspace, db: number, argc: number): RecordWriter;
 
-  /** The operation ends: publishes its records as one transaction. True: the reply must wait for the journals of the operation's shards. */
+  /** Publishes the records as one transaction when the operation ends. Returns true if the reply must wait for the journals of its shards. */
   abstract publish(ctx: CommandContext): boolean;
 
-  /** The operation was undone (a script that starts again): drops its records. */
+  /** Drops the records of an operation that was undone, such as a script that starts again. */
   abstract discard(): void;
 
-  /** Does this sink want records of this shard? If not, none of the methods below that start or take records is called for it. */
+  /** Returns true if this sink wants records of this shard. If not, none of the methods below that start or take records is called for it. */
   wants(_shard: number): boolean {
     return true;
   }
 
-  /** As `start`, for one record that applies to every shard, such as FLUSHALL. The operation holds all latches. */
+  /** Works like `start` for one record that applies to every shard, such as FLUSHALL. The operation holds all latches. */
   startForAll(ctx: CommandContext, db: number, argc: number): RecordWriter {
     return this.wants(0) ? this.start(ctx, ctx.spaces[0], db, argc) : NO_WRITER;
   }
 
-  /** The running command is its own record: it uses one shard, and does the same in every replay. */
+  /** Takes the running command as its own record. It uses one shard, and does the same in every replay. */
   takeCommand(ctx: CommandContext, command: Command): void {
     writeCommand(this.start(ctx, ctx.spaces[ctx.held[0]], ctx.db, ctx.args.count), command, ctx.args);
   }
 
-  /** Before SWAPDB changes anything: does what `swapped` will record for this shard fit? */
+  /** Returns true if what `swapped` will record for this shard fits. It is called before SWAPDB changes anything. */
   hasCapacityForSwap(_ctx: CommandContext, _ks: Keyspace, _a: number, _b: number): boolean {
     return true;
   }
 
-  /** SWAPDB has been recorded, and has exchanged databases `a` and `b` of this shard. A sink that leaves out keys corrects its copy. */
+  /** Is called when SWAPDB is recorded and has exchanged databases `a` and `b` of this shard. A sink that leaves out keys corrects its copy. */
   swapped(_ctx: CommandContext, _ks: Keyspace, _a: number, _b: number): void {}
 
-  /** The running command has ended; the operation may have more. Called only while durability rules exist. */
+  /** Is called when a command has ended, but only while durability rules exist. The operation may have more commands. */
   endCommand(_ctx: CommandContext): void {}
 
-  /** True: the sink is too slow, and commands that write to this shard must wait. Also read without latches. The time is monotonic. */
+  /** Returns true if the sink is too slow, so that writes to this shard must wait. It is also called without latches. The time is monotonic. */
   isBehind(_shard: number, _nowMs: number): boolean {
     return false;
   }
 
-  /** Called without latches before a command waits for `isBehind`: the sink can reduce its backlog on this thread. */
+  /** Lets the sink reduce its backlog on this thread. It is called without latches, before a command waits for `isBehind`. */
   catchUp(_shard: number): void {}
 
-  /** A long record will come later. The sink can get the memory for its bytes [start, end) now. Under the latch. */
+  /** Lets the sink get the memory for bytes [start, end) of a long record that will come later. The latch is held. */
   prepare(_shard: number, _start: number, _end: number): void {}
 
-  /** Before the first change of a command: do records of `bytes` bytes fit? `isEstimate`: the records may become longer. */
+  /** Returns true if records of `bytes` bytes fit. It is called before a command's first change. With `isEstimate` the records may become longer. */
   hasCapacity(_shard: number, _bytes: number, _isEstimate: boolean): boolean {
     return true;
   }

@@ -5,7 +5,7 @@ import type { CommandContext } from './command-context.ts';
 import { NO_WRITER, type RecordSink, type RecordWriter } from './record-sink.ts';
 import type { StreamSink } from './stream-sink.ts';
 
-/** Writes the same record to several places. */
+/** Writes the same record to several writers. */
 export class FanOut implements RecordWriter {
   private readonly writers: RecordWriter[] = [];
 
@@ -48,14 +48,14 @@ export class Records {
   private readonly withStream: readonly RecordSink[];
   private readonly fanOut = new FanOut();
 
-  /** `stream`: gets records only while there are replicas. */
+  /** `stream` gets records only while there are replicas. */
   constructor(sinks: readonly RecordSink[], stream: StreamSink | null = null) {
     this.stream = stream;
     this.sinks = this.withoutStream = sinks;
     this.withStream = stream === null ? sinks : [...sinks, stream];
   }
 
-  /** `isStreaming`: there are replicas. Changes between operations only. */
+  /** Adds or removes the stream as a sink. `isStreaming` is true if there are replicas. Call it only between operations. */
   follow(isStreaming: boolean): void {
     this.sinks = isStreaming ? this.withStream : this.withoutStream;
   }
@@ -65,7 +65,7 @@ export class Records {
     return this.sinks !== this.withoutStream;
   }
 
-  /** Does any sink record changes of this shard? */
+  /** Returns true if some sink records changes of this shard. */
   isWanted(shard: number): boolean {
     for (const sink of this.sinks) if (sink.wants(shard)) return true;
     return false;
@@ -126,7 +126,7 @@ export class Records {
     for (const sink of this.sinks) sink.catchUp(shard);
   }
 
-  /** Includes the stream of a replica: it takes no records, but gets the master's command. */
+  /** Prepares all sinks, including the stream of a replica: that takes no records, but gets the master's command. */
   prepare(shard: number, start: number, end: number): void {
     for (const sink of this.withStream) sink.prepare(shard, start, end);
   }

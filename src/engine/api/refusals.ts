@@ -11,7 +11,10 @@ const COUNTERS: Readonly<Record<RefusalReason, CounterName>> = {
   channel: 'deniedChannels',
 };
 
-/** `object`: the command, key or channel, in latin1. `user`: the name with which the client has tried to authenticate. */
+/**
+ * Counts a refusal and adds it to ACL LOG. `object` is the command, key or channel, in latin1. `user` is the name with which the client has tried to
+ * authenticate.
+ */
 export function noteRefusal(
   session: Session,
   reason: RefusalReason,

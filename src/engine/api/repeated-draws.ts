@@ -16,11 +16,11 @@ const MIN_INT64 = -(2n ** 63n);
 const MAX_PAIRS = 2 ** 62;
 const COUNT_RANGE = `ERR value is out of range, value must between ${MIN_INT64 + 1n} and ${-MIN_INT64 - 1n}`;
 const MAX_BYTES = 128 * 1024 * 1024;
-/** `$0\r\n\r\n` */
+/** The size of an empty element, `$0\r\n\r\n`. */
 const MIN_ELEMENT_BYTES = 6;
 const TOO_LONG = `ERR the reply would be longer than ${MAX_BYTES} bytes`;
 
-/** The count in argument 2, or NaN after an error reply. `pairs`: the option after it that asks for pairs (WITHVALUES, WITHSCORES). */
+/** Returns the count in argument 2, or NaN after an error reply. `pairs` is the option after it that asks for pairs (WITHVALUES, WITHSCORES). */
 export function drawnCount(args: Args, pairs: string, reply: ReplyWriter): number {
   const count = longArgument(args, 2, reply);
   if (Number.isNaN(count)) return count;
@@ -33,7 +33,7 @@ export function drawnCount(args: Args, pairs: string, reply: ReplyWriter): numbe
   return Number.NaN;
 }
 
-/** A random whole number from 0 to n - 1. */
+/** Returns a random whole number from 0 to n - 1. */
 export function randomBelow(ctx: CommandContext, n: number): number {
   return Math.floor((ctx.random32() / 2 ** 32) * n);
 }
@@ -54,7 +54,7 @@ export function drawRepeatedly(reply: ReplyWriter, mark: number, count: number, 
 }
 
 function stop(reply: ReplyWriter, mark: number): void {
-  // beyond the output limit the connection is closed, so the reply does not matter
+  // Beyond the output limit the connection is closed, so the reply does not matter.
   if (reply.pos > reply.max) return;
   refuse(reply, mark);
 }

@@ -3,8 +3,8 @@ import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import type { CommandContext } from './command-context.ts';
 
 /**
- * For commands with `runsOnClientThread`. `hasHashTag`: the pattern has one. Clients send such a command, like a script, to the one node
- * that their map names for the slot.
+ * Returns true if the command, which must have `runsOnClientThread`, reports this shard. `hasHashTag` is true if its pattern has a hash tag. Clients
+ * send such a command, like a script, to the one node that their map names for the slot.
  */
 export function isReported(ctx: CommandContext, shard: number, hasHashTag: boolean): boolean {
   if (!ctx.mayUse(shard)) return false;
@@ -12,7 +12,7 @@ export function isReported(ctx: CommandContext, shard: number, hasHashTag: boole
   return share === null || (hasHashTag || ctx.inScript ? share.hasOwned : share.counts)[shard];
 }
 
-/** The held shards that the command reports. */
+/** Returns the keyspaces of the held shards that the command reports. */
 export function reportedSpaces(ctx: CommandContext, hasHashTag = false): Keyspace[] {
   const spaces: Keyspace[] = [];
   for (let i = 0; i < ctx.heldCount; i++)

@@ -19,15 +19,15 @@ export class ScanRequest {
   cursor = 0;
   count = DEFAULT_COUNT;
   readonly pattern = new GlobPattern();
-  /** Index of the argument with the pattern; 0: none. */
+  /** The index of the argument with the pattern, or 0 if there is none. */
   patternAt = 0;
-  /** Index of the argument with the type's name; 0: none. */
+  /** The index of the argument with the type's name, or 0 if there is none. */
   type = 0;
   /** The reply leaves out values or scores. */
   namesOnly = false;
   private readonly cursorAt: number;
 
-  /** `cursorAt`: index of the cursor. 1: SCAN, which has no key before it and accepts TYPE. */
+  /** `cursorAt` is the index of the cursor. It is 1 for SCAN, which has no key before it and accepts TYPE. */
   constructor(cursorAt: 1 | 2) {
     this.cursorAt = cursorAt;
   }
@@ -39,7 +39,7 @@ export class ScanRequest {
   parseCursor(args: Args): string | null {
     const at = this.cursorAt;
     const cursor = parseInteger(args.buf, args.starts[at], args.ends[at]);
-    // after a key, an empty string is 0, as in C
+    // After a key, an empty string is 0, as in C.
     if (cursor >= 0 || (at === 2 && args.length(at) === 0)) {
       this.cursor = cursor >= 0 ? cursor : 0;
       return null;
@@ -47,12 +47,12 @@ export class ScanRequest {
     const match = args.length(at) > MAX_TEXT_BYTES ? null : FORM.exec(args.text(at));
     const value = match === null ? null : digitsValue(match[2]);
     if (match === null || value === null || value > MAX_CURSOR) return 'ERR invalid cursor';
-    // cursors of members have 32 bits; a number would round a 64-bit value and lose the lowest bits
+    // Cursors of members have 32 bits. A number would round a 64-bit value and lose the lowest bits.
     this.cursor = Number(BigInt.asUintN(at === 1 ? 64 : 32, match[1] === '-' ? -value : value));
     return null;
   }
 
-  /** Returns the error, or null. `allowed`: the word that the command has for `namesOnly`. */
+  /** Parses the options and returns the error, or null. `allowed` is the word that the command has for `namesOnly`. */
   parseOptions(args: Args, allowed: NamesOnlyWord | null = null): string | null {
     this.count = DEFAULT_COUNT;
     this.pattern.isAll = true;

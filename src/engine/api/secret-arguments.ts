@@ -5,7 +5,7 @@ import type { Command } from './command.ts';
 
 const MAX_SETTING_NAME_BYTES = 128;
 
-/** Argument 0, the name, is never secret. */
+/** Returns true if logs must hide argument `arg`. Argument 0, the name, is never secret. */
 export function isSecretArgument(command: Command, args: Args, arg: number): boolean {
   switch (command.fullName) {
     case 'auth':
@@ -22,7 +22,7 @@ export function isSecretArgument(command: Command, args: Args, arg: number): boo
     case 'acl|deluser':
     case 'acl|getuser':
       return arg >= 2;
-    // the command may be AUTH
+    // The command to try may be AUTH.
     case 'acl|dryrun':
       return arg >= 4;
     default:
@@ -30,7 +30,7 @@ export function isSecretArgument(command: Command, args: Args, arg: number): boo
   }
 }
 
-/** Is argument `arg` one of the `count` arguments after the option `word`, which can occur from argument `first` on? */
+/** Returns true if argument `arg` is one of the `count` arguments after the option `word`, which can occur from argument `first` on. */
 function isBehind(args: Args, arg: number, word: string, first: number, count: number): boolean {
   for (let i = Math.max(first, arg - count); i < arg; i++) if (args.equalsIgnoreCase(i, word)) return true;
   return false;

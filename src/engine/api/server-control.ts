@@ -11,26 +11,26 @@ export interface ServerControl {
    * noscript. `onError` runs first if the reply is an error.
    */
   ask(session: Session, request: AcceptorRequest, onError?: () => void): void;
-  /** The error for PING while another thread is stuck, or null. */
+  /** Returns the error for PING while another thread is stuck, or null. */
   stuckError(): string | null;
   setActiveExpire(on: boolean): void;
   /** Lets RESTORE accept payloads with wrong checksums. */
   skipChecksums(on: boolean): void;
-  /** DEBUG SLEEP: blocks this thread, which holds no latch. */
+  /** Blocks this thread, which holds no latch (DEBUG SLEEP). */
   sleepSync(ms: number): void;
-  /** The real path of a directory, relative to `base`; null: it does not exist. */
+  /** Returns the real path of a directory, which is resolved relative to `base`, or null if it does not exist. */
   directory(base: string, path: string): string | null;
-  /** Returns before the line is written. */
+  /** Logs a line, and returns before it is written. */
   log(text: string): void;
-  /** As `log`, which has the level notice. */
+  /** Logs a line at the given level; `log` uses the level notice. */
   logAt(level: LogLevel, text: string): void;
-  /** CONFIG REWRITE: null, or the error. */
+  /** Runs CONFIG REWRITE. Returns the error, or null. */
   rewriteConfig(): string | null;
-  /** ACL LOAD and SAVE: null, or the error. */
+  /** These two run ACL LOAD and ACL SAVE. They return the error, or null. */
   loadUsers(): string | null;
   saveUsers(): string | null;
-  /** Applies settings that CONFIG SET has changed. Null, or why that failed. */
+  /** Applies settings that CONFIG SET has changed. Returns the error, or null. */
   settingsChanged(names: readonly string[]): string | null;
-  /** DEBUG SEGFAULT and similar commands: ends the process. */
+  /** Ends the process, for DEBUG SEGFAULT and similar commands. */
   crash(kind: 'segfault' | 'panic' | 'restart' | 'oom'): void;
 }

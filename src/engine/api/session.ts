@@ -1,5 +1,5 @@
 /**
- * A client as commands see it: its state, and by `server` the thread and the server.
+ * A client as commands see it: its state, and through `server` the thread and the server.
  * It has no socket. The connection (src/server) sets `peer`, through which the session can act on it.
  */
 
@@ -47,12 +47,12 @@ export interface ServerContext extends InfoSource {
   readonly latencyEvents: LatencyEvents;
   readonly shardLoads: ShardLoads;
   readonly slotLoads: SlotLoads;
-  /** By shard, for steps of `cleanup`. */
+  /** The latch of each shard, for the steps of `cleanup`. */
   readonly latches: readonly Latch[];
   readonly slowLog: SlowLog;
   readonly sizeLogs: SizeLogs;
   readonly hotKeys: HotKeys;
-  /** By shard. Without a latch, only counts and sizes may be read. */
+  /** The keyspace of each shard. Without a latch, only counts and sizes may be read. */
   readonly spaces: readonly Keyspace[];
   readonly journals: readonly Journal[];
   readonly scripting: ScriptRuntime;
@@ -71,7 +71,7 @@ export interface ServerContext extends InfoSource {
   propagate(session: Session, name: string, args: Args, first: number): void;
   /** Number of this thread. */
   readonly thread: number;
-  /** Monotonic clock, ms. */
+  /** Returns the time of the monotonic clock, in ms. */
   uptimeMs(): number;
   /** Wakes a worker, so that it closes the clients that CLIENT KILL has marked. */
   wakeWorker(worker: number): void;
@@ -81,16 +81,16 @@ export interface ServerContext extends InfoSource {
 export interface Peer extends PushPeer {
   /** Sends the reply of a parked command and reads the next commands. */
   complete(replyBytes: Buffer): void;
-  /** The parked command is blocked (BLPOP): the connection must notice if the client disconnects. */
+  /** Reports that the parked command is blocked (BLPOP), so the connection must notice if the client disconnects. */
   waits(): void;
   close(): void;
   /** Closes the connection when its output has left. */
   endAfterOutput(): void;
   /** Sends replies of another node. Must not be called during a batch. */
   passOn(buf: Buffer, start: number, end: number): void;
-  /** The connection owes less output than before. */
+  /** Reports that the connection owes less output than before. */
   onOutputSent(): void;
-  /** Sends bytes that are no reply, to a replica. True: the buffer may be reused. */
+  /** Sends bytes that are not a reply, to a replica. Returns true if the buffer may be reused. */
   stream(buf: Buffer, start: number, end: number): boolean;
   /** Output that the system has not taken yet. */
   readonly unsentBytes: number;
@@ -100,7 +100,7 @@ export interface Peer extends PushPeer {
   closeOverOutput(): void;
 }
 
-/** As Session.onceNumber: CLIENT ONCE has failed, so the next request is refused. */
+/** The value of Session.onceNumber after CLIENT ONCE has failed. The next request is then refused. */
 export const BAD_ONCE = -1;
 
 const NO_STATES: readonly ClientState[] = [];
@@ -108,6 +108,7 @@ const NO_STATES: readonly ClientState[] = [];
 /** All servers on a thread share its heap, so they share this budget. */
 const clientState = new HeapBudget(HEAP_SHARE.clientState);
 
+/** The state of one client connection. It belongs to the worker that serves the connection. */
 export class Session implements Listener {
   readonly server: ServerContext;
   readonly id: number;
@@ -124,7 +125,7 @@ export class Session implements Listener {
   laddr = '';
   isUnixSocket = false;
   isTls = false;
-  /** The node to whose port the client has connected (cluster-ports). It stays at that node's worker. -1: another port. */
+  /** The node to whose port the client has connected (cluster-ports). It stays at that node's worker. It is -1 for other ports. */
   nodePort = -1;
   createdMs = 0;
   /** Monotonic ms when the batch began (Clock.monotonicMs). */
@@ -136,7 +137,7 @@ export class Session implements Listener {
   noEvict = false;
   noTouch = false;
   closeAfterReply = false;
-  /** Rights that the calls inside its scripts need besides those of `user`. Null: there are no further limits. */
+  /** Rights that the calls inside its scripts need besides those of `user`. It is null if there are no further limits. */
   scriptUser: User | null = null;
   /** The connection carries the stream of changes. It has no output limit of its own, and its commands pass in every state. */
   isReplica = false;
@@ -148,7 +149,7 @@ export class Session implements Listener {
   subscriptions: Subscriptions | null = null;
   isSubscriber = false;
   isMonitor = false;
-  /** CLIENT TRACKING; null: off. */
+  /** The state of CLIENT TRACKING, or null if it is off. */
   tracking: Tracking | null = null;
   /** The running command replies by pushes (SUBSCRIBE), which CLIENT REPLY does not suppress. */
   answersByPush = false;
@@ -172,10 +173,10 @@ export class Session implements Listener {
   watchTicket = 0;
   /** What the watched keys have reserved of `heap`. */
   watchedBytes = 0;
-  /** CLIENT ONCE: the session and the number of the next request. 0: it has none. */
+  /** The session name and the number of the next request, set by CLIENT ONCE. The number is 0 if there is none. */
   onceName = '';
   onceNumber = 0;
-  /** CLIENT SNAPSHOT: what it reads. Null: the present. */
+  /** The past state that the client reads (CLIENT SNAPSHOT), or null if it reads the present. */
   past: Past | null = null;
   /** The heap memory of its subscriptions, prefixes, watched keys and queued commands. */
   readonly heap = new HeapAccount(clientState);
@@ -188,12 +189,12 @@ export class Session implements Listener {
     this.authenticated = server.users.isOpen;
   }
 
-  /** The shards that its node reports. Null: it has connected to no node's port, and sees all. */
+  /** The shards that its node reports, or null if it has not connected to a node's port and so sees all. */
   get share(): NodeShare | null {
     return this.nodePort < 0 ? null : (this.server.topology.read()!.shares[this.nodePort] ?? NO_SHARE);
   }
 
-  /** CLIENT TRACKING: keys that the next command reads must be remembered. */
+  /** True if the keys that the next command reads must be remembered (CLIENT TRACKING). */
   get tracks(): boolean {
     const { tracking } = this;
     if (tracking === null || tracking.broadcast) return false;
@@ -211,7 +212,7 @@ export class Session implements Listener {
     return this.onceNumber !== 0 || this.past !== null;
   }
 
-  /** A command has its reply. CLIENT ONCE outlasts only what leads up to EXEC. */
+  /** Uses up CLIENT ONCE when a command has its reply, unless the command only leads up to EXEC. */
   useUpOnce(command: Command | null): void {
     const duringMulti = command?.spec.duringMulti;
     if (this.multi === null && (duringMulti === undefined || duringMulti === 'ends')) this.onceNumber = 0;
@@ -270,12 +271,12 @@ export class Session implements Listener {
 
   /** See Listener. */
   mayReadKey(key: Buffer): boolean {
-    // A worker whose clients only listen runs no command, which would bring its users up to date.
+    // A worker whose clients only listen runs no command, that would bring its users up to date.
     this.server.users.sync();
     return this.user.isUnrestricted || this.user.mayReadKey(key);
   }
 
-  /** False: MULTI is already open. */
+  /** Opens a transaction. Returns false if MULTI is already open. */
   beginMulti(): boolean {
     if (this.multi !== null) return false;
     this.multi = newTransaction();
@@ -289,7 +290,7 @@ export class Session implements Listener {
     if (multi === null) return;
     this.multi = null;
     this.heap.release(multi.reservedBytes);
-    // EXEC still reads the queue if one of its commands ends the client (CLIENT KILL), so it must not be reused
+    // EXEC still reads the queue if one of its commands ends the client (CLIENT KILL), so the queue must not be reused.
     if (!this.isExecuting) endTransaction(multi);
     this.server.clients.setQueued(this.record, -1, 0);
   }
@@ -300,7 +301,7 @@ export class Session implements Listener {
     return null;
   }
 
-  /** After EXEC has released its latches. Errors are logged, because CONFIG SET has already replied. */
+  /** Applies the deferred settings, after EXEC has released its latches. Errors are logged, because CONFIG SET has already replied. */
   applyDeferredSettings(): void {
     if (this.changedSettings.length === 0) return;
     const { control } = this.server;
@@ -312,14 +313,14 @@ export class Session implements Listener {
     }
   }
 
-  /** The connection ends, or RESET: ends MULTI, watches and blocking. */
+  /** Ends MULTI, watches and blocking, on RESET or when the connection ends. */
   leave(): void {
     this.endMulti();
     this.server.watches.end(this);
     this.server.blocked.leave(this);
   }
 
-  /** RESET: back to the state of a new connection. */
+  /** Goes back to the state of a new connection (RESET). */
   reset(): void {
     this.closePast();
     this.leave();

@@ -13,6 +13,7 @@ const SETTINGS = {
   reply: { from: 'commandlog-reply-larger-than', max: 'commandlog-large-reply-max-len' },
 } as const;
 
+/** Adds requests and replies that reach their size limits to the two logs. */
 export class SizeLogs {
   readonly requests: SlowLog;
   readonly replies: SlowLog;
@@ -26,7 +27,7 @@ export class SizeLogs {
     this.nowMs = nowMs;
   }
 
-  /** Records a request of `bytes` bytes if it is large. `command` null: unknown, then nothing is recorded. */
+  /** Records a request of `bytes` bytes if it is large. Nothing is recorded for an unknown command (null). */
   noteRequest(command: Command | null, args: Args, bytes: number, client: SlowLogClient): void {
     this.note(this.requests, 'request', command, args, bytes, client);
   }
@@ -49,7 +50,7 @@ export class SizeLogs {
   }
 }
 
-/** The size from which on requests or replies are recorded; Infinity: none is. */
+/** Returns the min size of the requests or replies that are recorded, in bytes, or Infinity if none are. */
 export function loggedFrom(settings: SettingsStore, what: 'request' | 'reply'): number {
   const bytes = settings.number(SETTINGS[what].from);
   return bytes < 0 ? Number.POSITIVE_INFINITY : bytes;

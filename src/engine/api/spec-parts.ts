@@ -9,65 +9,74 @@ import type {
   SessionHandler,
 } from './spec.ts';
 
-/** One key at argument `begin`. */
+/** Describes one key at argument `begin`. */
 export function oneKey(begin: number, ...flags: KeyFlag[]): KeySpec {
   return { flags, begin, find: { kind: 'range', last: 0, step: 1, limit: 0 } };
 }
 
-/** Keys from argument `begin` to the last one. */
+/** Describes keys from argument `begin` to the last one. */
 export function keysFrom(begin: number, ...flags: KeyFlag[]): KeySpec {
   return { flags, begin, find: { kind: 'range', last: -1, step: 1, limit: 0 } };
 }
 
-/** The number of keys at argument `begin`, and the keys behind it. */
+/** Describes a number of keys at argument `begin`, followed by the keys. */
 export function numberedKeys(begin: number, ...flags: KeyFlag[]): KeySpec {
   return { flags, begin, find: { kind: 'keynum', keynumIndex: 0, firstKey: 1, step: 1 } };
 }
 
+/** Describes a key argument for COMMAND DOCS. `keySpecIndex` is the index of its KeySpec. */
 export function keyArgument(name = 'key', keySpecIndex = 0): CommandDocArgument {
   return { name, type: 'key', keySpecIndex };
 }
 
+/** Describes a string argument for COMMAND DOCS. */
 export function text(name: string): CommandDocArgument {
   return { name, type: 'string' };
 }
 
+/** Describes an integer argument for COMMAND DOCS. */
 export function integer(name: string): CommandDocArgument {
   return { name, type: 'integer' };
 }
 
+/** Describes a floating-point argument for COMMAND DOCS. */
 export function double(name: string): CommandDocArgument {
   return { name, type: 'double' };
 }
 
+/** Returns an optional copy of an argument. `since` is the Redis version that added it. */
 export function optional(argument: CommandDocArgument, since?: string): CommandDocArgument {
   return since === undefined ? { ...argument, optional: true } : { ...argument, optional: true, since };
 }
 
-/** An optional word with a value behind it, such as `COUNT count`. */
+/** Describes an optional word followed by a value, such as `COUNT count`. */
 export function option(word: string, value: CommandDocArgument, since?: string): CommandDocArgument {
   return optional({ ...value, token: word }, since);
 }
 
+/** Returns a copy of an argument that may be repeated. */
 export function several(argument: CommandDocArgument): CommandDocArgument {
   return { ...argument, multiple: true };
 }
 
-/** Arguments that belong together. */
+/** Describes arguments that belong together. */
 export function block(name: string, ...parts: CommandDocArgument[]): CommandDocArgument {
   return { name, type: 'block', arguments: parts };
 }
 
+/** Describes a fixed word without a value, such as `NX`. */
 export function token(name: string, since?: string): CommandDocArgument {
   return since === undefined
     ? { name: name.toLowerCase(), type: 'pure-token', token: name }
     : { name: name.toLowerCase(), type: 'pure-token', token: name, since };
 }
 
+/** Describes a fixed word that may be left out, such as `[NX]`. */
 export function optionalToken(name: string, since?: string): CommandDocArgument {
   return optional(token(name, since));
 }
 
+/** Describes a choice of exactly one of these arguments. */
 export function oneOf(name: string, ...choices: CommandDocArgument[]): CommandDocArgument {
   return { name, type: 'oneof', arguments: choices };
 }
@@ -84,7 +93,7 @@ export const NONDETERMINISTIC = ['nondeterministic_output'];
 /** What the table of a family states for each command besides the facts that COMMAND INFO shows. */
 type CommandDetails = Pick<CommandSpec, 'summary' | 'complexity'> & Partial<CommandSpec>;
 
-/** `replacement` in Markdown. */
+/** Returns the fields that mark a command as deprecated. `replacement` is in Markdown. */
 export function deprecated(since: string, replacement: string): Partial<CommandSpec> {
   return { deprecatedSince: since, replacedBy: replacement, docFlags: ['deprecated'] };
 }
@@ -101,7 +110,7 @@ export function commandFamily(group: CommandGroup, ...acl: string[]) {
   ): CommandSpec => ({ name, since, arity, flags, keys, acl, group, ...details });
 }
 
-/** As commandFamily, for commands that take no keys and O(1). Their main facts fit on a line. */
+/** Works like commandFamily for commands that take no keys and O(1). Their main facts fit on a line. */
 export function sessionCommandFamily(group: CommandGroup, ...acl: string[]) {
   const command = commandFamily(group, ...acl);
   return (
@@ -115,7 +124,7 @@ export function sessionCommandFamily(group: CommandGroup, ...acl: string[]) {
   ): CommandSpec => command(name, since, arity, flags, [], { summary, complexity: 'O(1)', session, ...details });
 }
 
-/** A command that does nothing without a subcommand. */
+/** Returns the spec of a command that does nothing without a subcommand. */
 export function container(
   group: CommandGroup,
   name: string,

@@ -55,7 +55,7 @@ export type KeyFlag =
 /** Which arguments are keys: Redis's begin_search (an index, or behind a keyword) and find_keys (range or keynum). */
 export interface KeySpec {
   flags: KeyFlag[];
-  /** Index of the first key argument; the command name is 0. With `keyword`: where the search for it begins. */
+  /** Index of the first key argument; the command name is 0. With `keyword` it is where the search for it begins. */
   begin: number;
   /**
    * The keys follow the first argument that equals this word. A negative `begin` searches backwards, from that many arguments before the
@@ -112,14 +112,14 @@ export interface CommandDocArgument {
   keySpecIndex?: number;
   since?: string;
   deprecatedSince?: string;
-  /** Shown in a syntax line instead of the name. */
+  /** The text that a syntax line shows instead of the name. */
   display?: string;
   arguments?: CommandDocArgument[];
 }
 
 export interface CommandSpec {
   name: string;
-  /** Number of arguments, the name included; negative: at least -arity. */
+  /** The number of arguments, the name included. A negative value means at least -arity. */
   arity: number;
   flags: FlagName[];
   keys: KeySpec[];
@@ -127,7 +127,7 @@ export interface CommandSpec {
   acl: string[];
   since: string;
   group: CommandGroup;
-  /** In our own words, not copied from Redis. */
+  /** A summary in our own words, not copied from Redis. */
   summary: string;
   complexity: string;
   arguments?: CommandDocArgument[];
@@ -138,14 +138,15 @@ export interface CommandSpec {
   replacedBy?: string;
   docFlags?: ('deprecated' | 'syscmd')[];
   reach?: Reach;
-  /** For reach 'chosen': the one shard that this call latches, or a SHARD_CHOICE. Runs before the latches are taken. */
+  /** Returns the one shard that this call latches, or a SHARD_CHOICE, if the reach is 'chosen'. It runs before the latches are taken. */
   shardChoice?: (args: Args, spaces: readonly Keyspace[], db: number, shardOfSlot: Uint8Array) => number;
-  /** For keys with `variable_flags`: the flags that apply with these arguments. */
+  /** Returns the flags that apply with these arguments, for keys with `variable_flags`. */
   keyUse?: (args: Args) => KeyFlag[];
   /** Arguments that are names of channels, or of patterns of channels. The user must be allowed to use them. */
   channels?: 'first' | 'all' | 'patterns';
   /**
-   * The error for users who may not read all keys, if the command reads keys that its arguments do not name (SORT … BY). Null: it does not.
+   * Returns the error for users who may not read all keys, if the command reads keys that its arguments do not name (SORT … BY). Otherwise it returns
+   * null.
    */
   readsUnnamedKeys?: (args: Args) => string | null;
   /** Replaces `keys` where they are not exact: writes the indexes of the key arguments into `out` and returns their number. */
@@ -165,23 +166,23 @@ export interface CommandSpec {
   /** It only removes and needs no memory: it runs even if the shard is full. */
   freesOnly?: true;
   /**
-   * For blocked clients (rule "serve before release"): would the command find something now? It reads keys of held shards only, and changes
-   * nothing. Without it, a key of the expected type is enough.
+   * Returns true if the command of a blocked client would find something now (rule "serve before release"). It reads keys of held shards only, and
+   * changes nothing. Without it, a key of the expected type is enough.
    */
   isReady?: (ctx: CommandContext, args: Args) => boolean;
-  /** For blocked clients: running the command again needs the shards of all its keys, not only that of the changed key. */
+  /** To run again for a blocked client, the command needs the shards of all its keys, not only that of the changed key. */
   needsAllKeys?: true;
-  /** Is never forwarded to another thread, because it reads or changes the client (CommandContext.session). */
+  /** It is never forwarded to another thread, because it reads or changes the client (CommandContext.session). */
   runsOnClientThread?: true;
   /** In cluster mode it runs in an open slot whichever keys are here (MIGRATE). */
   movesKeys?: true;
-  /** Runs a script (EVAL, FCALL): the dispatcher runs it as an operation of several commands. */
+  /** It runs a script (EVAL, FCALL): the dispatcher runs it as an operation of several commands. */
   runsScript?: true;
-  /** Runs the commands queued since MULTI (EXEC). */
+  /** It runs the commands queued since MULTI (EXEC). */
   runsTransaction?: true;
   /** After MULTI it is not queued: it runs at once, ends the transaction, or is an error. */
   duringMulti?: 'runs' | 'ends' | 'refused';
-  /** Runs even on the thread that is running a slow script. Other commands with `allow_busy` wait there until the script ends. */
+  /** It runs even on the thread that is running a slow script. Other commands with `allow_busy` wait there until the script ends. */
   duringScript?: true;
   /** RESP2 clients may send it while they have subscriptions. */
   forSubscribers?: true;
@@ -189,11 +190,11 @@ export interface CommandSpec {
   reportsDiskErrors?: true;
   /** CLIENT CACHING still applies to the command after this one. */
   keepsCachingChoice?: true;
-  /** Takes a few microseconds for data of any size: only a sample of the calls is timed, as with the flag `fast`. */
+  /** It takes a few microseconds for data of any size: only a sample of the calls is timed, as with the flag `fast`. */
   isQuick?: true;
   /** It treats each key alike (DEL, MSET), so its record can be split by keys. The number of arguments per key, the key included. */
   argumentsPerKey?: 1 | 2;
-  /** Key argument `key` is changed in another database (MOVE, COPY). `number` returns that database; -1: the client's own. */
+  /** Key argument `key` is changed in another database (MOVE, COPY). `number` returns that database, or -1 for the client's own. */
   otherDatabase?: { key: number; number: (args: Args) => number };
   run?: DataHandler;
   /** Replaces `run` after CLIENT SNAPSHOT, for a read that does more than look up keys (CommandContext.past). */

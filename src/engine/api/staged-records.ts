@@ -50,7 +50,7 @@ export class StagedRecords {
     return this.databases[record];
   }
 
-  /** Where a record begins in `out`; for `count`, where the last one ends. */
+  /** Returns where a record begins in `out`, or for `count`, where the last one ends. */
   startOf(record: number): number {
     return record < this.count ? this.starts[record] : this.out.pos;
   }

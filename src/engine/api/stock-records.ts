@@ -1,6 +1,6 @@
 /**
  * All replicas get the same stream, so it has only commands of Redis 7.0. A newer record is replaced by what Redis 7.0 understands of it, and
- * by wrapped records with the rest (wrapped-records.ts): deadlines of hash fields, and what XADD IDMP and XNACK remember.
+ * by wrapped records with the rest (wrapped-records.ts): expiry times of hash fields, and what XADD IDMP and XNACK remember.
  */
 
 import { Args } from '../../resp/args.ts';
@@ -32,12 +32,12 @@ reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
 const args = new Args();
 const inner = new ReplyWriter(1024);
 
-/** Can records with this name need another form? */
+/** Returns true if records with this name can need another form. */
 export function mayBeForeign(name: string): boolean {
   return REWRITES.has(name);
 }
 
-/** True if argument `arg` of a record is a payload of RESTORE that Redis 7.0 can read. Such a record keeps its form. */
+/** Returns true if argument `arg` of a record is a payload of RESTORE that Redis 7.0 can read. Such a record keeps its form. */
 export function isStockPayload(name: string, arg: number, firstByte: number): boolean {
   return name === 'RESTORE' && arg === PAYLOAD && firstByte <= RDB_TYPE.streamListpacks2;
 }
@@ -79,7 +79,10 @@ function wrapWhole(staged: StagedRecords, db: number): void {
   putWrapped(staged, db, staged.pop());
 }
 
-/** HSETEX key [PXAT ms | KEEPTTL] FIELDS count field value …: HSET removes the deadlines of the fields, HPEXPIREAT sets them again. */
+/**
+ * Splits HSETEX key [PXAT ms | KEEPTTL] FIELDS count field value … into HSET, which removes the expiry times of the fields, and HPEXPIREAT, which
+ * sets them again.
+ */
 function splitHsetex(staged: StagedRecords, db: number, ks: Keyspace): void {
   takeOut(staged);
   let first = 2;
@@ -103,7 +106,7 @@ function splitHsetex(staged: StagedRecords, db: number, ks: Keyspace): void {
   }
 }
 
-/** The arguments of HSETEX that name fields with a deadline. */
+/** Returns the arguments of HSETEX that name fields with an expiry time, grouped by that time. */
 function fieldsByExpiry(ks: Keyspace, db: number, first: number): Map<number, number[]> {
   const h = findKey(ks, db);
   const { hashes } = ks.values;
@@ -118,7 +121,7 @@ function fieldsByExpiry(ks: Keyspace, db: number, first: number): Map<number, nu
   return found;
 }
 
-/** RESTORE key ms payload REPLACE …: a payload of a newer type comes twice, first in the form of Redis 7.0. */
+/** Splits RESTORE key ms payload REPLACE … so that a payload of a newer type comes twice, first in the form of Redis 7.0. */
 function splitRestore(staged: StagedRecords, db: number, ks: Keyspace): void {
   if (isStockPayload('RESTORE', PAYLOAD, args.buf[args.starts[PAYLOAD]])) return;
   const frame = takeOut(staged);

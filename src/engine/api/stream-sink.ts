@@ -15,6 +15,7 @@ const EXEC = Buffer.from('*1\r\n$4\r\nEXEC\r\n');
 /** A longer argument goes to the stream from its own buffer, if possible. */
 const COPIED_BYTES = 2 ** 20;
 
+/** Stages the records of an operation in a form that Redis 7.0 understands, and appends them to the replication stream at `publish`. */
 export class StreamSink extends RecordSink implements RecordWriter {
   /** A script has turned replication off for its next commands (redis.set_repl). */
   isMuted = false;
@@ -22,7 +23,7 @@ export class StreamSink extends RecordSink implements RecordWriter {
   private readonly staged = new StagedRecords();
   /** The command that is the only record of its operation. Its frame goes to the stream without a staged copy. */
   private only: Args | null = null;
-  // the record that is being written
+  // These fields describe the record that is being written.
   private ks: Keyspace | null = null;
   private name = '';
   private argc = 0;
@@ -34,7 +35,7 @@ export class StreamSink extends RecordSink implements RecordWriter {
     this.log = log;
   }
 
-  /** A replica passes on what its master has sent, not its own records. */
+  /** Returns false while it is muted, and on a replica, which passes on what its master has sent and not its own records. */
   override wants(): boolean {
     return !this.isMuted && !this.log.follows;
   }
@@ -58,12 +59,12 @@ export class StreamSink extends RecordSink implements RecordWriter {
       writeCommand(this, command, args);
       return;
     }
-    // EXEC and scripts, where no command may block, reuse their arguments before they publish
+    // EXEC and scripts, where no command may block, reuse their arguments before they publish.
     if (ctx.mayBlock && this.staged.count === 0 && !ctx.owesHistory) this.only = args;
     else this.staged.start(db).raw(args.buf, args.frameStart, args.frameEnd);
   }
 
-  /** A record that concerns no key, such as PUBLISH: `name`, and the arguments from `first` on. */
+  /** Stages a record that concerns no key, such as PUBLISH: `name`, and the arguments from `first` on. */
   takeKeyless(db: number, name: string, args: Args, first: number): void {
     const out = this.staged.start(db);
     out.array(1 + args.count - first);
@@ -71,7 +72,7 @@ export class StreamSink extends RecordSink implements RecordWriter {
     for (let i = first; i < args.count; i++) out.bulk(args.buf, args.starts[i], args.ends[i]);
   }
 
-  /** Returns false: replicas do not delay replies. */
+  /** Appends the records to the stream. It always returns false, because replicas do not delay replies. */
   override publish(ctx: CommandContext): false {
     const { log, only } = this;
     if (only === null && this.staged.count === 0) {
@@ -83,7 +84,7 @@ export class StreamSink extends RecordSink implements RecordWriter {
       log.select(ctx.db);
       log.put(only.buf, only.frameStart, only.frameEnd);
     } else if (log.isRecording) {
-      // keys that a read or the maintenance has found expired have nothing to do with each other
+      // Keys that a read or the maintenance has found expired have nothing to do with each other.
       this.putStaged(this.staged.count > 1 && (ctx.writes || ctx.isBatch));
     }
     log.commit();
@@ -123,7 +124,7 @@ export class StreamSink extends RecordSink implements RecordWriter {
     this.endArgument();
   }
 
-  /** A record that may need another form is read again, so all its bytes must be staged. */
+  /** Returns true if an argument need not be copied. A record that may need another form is read again, so all its bytes must be staged. */
   private mayBorrow(buf: Buffer, start: number): boolean {
     if (this.mayBeForeign && isStockPayload(this.name, this.written, buf[start])) this.mayBeForeign = false;
     return !this.mayBeForeign && isLasting(buf);

@@ -6,6 +6,7 @@ import { Users, type UsersMemory } from '../acl/users.ts';
 import type { CommandTable } from './command.ts';
 import { aclCatalog } from './permission.ts';
 
+/** Creates one thread's view of the server's users, which are in shared memory. */
 export function threadUsers(
   memory: UsersMemory,
   commands: CommandTable,

@@ -18,7 +18,7 @@ import { FLAG } from './spec.ts';
 const SUMMED_FLAGS = FLAG.write | FLAG.denyoom | FLAG.may_replicate;
 /** Redis's count for a queued command besides its arguments. */
 const QUEUED_BYTES = 64;
-/** The heap memory of a queued command: its places in the lists of commands and of changes, while these grow. */
+/** The heap memory of a queued command: its entries in the lists of commands and of changes, while these grow. */
 export const QUEUED_HEAP_BYTES = 40;
 const MAX_SHARDS = 256;
 const FIRST_CHUNK_BYTES = 4096;
@@ -26,7 +26,7 @@ const MAX_CHUNK_BYTES = 1 << 20;
 const FIRST_WORDS = 512;
 /** Longer lists of words are not reused. */
 const KEPT_WORDS = 8192;
-/** Most unused transactions that a thread keeps for reuse. */
+/** The max number of unused transactions that a thread keeps for reuse. */
 const MAX_SPARE = 64;
 
 const CHUNK = 0;
@@ -38,17 +38,18 @@ const HASH = 5;
 const KEY_SHARD = 6;
 const RANGES = 7;
 
-// views for copying from the read buffer, which is always the same object
+// These views are for copying from the read buffer, which is always the same object.
 const sources = new LastView();
 const targets = new LastView();
 
+/** The queue of one MULTI. Get one from `newTransaction`, and give it back with `endTransaction`. */
 export class Transaction {
   readonly commands: Command[] = [];
-  /** By shard: 1 if a queued command uses it. */
+  /** A flag for each shard: 1 if a queued command uses it. */
   readonly shards = new Uint8Array(MAX_SHARDS);
   /** A command was refused, so EXEC fails (EXECABORT). */
   aborted = false;
-  /** With Raft: errors by index in `commands`. The client's own node has rejected these commands, so they only keep their places. */
+  /** The errors of commands that the client's own Raft node has rejected, by index in `commands`. These commands only keep their positions. */
   rejected: Map<number, string> | null = null;
   /** Memory of the queued commands. */
   bytes = 0;
@@ -60,12 +61,11 @@ export class Transaction {
   private words = new Int32Array(FIRST_WORDS);
   private wordsUsed = 0;
   private flagBits = 0;
-  /** A queued command may not run while data is loading. */
   /** Flags that some queued command lacks, of those that permit a command in a special state. */
   private lackedFlags = 0;
   runsScripts = false;
 
-  /** Queues a copy of a command. `flags`: those of the command and of the script that it runs. */
+  /** Queues a copy of a command. `flags` are those of the command and of the script that it runs. */
   queue(command: Command, args: Args, flags: number): void {
     const { count, frameStart } = args;
     const base = frameStart >= 0 ? frameStart : args.starts[0];
@@ -82,7 +82,7 @@ export class Transaction {
     this.lackedFlags |= ~command.flagBits & (FLAG.loading | FLAG.stale);
   }
 
-  /** Finds room for a frame; returns its start in the last chunk. */
+  /** Finds space for a frame, and returns its start in the last chunk. */
   private place(length: number): number {
     const last = this.chunks[this.chunks.length - 1];
     let at = this.used;
@@ -94,7 +94,7 @@ export class Transaction {
     return at;
   }
 
-  /** Writes the words of a command. `shift`: how far its bytes were moved by copying. */
+  /** Writes the words of a command. `shift` is how far its bytes were moved by copying. */
   private describe(args: Args, shift: number, framed: boolean): void {
     const { count, starts, ends } = args;
     const at = this.wordsUsed;
@@ -149,7 +149,7 @@ export class Transaction {
     return this.runsScripts || (this.flagBits & FLAG.write) !== 0;
   }
 
-  /** The flags that the gate checks for EXEC: its own and those of the queued commands. */
+  /** Returns the flags that the gate checks for EXEC: its own and those of the queued commands. */
   gateFlags(exec: Command): number {
     const flags = exec.flagBits | (this.flagBits & SUMMED_FLAGS);
     return flags & ~this.lackedFlags;
@@ -169,6 +169,7 @@ export class Transaction {
 
 const spare: Transaction[] = [];
 
+/** Returns an empty transaction, a reused one if possible. */
 export function newTransaction(): Transaction {
   return spare.pop() ?? new Transaction();
 }

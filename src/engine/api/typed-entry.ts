@@ -4,7 +4,9 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { CommandContext } from './command-context.ts';
 import { ERR } from './errors.ts';
 
-/** Sets `ctx.entry` (0: the key does not exist) and `ctx.ks`. False: the type is wrong, and the reply is WRONGTYPE. */
+/**
+ * Looks up key argument `arg`, and sets `ctx.ks` and `ctx.entry` (0 if it does not exist). Replies WRONGTYPE and returns false if the type is wrong.
+ */
 export function typedRead(ctx: CommandContext, arg: number, type: number, reply: ReplyWriter): boolean {
   const h = (ctx.entry = ctx.findRead(arg));
   if (h === 0 || ctx.ks.typeOf(h) === type) return true;
@@ -12,7 +14,7 @@ export function typedRead(ctx: CommandContext, arg: number, type: number, reply:
   return false;
 }
 
-/** As typedRead, for commands that write. */
+/** Works like typedRead for commands that write. */
 export function typedWrite(ctx: CommandContext, arg: number, type: number, reply: ReplyWriter): boolean {
   const h = (ctx.entry = ctx.findWrite(arg));
   if (h === 0 || ctx.ks.typeOf(h) === type) return true;

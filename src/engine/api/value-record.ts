@@ -1,5 +1,5 @@
 /**
- * Records the current value of a key, or that it does not exist. Used when the command itself cannot be a record, because it reads keys of
+ * Records the current value of a key, or that it does not exist. It is used when the command itself cannot be a record, because it reads keys of
  * other shards (rule "closed records") or keys that are not journalled.
  */
 import { NO_EXPIRY, TYPE_STRING } from '../../storage/keyspace/entry.ts';

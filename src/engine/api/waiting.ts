@@ -33,20 +33,20 @@ export interface BlockedCommand {
   readonly timedOut: (reply: ReplyWriter) => void;
   /** After the timeout the command runs again, instead of `timedOut`. */
   readonly runsAgain: boolean;
-  /** WAITAOF: checked after each sync. Null: the command waits for keys, or only for its timeout. */
+  /** The journal positions of WAITAOF, which are checked after each sync. It is null if the command waits for keys, or only for its timeout. */
   readonly awaited: AwaitedJournals | null;
-  /** Unix ms. */
+  /** The end of the timeout in monotonic ms, or Infinity. */
   deadlineMs: number;
-  /** Its position in the deadline queue; -1: it is not queued. */
+  /** Its position in the deadline queue, or -1 if it is not queued. */
   place: number;
 }
 
 /** The blocked clients of this thread (rule "serve before release"). */
 export interface WaitingClients {
   /**
-   * Blocks the client of `ctx` until one of the keys first … first + keys - 1 of `args` is ready. Called under the latches of all these
-   * keys. `args`: the arguments of the running command, or others that replace them when it runs again. `timeoutMs` 0: no timeout.
-   * `runsAgain`: after it the command runs again. False: the memory is full.
+   * Blocks the client of `ctx` until one of the keys first … first + keys - 1 of `args` is ready. The latches of all these keys must be held. `args`
+   * has the arguments of the running command, or others that replace them when it runs again. A `timeoutMs` of 0 means no timeout; with `runsAgain`
+   * the command runs again after the timeout. Returns false if the memory is full.
    */
   block(
     ctx: CommandContext,
@@ -66,13 +66,13 @@ export interface WaitingClients {
     awaited: AwaitedJournals | null,
     reply: ReplyWriter,
   ): void;
-  /** CLIENT UNBLOCK, for clients of any thread. `record`: the client's record, `id`: its id. False: it is not blocked. */
+  /** Runs CLIENT UNBLOCK for the client with this record and id, on any thread. Returns false if it is not blocked. */
   unblock(record: number, id: number, withError: boolean): boolean;
-  /** Number of keys that clients wait for. */
+  /** Returns the number of keys that clients wait for. */
   keyCount(): number;
-  /** Number of keys whose deletion also unblocks clients (XREADGROUP). */
+  /** Returns the number of keys whose deletion also unblocks clients (XREADGROUP). */
   endCount(): number;
-  /** The connection ends. */
+  /** Ends the client's waiting without a reply, on RESET or when the connection ends. */
   leave(session: Session): void;
 }
 
@@ -84,17 +84,20 @@ export interface WatchedKey {
 
 /** WATCH, for the clients of this thread. */
 export interface WatchedKeys {
-  /** Watches key argument `arg`, under the latch of its shard. False: the memory is full. */
+  /** Watches key argument `arg`, under the latch of its shard. Returns false if the memory is full. */
   add(ctx: CommandContext, session: Session, arg: number): boolean;
-  /** Ends all watches of a session. Called without latches. */
+  /** Ends all watches of a session. It is called without latches. */
   end(session: Session): void;
-  /** Number of keys that clients of any thread watch. */
+  /** Returns the number of keys that clients of any thread watch. */
   keyCount(): number;
 }
 
 /** A reply of EXEC with gaps, because some of its commands are answered by other threads. */
 export interface SplicedReply {
-  /** The next answer is a deferred one (Session.isDeferred). These keep their order, and so do all others, but one kind can overtake the other. */
+  /**
+   * Notes that the next answer is a deferred one (Session.isDeferred). These keep their order, and so do all others, but one kind can overtake the
+   * other.
+   */
   expectDeferred(): void;
   /** Puts an answer into the next gap of its kind. Returns the whole reply, or null while gaps remain. */
   fill(answer: Buffer): Buffer | null;

@@ -28,13 +28,14 @@ import { routeError, SEVERAL_SHARDS } from './shard-router.ts';
 const LOCKS = INTEREST.locks;
 const NEWEST_MS = SHARD_F64.newestMs;
 
+/** Holds the latches of several shards over the commands of an EXEC or a script, and publishes their records as one transaction. */
 export class AtomicBatch {
-  /** The latched shards, in the first `latchedCount` places. */
+  /** The latched shards, in the first `latchedCount` elements. */
   readonly latched: Int32Array;
   latchedCount = 0;
   /** `runNested` has refused a write of a locked key. A script that can be undone waits instead. */
   hasMetLock = false;
-  /** Null: Raft is off. */
+  /** The messages that a transaction holds back until its commit, or null if Raft is off. */
   messages: TransactionMessages | null = null;
   private readonly executor: Executor;
   private readonly ctx: CommandContext;
@@ -51,7 +52,7 @@ export class AtomicBatch {
 
   /** Begins a new batch. */
   beginCollecting(): void {
-    // `fill` is a call into the runtime
+    // A loop is used because `fill` is a call into the runtime.
     for (let shard = 0; shard < this.shards; shard++) this.latchedMark[shard] = 0;
     this.latchedCount = 0;
   }
@@ -79,7 +80,7 @@ export class AtomicBatch {
         marks[args.keyShard] = 1;
       return;
     }
-    // a script can use any key, and EXEC cannot be undone to get more latches
+    // A script can use any key, and EXEC cannot be undone to get more latches.
     if (command.reach !== REACH.keys || command.isScript) {
       marks.fill(1);
       return;
@@ -89,8 +90,8 @@ export class AtomicBatch {
   }
 
   /**
-   * Takes the latches of all collected shards, all or none, and begins the batch. BUSY and GATE as in `Executor.execute`: nothing has
-   * happened, and the caller collects again. `waits` and `priority` as in `Executor.executeWaiting`; `writes`: a command may write.
+   * Takes the latches of all collected shards, all or none, and begins the batch. After BUSY or GATE nothing has happened, and the caller collects
+   * again. `waits` and `priority` work as in `Executor.executeWaiting`. `writes` is true if a command may write.
    */
   latchCollected(reply: ReplyWriter, writes: boolean, waits: boolean, priority: boolean): Verdict {
     const { executor, ctx } = this;
@@ -121,7 +122,7 @@ export class AtomicBatch {
     return this.latchedMark[shard] !== 0;
   }
 
-  /** Blocked clients must be served there before another command runs (rule "serve before release"). */
+  /** Returns true if blocked clients must be served in this shard before another command runs (rule "serve before release"). */
   private isSettling(shard: number): boolean {
     return (this.ctx.headerWords[shard][SHARD.interest] & INTEREST.settling) !== 0;
   }
@@ -180,7 +181,7 @@ export class AtomicBatch {
     return BUSY;
   }
 
-  /** For a routed command. The gate has seen only the keys that the batch declares. */
+  /** Returns true if the routed command stays in the region of the batch. The gate has seen only the keys that the batch declares. */
   private staysInRegion(command: Command): boolean {
     const { ctx } = this;
     for (let i = 0; i < ctx.heldCount; i++) if (!ctx.mayUse(ctx.held[i])) return false;
@@ -188,7 +189,7 @@ export class AtomicBatch {
   }
 
   /**
-   * Tries to latch more shards for the running batch, without waiting (rule "scripts can be undone"). False: one was busy, and nothing has
+   * Tries to latch more shards for the running batch, without waiting (rule "scripts can be undone"). Returns false if one was busy, and nothing has
    * changed. A shard cannot join a batch whose time is before its own, or ahead of the clock (rule "time per shard").
    */
   tryLatchMore(shards: Int32Array, count: number): boolean {
@@ -203,9 +204,9 @@ export class AtomicBatch {
       if (!this.executor.time.canJoin(shard, this.ctx.nowMs)) return this.releaseFrom(before);
       if (this.isSettling(shard)) return this.releaseFrom(before);
     }
-    // a script without keys held no latch so far, so a replica or a pause may have come (rule "decide under the latch")
+    // A script without keys held no latch so far, so a replica or a pause may have come (rule "decide under the latch").
     if (before === 0 && !(this.executor.isStateUnchanged() && this.ctx.isCurrent())) return this.releaseFrom(0);
-    // the slot table changes without latches
+    // The slot table changes without latches.
     if (this.ctx.splitsBySlot && !this.executor.isStateUnchanged()) return this.releaseFrom(before);
     const clock = this.executor.usageStamp();
     for (let i = before; i < this.latchedCount; i++) {
@@ -227,8 +228,8 @@ export class AtomicBatch {
   }
 
   /**
-   * Ends the batch: publishes its records together, notifies clients of changed keys, releases the latches, and copies long values. `mark`:
-   * where the reply begins. Returns false if there were no records.
+   * Ends the batch: publishes its records together, notifies clients of changed keys, releases the latches, and copies long values. `mark` is where
+   * the reply begins. Returns false if there were no records.
    */
   end(reply: ReplyWriter, command: Command, mark: number): boolean {
     const { executor } = this;

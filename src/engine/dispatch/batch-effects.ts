@@ -7,16 +7,17 @@ import type { Command } from '../api/command.ts';
 import type { ReplyLedger } from './reply-ledger.ts';
 import { WrittenReplies } from './written-replies.ts';
 
-/** As a position: the head of the journal when the batch ends. */
+/** The position that stands for the head of the journal when the batch ends. */
 export const HEAD = Number.POSITIVE_INFINITY;
 
+/** Collects what the replies of one batch must wait for: the shards that they show, and the position in each journal. */
 export class BatchEffects {
-  /** The shards, each once, in the first `touchedCount` places. */
+  /** The shards, each once, in the first `touchedCount` elements. */
   readonly touched: Int32Array;
   touchedCount = 0;
-  /** By shard: 1 if replies may have to wait until its journal is synced. */
+  /** A flag for each shard: 1 if replies may have to wait until its journal is synced. */
   readonly waits: Uint8Array;
-  /** By touched shard: the replies show no change behind this position of its journal. */
+  /** A journal position for each touched shard. The replies show no change after it. */
   readonly shown: Float64Array;
   /** The batch changed data. */
   wrote = false;
@@ -33,13 +34,13 @@ export class BatchEffects {
     this.marks = new Uint8Array(shards);
   }
 
-  /** The batch has read or changed this shard, and shows its changes up to `position`. */
+  /** Notes that the batch has read or changed this shard, and shows its changes up to `position`. */
   touch(shard: number, position = HEAD): void {
     this.waits[shard] = 1;
     this.mark(shard, position);
   }
 
-  /** The same without `waits`, which depends on the durability rules of the keys. */
+  /** Works like `touch` but does not set `waits`, which depends on the durability rules of the keys. */
   mark(shard: number, position = HEAD): void {
     if (this.marks[shard] !== 0) {
       if (position > this.shown[shard]) this.shown[shard] = position;
@@ -50,16 +51,16 @@ export class BatchEffects {
     this.touched[this.touchedCount++] = shard;
   }
 
-  /** A command, whose reply begins at `start`, has published records. */
+  /** Notes that a command, whose reply begins at `start`, has published records. */
   noteWrite(command: Command, start: number): void {
-    // a command that reads can only have removed an expired key
+    // A command that reads can only have removed an expired key.
     if (!command.isWrite) return;
     this.wrote = true;
     this.replies?.noteWrite(command);
     if (!command.handsOut) this.written.add(start);
   }
 
-  /** Call at the end of a batch, or when its output is sent by another worker. */
+  /** Forgets the batch. Call it at the end of a batch, or when its output is sent by another worker. */
   clear(): void {
     for (let i = 0; i < this.touchedCount; i++) {
       this.marks[this.touched[i]] = 0;

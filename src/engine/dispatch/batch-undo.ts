@@ -3,6 +3,7 @@ import { UndoLog } from '../../../native-free-shm/undo-log.ts';
 import type { CommandContext } from '../api/command-context.ts';
 import type { AtomicBatch } from './atomic-batch.ts';
 
+/** Captures the latched shards of an AtomicBatch. After `begin`, the caller must call `keep` or `undo` before it releases the latches. */
 export class BatchUndo {
   private readonly ctx: CommandContext;
   private readonly batch: AtomicBatch;

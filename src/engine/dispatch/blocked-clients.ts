@@ -56,8 +56,9 @@ const NO_COMMAND: Pick<Served, 'shards' | 'wrote' | 'ranMs'> = { shards: [], wro
 
 const nothing = (reply: ReplyWriter): void => reply.nullArray();
 
+/** Keeps the blocked clients of one worker and their timeouts, and sends their replies when the waiting ends. */
 export class BlockedClients implements WaitingClients {
-  /** By shard. */
+  /** The waiter queues of each shard. */
   readonly queues: readonly WaiterQueues[];
   /** Messages about clients whose waiting has ended; sent at the end of the batch. */
   readonly outgoing: Served[] = [];
@@ -67,12 +68,12 @@ export class BlockedClients implements WaitingClients {
   private readonly nowMs: () => number;
   private readonly schedule: (atMs: number) => void;
   private answers: BlockedAnswers | null = null;
-  /** By session id. Includes clients that have disconnected, until their SERVED message arrives. */
+  /** The blocked commands by session id. This includes clients that have disconnected, until their SERVED message arrives. */
   private readonly blocked = new Map<number, BlockedCommand>();
   private readonly deadlines = new DeadlineQueue<BlockedCommand>();
   /** When `expire` will be called, monotonic ms. */
   private scheduledMs = NEVER_MS;
-  /** Commands with `awaited`. */
+  /** The blocked commands that wait for journal positions (`awaited`). */
   private readonly asking = new Set<BlockedCommand>();
   private readonly cleanup: DeferredCleanup;
 
@@ -105,14 +106,14 @@ export class BlockedClients implements WaitingClients {
     return this.blocked.size === 0 && this.outgoing.length === 0;
   }
 
-  // ---- figures for INFO, of all workers
+  // ---- statistics for INFO, over all workers
 
-  /** Keys that clients wait for. */
+  /** Returns the number of keys that clients wait for. */
   keyCount(): number {
     return this.queues.reduce((sum, queues) => sum + queues.keyCount(), 0);
   }
 
-  /** Keys whose deletion ends the waiting of a client. */
+  /** Returns the number of keys whose deletion ends the waiting of a client. */
   endCount(): number {
     return this.queues.reduce((sum, queues) => sum + queues.endCount(), 0);
   }
@@ -120,8 +121,8 @@ export class BlockedClients implements WaitingClients {
   // ---- begin
 
   /**
-   * The session of the running command waits for the arguments `first` to `first` + `keys` - 1. `args`: the arguments with which the
-   * command runs again. `timeoutMs` 0: no timeout; `runsAgain`: after it the command runs again. False: no memory.
+   * Blocks the session of the running command on the `keys` key arguments from `first` on. The command later runs again with `args`. A `timeoutMs` of
+   * 0 means no timeout; with `runsAgain` the command runs again after the timeout. Returns false if there is no memory.
    */
   block(
     ctx: CommandContext,
@@ -176,7 +177,7 @@ export class BlockedClients implements WaitingClients {
     return queues.wait(own.request, ctx.db, ctx.hashOf(arg), args.buf, args.starts[arg], args.ends[arg], kind);
   }
 
-  /** A command that waits for durable positions of journals, or only for its timeout (WAIT, WAITAOF). */
+  /** Blocks a command that waits for durable positions of journals, or only for its timeout (WAIT, WAITAOF). */
   blockUntil(
     session: Session,
     args: Args,
@@ -186,7 +187,7 @@ export class BlockedClients implements WaitingClients {
     reply: ReplyWriter,
   ): void {
     if (awaited !== null) {
-      // rule "register, then check again"
+      // The order matters (rule "register, then check again").
       this.awaitSync(session, awaited.positions);
       if (awaited.areDurable()) return answer(reply);
     }
@@ -239,7 +240,7 @@ export class BlockedClients implements WaitingClients {
     this.reschedule();
   }
 
-  /** The client stays parked while its command runs again; it may block anew. */
+  /** Runs the command again. The client stays parked meanwhile, and may block anew. */
   private runAgain(blocked: BlockedCommand): void {
     const { session, command, args } = blocked;
     this.deadlines.remove(blocked);
@@ -255,12 +256,12 @@ export class BlockedClients implements WaitingClients {
     if (this.asking.size === 0) return;
     this.endDurable();
     if (this.asking.size === 0) return;
-    // rule "register, then check again"
+    // The order matters (rule "register, then check again").
     for (const { session, awaited } of this.asking) this.awaitSync(session, awaited!.positions);
     this.endDurable();
   }
 
-  /** A client that waits only for replicas requests no sync: each sync would ring this thread, which would request the next. */
+  /** Requests a sync, unless the client waits only for replicas: then each sync would wake this thread, which would request the next. */
   private awaitSync({ server }: Session, positions: readonly number[]): void {
     if (!areSynced(server.journals, positions)) this.answers!.executor.awaitJournal(positions);
   }
@@ -276,12 +277,12 @@ export class BlockedClients implements WaitingClients {
     if (this.claim(blocked)) this.answer(blocked, blocked.timedOut, NO_COMMAND);
   }
 
-  /** False: another thread has ended the waiting, and its SERVED message will arrive. */
+  /** Takes the client's claim word. Returns false if another thread has ended the waiting; its SERVED message will arrive. */
   private claim({ session, ticket }: BlockedCommand): boolean {
     return this.clients.claim(this.clients.claimPlace(session.record), ticket);
   }
 
-  /** The end of the connection. */
+  /** Ends the waiting without a reply, on RESET or when the connection ends. */
   leave(session: Session): void {
     const { blocked } = session;
     if (blocked === null) return;
@@ -311,11 +312,11 @@ export class BlockedClients implements WaitingClients {
 
   // ---- end by another thread, or by a command of this one
 
-  /** CLIENT UNBLOCK, on any thread. Returns false if client `id`, with this record, does not wait. */
+  /** Runs CLIENT UNBLOCK on any thread. Returns false if client `id`, with this record, does not wait. */
   unblock(record: number, id: number, withError: boolean): boolean {
     const { clients } = this;
     const ticket = clients.claimTicket(record);
-    // if the record belongs to another client by now, the ticket is older than its own
+    // If the record belongs to another client by now, the ticket is older than that client's own.
     if ((ticket & 1) !== 0 || clients.read(record)?.id !== id) return false;
     if (!clients.claim(clients.claimPlace(record), ticket)) return false;
     const kind = withError ? SERVED_KIND.error : SERVED_KIND.timeout;
@@ -336,8 +337,8 @@ export class BlockedClients implements WaitingClients {
   }
 
   /**
-   * The server has become a replica. Only its master hands out elements. WAIT and WAITAOF end, too: a synchronization may drop their writes,
-   * and the offsets of the new history would confirm them.
+   * Ends blocked writes when the server has become a replica, because only its master hands out elements. WAIT and WAITAOF end, too: a
+   * synchronization may drop their writes, and the offsets of the new history would confirm them.
    */
   endWrites(): void {
     for (const blocked of [...this.blocked.values()])
@@ -345,7 +346,9 @@ export class BlockedClients implements WaitingClients {
         this.answer(blocked, (to) => to.error(ROLE_CHANGED), NO_COMMAND);
   }
 
-  /** Raft: this node no longer serves these shards. False: another thread has claimed a client, and its SERVED message is due. */
+  /**
+   * Ends the waits in shards that this Raft node no longer serves. Returns false if another thread has claimed a client, whose SERVED message is due.
+   */
   endInShards(isInside: (shard: number) => boolean): boolean {
     let hasEnded = true;
     for (const blocked of [...this.blocked.values()]) {
@@ -356,7 +359,7 @@ export class BlockedClients implements WaitingClients {
     return hasEnded;
   }
 
-  /** Cluster mode: ends each wait for keys for which `refuse` returns an error. */
+  /** Ends each wait for keys for which `refuse` returns an error. Cluster mode uses this. */
   endRefused(refuse: (blocked: BlockedCommand) => string | null): void {
     for (const blocked of [...this.blocked.values()]) {
       const error = blocked.requests.length === 0 ? null : refuse(blocked);
@@ -379,7 +382,7 @@ export class BlockedClients implements WaitingClients {
     else this.answer(blocked, (to) => (reply.length === 0 ? to.cut(1) : to.raw(reply, 0, reply.length)), served);
   }
 
-  /** Another thread has refused the command, and this one writes that into ACL LOG. */
+  /** Adds an entry to ACL LOG for a command that another thread has refused. */
   private logDenial({ session, command, args }: BlockedCommand): void {
     session.server.users.sync();
     refuseByRights(session, command, args);
@@ -400,7 +403,7 @@ export class BlockedClients implements WaitingClients {
     if (session.peer === null) return;
     this.clients.setFlag(session.record, CLIENT_FLAG.waiting, false);
     for (const shard of shards) executor.batch.touch(shard);
-    // also a timeout shows something: that the keys were empty
+    // A timeout shows something too: that the keys were empty.
     for (const { shard } of blocked.requests) {
       executor.batch.touch(shard);
       executor.batch.replies?.noteUse(shard);

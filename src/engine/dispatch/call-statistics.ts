@@ -5,8 +5,8 @@ import type { ServerContext } from '../api/session.ts';
 const MINUS = 45;
 
 /**
- * Counts a call for INFO commandstats and errorstats. `start`: where its reply begins. `isErrorCounted`: a script returned the error of one of
- * its commands.
+ * Counts a call for INFO commandstats and errorstats. Its reply begins at `start`. `isErrorCounted` is true if a script returned the error of one of
+ * its commands, which is counted already.
  */
 export function countCall(
   { commandStats, errorStats }: ServerContext,

@@ -13,10 +13,10 @@ export const SPIN_MICROS = 20;
 
 export interface CommandLatchParts {
   ctx: CommandContext;
-  /** By shard. */
+  /** The latch of each shard. */
   latches: readonly Latch[];
   latchPriority: LatchPriority;
-  /** This thread's own. */
+  /** This thread's doorbell. */
   doorbell: Doorbell;
 }
 
@@ -37,7 +37,7 @@ export class CommandLatches {
     this.wanted = parts.latches.slice();
   }
 
-  /** Spins shortly for each busy latch. False: one stayed busy, and none is held. */
+  /** Takes the latches, and spins briefly for each busy one. Returns false if one stayed busy; then none is held. */
   acquire(): boolean {
     const { ctx, latches } = this;
     for (let i = 0; i < ctx.heldCount; i++) {
@@ -54,8 +54,8 @@ export class CommandLatches {
   }
 
   /**
-   * As acquire, for a command that waits: if a latch is busy, this thread's doorbell rings when it is released. `priority`: the command
-   * requests priority (rule "wait without latches"), or has it, until it has its latches.
+   * Works like `acquire` for a command that waits: if a latch is busy, this thread is woken when it is released. With `priority` the command requests
+   * priority (rule "wait without latches"), or keeps it, until it has its latches.
    */
   acquireWaiting(priority: boolean): boolean {
     const { ctx, wanted } = this;

@@ -19,7 +19,7 @@ export interface CommandRepliesParts {
   scripts: Scripts;
 }
 
-/** `start`, in all methods: where the reply begins in the reply buffer. */
+/** Finishes and refuses commands. In all methods, `start` is where the reply begins in the reply buffer. */
 export class CommandReplies {
   private readonly server: ServerContext;
   private readonly reply: ReplyWriter;
@@ -33,7 +33,7 @@ export class CommandReplies {
     this.scripts = parts.scripts;
   }
 
-  /** After a command has run. */
+  /** Counts a command that has run, and applies CLIENT REPLY to its reply. */
   finish(session: Session, command: Command, start: number): typeof ANSWERED {
     countCall(this.server, command, this.reply, start, command.isScript && this.scripts.isErrorCounted);
     if (session.onceNumber !== 0) session.useUpOnce(command);
@@ -53,7 +53,7 @@ export class CommandReplies {
     return this.redirect(session, command, command?.runsTransaction ? execRefused(error) : error, start);
   }
 
-  /** As `refuse`, but EXEC gets the error as it is, so that cluster clients can follow it. */
+  /** Works like `refuse`, but EXEC gets the error as it is, so that cluster clients can follow it. */
   redirect(session: Session, command: Command | null, error: string, start: number): typeof ANSWERED {
     this.reply.error(error);
     if (command?.runsTransaction) session.leave();

@@ -56,9 +56,10 @@ function eventOf(command: Command): LatencyEvent {
   return (command.flagBits & FLAG.fast) !== 0 ? 'fast-command' : 'command';
 }
 
+/** Times the commands of one thread, exactly or by samples, and reports to the statistics, SLOWLOG and LATENCY. */
 export class CommandTiming {
   readonly countdown: Int32Array;
-  /** By command id: 1 if only samples of its calls are timed. */
+  /** A flag for each command id: 1 if only samples of its calls are timed. */
   private readonly isSampled: Uint8Array;
   private readonly warm: Uint8Array;
   private readonly quick: Uint8Array;
@@ -71,7 +72,7 @@ export class CommandTiming {
   private readonly running: Int32Array;
   private readonly samples: LoadSamples;
   private readonly reply: ReplyWriter;
-  /** By command id, because EXEC and scripts nest calls: where the reply of its timed call begins. */
+  /** Where the reply of a timed call begins. It is kept by command id, because EXEC and scripts nest calls. */
   private readonly replyAt: Int32Array;
   private settingsEpoch = -1;
   /** The last known value of CommandStats.resets. */
@@ -80,10 +81,10 @@ export class CommandTiming {
   private maxEntries = 0;
   private latencyThresholdMs = 0;
   private isTracking = false;
-  /** All calls are timed. Null until `choosePeriods` has run. */
+  /** True if all calls are timed. It is null until `choosePeriods` has run. */
   private timesAll: boolean | null = null;
   private alertUntilMs = 0;
-  /** The running segment: its begin, and the time of its timed commands. */
+  /** The running segment: its start, and the time of its timed commands. */
   private segmentBeganMs = 0;
   private segmentTimedMs = 0;
   private segmentCalls = 0;
@@ -134,7 +135,7 @@ export class CommandTiming {
     }
   }
 
-  /** After CONFIG RESETSTAT the first calls are timed again, so that INFO commandstats shows a time for each command. */
+  /** Times the first calls again after CONFIG RESETSTAT, so that INFO commandstats shows a time for each command. */
   private checkForReset(): void {
     const { resets } = this.parts.commandStats;
     if (resets === this.resets) return;
@@ -150,7 +151,7 @@ export class CommandTiming {
     return this.uptimeMs();
   }
 
-  /** As `begin`, for callers that use `now` and `ended`. */
+  /** Works like `begin`, for callers that use `now` and `ended`. */
   recount(id: number): void {
     this.running[0] = id + 1;
     if (this.warm[id] > 0) {
@@ -161,7 +162,7 @@ export class CommandTiming {
     }
   }
 
-  /** Ends a timed call. `began`: what `begin` returned. */
+  /** Ends a timed call. `began` is what `begin` returned. */
   end(command: Command, args: Args, began: number, client: SlowLogClient): void {
     this.ended(command, args, this.uptimeMs() - began, this.isExact(command.id), client, this.replyBytes(command));
   }
@@ -170,19 +171,19 @@ export class CommandTiming {
     return Math.max(this.reply.pos - this.replyAt[id], 0);
   }
 
-  /** Ends a timed call that took `ms`. `exact`: what `isExact` returned at its begin. */
+  /** Ends a timed call that took `ms`. `exact` is what `isExact` returned at its start. */
   ended(command: Command, args: Args, ms: number, exact: boolean, client: SlowLogClient, replyBytes: number): void {
     this.running[0] = 0;
     this.segmentTimedMs += ms;
     this.note(command, args, ms, exact, client, replyBytes);
   }
 
-  /** Is the timed call that has just begun exact, not a sample? */
+  /** Returns true if the timed call that has just begun is exact, not a sample. */
   isExact(id: number): boolean {
     return this.countdown[id] === 0;
   }
 
-  /** As `end`, for a call of a script. SLOWLOG shows only the script. */
+  /** Works like `end`, for a call of a script. SLOWLOG shows only the script. */
   endNested(command: Command, began: number): void {
     const micros = (this.uptimeMs() - began) * 1000;
     const exact = this.countdown[command.id] === 0;
@@ -197,18 +198,18 @@ export class CommandTiming {
     return this.uptimeMs();
   }
 
-  /** The time, after `recount`. */
+  /** Returns the uptime in ms, for use after `recount`. */
   now(): number {
     return this.uptimeMs();
   }
 
-  /** As `end`, for a command that waited or that another worker forwarded. All of these are timed. */
+  /** Works like `end`, for a command that waited or that another worker forwarded. All of these are timed. */
   endWaited(command: Command, args: Args, began: number, client: SlowLogClient): void {
     this.running[0] = 0;
     this.note(command, args, this.uptimeMs() - began, true, client, this.replyBytes(command));
   }
 
-  /** As `end`, for a blocking command; serving it took `ms`. */
+  /** Works like `end` for a blocking command. Serving it took `ms`. */
   endUnblocked(command: Command, args: Args, ms: number, client: SlowLogClient, replyBytes: number): void {
     this.note(command, args, ms, true, client, replyBytes, 'command-unblocking');
   }
@@ -225,11 +226,11 @@ export class CommandTiming {
     const { parts } = this;
     const micros = ms * 1000;
     parts.commandStats.timed(command.id, micros, exact);
-    // a command that only concerns its session leaves those of an earlier one in `held`
+    // A command that only concerns its session leaves the shards of an earlier command in `held`.
     if (command.session === null || command.isScript || command.runsTransaction)
       parts.shardLoads.add(this.ctx.held, this.ctx.heldCount, exact ? micros : micros * SAMPLE_EVERY);
     if (this.samples.isOn) this.samples.note(command, args, micros, replyBytes, exact);
-    // CONFIG SET slowlog-log-slower-than holds for itself, as in Redis
+    // CONFIG SET slowlog-log-slower-than already applies to itself, as in Redis.
     if (parts.settings.epoch !== this.settingsEpoch) this.refresh();
     this.checkForReset();
     if (this.isTracking) parts.latencyHistograms.add(command.id, micros, exact ? 1 : SAMPLE_EVERY);
@@ -249,7 +250,7 @@ export class CommandTiming {
     }
   }
 
-  /** Begins a segment. `calls`: the number of commands that this thread has run. Returns the time, steady ms. */
+  /** Begins a segment and returns the uptime in ms. `calls` is the number of commands that this thread has run. */
   openSegment(calls: number): number {
     this.checkForReset();
     this.segmentCalls = calls;
@@ -257,7 +258,7 @@ export class CommandTiming {
     return (this.segmentBeganMs = this.uptimeMs());
   }
 
-  /** Ends the segment, and returns the time, steady ms. `id`: of its last command if `args` still has that one, else -1. */
+  /** Ends the segment and returns the uptime in ms. `id` is the id of its last command if `args` still has that one, otherwise -1. */
   closeSegment(calls: number, id: number, args: Args, client: SlowLogClient): number {
     const now = this.uptimeMs();
     if (this.alertUntilMs > 0 && now >= this.alertUntilMs) {
@@ -268,7 +269,7 @@ export class CommandTiming {
     const slowMs = this.slowerThanMicros < 0 ? Number.POSITIVE_INFINITY : this.slowerThanMicros / 1000;
     const lateMs = this.latencyThresholdMs > 0 ? this.latencyThresholdMs : Number.POSITIVE_INFINITY;
     if (untimedMs < slowMs && untimedMs < lateMs) return now;
-    // all calls were timed, so the time was spent in parsing
+    // All calls were timed, so the time was spent in parsing.
     if (this.timesAll || calls === this.segmentCalls) return now;
     if (calls - this.segmentCalls === 1 && id >= 0) {
       if (this.segmentTimedMs === 0) this.noteSlow(this.commands[id], args, untimedMs, client);

@@ -41,10 +41,10 @@ export interface WorkerParts {
   commands: CommandTable;
   shared: SharedMemory;
   access: ShardAccess;
-  /** By shard: clients that watch keys or wait for them. */
+  /** The table of each shard with the clients that watch keys or wait for them. */
   interests: readonly InterestTable[];
   journals: readonly Journal[];
-  /** This thread's own. */
+  /** This thread's counters. */
   counters: Float64Array;
   clients: ClientRecords;
   users: Users;
@@ -57,7 +57,7 @@ export interface WorkerParts {
   args: Args;
   reply: ReplyWriter;
   random32: () => number;
-  /** Unix ms. */
+  /** Returns the time in unix ms. */
   nowMs: () => number;
   /** See Clock.monotonicMs. */
   monotonicMs: () => number;
@@ -74,9 +74,9 @@ export interface WorkerParts {
   ) => ServerContext;
   /** Gets the duration of each eviction cycle, in ms. */
   noteEviction?: (ms: number) => void;
-  /** Creates further sinks of records, besides the journals. Called once for each CommandContext. */
+  /** Creates further sinks of records, besides the journals. It is called once for each CommandContext. */
   otherSinks?: () => RecordSink[];
-  /** Null: there can be no replicas (tests). */
+  /** The replication stream, or null if there can be no replicas (tests). */
   replication?: StreamLog | null;
   /** One word with the timed command that runs (CommandTiming). */
   running?: Int32Array;
@@ -100,7 +100,7 @@ export interface Engine {
   useLedger(ledger: ReplyLedger): void;
 }
 
-/** The parts that all executors of a thread share. */
+/** Returns the parts that all executors of a thread share. */
 export function executorParts(parts: WorkerParts): Omit<ExecutorParts, 'ctx'> {
   const { access, shared, rings } = parts;
   return {
@@ -121,7 +121,7 @@ export function executorParts(parts: WorkerParts): Omit<ExecutorParts, 'ctx'> {
   };
 }
 
-/** The sinks of records, for one CommandContext. To add a sink, add it here. */
+/** Creates the sinks of records, for one CommandContext. To add a sink, add it here. */
 function recordSinks({ journals, commands, otherSinks }: WorkerParts): RecordSink[] {
   return [new JournalSink(journals, commands), ...(otherSinks?.() ?? [])];
 }
@@ -141,6 +141,7 @@ function propagator(ctx: CommandContext): ServerContext['propagate'] {
   };
 }
 
+/** Creates and connects the engine of one thread: its contexts, executor, dispatcher and evictor. */
 export function createWorker(parts: WorkerParts): Engine {
   const { access, interests, clients, pushes, rings, cleanup } = parts;
   const ctx = new CommandContext({
@@ -159,7 +160,7 @@ export function createWorker(parts: WorkerParts): Engine {
     nowMs: parts.monotonicMs,
     schedule: parts.scheduleBlocked,
   });
-  // blocked clients are served while another command runs
+  // Blocked clients need a context of their own, because they are served while another command runs.
   const serving = new CommandContext({
     ...{ ...parts, spaces: access.spaces, shardOfSlot: access.shardOfSlot, sinks: recordSinks(parts) },
     stream: streamSink(parts),

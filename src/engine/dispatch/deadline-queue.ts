@@ -1,9 +1,9 @@
-/** Items with deadlines, the earliest first. A binary heap in which each item knows its place, so that any item can be removed. */
+/** Items with deadlines, the earliest first. A binary heap in which each item knows its index, so that any item can be removed. */
 
 export interface Due {
-  /** Monotonic ms. */
+  /** The deadline, in monotonic ms. */
   deadlineMs: number;
-  /** Its place in the queue, or -1. The queue sets it. */
+  /** Its index in the heap, or -1. The queue sets it. */
   place: number;
 }
 

@@ -78,14 +78,15 @@ export interface DispatcherParts {
   rings: WorkerRings;
   latchPriority: LatchPriority;
   reply: ReplyWriter;
-  /** This thread's. */
+  /** This thread's counters. */
   counters: Float64Array;
   timing: CommandTiming;
   readyKeys: ReadyKeys;
-  /** By shard: the worker that owns it. It changes at run time. */
+  /** The worker that owns each shard. It changes at run time. */
   ownerOf: Int32Array;
 }
 
+/** Checks, routes and runs the commands of one worker's clients, and parks those that cannot run yet. */
 export class Dispatcher {
   /** With the setting `cross-shard ring`, commands of a single shard run on the worker that owns it. */
   ringMode = false;
@@ -103,7 +104,7 @@ export class Dispatcher {
   private readonly pushes: PushHub;
   private readonly counters: Float64Array;
   private readonly timing: CommandTiming;
-  /** By command id: calls until the next timed one (CommandTiming). */
+  /** The number of calls until the next timed one, by command id (CommandTiming). */
   private readonly untimedCalls: Int32Array;
   readonly transactions: Transactions;
   private readonly blocked: BlockedClients;
@@ -113,7 +114,7 @@ export class Dispatcher {
   private readonly paused: PausedCommands;
   private readonly forwarded: ForwardedCommands;
   private readonly waiting: WaitingCommands;
-  /** By shard: the worker that owns it. */
+  /** The worker that owns each shard. */
   private readonly ownerOf: Int32Array;
   private isNotifying = false;
   /** The generation of PROCESS.state when this thread read the users. */
@@ -159,7 +160,7 @@ export class Dispatcher {
     return this.dispatchCommand(session, this.commands.lookup(args), args);
   }
 
-  /** The same where the command has been looked up. `command` null: it is unknown. */
+  /** Works like `dispatch` for a command that has been looked up. `command` is null if it is unknown. */
   dispatchCommand(session: Session, command: Command | null, args: Args): Verdict {
     const start = this.reply.pos;
     const changes = this.counters[CHANGES];
@@ -194,7 +195,7 @@ export class Dispatcher {
       isHeld = verdict === BUSY || verdict === CONFIRM;
       if (verdict !== RUN && !isHeld) return verdict;
     }
-    // most commands pass these conditions; refuseByForm has them in full
+    // Most commands pass this quick test; refuseByForm has the full checks.
     if (
       command === null ||
       !command.isPlain ||
@@ -213,7 +214,7 @@ export class Dispatcher {
       this.executor.ctx.session = session;
     }
     if (session.isReplica) {
-      // the acknowledgements of a replica pass in every state, also during CLIENT PAUSE
+      // The acknowledgements of a replica pass in every state, also during CLIENT PAUSE.
       session.lastCommand = command.id;
       const refusal = refuseToReplica(command);
       if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
@@ -278,7 +279,7 @@ export class Dispatcher {
     return this.replies.refuse(session, command, error, this.reply.pos);
   }
 
-  /** The command belongs to another node. Errors of form and rights come first: a stranger must not learn the addresses of the nodes. */
+  /** Redirects a command to another node. Errors of form and rights come first: a stranger must not learn the addresses of the nodes. */
   private redirect(session: Session, command: Command, args: Args, start: number): Verdict {
     const refusal = refuseByForm(session, command, args);
     if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
@@ -286,19 +287,19 @@ export class Dispatcher {
     return this.replies.redirect(session, command, this.placement!.error, start);
   }
 
-  /** Requests that the placement holds or must confirm run from WaitingCommands, which keeps their checks off the usual path. */
+  /** Parks a request that the placement holds or must confirm. It runs from WaitingCommands, which keeps these checks off the usual path. */
   private hold(session: Session, command: Command, args: Args): typeof PARKED {
     this.waiting.add(session, command, args, session.tracking !== null && this.takesTracks(session));
     return PARKED;
   }
 
-  /** Rights have changed: this thread learns them before it runs the next command. */
+  /** Reloads the users after rights have changed, before this thread runs the next command. */
   renew(bits: number): void {
     this.server.users.sync();
     this.generation = bits & GENERATION_BITS;
   }
 
-  /** PipelineHost. */
+  /** Returns true if a pipeline batch may run on this shard now (PipelineHost). */
   admitsBatch(shard: number): boolean {
     return !this.isForwarded(shard) && !this.pushes.log.anyMonitor && this.evictor.hasCapacity(BATCH_BYTES);
   }
@@ -311,7 +312,7 @@ export class Dispatcher {
     session.traffic.note(owner, commands);
   }
 
-  /** The same for the script or transaction that has just run. */
+  /** Counts the script or transaction that has just run, if it used a single shard. */
   private countLastUse(session: Session): void {
     const { held, heldCount } = this.executor.ctx;
     if (heldCount === 1) this.countUse(session, held[0], 1);
@@ -325,7 +326,7 @@ export class Dispatcher {
   dispatchInScript(session: Session, args: Args): Verdict {
     const command = this.commands.lookup(args);
     const mayRun = command !== null && (command.runsTransaction || (command.flagBits & FLAG.allow_busy) !== 0);
-    // EXEC and DISCARD need latches to end the watches
+    // EXEC and DISCARD need latches to end the watches.
     if (mayRun && (command.spec.duringScript !== true || session.watched.length > 0)) return LATER;
     const { ctx } = this.executor;
     const running = ctx.session;
@@ -340,7 +341,7 @@ export class Dispatcher {
     }
   }
 
-  /** The flags of a command; for a script, changed by its shebang line. */
+  /** Returns the flags of a command. Those of a script depend on its shebang line. */
   private flagsOf(command: Command, args: Args): number {
     return flagsWithScript(this.server.scripting, command, args);
   }
@@ -363,14 +364,14 @@ export class Dispatcher {
     return this.replies.finish(session, command, start);
   }
 
-  /** Must the keys that the command reads be tracked? Uses up the client's CLIENT CACHING. */
+  /** Returns true if the keys that the command reads must be tracked. Uses up the client's CLIENT CACHING. */
   private takesTracks(session: Session): boolean {
     const { tracks } = session;
     session.tracking!.caching = null;
     return tracks;
   }
 
-  /** A command behind MULTI, EXEC included. Returns RUN for a command that runs at once. */
+  /** Handles a command after MULTI, EXEC included. Returns RUN for a command that runs at once. */
   private inMulti(session: Session, command: Command, args: Args, bits: number, isHeld: boolean): Verdict {
     const transaction = session.multi!;
     const start = this.reply.pos;
@@ -382,7 +383,7 @@ export class Dispatcher {
     this.evictor.ensureCapacityFor(command, args, session.db);
     const { duringMulti } = command.spec;
     const flags = command.runsTransaction ? transaction.gateFlags(command) : this.flagsOf(command, args);
-    // a shutdown refuses only EXEC: another node may still run the transaction
+    // A shutdown refuses only EXEC: another node may still run the transaction.
     let state = command.runsTransaction ? bits : bits & ~STATE.shuttingDown;
     if (isHeld) state = whileSlotWaits(state);
     const refusal = refuseByFlags(flags, this.facts, state);
@@ -446,7 +447,7 @@ export class Dispatcher {
     // A placement needs the session, which stays on this worker.
     if (this.placement !== null) return this.wait(session, command, args);
     const owner = this.ownerOf[shard];
-    // it runs here if the shard has just moved to this worker, or if it is too long for a message
+    // The command runs here if the shard has just moved to this worker, or if it is too long for a message.
     if (owner === this.transport.worker || !this.forwarded.forward(session, command, args, owner))
       this.waiting.add(session, command, args);
     return PARKED;
@@ -460,7 +461,7 @@ export class Dispatcher {
     return waiting.isEmpty && forwarded.isEmpty && blocked.isEmpty && !readyKeys.isUnsettled && transport.isIdle;
   }
 
-  /** At the end of a batch: sends messages and rings doorbells. */
+  /** Sends messages and wakes other threads. Call it at the end of a batch. */
   publish(): void {
     this.notifyServed();
     if (this.readyKeys.isUnsettled) this.transport.pollAgain();
@@ -485,7 +486,7 @@ export class Dispatcher {
   }
 
   /**
-   * Handles messages of other workers and retries commands that wait. Called when the doorbell rang. Returns true if there is more to do.
+   * Handles messages of other workers and retries commands that wait. Call it when this thread is woken. Returns true if there is more to do.
    */
   poll(): boolean {
     this.transport.receive(this.onMessage);

@@ -9,7 +9,7 @@ import { POLICY } from '../../storage/journal/journal-memory.ts';
 import type { Command } from '../api/command.ts';
 import type { CommandContext } from '../api/command-context.ts';
 
-/** Sets `waits`, by shard, for a command that is about to run. The first `keys` places of `keyArgs` are the arguments that are keys. */
+/** Sets `waits`, by shard, for a command that is about to run. The first `keys` elements of `keyArgs` are the arguments that are keys. */
 export function noteWaits(
   ctx: CommandContext,
   journals: readonly Journal[],
@@ -21,7 +21,7 @@ export function noteWaits(
 ): void {
   const rules = ctx.rules!;
   const showsAnyKey = keys <= 0 || (command.spec.readsUnnamedKeys?.(args) ?? null) !== null;
-  // the second database of MOVE and COPY can have a rule of its own
+  // The second database of MOVE and COPY can have a rule of its own.
   if (showsAnyKey || (rules.hasDatabases && command.spec.otherDatabase !== undefined)) {
     for (let i = 0; i < ctx.heldCount; i++) waits[ctx.held[i]] = 1;
     return;

@@ -4,7 +4,7 @@ const CANDIDATES = 16;
 const FIRST_KEY_BYTES = 64;
 
 export interface Candidate {
-  /** Higher = evicted earlier. */
+  /** A key with a higher score is evicted earlier. */
   score: number;
   shard: number;
   db: number;
@@ -24,7 +24,7 @@ export class EvictionPool {
     return this.count === 0;
   }
 
-  /** False: the pool is full of better candidates. */
+  /** Returns false if the pool is full of better candidates. */
   wants(score: number): boolean {
     return this.count < CANDIDATES || score > this.candidates[0].score;
   }
@@ -33,7 +33,7 @@ export class EvictionPool {
   offer(score: number, shard: number, db: number, hash: number, buf: Buffer, start: number, end: number): void {
     const { candidates } = this;
     const isFull = this.count === CANDIDATES;
-    // a full pool gives up its worst candidate
+    // A full pool gives up its worst candidate.
     const place = isFull ? 0 : this.count++;
     const own = candidates[place];
     own.score = score;

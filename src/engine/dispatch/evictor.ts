@@ -24,7 +24,7 @@ import type { Executor } from './executor.ts';
 import { KeySampler } from './key-sampler.ts';
 import type { MemoryBudget, MemoryLimit } from './memory-budget.ts';
 
-/** Evicting somewhat more than needed makes room for several commands. */
+/** Evicting somewhat more than needed frees enough memory for several commands. */
 const MAX_SPARE_BYTES = 1024;
 const SPARE_SHARE = 1024;
 /** Blocks freed between two checks of the used memory. */
@@ -34,7 +34,7 @@ const EVICTIONS_PER_HOLD = 8;
 /** A write that needs memory of a busy shard tries its latch for this long. Then it runs, although the limit is exceeded. */
 const BUSY_TIMEOUT_MS = 10;
 
-// outcomes of an attempt to evict
+// These are the outcomes of an attempt to evict.
 const EVICTED = 0;
 const BUSY = 1;
 const NOTHING = 2;
@@ -46,10 +46,11 @@ interface Eviction {
   readonly keys: KeySampler;
 }
 
+/** Evicts keys on one thread, to keep the data within maxmemory and the limits of memory rules. */
 export class Evictor {
-  /** `replica-ignore-maxmemory no`. */
+  /** True with the setting `replica-ignore-maxmemory no`. */
   evictsOnReplica = false;
-  /** maxmemory-samples. */
+  /** The setting maxmemory-samples. */
   samples = 5;
   /** Milliseconds for which a command can be delayed. */
   timeoutMs = 0.5;
@@ -60,16 +61,16 @@ export class Evictor {
   private readonly budget: MemoryBudget;
   private readonly uptimeMs: () => number;
   private readonly noteMs: (ms: number) => void;
-  /** For maxmemory. */
+  /** The eviction for maxmemory. */
   private readonly general: Eviction;
   private policy: EvictionPolicy | null = null;
-  /** For each memory rule. */
+  /** The eviction for each memory rule. */
   private byRule: readonly Eviction[] = [];
   private rules: MemoryRules | null = null;
   /** The shard whose latch is held, or -1. */
   private latched = -1;
 
-  /** `noteMs`: gets the duration of each eviction cycle. */
+  /** `noteMs` gets the duration of each eviction cycle. */
   constructor(executor: Executor, uptimeMs: () => number, noteMs: (ms: number) => void) {
     this.executor = executor;
     this.ctx = executor.ctx;
@@ -87,7 +88,7 @@ export class Evictor {
     this.followRules(true);
   }
 
-  /** `all`: the general policy has changed. */
+  /** Adopts changed memory rules. `all` means that the general policy has changed. */
   private followRules(all: boolean): void {
     const { ctx, budget } = this;
     ctx.refreshRules();
@@ -101,7 +102,7 @@ export class Evictor {
     }
   }
 
-  /** As ensureCapacity, before a command of a client in database `db`. Commands that only read keys are not delayed. */
+  /** Works like ensureCapacity, before a command of a client in database `db`. Commands that only read keys are not delayed. */
   ensureCapacityFor(command: Command, args: Args, db: number): void {
     if ((command.flagBits & FLAG.readonly) !== 0) return;
     this.ensureCapacity();
@@ -123,7 +124,7 @@ export class Evictor {
     const { budget, ctx } = this;
     if (!budget.isLimited) return;
     const idleBits = LOADING_BITS | WAIT_BITS | (this.evictsOnReplica ? 0 : STATE.replica);
-    // a script runs on this thread, and uses the context
+    // If a script runs on this thread, it is using the context.
     if (ctx.inScript || (ctx.process![PROCESS.state] & idleBits) !== 0) return;
     this.followRules(false);
     for (const eviction of this.byRule) if (eviction.limit.isExceeded()) this.evictFor(eviction, 0);
@@ -141,7 +142,7 @@ export class Evictor {
     this.noteMs(this.uptimeMs() - began);
   }
 
-  /** Is there room for `bytes` more, for any key? If needed after an eviction for maxmemory. */
+  /** Returns true if `bytes` more fit, for any key. Evicts for maxmemory first if that is needed. */
   hasCapacity(bytes: number): boolean {
     if (!this.budget.isLimited) return true;
     if (!this.isBehind) this.ensureCapacity(bytes);
@@ -172,7 +173,7 @@ export class Evictor {
     const { ctx, executor } = this;
     const latch = executor.latching.latches[shard];
     if (!latch.tryAcquire()) return false;
-    // blocked clients must be served first
+    // Blocked clients must be served first.
     if ((ctx.headerWords[shard][SHARD.interest] & INTEREST.settling) !== 0) {
       latch.release();
       return false;
@@ -180,7 +181,7 @@ export class Evictor {
     ctx.held[0] = shard;
     ctx.heldCount = 1;
     ctx.begin(ctx.args, ctx.reply, 0, executor.enterShards(), true);
-    // new rules may protect the keys that were sampled
+    // New rules may protect the keys that were sampled.
     if (ctx.memoryRules !== this.rules) {
       latch.release();
       return false;
@@ -201,8 +202,8 @@ export class Evictor {
   // ---- freeing
 
   /**
-   * Frees a part of the values that were deleted before. EVICTED: it has; BUSY: their shards are; NOTHING: there are none. Also during a snapshot: if their
-   * memory stayed in use until its end, all other keys would be evicted for it.
+   * Frees a part of the values that were deleted before. Returns EVICTED if it has, BUSY if their shards are busy, and NOTHING if there are none. It
+   * also does so during a snapshot: if their memory stayed in use until its end, all other keys would be evicted for it.
    */
   private freeDropped(): number {
     let outcome = NOTHING;
@@ -230,7 +231,7 @@ export class Evictor {
   private evictOne(keys: KeySampler): number {
     const { pool } = keys;
     const { rules } = this.budget;
-    // candidates from before would make old keys more likely
+    // Earlier candidates would make old keys more likely.
     if (keys.choice === CHOICE.random) pool.clear();
     let outcome = keys.needsSamples() ? this.sampleShards(keys) : EVICTED;
     if (outcome === EVICTED) outcome = SEARCHING;
@@ -263,7 +264,7 @@ export class Evictor {
     ctx.counters[COUNTER.evictedKeys]++;
   }
 
-  /** Samples a random shard, or the next one that has candidates. NOTHING: no shard has any. */
+  /** Samples a random shard, or the next one that has candidates. Returns NOTHING if no shard has any. */
   private sampleShards(keys: KeySampler): number {
     const { ctx, budget } = this;
     const { shards } = ctx;

@@ -40,7 +40,7 @@ import { ShardRouter } from './shard-router.ts';
 import { ShardTime, TOLERANCE_MS } from './shard-time.ts';
 import { ShownKeys } from './shown-keys.ts';
 
-// a constant of this module is an immediate in compiled code, a field of an imported object is not
+// A constant of this module is an immediate in compiled code, but a field of an imported object is not.
 const NEWEST_MS = SHARD_F64.newestMs;
 const TOLERANCE = TOLERANCE_MS;
 const MAX_LATCHED_BYTES = MAX_LATCHED_COPY_BYTES;
@@ -61,26 +61,27 @@ export interface ExecutorParts extends CommandLatchParts {
   commands: CommandTable;
   journals: readonly Journal[];
   headers: readonly ShardHeader[];
-  /** Process words. */
+  /** The shared words of the process, indexed by PROCESS. */
   process: Int32Array;
   hasher: HalfSipHash;
   interests: readonly InterestTable[];
   versions: readonly ShardVersions[];
-  /** Shared with another executor whose commands are in the same batches. */
+  /** The batch effects of another executor whose commands are in the same batches. */
   batch?: BatchEffects;
-  /** Shared with another executor. */
+  /** The memory budget, which the executors of a thread share. */
   memory: MemoryBudget;
-  /** Rings this thread's doorbell when the journal has caught up. `positions`: pairs of shard and position that must be synced soon. */
+  /** Wakes this thread when the journal has caught up. `positions` has pairs of shard and position that must be synced soon. */
   awaitJournal: (positions?: readonly number[]) => void;
   /** Reads the system clock, in unix ms. */
   nowMs: () => number;
   uptimeMs: () => number;
-  /** Has this thread maintain the shards that are ahead of the clock, and then rings its doorbell. */
+  /** Makes this thread maintain the shards that are ahead of the clock, and then wakes it. */
   awaitShardTime?: () => void;
   /** Ends the process; never returns. */
   fail: (error: unknown) => never;
 }
 
+/** Runs routed data commands under the latches of their shards, in one CommandContext. */
 export class Executor {
   readonly ctx: CommandContext;
   readonly commands: CommandTable;
@@ -94,12 +95,12 @@ export class Executor {
   readonly f64s: readonly Float64Array[];
   /** The state word when the command passed the gate. */
   gateBits = 0;
-  /** Set for a request in an open slot: a further check under its latches. */
+  /** A further check under the latches. It is set for a request in an open slot. */
   guard: (() => boolean) | null = null;
-  /** Clock of the batch. */
+  /** The clock time of the batch, in unix ms. */
   clockMs = 0;
   readonly time: ShardTime;
-  /** Set by `enterShards`: a shard of the operation is ahead of the clock (shard-time.ts). */
+  /** True if a shard of the operation is ahead of the clock (shard-time.ts). `enterShards` sets it. */
   isAhead = false;
   readonly memory: MemoryBudget;
   private readonly awaitShardTime: (() => void) | undefined;
@@ -154,8 +155,8 @@ export class Executor {
   }
 
   /**
-   * As `execute`, for a command that waits: after BUSY this thread's doorbell rings when it should be tried again. `priority`: the command
-   * has waited so long that it requests priority for its latches. One command of a thread at a time may do so.
+   * Works like `execute` for a command that waits: after BUSY this thread is woken when the command should be tried again. `priority` means that the
+   * command has waited so long that it requests priority for its latches. One command of a thread at a time may do so.
    */
   executeWaiting(
     command: Command,
@@ -209,7 +210,7 @@ export class Executor {
 
   // ---- the common path of all commands
 
-  /** After `ctx.begin`: the operation has latched this shard for commands, whose replies may have to wait for its journal. */
+  /** Notes that the operation has latched this shard, so that its replies may have to wait for the shard's journal. Call it after `ctx.begin`. */
   touch(shard: number): void {
     this.batch.touch(shard, this.shown.atStart(shard));
   }
@@ -251,7 +252,7 @@ export class Executor {
     }
   }
 
-  /** Changes whenever this thread changes the memory of a held shard. */
+  /** Returns a number that changes whenever this thread changes the memory of a held shard. */
   mutations(): number {
     const { spaces, held, heldCount } = this.ctx;
     let sum = spaces[held[0]].arena.mutations;
@@ -260,14 +261,14 @@ export class Executor {
   }
 
   /**
-   * Reserves memory for all arguments in each held shard, and room in the journal. Commands with the flag `denyoom` leave EMERGENCY_BYTES
-   * to the others; a command that only frees memory runs without a reservation. False: `capacityError` has the error.
+   * Reserves memory for all arguments in each held shard, and space in the journal. Commands with the flag `denyoom` leave EMERGENCY_BYTES
+   * to the others; a command that only frees memory runs without a reservation. On failure it returns false, and `capacityError` has the error.
    */
   private reserve(command: Command, args: Args): boolean {
     const ctx = this.ctx;
     const frame = args.ends[args.count - 1] - args.starts[0];
     const deniable = (command.flagBits & DENY_OOM) !== 0;
-    // long values that are copied or built already are in use, but belong to this command
+    // Long values that are copied or built already count as used memory, but belong to this command.
     if (
       deniable &&
       this.memory.maxBytes !== 0 &&
@@ -298,7 +299,9 @@ export class Executor {
     return false;
   }
 
-  /** A command failed after its first change: marks its shards as unusable and ends the process (rule "half a change ends the process"). */
+  /**
+   * Marks the held shards as unusable and ends the process, because a command failed after its first change (rule "half a change ends the process").
+   */
   poison(error: unknown): never {
     const ctx = this.ctx;
     // The caller of a replay ends the process with the name of the record. At this mark, the acceptor could do so first and without it.
@@ -315,7 +318,7 @@ export class Executor {
 
   /**
    * If the command has changed data but signalled no key, signals all of its keys: clients that watch one of them must be notified.
-   * `before`: number of signalled keys before the command.
+   * `before` is the number of signalled keys before the command.
    */
   private signalUnsignalled(command: Command, args: Args, before: number): void {
     const { ctx, router } = this;
@@ -327,7 +330,7 @@ export class Executor {
     }
   }
 
-  /** Client-side caching: tracks the keys that the command has read (rule "one order for pushes", rule "durable before visible"). */
+  /** Tracks the keys that the command has read, for client-side caching (rule "one order for pushes", rule "durable before visible"). */
   private noteReads(command: Command, args: Args, reads: ReadTracking): void {
     if ((command.flagBits & READONLY) === 0) return;
     const { ctx, router } = this;
@@ -338,7 +341,7 @@ export class Executor {
     }
   }
 
-  /** As noteReads, for a command that this thread forwards to another worker. */
+  /** Works like noteReads for a command that this thread forwards to another worker. */
   rememberReads(command: Command, args: Args, reads: ReadTracking, listener: Listener): void {
     if ((command.flagBits & READONLY) === 0) return;
     const { ctx, router } = this;
@@ -350,7 +353,7 @@ export class Executor {
   }
 
   /**
-   * With durability rules, each key decides whether the reply waits for a sync (rule "durable before visible", rule "durability by key").
+   * Lets the durability rule of each key decide whether the reply waits for a sync (rule "durable before visible", rule "durability by key").
    */
   private touchRuled(command: Command, args: Args): void {
     const { ctx, router, batch } = this;
@@ -361,7 +364,7 @@ export class Executor {
 
   // ---- time
 
-  /** Under the latches: returns the time of the command, which is never before the last one of its shards (rule "time per shard"). */
+  /** Returns the time of the command, which is never before the last one of its shards (rule "time per shard"). The latches must be held. */
   enterShards(): number {
     const { f64s } = this;
     const { held, heldCount } = this.ctx;
@@ -382,7 +385,7 @@ export class Executor {
     return this.ctx.replaysRecords && !this.ctx.obeysMaster;
   }
 
-  /** As enterShards, if a shard's time is far from the clock of the batch: the shard was idle, the batch is old, or the clock was set. */
+  /** Continues enterShards if a shard's time is far from the clock of the batch: the shard was idle, the batch is old, or the clock was set. */
   private enterByClock(): number {
     const { ctx, time } = this;
     const now = time.advanceHeld();
@@ -402,8 +405,8 @@ export class Executor {
   }
 
   /**
-   * Must an operation wait whose shards are ahead of the clock, at the unix time `now`? A write must, because its deadlines would count from
-   * the old time. After true the caller releases the latches, and the doorbell will ring.
+   * Returns true if an operation whose shards are ahead of the clock must wait, at the unix time `now`. A write must, because its expiry times would
+   * count from the old time. After true the caller releases the latches, and this thread will be woken.
    */
   waitsForTime(writes: boolean, now: number): boolean {
     if (this.time.appliesRecords || !(writes || this.time.hidesLiveKeys(now))) return false;
@@ -431,12 +434,12 @@ export class Executor {
   // ---- what may have changed since the gate
 
   /**
-   * Must writes wait for a journal? Yes if too much is not written yet (rule "nothing fails under a latch"), or not synced for too long
-   * (rule "written before the reply"). Tries to write first.
+   * Returns true if writes must wait for a journal, because too much is not written yet (rule "nothing fails under a latch"), or not synced for too
+   * long (rule "written before the reply"). Tries to write first.
    */
   journalLags(): boolean {
     const { held, heldCount, records } = this.ctx;
-    // a script without keys has no shard yet
+    // A script without keys has no shard yet.
     if (heldCount === 0) return records.stream?.isBehind() === true;
     for (let i = 0; i < heldCount; i++) {
       if (!records.isBehind(held[i], this.ctx.monotonicMs)) continue;
@@ -446,12 +449,12 @@ export class Executor {
     return false;
   }
 
-  /** After `journalLags`: has the doorbell rung when writes can go on. A replica that has caught up rings all workers unasked. */
+  /** Has this thread woken when writes can go on, after `journalLags` returned true. A replica that has caught up wakes all workers unasked. */
   awaitSinks(): void {
     if (this.ctx.records.stream?.isBehind() !== true) this.awaitJournal();
   }
 
-  /** Is the state still the one that the gate saw (rule "decide under the latch")? If not, releases the latches. */
+  /** Returns true if the state is still the one that the gate saw (rule "decide under the latch"). Otherwise it releases the latches. */
   checkState(): boolean {
     if (this.isStateUnchanged() && (this.guard === null || this.guard())) return true;
     this.latching.release();
@@ -462,7 +465,7 @@ export class Executor {
     return this.stateWords[PROCESS.state] === this.gateBits;
   }
 
-  /** Blocked clients must be served first in a held shard (rule "serve before release"): releases the latches. */
+  /** Releases the latches, because blocked clients must be served first in a held shard (rule "serve before release"). */
   giveWay(): Verdict {
     this.latching.release();
     return GATE;
@@ -478,7 +481,7 @@ export class Executor {
 
   /**
    * Allocates private blocks for long values under the latches, releases the latches, and copies the values. If memory is short, the
-   * command replies with the error later. False: as checkState.
+   * command replies with the error later. Returns false if checkState does.
    */
   private copyLargeValues(command: Command, args: Args): boolean {
     if (!this.checkState()) return false;
@@ -496,7 +499,7 @@ export class Executor {
     return true;
   }
 
-  /** After the release: copies long values into the reply, and frees unused private blocks. */
+  /** Copies long values into the reply, and frees unused private blocks. Call it after the latches are released. */
   finishLarge(reply: ReplyWriter, start: number, command: Command): void {
     try {
       this.large.finish(reply);

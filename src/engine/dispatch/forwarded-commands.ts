@@ -35,13 +35,13 @@ export interface ForwardedCommandsParts {
   reply: ReplyWriter;
   replies: CommandReplies;
   reads: ReadTracking;
-  /** This thread's. */
+  /** This thread's counters. */
   counters: Float64Array;
 }
 
 export class ForwardedCommands {
   private readonly parts: ForwardedCommandsParts;
-  /** By request number: the session that waits for the reply. */
+  /** The sessions that wait for a reply, by request number. */
   private readonly sessions: (Session | null)[] = [];
   private readonly freeRequests: number[] = [];
 
@@ -54,13 +54,13 @@ export class ForwardedCommands {
     return this.freeRequests.length === this.sessions.length;
   }
 
-  /** Sends a command to the worker `owner` and parks its session. False: it is too long for a message. */
+  /** Sends a command to the worker `owner` and parks its session. Returns false if the command is too long for a message. */
   forward(session: Session, command: Command, args: Args, owner: number): boolean {
     const { transport, executor, reads, counters } = this.parts;
     if (forwardMessageBytes(args) > transport.maxMessageBytes(owner)) return false;
     const tracks = reads.readerWorker >= 0;
     if (tracks) executor.rememberReads(command, args, reads, session);
-    // the owner copies long values itself
+    // The owner copies long values itself.
     executor.ctx.large.dropPrivates();
     session.park();
     counters[COUNTER.forwardedCommands]++;

@@ -40,19 +40,19 @@ const DISK_BITS = STATE.diskBroken | STATE.saveFailed;
 
 /** What the gate needs to know of the process. */
 export interface ThreadFacts {
-  /** Bits of STATE. */
+  /** Returns the current bits of STATE. */
   stateBits(): number;
   diskErrorText(): string;
-  /** With STATE.saveFailed: must writes be refused (stop-writes-on-bgsave-error)? */
+  /** Returns true if writes must be refused while STATE.saveFailed is set (stop-writes-on-bgsave-error). */
   stopsWritesAfterFailedSave(): boolean;
 }
 
 export interface GateFacts extends ThreadFacts {
-  /** Must commands that need memory be refused (MemoryBudget.isRefusing)? */
+  /** Returns true if commands that need memory must be refused (MemoryBudget.isRefusing). */
   overMemory(): boolean;
 }
 
-/** Checks that depend only on the command and the connection. Returns the error or null. */
+/** Runs the checks that depend only on the command and the connection. Returns the error or null. */
 export function refuseByForm(session: Session, command: Command | null, args: Args): string | null {
   if (command === null) {
     if (isHttpRequest(args)) turnAway(session);
@@ -66,37 +66,40 @@ export function refuseByForm(session: Session, command: Command | null, args: Ar
   }
   if (args.count > FEW_ARGUMENTS && exceedsHeap(command, args)) return TOO_BIG_FOR_HEAP;
   if (session.multi !== null && (command.flagBits & FLAG.no_multi) !== 0) return NOT_IN_MULTI;
-  // after `CONFIG SET requirepass ""` no client needs to authenticate, also those that connected before
+  // After `CONFIG SET requirepass ""` no client needs to authenticate, not even one that connected before.
   if (!session.authenticated && (command.flagBits & FLAG.no_auth) === 0 && !session.server.users.isOpen) return NOAUTH;
   return session.user.isUnrestricted ? null : refuseByRights(session, command, args);
 }
 
-/** Commands about the connection or the server make strings of their arguments. Data commands do not, and scripts count their own memory. */
+/**
+ * Returns true if the arguments are too big for the heap. Commands about the connection or the server make strings of their arguments. Data commands
+ * do not, and scripts count their own memory.
+ */
 function exceedsHeap(command: Command, args: Args): boolean {
   if (command.session === null || command.isScript) return false;
   return args.ends[args.count - 1] - args.starts[0] + args.count * ARGUMENT_HEAP_BYTES > HEAP_SHARE.request;
 }
 
-/** With RESP2, a client with subscriptions can run few commands, because replies would look like messages. */
+/** Returns the error or null. With RESP2, a client with subscriptions can run few commands, because replies would look like messages. */
 export function refuseToSubscriber(session: Session, command: Command): string | null {
   if (session.resp === 3 || command.spec.forSubscribers === true) return null;
   return `ERR Can't execute '${command.fullName}': ${ONLY_SUBSCRIBERS}`;
 }
 
-/** The connection of a replica carries the stream, and only acknowledgements come back. */
+/** Returns the error or null. The connection of a replica carries the stream, and only acknowledgements come back. */
 export function refuseToReplica(command: Command): string | null {
   if (command.fullName === 'replconf') return null;
   return command.run === null ? 'ERR Replica can only send REPLCONF' : "ERR Replica can't interact with the keyspace";
 }
 
-/** A replica holds the slots that it has won until it is their master. So the role counts only after the wait for a slot. */
+/** Clears the role from the state bits while a request waits for its slot: a replica holds the slots that it has won until it is their master. */
 export function whileSlotWaits(bits: number): number {
   return bits & ~(STATE.readOnly | STATE.stale);
 }
 
-/** Checks that depend on the state of the server (rule "decide under the latch"). Returns the error or null. */
+/** Runs the checks that depend on the state of the server (rule "decide under the latch"). Returns the error or null. */
 export function refuseByState(command: Command, facts: GateFacts, bits: number): string | null {
-  // also those with the flag `loading` (WATCH): they would advance the time of a shard whose records are replayed
+  // This includes commands with the flag `loading` (WATCH): they would advance the time of a shard whose records are replayed.
   if (refusesFor(STATE.loading, bits) && command.run !== null) return LOADING;
   if ((bits & DISK_BITS) !== 0 && command.spec.reportsDiskErrors === true) {
     const refusal = diskRefusal(facts, bits);
@@ -105,7 +108,7 @@ export function refuseByState(command: Command, facts: GateFacts, bits: number):
   return refuseByFlags(command.flagBits, facts, bits);
 }
 
-/** The same for flags: of EXEC with all queued commands, or of a command that is queued. */
+/** Works like refuseByState for flags: those of EXEC with all queued commands, or those of a command that is queued. */
 export function refuseByFlags(flagBits: number, facts: GateFacts, bits: number): string | null {
   if ((flagBits & FLAG.denyoom) !== 0 && facts.overMemory()) return ERR.OVER_MAXMEMORY;
   if (bits === 0) return null;
@@ -126,40 +129,40 @@ export function refuseByFlags(flagBits: number, facts: GateFacts, bits: number):
   return null;
 }
 
-/** True if this kind of load is under way, and commands do not wait for it. */
+/** Returns true if this kind of load is under way, and commands do not wait for it. */
 function refusesFor(loadingBit: number, bits: number): boolean {
   return (bits & loadingBit) !== 0 && !waitsForLoad(bits);
 }
 
-/** Not during a slow script: its thread would not resume a waiting SCRIPT KILL. */
+/** Returns true if commands wait for a brief load. They do not during a slow script: its thread would not resume a waiting SCRIPT KILL. */
 function waitsForLoad(bits: number): boolean {
   return (bits & (STATE.briefLoad | BUSY_BITS)) === STATE.briefLoad;
 }
 
-/** The error for commands that would show or need data which may be old, or null. */
+/** Returns the error for commands that would show or need data which may be old, or null. */
 export function refuseStale(flagBits: number, bits: number): string | null {
   return (bits & STATE.stale) !== 0 && (flagBits & FLAG.stale) === 0 ? STALE : null;
 }
 
-/** The error for writes while the disk fails, or null. */
+/** Returns the error for writes while the disk fails, or null. */
 function diskRefusal(facts: GateFacts, bits: number): string | null {
   if ((bits & STATE.diskBroken) !== 0) return MISCONF_DISK + facts.diskErrorText();
   return facts.stopsWritesAfterFailedSave() ? MISCONF_SNAPSHOT : null;
 }
 
 /**
- * The error that replaces the reply to a write which has run, but is not on disk. Its code is not MISCONF, because that means that the
+ * Returns the error that replaces the reply to a write which has run, but is not on disk. Its code is not MISCONF, because that means that the
  * command has not run and can be sent again.
  */
 export function unsavedError(diskErrorText: string): string {
   return UNSAVED_DISK + diskErrorText + UNSAVED_CHANGE;
 }
 
-/** Must this command wait for CLIENT PAUSE, a brief load, or snapshot memory? */
+/** Returns true if this command must wait for CLIENT PAUSE, a brief load, or snapshot memory. */
 export function isPaused(flagBits: number, bits: number): boolean {
   if ((bits & WAIT_BITS) === 0) return false;
   if ((bits & STATE.pausedAll) !== 0 || waitsForLoad(bits) || (flagBits & FLAG.write) !== 0) return true;
   if ((flagBits & FLAG.may_replicate) === 0) return false;
-  // snapshot memory delays scripts, which may write, but not PUBLISH
+  // Snapshot memory delays scripts, which may write, but not PUBLISH.
   return (bits & STATE.pausedWrites) !== 0 || (flagBits & FLAG.noscript) !== 0;
 }

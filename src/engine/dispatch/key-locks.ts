@@ -1,6 +1,6 @@
 /**
- * Finds the commands that must wait for MIGRATE (rule "a moving key does not change"). Asked under the latches, and only if one of their
- * shards has INTEREST.locks. The end of a lock rings all workers.
+ * Finds the commands that must wait for MIGRATE (rule "a moving key does not change"). It is asked under the latches, and only if one of their
+ * shards has INTEREST.locks. The end of a lock wakes all workers.
  */
 
 import { Args } from '../../resp/args.ts';
@@ -18,20 +18,20 @@ export class KeyLocks {
   private readonly router: ShardRouter;
   private readonly tables: readonly InterestTable[];
 
-  /** `tables`: by shard. */
+  /** `tables` has the table of each shard. */
   constructor(ctx: CommandContext, router: ShardRouter, tables: readonly InterestTable[]) {
     this.ctx = ctx;
     this.router = router;
     this.tables = tables;
   }
 
-  /** A write without keys, such as FLUSHALL, may change any. */
+  /** Returns true if the command must wait. A write without keys, such as FLUSHALL, may change any key. */
   stopCommand(command: Command, args: Args): boolean {
     if (!command.isWrite || this.ctx.isRecord) return false;
     return command.spec.keys.length === 0 || this.isAnyKeyLocked(command, args);
   }
 
-  /** A script in EXEC may write any key, and cannot be undone. */
+  /** Returns true if the transaction must wait. A script in EXEC may write any key, and cannot be undone. */
   stopTransaction(transaction: Transaction): boolean {
     const args = new Args();
     let at = 0;

@@ -8,14 +8,14 @@ import type { CommandContext } from '../api/command-context.ts';
 import { type Candidate, EvictionPool } from './eviction-pool.ts';
 import type { RuleLimit, RuleLimits } from './rule-limits.ts';
 
-/** More would not make the choice better. */
+/** More samples would not make the choice better. */
 const MAX_SAMPLES = 64;
 /**
  * Evictions that share their samples. Nearly every sampled key is a cache miss. The processor waits for many misses at once, but only if there is
  * nothing else to do between them.
  */
 const EVICTIONS_PER_SAMPLING = 8;
-/** Where rules choose among the keys: samples of MAX_SAMPLES keys that are searched at a time. */
+/** The max number of samples, of MAX_SAMPLES keys each, in one search for keys that the rules allow to evict. */
 const SEARCHES = 4;
 /** There is nothing to evict if no key was found after this number of samples for each key. */
 const SAMPLES_PER_KEY = 10;
@@ -23,7 +23,7 @@ const SAMPLES_PER_KEY = 10;
 export class KeySampler {
   readonly pool = new EvictionPool();
   private readonly ctx: CommandContext;
-  /** Only keys of this rule are evicted; null: keys of all rules whose policies allow it. */
+  /** Only keys of this rule are evicted. If it is null, keys of all rules whose policies allow it are. */
   private readonly own: RuleLimit | null;
   private readonly sampled = new Int32Array(MAX_SAMPLES);
   private policy: EvictionPolicy = { choice: CHOICE.none, onlyVolatile: false, usage: USAGE.recency };
@@ -31,7 +31,7 @@ export class KeySampler {
   private usageMode: number = USAGE.recency;
   /** Evictions that have their samples already. */
   private prepared = 0;
-  /** Written by `load`. */
+  /** The result of `load`, which is stored only so that the loop is not optimized away. */
   touched = 0;
   /** Keys sampled since the last one that may be evicted. */
   private missed = 0;
@@ -50,18 +50,18 @@ export class KeySampler {
   setPolicy(policy: EvictionPolicy): void {
     const { mode } = this.ctx.ks.usage;
     const { choice, onlyVolatile } = this.policy;
-    // scores of different policies cannot be compared
+    // Scores of different policies cannot be compared.
     if (choice !== policy.choice || onlyVolatile !== policy.onlyVolatile || mode !== this.usageMode) this.pool.clear();
     this.policy = policy;
     this.usageMode = mode;
   }
 
-  /** Must `sample` be called before the next eviction? */
+  /** Returns true if `sample` must be called before the next eviction. */
   needsSamples(): boolean {
     return --this.prepared < 0 || this.pool.isEmpty;
   }
 
-  /** Adds keys of a shard to the pool. False: there are none that may be evicted. */
+  /** Adds keys of a shard to the pool. Returns false if there are none that may be evicted. */
   sample(ks: Keyspace, samples: number, rules: RuleLimits): boolean {
     const hasRules = rules.limits.length > 0;
     if (hasRules && !this.mayHave(ks, rules.limits)) return false;
@@ -86,11 +86,11 @@ export class KeySampler {
   private load(ks: Keyspace, count: number): void {
     let bits = 0;
     for (let i = 0; i < count; i++) bits ^= ks.clockOf(this.sampled[i]);
-    // the compiler would remove a loop without a result
+    // The compiler would remove a loop without a result.
     this.touched = bits;
   }
 
-  /** May the policies evict any key of this shard, apart from its deadline? */
+  /** Returns true if the policies may evict some key of this shard, without regard to expiry times. */
   private mayHave({ accounts }: Keyspace, limits: readonly RuleLimit[]): boolean {
     if (this.own !== null) return accounts.bytesOf(this.own.rule) > 0;
     if (accounts.bytesOf(-1) > 0) return true;
@@ -109,7 +109,7 @@ export class KeySampler {
     return max;
   }
 
-  /** As fill, with keys that the rules allow to evict. */
+  /** Works like `fill`, but keeps only keys that the rules allow to evict. */
   private search(ks: Keyspace, db: number, keys: number, max: number, rules: RuleLimits): number {
     const { sampled } = this;
     let kept = 0;
@@ -122,7 +122,7 @@ export class KeySampler {
     return kept;
   }
 
-  /** May the policies evict this key? Ask again before it is evicted: PERSIST, or new rules, may protect it now. */
+  /** Returns true if the policies may evict this key. Ask again before it is evicted: PERSIST, or new rules, may protect it now. */
   isAllowed(ks: Keyspace, db: number, h: number, rules: RuleLimits): boolean {
     if (this.policy.onlyVolatile && ks.expiryOf(h) < 0) return false;
     ks.key(h);
@@ -134,7 +134,10 @@ export class KeySampler {
     return policy.choice !== CHOICE.none && (!policy.onlyVolatile || ks.expiryOf(h) >= 0);
   }
 
-  /** For the key in the registers. Without its session a request could run twice; without its history a key would show wrong values. */
+  /**
+   * Returns true if the key that `ks.key` has loaded is never evicted. Without its session a request could run twice; without its history a key would
+   * show wrong values.
+   */
   private isKept(ks: Keyspace, db: number, h: number): boolean {
     const { kBuf, kStart, kEnd } = ks;
     const isKept =
@@ -146,7 +149,7 @@ export class KeySampler {
     return isKept;
   }
 
-  /** Was the key used since it was sampled? Then it becomes a candidate again with its new score. */
+  /** Returns true if the key was used since it was sampled. Then it becomes a candidate again with its new score. */
   wasUsed(ks: Keyspace, h: number, candidate: Candidate): boolean {
     if (this.choice === CHOICE.random || this.scoreOf(ks, h) >= candidate.score) return false;
     this.offer(ks, candidate.db, h);

@@ -43,13 +43,16 @@ export class LoadSamples {
     return this.countsSlots || this.parts.hotKeys.takesSamples;
   }
 
-  /** The calls between two samples, SAMPLE_EVERY - 1 on average. A fixed number would meet the same key of a client that uses keys in turn. */
+  /**
+   * Returns the number of calls between two samples, SAMPLE_EVERY - 1 on average. A fixed number would always meet the same key of a client that uses
+   * keys in turn.
+   */
   nextGap(): number {
     this.random = (Math.imul(this.random, 1664525) + 1013904223) | 0;
     return SAMPLE_EVERY / 2 + ((this.random >>> 16) % (SAMPLE_EVERY - 1));
   }
 
-  /** `exact`: all calls of this kind are timed, so most of them are skipped here. */
+  /** Takes a timed call as a sample. `exact` means that all calls of this kind are timed, so most of them are skipped here. */
   note(command: Command, args: Args, micros: number, replyBytes: number, exact: boolean): void {
     let calls = SAMPLE_EVERY;
     if (exact && (micros >= LONG_MICROS * args.count || this.firstCallsLeft > 0)) {
@@ -62,7 +65,7 @@ export class LoadSamples {
     this.charge(command, args, micros, replyBytes, calls);
   }
 
-  /** The keys of a command share its cost equally. */
+  /** Charges a call to its slots and keys. The keys of a command share its cost equally. */
   private charge(command: Command, args: Args, micros: number, bytesOut: number, calls: number): void {
     const { slotLoads, hotKeys } = this.parts;
     const bytesIn = requestBytes(args);

@@ -1,5 +1,5 @@
 /**
- * Keys with a deadline that clients of a writable replica have written. The master does not know them, so the replica removes them itself.
+ * Keys with an expiry time that clients of a writable replica have written. The master does not know them, so the replica removes them itself.
  * Each thread keeps the keys that it has changed.
  */
 
@@ -17,7 +17,7 @@ import { removeExpiredKey } from '../api/expired-keys.ts';
 import { COUNTER } from '../stats/server-counters.ts';
 import type { Executor } from './executor.ts';
 
-/** A Map holds no more. Other keys stay in memory, hidden, until they are written again. */
+/** A Map holds no more keys than this. Other keys stay in memory, hidden, until they are written again. */
 const MAX_KEYS = 2 ** 23;
 const SWEEP_MS = 2;
 const KEYS_PER_CLOCK = 64;
@@ -25,7 +25,7 @@ const KEYS_PER_CLOCK = 64;
 export class LocalExpiries {
   private readonly executor: Executor;
   private readonly uptimeMs: () => number;
-  /** By `<database> <key in latin1>`. */
+  /** The expiry times, by `<database> <key in latin1>`. */
   private readonly expiries = new Map<string, number>();
   private cursor: Iterator<[string, number]> | null = null;
   /** The last sweep had no time for all expired keys. */
@@ -40,7 +40,7 @@ export class LocalExpiries {
     return this.expiries.size === 0;
   }
 
-  /** Under the latch: a client has changed the key buf[start, end). */
+  /** Notes that a client has changed the key buf[start, end). The latch must be held. */
   note(ks: Keyspace, db: number, hash: number, buf: Buffer, start: number, end: number): void {
     const h = ks.find(db, hash, buf, start, end);
     const expiry = h === 0 ? -1 : ks.expiryOf(h);
@@ -57,7 +57,7 @@ export class LocalExpiries {
     if (this.expiries.size === 0) return;
     // After a step back of the clock, what the old time has expired must go before the shards follow (rule "time per shard").
     const nowMs = Math.max(clockMs, ...this.executor.f64s.map((f64) => f64[SHARD_F64.newestMs]));
-    // a master expires all keys
+    // A master expires all keys itself.
     if ((this.executor.ctx.process![PROCESS.state] & STATE.replica) === 0) this.expiries.clear();
     const before = this.expiries.size;
     const endMs = this.uptimeMs() + SWEEP_MS;
@@ -75,7 +75,7 @@ export class LocalExpiries {
     this.executor.ctx.counters[COUNTER.localExpiries] = this.expiries.size;
   }
 
-  /** Removes the key if it still has this deadline. False: that is not possible now. */
+  /** Removes the key if it still has this expiry time. Returns false if that is not possible now. */
   private remove(name: string, expiry: number): boolean {
     const { executor } = this;
     const { ctx } = executor;

@@ -8,19 +8,20 @@ import type { Command } from '../api/command.ts';
 import { BUSY, GATE, type Verdict } from '../api/verdict.ts';
 import type { Executor } from './executor.ts';
 
+/** Returns true if the command has a payload of the right form that is long enough to be built in steps. */
 export function hasLongPayload({ payloadArg }: Command, args: Args): boolean {
   if (payloadArg === 0 || args.length(payloadArg) <= LONG_PAYLOAD_BYTES) return false;
   return hasPayloadForm(args.buf, args.starts[payloadArg], args.ends[payloadArg]);
 }
 
-/** For a routed command that owns its arguments. */
+/** Starts to build the value of the payload. The command must be routed and own its arguments. */
 export function beginBuild({ ctx }: Executor, { payloadArg }: Command, args: Args): PayloadBuild {
   const shard = ctx.held[0];
   const payload = args.buf.subarray(args.starts[payloadArg], args.ends[payloadArg]);
   return new PayloadBuild(ctx.spaces[shard], payload, (start, end) => ctx.records.prepare(shard, start, end));
 }
 
-/** For a routed command. BUSY, or GATE after a step: the command is tried again in the next event loop iteration. */
+/** Runs one step for a routed command. Returns BUSY, or GATE after the step: the command is tried again in the next event loop iteration. */
 export function continueBuild(executor: Executor, build: PayloadBuild, priority: boolean): Verdict {
   if (!executor.latching.acquireWaiting(priority)) return BUSY;
   try {

@@ -5,14 +5,15 @@ import { RuleLimits } from './rule-limits.ts';
 
 /** A limit of memory for which keys are evicted: maxmemory, or that of a memory rule. */
 export interface MemoryLimit {
-  /** 0 = no limit. */
+  /** The limit in bytes, or 0 for no limit. */
   readonly maxBytes: number;
   /** Keys can be evicted. If not, commands that need memory are refused when the limit is exceeded. */
   canEvict: boolean;
-  /** Would the limit be exceeded with `bytes` more? */
+  /** Returns true if the limit would be exceeded with `bytes` more. */
   isExceeded(bytes?: number): boolean;
 }
 
+/** Compares the memory in use with maxmemory, and holds the limits of the memory rules. */
 export class MemoryBudget implements MemoryLimit {
   maxBytes = 0;
   canEvict = false;
@@ -41,7 +42,10 @@ export class MemoryBudget implements MemoryLimit {
     this.clientBytes = clientBytes;
   }
 
-  /** Bytes of data, tables, scripts and client connections. Blocks that only a running snapshot needs do not count, because eviction cannot free them. */
+  /**
+   * Returns the bytes of data, tables, scripts and client connections. Blocks that only a running snapshot needs do not count, because eviction
+   * cannot free them.
+   */
   usedBytes(): number {
     let bytes = this.scriptBytes() + Math.min(this.clientBytes(), this.maxClientBytes);
     for (let shard = 0; shard < this.spaces.length; shard++)
@@ -53,7 +57,7 @@ export class MemoryBudget implements MemoryLimit {
     return this.maxBytes !== 0 && this.usedBytes() + bytes > this.maxBytes;
   }
 
-  /** Must a command that needs memory be refused? Not while memory waits to be freed. `bytes`: to be added to what is in use. */
+  /** Returns true if a command that needs memory must be refused. None is while memory waits to be freed. `bytes` is added to what is in use. */
   isRefusing(bytes = 0): boolean {
     return !this.canEvict && this.isExceeded(bytes) && !this.spaces.some((ks) => ks.hasDropped);
   }

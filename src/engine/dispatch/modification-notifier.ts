@@ -26,7 +26,7 @@ export class ModificationNotifier implements ChangeListeners {
   /** The operation has emptied databases. */
   private flushed = false;
 
-  /** `tables`: by shard. */
+  /** `tables` has the table of each shard. */
   constructor(tables: readonly InterestTable[], pushes: PushHub, readyKeys: ReadyKeys, localExpiries: LocalExpiries) {
     this.localExpiries = localExpiries;
     this.tables = tables;
@@ -41,7 +41,7 @@ export class ModificationNotifier implements ChangeListeners {
     if (waitersIn(ctx, ks.shard) && this.readyKeys.flushing(ks.shard, db)) noteReady(ctx, ks, db);
     if (this.flushed || !anyTracking) return;
     this.flushed = true;
-    // without a modified key `touched` would not be called
+    // Without a modified key, `touched` would not be called.
     ctx.signalKeyEvent(ks, db, NO_KEY, 0, 0, FLUSHED);
   }
 

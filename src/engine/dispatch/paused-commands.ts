@@ -18,14 +18,14 @@ interface Paused {
 
 export class PausedCommands {
   private list: Paused[] = [];
-  /** This thread's. */
+  /** This thread's counters. */
   private readonly counters: Float64Array;
 
   constructor(counters: Float64Array) {
     this.counters = counters;
   }
 
-  /** Parks the session and copies the arguments. `bits`: the state of the server. */
+  /** Parks the session and copies the arguments. `bits` is the state of the server. */
   add(session: Session, args: Args, bits: number): void {
     session.park();
     session.server.clients.setFlag(session.record, CLIENT_FLAG.waiting, true);

@@ -49,7 +49,10 @@ export interface PipelineHost {
   readonly placement: Placement | null;
   renew(stateBits: number): void;
   countUse(session: Session, shard: number, commands: number): void;
-  /** May commands of this shard run in batches? No while clients use MONITOR, with maxmemory, and for shards that another worker serves. */
+  /**
+   * Returns true if commands of this shard may run in batches. They may not while clients use MONITOR, near a memory limit, or if another worker
+   * serves the shard.
+   */
   admitsBatch(shard: number): boolean;
 }
 
@@ -61,15 +64,15 @@ export class PipelineBatch {
   private readonly counters: Float64Array;
   private readonly commandStats: CommandStats;
   private readonly timing: CommandTiming;
-  /** By command id: calls until the next timed one (CommandTiming). */
+  /** The number of calls until the next timed one, by command id (CommandTiming). */
   private readonly untimedCalls: Int32Array;
   private readonly replies: CommandReplies;
   private readonly host: PipelineHost;
-  /** By place in the pipeline: the time of the command in milliseconds, or UNTIMED. */
+  /** The time of each command in milliseconds, or UNTIMED, by its index in the pipeline. */
   private readonly took = new Float64Array(MAX_COMMANDS);
-  /** By place in the pipeline: the result of CommandTiming.isExact. */
+  /** The result of CommandTiming.isExact, by index in the pipeline. */
   private readonly exact = new Uint8Array(MAX_COMMANDS);
-  /** By place in the pipeline: the size of a timed command's reply. */
+  /** The size of a timed command's reply, by index in the pipeline. */
   private readonly replyBytes = new Int32Array(MAX_COMMANDS);
   /** Where the reply of the last command begins. */
   lastReplyAt = 0;
@@ -129,7 +132,7 @@ export class PipelineBatch {
   }
 
   /**
-   * Runs the commands from `from` on that use `shard`, whose latch is held, and releases the latch. Returns the place of the next command.
+   * Runs the commands from `from` on that use `shard`, whose latch is held, and releases the latch. Returns the index of the next command.
    */
   private underLatch(session: Session, pipeline: PipelineReader, from: number, stopAt: number, shard: number): number {
     const { commands, args: all, count } = pipeline;
@@ -170,7 +173,7 @@ export class PipelineBatch {
     return i;
   }
 
-  /** After the release: statistics of commands `from` to `to` - 1. `start`: where the reply of the last one begins. */
+  /** Records the statistics of commands `from` to `to` - 1, after the release. The reply of the last one begins at `start`. */
   private finish(
     session: Session,
     pipeline: PipelineReader,
@@ -199,13 +202,13 @@ export class PipelineBatch {
     );
   }
 
-  /** What is not allowed is left to the dispatcher, which refuses it. */
+  /** Returns true if the placement and the user's rights allow the command. If not, it is left to the dispatcher, which refuses it. */
   private isAllowed(session: Session, command: Command, args: Args): boolean {
     if (this.host.placement?.admitsBatch(session, command, args.keySlot) === false) return false;
     return this.restricted === null || mayRun(this.restricted, command, args);
   }
 
-  /** Can this command be part of a batch? */
+  /** Returns true if this command can be part of a batch. */
   private fits(command: Command | null, args: Args): boolean {
     return (
       command?.fitsPipelineBatch === true &&
@@ -215,7 +218,7 @@ export class PipelineBatch {
     );
   }
 
-  /** The checks of the gate that depend on the session. */
+  /** Runs the checks of the gate that depend on the session. */
   private mayRun(session: Session): boolean {
     return (
       session.authenticated &&
@@ -227,7 +230,7 @@ export class PipelineBatch {
     );
   }
 
-  /** Takes the latch and begins the batch. False: the latch is busy, or the commands need more than a batch does for them. */
+  /** Takes the latch and begins the batch. Returns false if the latch is busy, or the commands need more than a batch does for them. */
   private open(session: Session, shard: number, args: Args): boolean {
     const { executor, ctx } = this;
     ctx.held[0] = shard;
@@ -246,7 +249,7 @@ export class PipelineBatch {
     return true;
   }
 
-  /** As step, for a timed command. `finish` records the time after the latch is released. */
+  /** Works like `step` for a timed command. `finish` records the time after the latch is released. */
   private stepTimed(shard: number, command: Command, args: Args, place: number): void {
     const { timing } = this;
     timing.recount(command.id);

@@ -16,8 +16,9 @@ export const MAX_COMMANDS = 16;
 /** Hashing a longer key costs no more than comparing it. */
 const MAX_COMPARED_BYTES = 64;
 
+/** Holds the parsed commands of one batch. Get it with `take`, and give it back with `release`. */
 export class PipelineReader {
-  /** Arguments, Command and end of each command, in the first `count` places. */
+  /** Arguments, Command and end of each command, in the first `count` elements. */
   readonly args: readonly Args[];
   readonly commands: (Command | null)[];
   readonly ends: Int32Array;
@@ -48,7 +49,7 @@ export class PipelineReader {
   }
 
   /**
-   * Parses the first command in buf[pos, end) and, if it is complete, as many more as it has places for. `db`: the client's database. Returns the
+   * Parses the first command in buf[pos, end) and, if it is complete, as many more as fit. `db` is the client's database. Returns the
    * result of RequestReader.read for the first.
    */
   read(reader: RequestReader, buf: Buffer, pos: number, end: number, db: number): number {
@@ -102,7 +103,7 @@ export class PipelineReader {
     if (before.ends[at] - from !== length || length > MAX_COMPARED_BYTES) return false;
     const { buf } = args;
     const beforeBuf = before.buf;
-    // keys mostly differ at their ends
+    // Keys mostly differ at their ends.
     for (let i = length - 1; i >= 0; i--) if (buf[start + i] !== beforeBuf[from + i]) return false;
     args.keyHash = before.keyHash;
     args.keyShard = before.keyShard;

@@ -44,11 +44,11 @@ const TRY_MICROS = 20;
 const ATTEMPTS_BEFORE_PRIORITY = 8;
 const FIRST_REPLY_BYTES = 4096;
 
-/** By WAITER_KIND: the type of keys that these clients wait for. */
+/** The type of key that a client waits for, by WAITER_KIND. */
 const TYPE_OF_KIND: readonly number[] = [0, TYPE_LIST, TYPE_SORTED_SET, TYPE_STREAM, TYPE_STREAM];
 const ABSENT = -1;
 
-// outcomes of serving one client
+// These are the outcomes of serving one client.
 const SERVED = 0;
 const SKIPPED = 1;
 const UNSETTLED = 2;
@@ -68,14 +68,14 @@ export class ReadyKeys {
   private readonly readyEntries: number[] = [];
   private head = 0;
   private serving = false;
-  /** By shard: 1 if latched by the command or, then also in `extra`, for blocked clients. */
+  /** A flag for each shard: 1 if it is latched, by the command or for blocked clients. The latter are also in `extra`. */
   private readonly latched: Uint8Array;
   private readonly extra: number[] = [];
   /** Keys with a client that needs a busy latch, and the shards that are needed. */
   private unsettledShards: number[] = [];
   private unsettledEntries: number[] = [];
   private readonly needed: Uint8Array;
-  /** By shard: 1 if it is settling because of this thread. */
+  /** A flag for each shard: 1 if it is settling because of this thread. */
   private readonly settling: Uint8Array;
   private attempts = 0;
   private readonly args = new Args();
@@ -85,16 +85,16 @@ export class ReadyKeys {
   };
 
   constructor(parts: {
-    /** Runs only the commands of blocked clients. */
+    /** An executor that runs only the commands of blocked clients. */
     executor: Executor;
-    /** By shard. */
+    /** The waiter queues of each shard. */
     queues: readonly WaiterQueues[];
     clients: ClientRecords;
     users: Users;
-    /** Gets the messages to the clients. */
+    /** The list that collects the messages to the clients. */
     outgoing: Served[];
     uptimeMs: () => number;
-    /** Unix ms. */
+    /** Returns the time in unix ms. */
     nowMs: () => number;
   }) {
     this.executor = parts.executor;
@@ -115,7 +115,7 @@ export class ReadyKeys {
 
   // ---- ready keys
 
-  /** A key of a held shard has changed: clients that wait for it are served at the end of the command. */
+  /** Notes that a key of a held shard has changed. Clients that wait for it are served at the end of the command. */
   changed(shard: number, db: number, hash: number, buf: Buffer, start: number, end: number): void {
     const queues = this.queues[shard];
     const entry = queues.entryOf(db, hash, buf, start, end);
@@ -128,12 +128,12 @@ export class ReadyKeys {
     this.readyEntries.push(entry);
   }
 
-  /** A database is about to be emptied. Returns true if a client waits for the deletion of a key in it. */
+  /** Notes that a database is about to be emptied. Returns true if a client waits for the deletion of a key in it. */
   flushing(shard: number, db: number): boolean {
     return this.queues[shard].endCount() > 0 && this.changedAll(shard, db, -1);
   }
 
-  /** A database is about to get the keys of `other`. Returns true if clients wait for keys in it. */
+  /** Notes that a database is about to get the keys of `other`. Returns true if clients wait for keys in it. */
   swapping(shard: number, db: number, other: number): boolean {
     return this.changedAll(shard, db, other);
   }
@@ -161,7 +161,7 @@ export class ReadyKeys {
     if (this.serving || this.head === this.readyEntries.length) return;
     this.serving = true;
     const held = by.held.slice(0, by.heldCount);
-    // the command may have taken long: clients do not get a key that has expired meanwhile, as in Redis
+    // The command may have taken long. As in Redis, clients do not get a key that has expired meanwhile.
     executor.clockMs = this.nowMs();
     for (const shard of held) this.latched[shard] = 1;
     while (this.head < this.readyEntries.length) {
@@ -192,7 +192,7 @@ export class ReadyKeys {
       const kind = queues.kindOf(waiter);
       if (kind === WAITER_KIND.group || TYPE_OF_KIND[kind] === type) {
         if (this.serveWaiter(shard, waiter) === UNSETTLED) {
-          // the next clients must wait for this one
+          // The next clients must wait for this one.
           this.unsettledShards.push(shard);
           this.unsettledEntries.push(entry);
           return;
@@ -203,7 +203,7 @@ export class ReadyKeys {
     queues.unmarkReady(entry);
   }
 
-  /** For a key that counts as absent. Like any look-up, this one removes it if it has only expired. */
+  /** Removes a key that counts as absent if it has only expired, as any look-up does. */
   private removeIfExpired(shard: number, entry: number, nowMs: number): void {
     const { ctx, executor } = this;
     const queues = this.queues[shard];
@@ -274,7 +274,7 @@ export class ReadyKeys {
     return SERVED;
   }
 
-  /** The error for the client if its command may not run any more: the server or the rights of its user have changed while it waited. */
+  /** Returns an error if the client's command may no longer run, because the server or the rights of its user have changed while it waited. */
   private refuse(command: Command): string | null {
     if (command.isWrite && (this.ctx.process![PROCESS.state] & STATE.readOnly) !== 0) return ROLE_CHANGED;
     const user = this.users.withNumber(this.clients.userNumber(this.who.record));
@@ -282,7 +282,7 @@ export class ReadyKeys {
   }
 
   /**
-   * Reduces `ctx.held` to latched shards. If the command needs all of its shards, tries to latch the others. False: one was busy, and
+   * Reduces `ctx.held` to latched shards. If the command needs all of its shards, tries to latch the others. Returns false if one was busy, and
    * `needed` has the shards.
    */
   private latchFor(command: Command): boolean {
@@ -330,12 +330,12 @@ export class ReadyKeys {
   private begin(): void {
     const { executor, ctx, args, reply, who } = this;
     ctx.begin(args, reply, who.db, executor.enterShards(), (who.options & REQUEST_OPTION.noTouch) !== 0);
-    // `isReady` only reads
+    // `isReady` only reads.
     ctx.writes = false;
     ctx.reads?.beginForwarded(who.record, who.worker, (who.options & REQUEST_OPTION.tracks) !== 0);
   }
 
-  /** `isReady` may have removed expired keys. */
+  /** Publishes the removal of expired keys that `isReady` may have caused. */
   private publishExpired(): void {
     this.ctx.stageEffects(null);
     this.executor.publish();
@@ -369,14 +369,14 @@ export class ReadyKeys {
     }
   }
 
-  /** Are there clients that only `settle` can serve? */
+  /** True if there are clients that only `settle` can serve. */
   get isUnsettled(): boolean {
     return this.unsettledEntries.length > 0;
   }
 
   /**
-   * Tries to get all latches that are needed, and serves the clients. False: one was busy, and the doorbell will ring. `mayPrioritize`:
-   * after several failures it may request priority (rule "wait without latches").
+   * Tries to get all latches that are needed, and serves the clients. Returns false if one was busy; this thread will then be woken. With
+   * `mayPrioritize` it may request priority after several failures (rule "wait without latches").
    */
   settle(mayPrioritize: boolean): boolean {
     const { ctx, executor, needed, settling } = this;

@@ -2,7 +2,7 @@
  * Hash and shard of the keys that scripts have used lately. A script declares a key and then uses it several times, and the scripts of a
  * queue use the same keys for every job. Comparing a key is faster than computing its hash and slot.
  *
- *   a place, Int32:   length │ hash │ shard │ the last four bytes │ the bytes before them, in words
+ *   an entry, Int32:   length │ hash │ shard │ the last four bytes │ the bytes before them, in words
  */
 import { LastView } from '../../../native-free-shm/bytes.ts';
 import type { Args } from '../../resp/args.ts';
@@ -26,7 +26,7 @@ export class RecentKeys {
     this.router = router;
   }
 
-  /** As ShardRouter.locateAhead, for an argument that exists. */
+  /** Works like ShardRouter.locateAhead for an argument that exists. */
   locate(args: Args, arg: number): number {
     const start = args.starts[arg];
     const length = args.ends[arg] - start;
@@ -37,7 +37,7 @@ export class RecentKeys {
     const last = view.getInt32(end, true);
     const place = (Math.imul(last ^ length, 0x9e3779b1) >>> (32 - PLACE_BITS)) * PLACE_WORDS;
     let difference = (words[place + LENGTH] ^ length) | (words[place + LAST] ^ last);
-    // one loop compares the key and stores it
+    // One loop compares the key and stores it.
     for (let at = start, to = place + BYTES; at < end; at += 4, to++) {
       const word = view.getInt32(at, true);
       difference |= words[to] ^ word;

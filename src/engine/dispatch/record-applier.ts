@@ -29,12 +29,13 @@ export const FROM_LOG: RecordSource = { isStored: true, isFollowed: true };
 /** Another server. Its records go to this server's journals, too. */
 export const FROM_SERVER: RecordSource = { isStored: false, isFollowed: true };
 
-/** As the shard of a record: it may use any. */
+/** The shard number of a record that may use any shard. */
 export const ANY_SHARD = -1;
 
 /** A record requests priority for its latches after this number of attempts. */
 export const ATTEMPTS_BEFORE_PRIORITY = 8;
 
+/** Routes and runs the records of one source on an executor, without the gate. */
 export class RecordApplier {
   private readonly executor: Executor;
   private readonly source: RecordSource;
@@ -82,7 +83,7 @@ export class RecordApplier {
 
   /**
    * Runs a routed record under its latches. `build` has the value of its long payload, if that was built ahead. Returns DONE, BUSY or GATE.
-   * After BUSY the doorbell will ring, except for a file, whose loader tries again by itself.
+   * After BUSY this thread will be woken, except for a file, whose loader tries again by itself.
    */
   apply(
     command: Command,
@@ -112,7 +113,7 @@ export class RecordApplier {
 
   /**
    * Builds the value of a long RESTORE in steps, each under the latch of its shard, so that clients need not wait for all of it. `mayGoOn` is
-   * asked after each step. Returns DONE, BUSY (the doorbell will ring), or GATE if `mayGoOn` has ended the turn.
+   * asked after each step. Returns DONE, BUSY (this thread will be woken), or GATE if `mayGoOn` has ended the turn.
    */
   buildAhead(build: PayloadBuild, priority: boolean, mayGoOn: () => boolean): Verdict {
     const { executor } = this;

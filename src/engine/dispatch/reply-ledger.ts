@@ -10,17 +10,17 @@ export interface ReplyLedger {
   readonly failures: number;
   /** The reply to a write of which nobody knows whether it is committed. */
   readonly unknownOutcome: Buffer;
-  /** The running command uses this shard. It is called under the shard's latch. */
+  /** Notes that the running command uses this shard. It is called under the shard's latch. */
   noteUse(shard: number): void;
-  /** The running command has just published records. */
+  /** Notes that the running command has just published records. */
   noteWrite(command: Command): void;
-  /** Another command has served a blocked client, which has written in one of these shards. */
+  /** Notes that another command has served a blocked client, which has written in one of these shards. */
   noteServed(session: Session, shards: readonly number[]): void;
-  /** A command on data has ended. Its reply is [start, end) of the reply buffer. */
+  /** Notes that a command on data has ended. Its reply is [start, end) of the reply buffer. */
   add(session: Session, start: number, end: number): void;
-  /** The reply at `start` is that of an EXEC which has run in an earlier batch. */
+  /** Notes that the reply at `start` is that of an EXEC which has run in an earlier batch. */
   addLateExec(start: number): void;
-  /** Pushes that show changes are at [start, end) of the reply buffer. */
+  /** Notes that pushes that show changes are at [start, end) of the reply buffer. */
   addPushes(start: number, end: number): void;
   /** Returns a copy of the notes of this batch. */
   copyPlaces(): number[];

@@ -1,4 +1,4 @@
-/** Refuses commands that the user of a client may not run. Only for restricted users (User.isUnrestricted). */
+/** Refuses commands that the user of a client may not run. It is needed only for restricted users (User.isUnrestricted). */
 
 import type { Args } from '../../resp/args.ts';
 import { MAX_OBJECT_BYTES } from '../acl/acl-log.ts';
@@ -8,7 +8,7 @@ import { ALLOWED, DENIED, denialText, deniedArgument, deniedPart, findDenial } f
 import { noteRefusal } from '../api/refusals.ts';
 import type { Session } from '../api/session.ts';
 
-/** By DENIED: why a command that was queued is refused by EXEC. */
+/** The reasons why EXEC refuses a queued command, by DENIED. */
 const CHANGED_REASONS = [
   '',
   'no permission to execute the command or subcommand',
@@ -26,24 +26,24 @@ const IN_SCRIPT: Wording = (user, command, denial) =>
   `ERR ACL failure in script: ${denialText(user, command, denial, null)}`;
 const IN_EXEC: Wording = (_user, _command, denial) => CHANGED + CHANGED_REASONS[deniedPart(denial)];
 
-/** The error for a command that the client's user may not run, or null. */
+/** Returns the error for a command that the client's user may not run, or null. */
 export function refuseByRights(session: Session, command: Command, args: Args): string | null {
   return refuse(session, command, args, false, NO_PERMISSION);
 }
 
-/** The same for a command that a script calls. The node of a relayed client cannot see that call, so its rights are checked here. */
+/** Works like refuseByRights for a command that a script calls. The node of a relayed client cannot see that call, so its rights are checked here. */
 export function refuseInScript(session: Session, command: Command, args: Args): string | null {
   const { user, scriptUser } = session;
   const error = user.isUnrestricted ? null : refuse(session, command, args, true, IN_SCRIPT);
   return error ?? (scriptUser === null ? null : refuse(session, command, args, true, IN_SCRIPT, scriptUser));
 }
 
-/** The same for a command of EXEC: the rights may have changed since it was queued. */
+/** Works like refuseByRights for a command of EXEC: the rights may have changed since it was queued. */
 export function refuseInExec(session: Session, command: Command, args: Args): string | null {
   return refuse(session, command, args, false, IN_EXEC);
 }
 
-/** For a client of another thread, which writes it into ACL LOG. */
+/** Works like refuseByRights for a client of another thread. That thread writes the entry of ACL LOG. */
 export function refuseRemotely(user: User, command: Command, args: Args): string | null {
   const denial = findDenial(user, command, args);
   return denial === ALLOWED ? null : (unnamedKeysError(command, args, denial) ?? NO_PERMISSION(user, command, denial));
@@ -65,7 +65,7 @@ function refuse(
   return wording(user, command, denial);
 }
 
-/** As in Redis, the command words this error itself, and ACL LOG does not show it. */
+/** Returns the error for keys that the command does not name, or null. As in Redis, the command words it itself, and ACL LOG does not show it. */
 function unnamedKeysError(command: Command, args: Args, denial: number): string | null {
   return deniedPart(denial) === DENIED.unnamedKeys ? command.spec.readsUnnamedKeys!(args) : null;
 }

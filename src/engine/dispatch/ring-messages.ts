@@ -17,7 +17,7 @@
 import { Args } from '../../resp/args.ts';
 
 export const MESSAGE = { forward: 1, reply: 2, served: 3 } as const;
-/** How the waiting ended: with a reply, or by CLIENT UNBLOCK, with a timeout or an error. `again`: the command must run again. */
+/** How the waiting ended: with a reply, or by CLIENT UNBLOCK, with a timeout or an error. `again` means that the command must run again. */
 export const SERVED_KIND = { reply: 0, timeout: 1, error: 2, again: 3 } as const;
 
 const FORWARD_HEADER_BYTES = 24;
@@ -28,37 +28,37 @@ const NO_TOUCH = 4;
 const TRACKS = 8;
 const WROTE = 1 << 31;
 
-/** Number of shards in the REPLY at `start`. */
+/** Returns the number of shards in the REPLY at `start`. */
 export function replyShards(buf: Buffer, start: number): number {
   return (buf.readUInt32LE(start + 4) & ~WROTE) >>> 0;
 }
 
-/** The i-th of these shards. */
+/** Returns the i-th shard of the REPLY at `start`. */
 export function replyShard(buf: Buffer, start: number, i: number): number {
   return buf.readUInt32LE(start + REPLY_HEADER_BYTES + i * REPLY_SHARD_BYTES);
 }
 
-/** The position up to which the reply shows the changes of the i-th shard. */
+/** Returns the position up to which the reply shows the changes of the i-th shard. */
 export function replyPosition(buf: Buffer, start: number, i: number): number {
   return buf.readDoubleLE(start + REPLY_HEADER_BYTES + i * REPLY_SHARD_BYTES + 4);
 }
 
-/** Start of the reply bytes. */
+/** Returns the offset where the reply bytes start. */
 export function replyBytesStart(buf: Buffer, start: number): number {
   return start + REPLY_HEADER_BYTES + replyShards(buf, start) * REPLY_SHARD_BYTES;
 }
 
-/** Did the command change data? */
+/** Returns true if the command changed data. */
 export function replyWrote(buf: Buffer, start: number): boolean {
   return (buf.readUInt32LE(start + 4) & WROTE) !== 0;
 }
 
-/** Length of a REPLY. */
+/** Returns the length of a REPLY, in bytes. */
 export function replyMessageBytes(shardCount: number, replyBytes: number): number {
   return REPLY_HEADER_BYTES + shardCount * REPLY_SHARD_BYTES + replyBytes;
 }
 
-/** Length of a FORWARD. */
+/** Returns the length of a FORWARD, in bytes. */
 export function forwardMessageBytes(args: Args): number {
   let bytes = FORWARD_HEADER_BYTES + args.count * 4;
   for (let i = 0; i < args.count; i++) bytes += args.ends[i] - args.starts[i];
@@ -71,7 +71,7 @@ export interface Forward {
   db: number;
   resp: 2 | 3;
   noTouch: boolean;
-  /** Client-side caching: track the keys that the command reads. */
+  /** True if the keys that the command reads must be tracked for client-side caching. */
   tracks: boolean;
   /** Shared record of the client (src/engine/stats/client-records.ts). */
   record: number;
@@ -101,7 +101,7 @@ export function encodeForward(
   return out;
 }
 
-/** Copies the arguments, because the ring reuses its memory immediately. */
+/** Decodes a FORWARD. It copies the arguments, because the ring reuses its memory immediately. */
 export function decodeForward(buf: Buffer, start: number, end: number): Forward {
   const own = Buffer.from(buf.subarray(start, end));
   const argc = own.readUInt32LE(16);
@@ -128,7 +128,7 @@ export function decodeForward(buf: Buffer, start: number, end: number): Forward 
   };
 }
 
-/** Encodes a REPLY with the bytes reply[start, end), which show changes in the first `shardCount` of `shards`. `positions`: by shard. */
+/** Encodes a REPLY with the bytes reply[start, end), which show changes in the first `shardCount` of `shards`. `positions` is indexed by shard. */
 export function encodeReply(
   request: number,
   shards: Int32Array,
@@ -159,7 +159,7 @@ export interface Served {
   ticket: number;
   /** A SERVED_KIND. */
   kind: number;
-  /** The shard whose request the sender has dropped completely, -1: none. */
+  /** The shard whose request the sender has dropped completely, or -1. */
   droppedShard: number;
   wrote: boolean;
   /** Running time of the command. */
@@ -182,7 +182,7 @@ export function encodeServed(served: Served): Buffer {
   return out;
 }
 
-/** Copies the reply, because the ring reuses its memory immediately. */
+/** Decodes a SERVED. It copies the reply, because the ring reuses its memory immediately. */
 export function decodeServed(worker: number, buf: Buffer, start: number, end: number): Served {
   const counted = buf.readUInt32LE(start + 20);
   const count = (counted & ~WROTE) >>> 0;

@@ -8,12 +8,12 @@ import type { RingReader, RingWriter } from '../../../native-free-shm/ring.ts';
 /** Messages read from a worker before the sockets get their turn. */
 const MESSAGES_PER_POLL = 256;
 
-/** This worker's ends of the rings, by worker; null at its own place. The lists grow when workers start. */
+/** This worker's ends of the rings, by worker; null at its own index. The lists grow when workers start. */
 export interface WorkerRings {
   readonly worker: number;
   readonly to: readonly (RingWriter | null)[];
   readonly from: readonly (RingReader | null)[];
-  /** Rings this worker's own doorbell. */
+  /** Wakes this worker itself. */
   wakeSelf(): void;
 }
 
@@ -25,9 +25,9 @@ export class RingTransport {
   /** The worker whose message is being handled. */
   sender = 0;
   private readonly rings: WorkerRings;
-  /** By worker: messages that found the ring full. */
+  /** The messages that found the ring full, by worker. */
   private readonly queues: { kind: number; message: Buffer }[][];
-  /** By worker: 1 if messages were written since the last `publish`. */
+  /** A flag for each worker: 1 if messages were written since the last `publish`. */
   private readonly unpublished: Uint8Array;
   private mustPollAgain = false;
 
@@ -38,7 +38,7 @@ export class RingTransport {
     this.unpublished = new Uint8Array(MAX_THREAD);
   }
 
-  /** The longest message for `worker`, in bytes. */
+  /** Returns the max length of a message for `worker`, in bytes. */
   maxMessageBytes(worker: number): number {
     return this.rings.to[worker]!.maxMessageBytes;
   }
@@ -50,7 +50,7 @@ export class RingTransport {
       queue.push({ kind, message });
   }
 
-  /** Handles messages of the other workers, and sends what waited for room. */
+  /** Handles messages of the other workers, and sends what waited for free space. */
   receive(handle: MessageHandler): void {
     for (let worker = 0; worker < this.rings.from.length; worker++) {
       this.sender = worker;
@@ -59,13 +59,13 @@ export class RingTransport {
     }
   }
 
-  /** Are there messages that `receive` has not handled? */
+  /** Returns true if there are messages that `receive` has not handled. */
   hasMore(): boolean {
     for (const reader of this.rings.from) if (reader?.pending()) return true;
     return false;
   }
 
-  /** Has `worker` read all messages that were sent to it? */
+  /** Returns true if `worker` has read all messages that were sent to it. */
   isDelivered(worker: number): boolean {
     return this.queues[worker].length === 0 && (this.rings.to[worker]?.usedBytes() ?? 0) === 0;
   }
@@ -88,7 +88,7 @@ export class RingTransport {
     this.unpublished[worker] = 1;
   }
 
-  /** Has this worker poll once more after the batch. */
+  /** Makes this worker poll once more after the batch. */
   pollAgain(): void {
     this.mustPollAgain = true;
   }

@@ -15,7 +15,7 @@ export class RuleLimit implements MemoryLimit {
   /** Its database, or -1. */
   readonly db: number;
   readonly maxBytes: number;
-  /** Null: that of maxmemory. */
+  /** Its eviction policy, or null if it uses that of maxmemory. */
   readonly policy: EvictionPolicy | null;
   canEvict: boolean;
   private readonly spaces: readonly Keyspace[];
@@ -52,7 +52,7 @@ export class RuleLimits {
     this.spaces = spaces;
   }
 
-  /** Takes over the rules of this thread's operations. True: they have changed. */
+  /** Takes over the rules of this thread's operations. Returns true if they have changed. */
   follow(rules: MemoryRules | null): boolean {
     if (rules === this.rules) return false;
     this.rules = rules;
@@ -60,32 +60,32 @@ export class RuleLimits {
     return true;
   }
 
-  /** Would the limit of some rule be exceeded with `bytes` more? */
+  /** Returns true if the limit of some rule would be exceeded with `bytes` more. */
   isExceeded(bytes: number): boolean {
     for (const limit of this.limits) if (limit.isExceeded(bytes)) return true;
     return false;
   }
 
-  /** Is the limit of some rule exceeded whose keys cannot be evicted? */
+  /** Returns true if a rule whose keys cannot be evicted has exceeded its limit. */
   hasFullLimit(): boolean {
     return this.limits.some((limit) => !limit.canEvict && limit.isExceeded());
   }
 
-  /** The error for a command that would add to keys of a full rule, or null. There is none while memory waits to be freed. */
+  /** Returns the error for a command that would add to keys of a full rule, or null. There is none while memory waits to be freed. */
   refusal(command: Command, args: Args, db: number): string | null {
     const limit = this.fullLimit(command, args, db);
     if (limit === null || this.spaces.some((ks) => ks.hasDropped)) return null;
     return `OOM command not allowed when used memory > 'memory-rule ${limit.name} ${limit.maxBytes}'.`;
   }
 
-  /** The exceeded limit of a key that the command adds to, if the keys of its rule cannot be evicted; else null. */
+  /** Returns the exceeded limit of a key that the command adds to, if the keys of its rule cannot be evicted; else null. */
   fullLimit(command: Command, args: Args, db: number): RuleLimit | null {
     if (!this.hasFullLimit()) return null;
     if (this.positions.length < args.count) this.positions = new Int32Array(2 * args.count);
     const { positions } = this;
     const { spec } = command;
     if (spec.findKeys !== undefined) {
-      // SORT and GEORADIUS store into their last key
+      // SORT and GEORADIUS store into their last key.
       const keys = keyPositions(command, args, positions);
       return keys > 0 ? this.fullLimitOf(args, positions[keys - 1], db) : null;
     }
@@ -99,7 +99,7 @@ export class RuleLimits {
     return null;
   }
 
-  /** The limit of key buf[start, end), or undefined. */
+  /** Returns the limit of key buf[start, end), or undefined. */
   limitOf(db: number, buf: Buffer, start: number, end: number): RuleLimit | undefined {
     return this.rules === null ? undefined : this.limits[this.rules.ruleOf(db, buf, start, end)];
   }
@@ -110,7 +110,7 @@ export class RuleLimits {
   }
 }
 
-/** Can a command add data to these keys? */
+/** Returns true if a command can add data to these keys. */
 function addsTo({ flags }: KeySpec): boolean {
   return flags.includes('insert') || flags.includes('update');
 }

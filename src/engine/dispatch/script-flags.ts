@@ -10,7 +10,7 @@ import { shaOfArgument } from '../scripting/script-sha.ts';
 const NO_WRITES = 'no-writes';
 
 /**
- * The flags of a command. A script with the flag `no-writes` replicates nothing, so CLIENT PAUSE WRITE does not delay it. One that declares
+ * Returns the flags of a command. A script with the flag `no-writes` replicates nothing, so CLIENT PAUSE WRITE does not delay it. One that declares
  * its flags without that one is a write, so EXEC is refused as a whole where writes are.
  */
 export function flagsWithScript(runtime: ScriptRuntime, command: Command, args: Args): number {
@@ -21,7 +21,7 @@ export function flagsWithScript(runtime: ScriptRuntime, command: Command, args: 
   return isReadOnly ? flagBits & ~FLAG.may_replicate : flagBits | FLAG.write;
 }
 
-/** Undefined: the script declares no flags, or does not exist. */
+/** Returns whether the script has the flag `no-writes`, or undefined if it declares no flags or does not exist. */
 function declaresNoWrites(runtime: ScriptRuntime, name: string, args: Args): boolean | undefined {
   if (name === 'fcall') return runtime.libraries.find(args, 1)?.flags.includes(NO_WRITES);
   const header =

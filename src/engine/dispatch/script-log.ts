@@ -1,7 +1,7 @@
 /** Takes the lines of redis.log to the server's log. */
 import type { ServerContext } from '../api/session.ts';
 
-/** By the number that redis.log gets. The setting loglevel has the same order. */
+/** The levels, by the number that redis.log gets. The setting loglevel has the same order. */
 const LEVELS = ['debug', 'verbose', 'notice', 'warning'] as const;
 /** Another thread writes the lines. A loop could make them faster than that, and they would pile up in memory. */
 const MAX_LINES_PER_SECOND = 10_000;
@@ -15,7 +15,7 @@ export class ScriptLog {
     this.server = server;
   }
 
-  /** `level`: from 0 (debug) to 3 (warning). */
+  /** Logs a line. `level` goes from 0 (debug) to 3 (warning). */
   write(level: number, text: string): void {
     const { settings, control } = this.server;
     if (level < settings.number('loglevel')) return;

@@ -67,7 +67,7 @@ const NEWLINE = 10;
 
 /** A script or function to run. */
 interface Called {
-  /** SHA1 of a script, name of a function. */
+  /** The SHA1 of a script, or the name of a function. */
   name: string;
   isFunction: boolean;
   keys: number;
@@ -93,11 +93,12 @@ function declaredSlot({ keys }: Called, { buf, starts, ends }: Args): number {
   return keys === 0 ? -1 : slotOf(buf, starts[FIRST_KEY], ends[FIRST_KEY]);
 }
 
+/** Runs the scripts and functions of one thread, and checks and runs the commands that they call. */
 export class Scripts implements ScriptHost {
   private readonly server: ServerContext;
   private readonly executor: Executor;
   private readonly atomicBatch: AtomicBatch;
-  /** Null: no client runs the scripts. */
+  /** It is null if no client runs the scripts. */
   private readonly modes: SessionModes | null;
   private readonly runtime: ScriptRuntime;
   private readonly facts: GateFacts;
@@ -110,12 +111,12 @@ export class Scripts implements ScriptHost {
   private readonly scriptLog: ScriptLog;
   private readonly recentNames = new RecentNames();
   private readonly recentKeys: RecentKeys;
-  /** By command id. */
+  /** The call forms, by command id. */
   private readonly forms: CallForm[] = [];
 
-  /** Called repeatedly while a script runs. */
+  /** A hook that is called repeatedly while a script runs. */
   whileRunning: () => void = () => {};
-  // the running script
+  // These fields describe the running script.
   private session: Session | null = null;
   private called: Called | null = null;
   private calledArgs: Args | null = null;
@@ -123,7 +124,7 @@ export class Scripts implements ScriptHost {
   private isStale = false;
   private undoable = false;
   private restart = false;
-  /** It has called a command that may write. Keeps its value until the next script. */
+  /** It has called a command that may write. The field keeps its value until the next script. */
   wrote = false;
   /** It has read keys that are tracked for the client. */
   private reads = false;
@@ -153,7 +154,7 @@ export class Scripts implements ScriptHost {
     this.batchUndo = new BatchUndo(parts.executor.ctx, parts.atomicBatch);
   }
 
-  /** As Transactions.run, for a script command. */
+  /** Works like Transactions.run for a script command. */
   run(session: Session, command: Command, args: Args, reply: ReplyWriter, waits: boolean, priority: boolean): Verdict {
     this.isErrorCounted = false;
     const called = this.resolve(command, args);
@@ -189,7 +190,7 @@ export class Scripts implements ScriptHost {
       atomicBatch.releaseLatches();
       this.remember(called.name);
       this.counters[COUNTER.scriptsTakenBack]++;
-      // retry with all latches
+      // The script runs again, now with all latches.
       return this.run(session, command, args, reply, waits, priority);
     }
     if (this.undoable) this.batchUndo.keep();
@@ -215,7 +216,7 @@ export class Scripts implements ScriptHost {
       for (let shard = 0; shard < this.executor.ctx.spaces.length; shard++) atomicBatch.collectShard(shard);
       return;
     }
-    // without declared keys it begins without a latch: many such scripts use no key
+    // A script without declared keys begins without a latch: many such scripts use no key.
     for (let i = 0; i < called.keys; i++) {
       if (this.recentKeys.locate(args, FIRST_KEY + i) >= 0) atomicBatch.collectShard(args.keyShard);
     }
@@ -251,7 +252,7 @@ export class Scripts implements ScriptHost {
 
   private add(sha: string, source: Buffer): ScriptHeader | string {
     const { ctx } = this.executor;
-    // Redis before version 7 follows an EVAL with EVALSHA in its files and its stream, however many scripts come between them
+    // Redis before version 7 follows an EVAL with EVALSHA in its files and its stream, however many scripts come between them.
     const isLoaded = ctx.obeysMaster || ctx.replaysRecords;
     return this.runtime.add(sha, source, {
       isLoaded,
@@ -351,7 +352,7 @@ export class Scripts implements ScriptHost {
     return `${message} script: ${called.name}${place}`;
   }
 
-  /** The engine does not know the line of a tail call (`return redis.call(…)`). Returns the last line that has one. */
+  /** Returns the last line with a tail call (`return redis.call(…)`), or 0. The engine does not know the line of such a call. */
   private lineOfTailCall({ isFunction, name }: Called): number {
     const source = isFunction ? this.runtime.libraries.codeOf(name) : this.runtime.sourceOf(name);
     if (source === undefined) return 0;
@@ -395,7 +396,7 @@ export class Scripts implements ScriptHost {
     const began = --timing.countdown[command.id] < 0 ? timing.begin(command.id) : 0;
     if (command.isWrite && !this.noteWrite()) return false;
     if (command.session !== null) {
-      // a published message cannot be undone
+      // A published message cannot be undone.
       if (this.undoable && (command.flagBits & FLAG.may_replicate) !== 0) return this.startAgain();
       runNestedSessionCommand(session, command, args, reply);
     } else if (!this.runData(command, args, reply)) return this.startAgain();
@@ -405,7 +406,7 @@ export class Scripts implements ScriptHost {
     return true;
   }
 
-  /** False: the command needs a shard whose latch is busy, or a locked key. */
+  /** Runs a data command. Returns false if it needs a shard whose latch is busy, or a locked key. */
   private runData(command: Command, args: Args, reply: ReplyWriter): boolean {
     const { executor, atomicBatch } = this;
     const { ctx } = executor;
@@ -422,7 +423,7 @@ export class Scripts implements ScriptHost {
       if (outcome !== DONE) throw new Error(`${command.fullName} needs another shard on its second run`);
     }
     if (atomicBatch.hasMetLock && this.undoable) return false;
-    // the script reads the reply now
+    // The script reads the reply now, so it must be complete.
     if (executor.large.active) executor.large.finish(reply, pinned);
     return true;
   }
@@ -453,12 +454,12 @@ export class Scripts implements ScriptHost {
     return false;
   }
 
-  /** False: the script was killed a moment ago. */
+  /** Notes that the script writes. Returns false if it was killed a moment ago. */
   private noteWrite(): boolean {
     return (this.wrote ||= this.runtime.store.noteWrite(this.server.thread));
   }
 
-  /** The error if the script may not run this command now, or null. */
+  /** Returns the error if the script may not run this command now, or null. */
   private refuse(command: Command | null, args: Args): string | null {
     if (command === null || (command.isContainer && args.count >= 2)) return UNKNOWN_COMMAND;
     if (!command.arityFits(args.count)) return WRONG_ARITY;
@@ -469,11 +470,11 @@ export class Scripts implements ScriptHost {
     if (denial !== null) return denial;
     if (this.isStale && (command.flagBits & FLAG.stale) === 0) return STALE_COMMAND;
     const called = this.called!;
-    // PUBLISH counts as a write, so that CLIENT PAUSE WRITE need not delay scripts that only read
+    // PUBLISH counts as a write, so that CLIENT PAUSE WRITE need not delay scripts that only read.
     const changes = command.isWrite || (command.flagBits & FLAG.may_replicate) !== 0;
     if (changes && !called.mayWrite) return NO_WRITES;
     let flags = command.flagBits & (FLAG.write | FLAG.denyoom);
-    // after its first write a script is not stopped for lack of memory
+    // After its first write a script is not stopped for lack of memory.
     if (called.ignoresMemory || this.wrote) flags &= ~FLAG.denyoom;
     // A script of the master has run there already, so nothing refuses its writes.
     if (flags === 0 || this.executor.ctx.obeysMaster) return null;
@@ -483,19 +484,22 @@ export class Scripts implements ScriptHost {
     return memory.rules.refusal(command, args, this.session!.db);
   }
 
-  /** Slow scripts of other threads do not stop a script that has its latches. */
+  /** Returns the state without BUSY_BITS: slow scripts of other threads do not stop a script that has its latches. */
   private stateBits(): number {
     return this.facts.stateBits() & ~BUSY_BITS;
   }
 
-  /** The journal always has the commands: a later record could fail without them, and the data set would not load. */
+  /**
+   * Mutes or unmutes the replication stream. The journal always has the commands: a later record could fail without them, and the data set would not
+   * load.
+   */
   setReplicated(on: boolean): void {
     const { stream } = this.executor.ctx.records;
     if (stream !== null) stream.isMuted = !on;
   }
 
   runsOn(): boolean {
-    // a library is being loaded; the engine limits its time
+    // Without a session a library is being loaded, and the engine limits its time.
     if (this.session === null) return true;
     this.whileRunning();
     return !this.runtime.store.isKilled(this.server.thread);
@@ -508,7 +512,7 @@ export class Scripts implements ScriptHost {
   /** Publishes name and arguments of the running script, for FUNCTION STATS. */
   describe(): void {
     const args = this.calledArgs!;
-    // the description has no room for more words, or for longer ones
+    // The description has no space for more words, or for longer ones.
     const words = Array.from({ length: Math.min(args.count, TEXT_BYTES / 3) | 0 }, (_, i) =>
       args.textPrefix(i, TEXT_BYTES),
     );
@@ -523,7 +527,7 @@ export class Scripts implements ScriptHost {
     const command = this.executor.commands.lookup(args);
     if (command === null || command.isContainer) return null;
     const users = [this.session?.user, this.session?.scriptUser ?? undefined];
-    // a library that is being loaded has no user
+    // A library that is being loaded has no user.
     return users.every((user) => user === undefined || findDryRunDenial(user, command, args) === ALLOWED);
   }
 
@@ -533,7 +537,7 @@ export class Scripts implements ScriptHost {
     if (this.undoable) this.batchUndo.capture(shard);
   }
 
-  /** From now on the script begins with all latches. */
+  /** Makes the script begin with all latches from now on. */
   private remember(name: string): void {
     if (this.undeclaredLength > MAX_UNDECLARED_LENGTH) {
       this.undeclared.clear();

@@ -1,5 +1,5 @@
 /**
- * Periodic work on shards: removes expired keys, earliest deadline first, frees dropped values, and continues the rehashing of tables. Runs
+ * Periodic work on shards: removes expired keys, earliest expiry time first, frees dropped values, and continues the rehashing of tables. Runs
  * in slices under the latch, and skips a shard whose latch is busy.
  */
 
@@ -14,11 +14,11 @@ import type { ShardTime } from './shard-time.ts';
 
 /** Entries removed, or buckets rehashed, per acquisition of the latch. */
 const STEPS_PER_SLICE = 32;
-/** Most milliseconds of a tick. */
+/** The max duration of a tick, in milliseconds. */
 const TICK_BUDGET_MS = 1;
-/** The same while a shard is ahead of the clock: its writes wait until all expired keys are deleted. */
+/** The max duration while a shard is ahead of the clock: its writes wait until all expired keys are deleted. */
 const AHEAD_BUDGET_MS = 10;
-/** An expired key of a hidden slot moves back in the heap by this much, so the keys behind it expire. Its entry keeps the deadline. */
+/** An expired key of a hidden slot moves back in the heap by this much, so the keys behind it expire. Its entry keeps its expiry time. */
 const HIDDEN_DELAY_MS = 1000;
 
 export interface ShardMaintenanceParts {
@@ -26,17 +26,18 @@ export interface ShardMaintenanceParts {
   time: ShardTime;
   latches: readonly Latch[];
   headers: readonly ShardHeader[];
-  /** Does this thread own the shard? */
+  /** Returns true if this thread owns the shard. */
   owns: (shard: number) => boolean;
-  /** Is the shard's owner stuck (rule "stuck workers")? */
+  /** Returns true if the shard's owner is stuck (rule "stuck workers"). */
   isAbandoned: (shard: number) => boolean;
-  /** Process words. */
+  /** The shared words of the process, indexed by PROCESS. */
   process: Int32Array;
   args: Args;
   reply: ReplyWriter;
   uptimeMs: () => number;
 }
 
+/** Does one thread's periodic work on its shards, within a time budget for each tick. */
 export class ShardMaintenance {
   private readonly parts: ShardMaintenanceParts;
   /** The shard that this tick begins with. */
@@ -51,7 +52,7 @@ export class ShardMaintenance {
     const { latches, owns, isAbandoned, uptimeMs, time } = this.parts;
     const beganMs = uptimeMs();
     let more = false;
-    // each tick begins with another shard, because one shard can use up a tick
+    // Each tick begins with another shard, because one shard can use up a tick.
     const shards = latches.length;
     this.first = (this.first + 1) % shards;
     for (let i = 0; i < shards; i++) {
@@ -66,7 +67,9 @@ export class ShardMaintenance {
     return more;
   }
 
-  /** Unix ms of the earliest deadline in the owned shards; 0 if a latch is busy. For a server that rests: it reads all databases. */
+  /**
+   * Returns the earliest expiry time in the owned shards in unix ms, or 0 if a latch is busy. It reads all databases, so it is meant for idle mode.
+   */
   nextExpiry(): number {
     const { ctx, latches, owns, process } = this.parts;
     let next = Number.POSITIVE_INFINITY;
@@ -82,14 +85,14 @@ export class ShardMaintenance {
     return next;
   }
 
-  /** One slice of a shard. Returns true if there is more; false also if the latch is busy. */
+  /** Maintains a shard for one slice. Returns true if there is more to do, and false if there is not or the latch is busy. */
   private slice(shard: number, nowMs: number): boolean {
     const { ctx, headers, latches, process, time } = this.parts;
-    // keys must not expire before all records are replayed: a later record can remove the deadline
+    // Keys must not expire before all records are replayed: a later record can remove the expiry time.
     if ((process[PROCESS.state] & STATE.loading) !== 0) return false;
     const latch = latches[shard];
     if (!latch.tryAcquire()) return false;
-    // blocked clients must be served first; the key that they get must not expire
+    // Blocked clients must be served first, and the key that they get must not expire.
     if ((headers[shard].i32[SHARD.interest] & INTEREST.settling) !== 0) {
       latch.release();
       return false;
@@ -109,10 +112,10 @@ export class ShardMaintenance {
     else estimateLifetimes(ks, headers[shard], now);
     const { blocks } = ctx.versions!.shards[shard];
     const collected = blocks.collect(STEPS_PER_SLICE);
-    // freed memory would be kept for a snapshot; those of connections may never all end
+    // Freed memory would be kept for a snapshot. Only that of a file delays the freeing, because those of connections may never all end.
     const freed = !blocks.isFileCapturing && ks.freeDropped(STEPS_PER_SLICE);
     ks.arena.freeOrphans();
-    // a load has sized the tables for keys that are still to come
+    // A load has sized the tables for keys that are still to come.
     const rehashed = ctx.placement?.isLoading(shard) !== true && ks.rehash(STEPS_PER_SLICE);
     const evicted = this.evictTracked(shard);
     latch.release();
@@ -143,7 +146,7 @@ export class ShardMaintenance {
       while (steps > 0 && ks.expiries.firstExpiry(db) <= now) {
         const h = ks.expiries.firstEntry(db);
         if (ctx.isHidden(ks, h)) ks.expiries.update(db, 0, now + HIDDEN_DELAY_MS);
-        // the journal is behind: continue in a later tick
+        // The journal is behind, so a later tick continues.
         else if (!removeExpiredKey(ctx, ks, db, h)) return this.expired(false);
         steps--;
       }

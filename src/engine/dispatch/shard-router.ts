@@ -19,15 +19,16 @@ const CROSS_REGION = -3;
 /** Keys of one command that are prefetched together. */
 const KEYS_AHEAD = 32;
 
-/** The error for an outcome of `route` below SEVERAL_SHARDS. */
+/** Returns the error for an outcome of `route` below SEVERAL_SHARDS. */
 export function routeError(outcome: number): string {
   if (outcome === CROSS_REGION) return ERR.CROSS_REGION;
   if (outcome !== KEY_TOO_LONG) throw new Error(`${outcome} is not an error of routing`);
   return `ERR key is too long: ${MAX_KEY_BYTES} bytes at most`;
 }
 
+/** Routes commands to their shards, and stores the result in one CommandContext. It needs no latch. */
 export class ShardRouter {
-  /** Arguments of `keysOf` that are keys. */
+  /** The indexes of the key arguments that `keysOf` has found. */
   keyArgs = new Int32Array(64);
   private readonly ctx: CommandContext;
   private readonly hasher: HalfSipHash;
@@ -81,7 +82,7 @@ export class ShardRouter {
     return shard < 0 ? shard : this.hold(shard);
   }
 
-  /** As `route`, for a record of the journal of shard `own`: it applies to that shard only, even if the command uses others. */
+  /** Works like `route` for a record of the journal of shard `own`: it applies to that shard only, even if the command uses others. */
   routeReplay(command: Command, args: Args, db: number, own: number): number {
     if (command.reach === REACH.keys) return this.route(command, args, db);
     if (command.reach === REACH.chosen) this.routeKeys(command, args, db);
@@ -108,7 +109,7 @@ export class ShardRouter {
   private routeKeys(command: Command, args: Args, db: number): number {
     const { ctx, needed } = this;
     const keys = this.keysOf(command, args);
-    // the handler replies with the error before it looks up a key
+    // The handler replies with the error before it looks up a key.
     if (keys < 0) return this.hold(0);
     for (let shard = 0; shard < this.shards; shard++) needed[shard] = 0;
     for (let i = 0; i < keys; i++) {
@@ -128,7 +129,7 @@ export class ShardRouter {
   /** Holds all shards, and also computes hash and shard of the keys. */
   private holdAllWithKeys(command: Command, args: Args, db: number): number {
     const shard = this.routeKeys(command, args, db);
-    // the patterns of SORT can name keys of any region
+    // The patterns of SORT can name keys of any region.
     if (this.ctx.hasRegions && command.spec.keys.length > 0) return CROSS_REGION;
     return shard === KEY_TOO_LONG ? shard : this.holdAll();
   }
@@ -140,7 +141,7 @@ export class ShardRouter {
     return this.shards === 1 ? 0 : SEVERAL_SHARDS;
   }
 
-  /** Returns the number of keys of a command, and their arguments in `keyArgs`; -1: the arguments are wrong. */
+  /** Returns the number of keys of a command, or -1 if the arguments are wrong. Writes their argument indexes to `keyArgs`. */
   keysOf(command: Command, args: Args): number {
     this.ctx.reserveForArgs(args.count);
     if (this.keyArgs.length < args.count) this.keyArgs = new Int32Array(this.ctx.hashes.length);

@@ -70,19 +70,19 @@ export class ShardTime {
     return (this.parts.process[PROCESS.state] & STATE.replica) !== 0;
   }
 
-  /** Is the shard ahead of the unix time `clockMs`? Without its latch the answer is only a hint. */
+  /** Returns true if the shard is ahead of the unix time `clockMs`. Without its latch the answer is only a hint. */
   isAhead(shard: number, clockMs: number = this.clockMs): boolean {
     return this.f64s[shard][SHARD_F64.newestMs] > this.targetMs(shard, clockMs) + TOLERANCE_MS;
   }
 
-  /** May a shard join an operation that runs at the unix time `nowMs`, and take that time? */
+  /** Returns true if a shard may join an operation that runs at the unix time `nowMs`, and take that time. */
   canJoin(shard: number, nowMs: number): boolean {
     const gapMs = nowMs - this.f64s[shard][SHARD_F64.newestMs];
     if (gapMs <= TOLERANCE_MS) return gapMs >= 0;
     return nowMs <= this.targetMs(shard, this.parts.nowMs()) + TOLERANCE_MS;
   }
 
-  /** Would a read at the unix time `nowMs` miss a key or field that is alive in a held shard that is not ahead? */
+  /** Returns true if a read at the unix time `nowMs` would miss a key or field that is alive in a held shard that is not ahead. */
   hidesLiveKeys(nowMs: number): boolean {
     const { held, heldCount } = this.parts.ctx;
     for (let i = 0; i < heldCount; i++) if (!this.isAhead(held[i]) && this.hasExpired(held[i], nowMs)) return true;
@@ -130,7 +130,7 @@ export class ShardTime {
     return this.isReplica || this.appliesRecords || this.parts.ctx.placement?.follows(shard) === true;
   }
 
-  /** Has a replica or follower waited in vain for deletions? The first call begins the wait. */
+  /** Returns true if a replica or follower has waited in vain for deletions. The first call begins the wait. */
   private hasMasterStopped(shard: number): boolean {
     if (!this.followsMaster(shard)) return false;
     const uptimeMs = this.parts.uptimeMs();

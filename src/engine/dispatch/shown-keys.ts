@@ -26,7 +26,10 @@ export class ShownKeys {
     this.batch = batch;
   }
 
-  /** After `ctx.begin`: the position that an operation shows of a latched shard before it uses a key. FCALL shows FUNCTION LOAD. */
+  /**
+   * Returns the position that an operation shows of a latched shard before it uses a key: FCALL, for example, shows FUNCTION LOAD. Call it after
+   * `ctx.begin`.
+   */
   atStart(shard: number): number {
     if (this.ctx.changes === null) return HEAD;
     if (!this.ctx.mayUse(shard)) return 0;
@@ -35,7 +38,7 @@ export class ShownKeys {
     return journal.changes.lastChangeOfAll(journal.latchedHead());
   }
 
-  /** After a command. `additions`: those of `changes` before it; they differ if it has removed an expired key. */
+  /** Notes the keys of a command that has run. `additions` is that of `changes` before the command; they differ if it has removed an expired key. */
   note(command: Command, args: Args, changes: KeyChanges, additions: number): void {
     const { ctx, router } = this;
     const hasChanged = ctx.dirty > 0 || ctx.hasExplicitEffects || changes.additions !== additions;
@@ -54,7 +57,7 @@ export class ShownKeys {
     const shard = ctx.shardOfArg[arg];
     const hash = ctx.hashes[arg];
     if (hasChanged) changes.addKey(shard, hash);
-    // the reply of a blocked client belongs to another batch, and not all of its shards are latched
+    // The reply of a blocked client belongs to another batch, and not all of its shards are latched.
     if (ctx.servesWaiter) return;
     const journal = this.journals[shard];
     this.batch.mark(shard, hasChanged ? HEAD : journal.changes.lastChange(hash, journal.latchedHead()));

@@ -35,7 +35,7 @@ const NO_BYTES = Buffer.alloc(0);
 
 export const EXECABORT = 'EXECABORT Transaction discarded because of previous errors.';
 
-/** The error if EXEC itself is refused. */
+/** Returns the error for the case that EXEC itself is refused. */
 export function execRefused(refusal: string): string {
   return `EXECABORT Transaction discarded because of: ${refusal.replace(/^ERR /, '')}`;
 }
@@ -49,7 +49,7 @@ export interface TransactionGuard {
   undo(): void;
 }
 
-/** A place in the reply of EXEC whose answer comes later. */
+/** A position in the reply of EXEC whose answer comes later. */
 interface Gap {
   readonly position: number;
   readonly isDeferred: boolean;
@@ -65,7 +65,7 @@ class ReplyWithGaps implements SplicedReply {
   private readonly failures: number | undefined;
   private expectsDeferred = false;
 
-  /** `pieces`: the reply before, between and behind the gaps; `shards`: the shards that it shows; `changed`: as in Transactions. */
+  /** `pieces` has the reply before, between and after the gaps. `shards` are the shards that it shows, and `changed` is as in Transactions. */
   constructor(
     executor: Executor,
     pieces: Buffer[],
@@ -109,20 +109,21 @@ class ReplyWithGaps implements SplicedReply {
   }
 }
 
+/** Queues the commands after MULTI and runs EXEC, for the clients of one thread. */
 export class Transactions {
   private readonly server: ServerContext;
   private readonly watches: Watches;
   private readonly executor: Executor;
   readonly atomicBatch: AtomicBatch;
   readonly modes: SessionModes;
-  /** Set by the dispatcher. */
+  /** The script runner. The dispatcher sets it. */
   scripts: Scripts | null = null;
   private readonly reply: ReplyWriter;
   private readonly timing: CommandTiming;
   private readonly counters: Float64Array;
   /** The command that EXEC runs. */
   private readonly args = new Args();
-  /** Of the running EXEC. */
+  /** The gaps in the reply of the running EXEC. */
   private readonly gaps: Gap[] = [];
   /** Commands of the running EXEC whose replies acknowledge a change. */
   private readonly changed: number[] = [];
@@ -147,18 +148,18 @@ export class Transactions {
     this.counters = parts.counters;
   }
 
-  /** `flags`: of the command and its script (script-flags.ts). */
+  /** Queues a command and replies QUEUED. `flags` are those of the command and its script (script-flags.ts). */
   queue(session: Session, transaction: Transaction, command: Command, args: Args, flags: number): void {
     this.atomicBatch.markShards(command, args, transaction.shards);
     transaction.queue(command, args, flags);
-    // `args` is used again for the next command
+    // `args` is used again for the next command.
     args.located = 0;
     this.server.clients.setQueued(session.record, transaction.count, transaction.bytes);
     this.reply.queued();
   }
 
   /**
-   * Runs EXEC. DONE: the reply is in the buffer, or `session.spliced` completes it. BUSY and GATE as in `Executor.execute`. `waits` and
+   * Runs EXEC. After DONE the reply is in the buffer, or `session.spliced` completes it. BUSY and GATE are as in `Executor.execute`, `waits` and
    * `priority` as in `AtomicBatch.latchCollected`. A transaction that its `guard` undoes has no reply.
    */
   run(
@@ -183,7 +184,7 @@ export class Transactions {
     if (atomicBatch.hasLocks && executor.locks.stopTransaction(transaction)) return atomicBatch.waitForLocks();
     const mark = reply.pos;
     const broken = watches.broken(session, executor.ctx.nowMs);
-    // the null reply shows that a watched key has changed
+    // The null reply shows that a watched key has changed.
     if (broken) for (const { shard } of session.watched) executor.batch.touch(shard);
     watches.endLatched(session);
     if (modes?.answers(reply)) {
@@ -248,20 +249,20 @@ export class Transactions {
     else guard!.undo();
     session.parked = parked;
     session.isExecuting = false;
-    // do not keep long arguments in memory
+    // Long arguments must not stay in memory.
     args.buf = NO_BYTES;
     args.shrink(0);
     return isAccepted;
   }
 
-  /** Does the reply of the last command acknowledge a change? Not if it hands out data, as LPOP does. */
+  /** Returns true if the reply of the last command acknowledges a change. It does not if it hands out data, as LPOP does. */
   private hasChanged(command: Command): boolean {
     const { ctx } = this.executor;
     if (command.isScript) return this.scripts!.wrote;
     return command.run !== null && command.isWrite && !command.handsOut && (ctx.dirty > 0 || ctx.hasExplicitEffects);
   }
 
-  /** False: the client may not run it any more. */
+  /** Runs a queued command. Returns false if the client may no longer run it. */
   private runCommand(session: Session, command: Command, args: Args): boolean {
     const { atomicBatch, reply, timing } = this;
     const start = reply.pos;
@@ -269,7 +270,7 @@ export class Transactions {
     this.counters[COUNTER.commandsProcessed]++;
     const { pushes, hotKeys } = this.server;
     const { log } = pushes;
-    // its request was counted with the reply QUEUED
+    // Its request was counted with the reply QUEUED.
     if (hotKeys.isActive) hotKeys.begin(0);
     if (log.anyMonitor) feedMonitors(log, session, command, args);
     const refusal = session.user.isUnrestricted ? null : refuseInExec(session, command, args);
@@ -279,7 +280,7 @@ export class Transactions {
       this.scripts!.runInside(session, command, args, reply);
     } else if (command.session !== null) {
       runNestedSessionCommand(session, command, args, reply);
-      // CLIENT TRACKING and CACHING affect the next commands
+      // CLIENT TRACKING and CACHING affect the next commands.
       pushes.reads.begin(session, session.tracks);
     } else if (atomicBatch.runNested(command, args, reply, session.db, session.noTouch) !== DONE) {
       throw new Error(`${command.fullName} needs a shard that EXEC has not latched`);

@@ -1,5 +1,5 @@
 /**
- * Commands that wait for latches: of this worker's clients, and forwarded ones. They are retried each time the doorbell rings.
+ * The commands that wait for latches: those of this worker's clients, and forwarded ones. They are retried each time the thread is woken.
  *
  * Invariant 1: before a command runs it passes the state part of the gate again (rule "decide under the latch").
  * Invariant 2: one command of a thread at a time may request priority for its latches (rule "wait without latches").
@@ -38,13 +38,13 @@ import { execRefused, type Transactions } from './transactions.ts';
 
 /** A command requests priority after this number of failed attempts. */
 const ATTEMPTS_BEFORE_PRIORITY = 8;
-/** The client of a forwarded command has disconnected. */
+/** Stands for the client of a forwarded command if it has disconnected. */
 const UNKNOWN_CLIENT: SlowLogClient = { addr: '', name: '' };
 
 interface WaitingCommand {
-  /** Null: another worker forwarded the command. */
+  /** The client's session, or null if another worker forwarded the command. */
   readonly session: Session | null;
-  /** That worker, and its number for the request; else -1. */
+  /** The worker that forwarded it, and that worker's number for the request. Both are -1 for a command of this worker. */
   readonly sender: number;
   readonly request: number;
   /** Shared record of the client. */
@@ -54,7 +54,7 @@ interface WaitingCommand {
   readonly db: number;
   readonly resp: 2 | 3;
   readonly noTouch: boolean;
-  /** Client-side caching: the keys that it reads are tracked. */
+  /** True if the keys that it reads are tracked for client-side caching. */
   readonly tracks: boolean;
   attempts: number;
   /** It waits for snapshot memory, and INFO counts it. */
@@ -80,11 +80,13 @@ export interface WaitingCommandsParts {
   latchPriority: LatchPriority;
   readyKeys: ReadyKeys;
   dispatchAgain: (session: Session, args: Args) => void;
-  /** This thread's. */
+  /** This thread's counters. */
   counters: Float64Array;
 }
 
-/** The value that a command is building must not count against it, so maxmemory decides only before the first step. */
+/**
+ * Returns the gate's error or null. The value that a command is building must not count against it, so maxmemory decides only before the first step.
+ */
 function refuseWaiting({ command, build }: WaitingCommand, facts: GateFacts, bits: number): string | null {
   if (build === null) return refuseByState(command, facts, bits);
   return refuseByFlags(command.flagBits & ~FLAG.denyoom, facts, bits);
@@ -94,7 +96,7 @@ export class WaitingCommands {
   private readonly parts: WaitingCommandsParts;
   private readonly reads: ReadTracking;
   private items: WaitingCommand[] = [];
-  /** Has this thread's place in the order of latch priority, or has requested it. */
+  /** The waiter that has this thread's position in the order of latch priority, or has requested it. */
   private prioritized: WaitingCommand | ReadyKeys | null = null;
 
   constructor(parts: WaitingCommandsParts) {
@@ -106,7 +108,7 @@ export class WaitingCommands {
     return this.items.length === 0;
   }
 
-  /** Parks the session of a command that did not get its latches. `tracks`: the keys that it reads are tracked. */
+  /** Parks the session of a command that did not get its latches. `tracks` is true if the keys that it reads are tracked. */
   add(session: Session, command: Command, args: Args, tracks = this.reads.readerWorker >= 0): void {
     session.park();
     this.items.push({
@@ -125,7 +127,7 @@ export class WaitingCommands {
       privates: this.parts.executor.ctx.large.leave(),
       build: null,
     });
-    // the first retry registers this thread at the latches
+    // The first retry registers this thread at the latches.
     this.parts.transport.pollAgain();
   }
 
@@ -156,7 +158,7 @@ export class WaitingCommands {
       this.items = [];
       for (const item of items) if (!this.attempt(item)) this.items.push(item);
     }
-    // a request for priority cannot be withdrawn before its time has come
+    // A request for priority cannot be withdrawn before its time has come.
     if (this.prioritized === null && !this.parts.executor.latching.keepsPriority && latchPriority.mine())
       latchPriority.end();
   }
@@ -170,7 +172,7 @@ export class WaitingCommands {
     if (readyKeys.settle(priority) || !latchPriority.requested()) this.prioritized = null;
   }
 
-  /** False: the command keeps waiting, and the doorbell will ring when it should be tried again. */
+  /** Tries to run a command. Returns false if it keeps waiting; this thread is then woken when it should be tried again. */
   private attempt(item: WaitingCommand): boolean {
     const { executor, reply, replies, server, transport, evictor, facts } = this.parts;
     const { large, placement } = executor.ctx;
@@ -236,7 +238,7 @@ export class WaitingCommands {
     return confirmed === RUN ? outcome : confirmed;
   }
 
-  /** Passes the gate and runs the command; an outcome of `Executor.execute`. `isHeld`: its placement makes it wait. */
+  /** Passes the gate and runs the command. Returns a verdict as `Executor.execute` does. `isHeld` means that its placement makes it wait. */
   private run(item: WaitingCommand, bits: number, isHeld: boolean): Verdict {
     const { executor, reply, facts, server, timing, transactions, latchPriority } = this.parts;
     server.users.sync();
@@ -259,7 +261,7 @@ export class WaitingCommands {
       if (transaction !== null) item.session!.leave();
       return DONE;
     }
-    // the end of the pause rings the doorbell
+    // The end of the pause wakes this thread.
     if (mustPause) {
       this.leavePriority(item);
       return BUSY;
@@ -280,7 +282,7 @@ export class WaitingCommands {
     return outcome;
   }
 
-  /** The user's rights may have changed while the command waited. Those of queued commands are checked by EXEC. */
+  /** Checks the user's rights again, because they may have changed while the command waited. EXEC checks those of queued commands. */
   private refuseUser({ session, record, command, args }: WaitingCommand): string | null {
     const { users, clients } = this.parts.server;
     if (session !== null) return session.user.isUnrestricted ? null : refuseByRights(session, command, args);
@@ -298,7 +300,7 @@ export class WaitingCommands {
     const shard = executor.router.route(command, args, db);
     if (shard >= 0 && hasLongPayload(command, args)) return this.runWithBuild(item, priority);
     if (shard >= SEVERAL_SHARDS) return executor.executeWaiting(command, args, reply, db, item.noTouch, priority);
-    // a split may have come while the command waited
+    // A region may have been split while the command waited.
     if (executor.ctx.hasRegions) return RETRY;
     reply.error(routeError(shard));
     return DONE;
@@ -330,7 +332,7 @@ export class WaitingCommands {
     if (this.prioritized === item) this.prioritized = null;
   }
 
-  /** `start`: where the reply begins in the reply buffer. */
+  /** Delivers the reply, which begins at `start` of the reply buffer. */
   private answer({ session, command, args, sender, request }: WaitingCommand, start: number): void {
     const { replies, forwarded, server } = this.parts;
     const { sizeLogs, hotKeys } = server;
@@ -341,7 +343,7 @@ export class WaitingCommands {
     if (session === null) return forwarded.sendReply(sender, request, start);
     sizeLogs.noteReply(command, args, bytes, session);
     replies.finish(session, command, start);
-    // the rest of a spliced reply comes from other threads
+    // The rest of a spliced reply comes from other threads.
     if (session.spliced === null) replies.complete(session, start);
   }
 }

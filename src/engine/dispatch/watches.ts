@@ -11,7 +11,7 @@ import type { Session } from '../api/session.ts';
 import type { WatchedKey, WatchedKeys } from '../api/waiting.ts';
 import type { ClientRecords } from '../stats/client-records.ts';
 
-/** Most watches that EXEC removes under its latches. */
+/** The max number of watches that EXEC removes under its latches. */
 const MAX_LATCHED = 64;
 /** The memory of a watch besides its key. Most of it is in the interest table, which one client must not fill either. */
 const WATCH_BYTES = 192;
@@ -34,7 +34,7 @@ export class Watches implements WatchedKeys {
     this.clients = clients;
   }
 
-  /** Watches key argument `arg` for a session. Needs the latch of its shard. False: no memory. */
+  /** Watches key argument `arg` for a session. Needs the latch of its shard. Returns false if there is no memory. */
   add(ctx: CommandContext, session: Session, arg: number): boolean {
     const { clients } = this;
     const { args, db } = ctx;
@@ -65,7 +65,7 @@ export class Watches implements WatchedKeys {
     return this.tables.reduce((sum, table) => sum + table.watchedKeyCount(), 0);
   }
 
-  /** Was a watched key modified, or has it expired at unix ms `nowMs`? Needs the latches of all watched keys. */
+  /** Returns true if a watched key was modified, or has expired at unix ms `nowMs`. Needs the latches of all watched keys. */
   broken(session: Session, nowMs: number): boolean {
     if (session.watched.length === 0) return false;
     if (this.clients.watchTouched(session.record, session.watchTicket)) return true;

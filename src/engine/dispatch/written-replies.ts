@@ -5,7 +5,7 @@
  *
  *   places  | reply | reply | EXEC's reply | -1 | -2 - element | -2 - element | reply |     in ascending order of the position in the
  *           buffer
- *                                            ^ the next places are elements of EXEC's reply; only these are replaced
+ *                                            ^ the next entries are elements of EXEC's reply; only these are replaced
  *
  * Invariant: `add` runs for each write, so it is one comparison and one store.
  */
@@ -20,16 +20,16 @@ const LF = 10;
 export class WrittenReplies {
   private places = new Int32Array(FIRST_PLACES);
   private count = 0;
-  /** Index of the first place of the running batch. */
+  /** The index in `places` where the running batch begins. */
   private batch = 0;
 
-  /** The reply that begins at `start` of the buffer acknowledges a change. */
+  /** Notes that the reply that begins at `start` of the buffer acknowledges a change. */
   add(start: number): void {
     if (this.count === this.places.length) this.grow();
     this.places[this.count++] = start;
   }
 
-  /** The same for some elements of EXEC's reply, which begins at `start`. */
+  /** Works like `add` for some elements of EXEC's reply, which begins at `start`. */
   addElements(start: number, elements: readonly number[]): void {
     if (elements.length === 0) return;
     this.add(start);
@@ -56,19 +56,19 @@ export class WrittenReplies {
     this.count = this.batch;
   }
 
-  /** Ends a batch. Returns the index of its first place, for `between`. */
+  /** Ends a batch. Returns the index of its first entry, for `between`. */
   endBatch(): number {
     const { batch } = this;
     this.batch = this.count;
     return batch;
   }
 
-  /** Places `first` to `end` - 1. */
+  /** Returns a copy of the entries `first` to `end` - 1. */
   between(first: number, end: number): Int32Array {
     return this.places.slice(first, end);
   }
 
-  /** Number of places of the batches that have ended. */
+  /** The number of entries of the batches that have ended. */
   get ended(): number {
     return this.batch;
   }

@@ -10,10 +10,10 @@ import { appendKeyEvent } from './key-event-records.ts';
 import type { SubscriptionRegistry } from './subscription-registry.ts';
 import type { TrackingTable } from './tracking-table.ts';
 
-/** Events that are no change of a value. */
+/** The events that do not change a value. */
 const NO_CHANGE = EVENT_CLASS.miss | EVENT_CLASS.newKey;
 
-/** True if the event invalidates cached copies of its key. */
+/** Returns true if the event invalidates cached copies of its key. */
 export function changesValue(event: KeyEvent | null): boolean {
   return event === null || (event.classBit & NO_CHANGE) === 0;
 }
@@ -22,7 +22,7 @@ export class ChangePushes {
   private readonly registry: SubscriptionRegistry;
   private readonly log: EventLog;
   private readonly table: TrackingTable;
-  /** The setting notify-keyspace-events, by eventBitsOf(). The worker updates it. */
+  /** The setting notify-keyspace-events, as parsed by eventBitsOf(). The worker updates it. */
   eventBits = 0;
 
   constructor(log: EventLog, table: TrackingTable, registry: SubscriptionRegistry) {
@@ -32,8 +32,8 @@ export class ChangePushes {
   }
 
   /**
-   * An event for the key bytes[start, end). `hash`: of the key. `by`: record of the client that caused it, or -1. `event` null: the value
-   * changed, but there is no keyspace event for that. `isInvalidated`: the operation has just invalidated this key.
+   * Appends the invalidation and the keyspace event for the key bytes[start, end), whose hash is `hash`. `by` is the record of the client that caused
+   * it, or -1. `event` is null if the value changed without a keyspace event. `isInvalidated` says that the operation has just invalidated this key.
    */
   changed(
     shard: number,
@@ -48,7 +48,7 @@ export class ChangePushes {
   ): void {
     const { log, registry } = this;
     if (!isInvalidated && changesValue(event)) {
-      // even if the clients that track the key have disconnected, it must leave the table
+      // Even if the clients that track the key have disconnected, it must leave the table.
       const isTracked = this.table.take(shard, hash);
       const isAppended = log.wanted(WANT.prefixes) && registry.publishChange(log, shard, hash, by, bytes, start, end);
       if (isTracked && !isAppended) log.append(EVENT.invalidateRead, shard, hash, by, NOTHING, 0, 0);
@@ -57,12 +57,12 @@ export class ChangePushes {
       appendKeyEvent(registry, log, this.eventBits, shard, db, event, bytes, start, end);
   }
 
-  /** Does any client track keys? */
+  /** True if any client tracks keys. */
   get anyTracking(): boolean {
     return this.log.wanted(WANT.tracking);
   }
 
-  /** A shard was emptied: its keys are not tracked any more. tellAll() must follow, once per operation. */
+  /** Stops tracking the keys of a shard that was emptied. tellAll() must follow, once per operation. */
   forgetShard(shard: number): void {
     this.table.clear(shard);
   }

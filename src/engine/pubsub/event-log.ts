@@ -7,14 +7,14 @@
  *   record    u32 size (a multiple of 8) | u32 kind | i32 shard | i32 number | f64 extra | u32 a | u32 b | bytes a | bytes b
  *   control   Int32: lock, version | Float64: head | number of workers for each bit of WANT | started workers | bits of each worker
  *
- * `shard`: the journal that must be durable before clients see the record (rule "durable before visible"); -1: none; ALL_SHARDS: several.
+ * `shard` names the journal that must be durable before clients see the record (rule "durable before visible"). -1 is none, ALL_SHARDS several.
  * EVENT defines `number`, `extra`, a and b for each kind.
  *
  * Invariant 1: `head` and the ring are read and changed under the lock only. It is taken after all latches and held only to copy bytes.
  * Invariant 2: writers never wait for readers. A reader that is more than a ring behind has lost records: read() reports that and continues
  *   at the head.
  * Invariant 3: `version` counts records and is stored after their bytes. A reader that sees no new version may sleep, because each writer
- *   rings the listening workers afterwards (`wakeListeners`).
+ *   wakes the listening workers afterwards (`wakeListeners`).
  */
 import { copyInto } from '../../../native-free-shm/bytes.ts';
 import { bufferOf, sharedBytes } from '../../../native-free-shm/shared-bytes.ts';
@@ -22,31 +22,31 @@ import { lockWord, raiseWord, unlockWord } from '../../../native-free-shm/word-l
 
 /** Kinds of records. */
 export const EVENT = {
-  /** a: channel, b: message. */
+  /** A published message. `a` is the channel and `b` the message. */
   message: 1,
   shardMessage: 2,
-  /** number: database, extra: event and channels (key-event-records.ts), a: key. */
+  /** A keyspace event. `number` is the database, `extra` the event and its channels (key-event-records.ts), and `a` the key. */
   keyEvent: 3,
-  /** number: hash of the key, extra: record of the client that changed it or -1, a: key. */
+  /** A key has changed. `number` is its hash, `extra` the record of the client that changed it or -1, and `a` the key. */
   invalidate: 4,
   /** Every key has changed. */
   invalidateAll: 5,
-  /** extra: id of the receiving client, a: array of keys in RESP; empty: all keys. */
+  /** A redirected invalidation. `extra` is the id of the receiving client. `a` is a RESP array of keys, or empty for all keys. */
   redirected: 6,
-  /** a: line. */
+  /** A line of MONITOR, which is in `a`. */
   monitor: 7,
-  /** As `invalidate`, for a key that no prefix covers or that is no longer tracked. a is empty: workers know what their clients have read. */
+  /** The same as `invalidate`, for a key that no prefix covers or that is no longer tracked. `a` is empty: workers know what their clients read. */
   invalidateRead: 8,
-  /** The listeners of a name get no further records and must be closed. number: a TOPIC, PREFIX_TOPIC or MONITOR_TOPIC, a: the name. */
+  /** The listeners of the name `a` get no further records and must be closed. `number` is a TOPIC, PREFIX_TOPIC or MONITOR_TOPIC. */
   overrun: 9,
-  /** number: a worker that has no room for more tracked keys. */
+  /** The worker `number` has no capacity for more tracked keys. */
   trackingFull: 10,
 } as const;
 
-/** As the topic of EVENT.overrun: all clients in MONITOR. */
+/** The topic of an EVENT.overrun that concerns all clients in MONITOR. */
 export const MONITOR_TOPIC = -1;
 
-/** As a shard: the record depends on the journals of several shards. */
+/** The `shard` of a record that depends on the journals of several shards. */
 export const ALL_SHARDS = -2;
 
 /** What a worker reads the log for. Other workers set `redirects` when they redirect invalidations to its clients; it is never cleared. */
@@ -81,7 +81,7 @@ export interface EventLogMemory {
   ring: SharedArrayBuffer;
 }
 
-/** `ringBytes`: a multiple of 8. */
+/** Allocates the shared memory of an empty log. `ringBytes` must be a multiple of 8. */
 export function createEventLog(workers: number, ringBytes: number): EventLogMemory {
   if (ringBytes % 8 !== 0) throw new RangeError(`event log: ${ringBytes} bytes are no multiple of 8`);
   const words = WORKERS + workers;
@@ -90,7 +90,7 @@ export function createEventLog(workers: number, ringBytes: number): EventLogMemo
 
 const NO_BYTES = Buffer.alloc(0);
 
-/** The record that `read` shows: valid during the call. */
+/** The record that `read` passes to its callback. It is valid only during that call. */
 export class LogRecord {
   kind = 0;
   shard = -1;
@@ -110,21 +110,22 @@ export const READ_MORE = 1;
 /** Records were overwritten before this worker read them. */
 export const READ_LOST = 2;
 
+/** A worker's view of the shared event log. It appends records, and reads them with its own cursor while the worker has listeners. */
 export class EventLog {
   private readonly i32: Int32Array;
   private readonly f64: Float64Array;
   private readonly ring: Buffer;
   private readonly worker: number;
   private readonly wakeWorker: (worker: number) => void;
-  /** The bytes that this thread has appended since it last rang the listeners. Until it does, they may not read at all. */
+  /** The bytes that this thread has appended since it last woke the listeners. Until it does, they may not read at all. */
   private unannouncedBytes = 0;
-  /** After READ_LOST: the position of the first record that was not shown. */
+  /** The position of the first record that was not shown. It is set when `read` returns READ_LOST. */
   lostFrom = 0;
 
   private readonly record = new LogRecord();
   private seenVersion = 0;
   private cursor = 0;
-  /** copy[copyStart, copyEnd): bytes from the ring that are not handled yet. They end at `cursor`. */
+  /** copy[copyStart, copyEnd) has the bytes from the ring that are not handled yet. They end at `cursor`. */
   private copy = NO_BYTES;
   private copyStart = 0;
   private copyEnd = 0;
@@ -138,7 +139,7 @@ export class EventLog {
     this.wakeWorker = wakeWorker;
   }
 
-  /** Limit for a and b together. */
+  /** The max bytes of a record's a and b together. */
   get maxBytes(): number {
     return this.ring.length / 2 - RECORD_HEADER_BYTES;
   }
@@ -155,7 +156,7 @@ export class EventLog {
 
   // ---- listeners
 
-  /** Does any worker want this? `bit`: of WANT. */
+  /** Returns true if any worker has set this bit of WANT. */
   wanted(bit: number): boolean {
     return this.i32[WANTED + 31 - Math.clz32(bit)] !== 0;
   }
@@ -165,7 +166,7 @@ export class EventLog {
     return (this.i32[WORKERS + this.worker] & WANT.redirects) !== 0;
   }
 
-  /** Is any client in MONITOR? Each command checks it. */
+  /** True if any client is in MONITOR. Each command checks it. */
   get anyMonitor(): boolean {
     return this.i32[WANTED + 3] !== 0;
   }
@@ -185,7 +186,7 @@ export class EventLog {
     }
   }
 
-  /** Invalidations go to a client of that worker, so it must read the log. */
+  /** Makes a worker read the log, because invalidations are redirected to one of its clients. */
   wantRedirects(worker: number): void {
     Atomics.or(this.i32, WORKERS + worker, WANT.redirects);
   }
@@ -202,7 +203,7 @@ export class EventLog {
 
   // ---- appending
 
-  /** Position after the last record. */
+  /** Returns the position after the last record. */
   head(): number {
     lockWord(this.i32, LOCK);
     const head = this.f64[HEAD];
@@ -210,7 +211,7 @@ export class EventLog {
     return head;
   }
 
-  /** Returns the position of the new record. a and b together must not exceed `maxBytes`. */
+  /** Appends a record and returns its position. a and b together must not exceed `maxBytes`. */
   append(
     kind: number,
     shard: number,
@@ -256,7 +257,7 @@ export class EventLog {
     if (start + first < end) from.copy(this.ring, 0, start + first, end);
   }
 
-  /** Rings all listening workers if this thread has appended records. Called at the end of a batch, without latches. */
+  /** Wakes all listening workers if this thread has appended records. It is called at the end of a batch, without latches. */
   wakeListeners(): void {
     if (this.unannouncedBytes === 0) return;
     this.unannouncedBytes = 0;
@@ -268,12 +269,12 @@ export class EventLog {
 
   // ---- reading
 
-  /** Are there new records for this worker? */
+  /** Returns true if there are new records for this worker. */
   hasNews(): boolean {
     return this.copyStart < this.copyEnd || Atomics.load(this.i32, VERSION) !== this.seenVersion;
   }
 
-  /** Calls `show` for about 64 KiB of records, oldest first. It must not throw. */
+  /** Calls `show`, which must not throw, for about 64 KiB of records, oldest first. Returns READ_ALL, READ_MORE or READ_LOST. */
   read(show: (record: LogRecord) => void): number {
     const version = Atomics.load(this.i32, VERSION);
     const outcome = this.fetch();
@@ -320,14 +321,14 @@ export class EventLog {
     this.cursor += bytes;
   }
 
-  /** Missing bytes of the first copied record. */
+  /** Returns how many bytes of the first copied record are missing, or SLICE_BYTES if its header is incomplete. */
   private missingBytes(): number {
     const have = this.copyEnd - this.copyStart;
     if (have < RECORD_HEADER_BYTES) return SLICE_BYTES;
     return this.copy.readUInt32LE(this.copyStart) - have;
   }
 
-  /** Moves the copied bytes to the front of a buffer with room for `bytes`. */
+  /** Moves the copied bytes to the front of a buffer with capacity for `bytes`. */
   private reserveFor(bytes: number): void {
     const have = this.copyEnd - this.copyStart;
     const capacity = Math.max(bytes, SLICE_BYTES * 2);

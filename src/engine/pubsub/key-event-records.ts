@@ -32,7 +32,7 @@ const LETTERS: readonly [letter: string, bit: number][] = [
 /** The letter A: all classes except misses and new keys. */
 const ALL_LETTERS = 'g$lshzxetd';
 
-/** Parses notify-keyspace-events to bits of EVENT_CLASS and CHANNELS. 0: no events. */
+/** Parses notify-keyspace-events to bits of EVENT_CLASS and CHANNELS. Returns 0 if no events are sent. */
 export function eventBitsOf(setting: string): number {
   const letters = setting.replace('A', ALL_LETTERS);
   let bits = 0;
@@ -63,7 +63,7 @@ export function appendKeyEvent(
 }
 
 const channels = new ReplyWriter(1024);
-/** By database: how the names of the two channels begin. */
+/** The beginnings of the names of the two channels, indexed by database. */
 const keyspacePrefixes: Buffer[] = [];
 const keyeventPrefixes: Buffer[] = [];
 
@@ -80,8 +80,8 @@ function writeKeyeventChannel(out: ReplyWriter, db: number, name: Buffer): void 
 }
 
 /**
- * Does a node of cluster-ports send an event of this shard for the subscription `name`? Cluster clients subscribe at all nodes and need each
- * event once. To the channel of a single key they subscribe at the node that their map names for the key.
+ * Returns true if a node of cluster-ports sends an event of this shard for the subscription `name`. Cluster clients subscribe at all nodes and need
+ * each event once. They subscribe to the channel of a single key at the node that their map names for the key.
  */
 export function isForNode(share: NodeShare | null, topic: number, name: string, shard: number): boolean {
   if (share === null) return true;
@@ -100,7 +100,7 @@ export type DeliverOn = (
 
 const NAMES: readonly Buffer[] = KEY_EVENTS.map((event) => Buffer.from(event.name, 'latin1'));
 
-/** Calls `deliver` for each message of a keyspace event. `scratch`: a buffer for channel names. */
+/** Calls `deliver` for each message of a keyspace event. `scratch` is a buffer for channel names. */
 export function writeKeyEvent(record: LogRecord, scratch: ReplyWriter, deliver: DeliverOn): void {
   const name = NAMES[Math.floor(record.extra / 4)];
   const { buf, aStart, aEnd } = record;

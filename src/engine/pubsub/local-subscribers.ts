@@ -18,7 +18,7 @@ export interface ListenersOfName {
 export class NamedListeners {
   private readonly byName = new Map<string, ListenersOfName>();
 
-  /** `since`: the log position where the subscription begins. */
+  /** Adds a subscriber. `since` is the log position where the subscription begins. */
   add(name: string, listener: Listener, since: number): void {
     const known = this.byName.get(name);
     if (known === undefined) {

@@ -18,12 +18,12 @@ export class MessageBatch implements SharedPushes {
   version = 0;
   private readonly out = new ReplyWriter(4096);
   private readonly send: (listener: Listener, start: number, end: number) => void;
-  // the current group
+  // These fields describe the current group.
   private listeners: ListenersOfName | null = null;
   private topic = 0;
   private name = '';
   private start = 0;
-  /** For each message: its start in the buffer, and its position in the log. */
+  /** The start of each message in the buffer, and its position in the log. */
   private readonly begins: number[] = [];
   private readonly positions: number[] = [];
 
@@ -78,7 +78,7 @@ export class MessageBatch implements SharedPushes {
     this.begins.length = positions.length = 0;
   }
 
-  /** Start of the first message after the listener's subscription; -1: there is none. */
+  /** Returns the start of the first message after the listener's subscription, or -1 if there is none. */
   private beginFor(listener: Listener): number {
     const since = listener.subscriptions!.byTopic[this.topic].get(this.name) ?? Number.POSITIVE_INFINITY;
     const first = this.positions.findIndex((position) => position >= since);

@@ -21,14 +21,14 @@ const SHOWN: readonly string[] = Array.from({ length: 256 }, (_, byte) => {
   return byte >= 32 && byte < 127 ? String.fromCharCode(byte) : `\\x${byte.toString(16).padStart(2, '0')}`;
 });
 
-/** The bytes of an argument between its quotes. */
+/** Returns the length of an argument between its quotes, with escapes. */
 function shownBytes({ buf, starts, ends }: Args, arg: number): number {
   let bytes = 0;
   for (let i = starts[arg]; i < ends[arg]; i++) bytes += SHOWN[buf[i]].length;
   return bytes;
 }
 
-/** Writes what stands between the quotes to `line` at `offset`, and returns the offset behind it. */
+/** Writes an argument with escapes, but without quotes, to `line` at `offset`. Returns the offset after it. */
 function writeShown({ buf, starts, ends }: Args, arg: number, line: Buffer, offset: number): number {
   for (let i = starts[arg]; i < ends[arg]; i++) {
     const shown = SHOWN[buf[i]];
@@ -37,11 +37,11 @@ function writeShown({ buf, starts, ends }: Args, arg: number, line: Buffer, offs
   return offset;
 }
 
-/** The monitors have been given up in the present burst of this thread. */
+/** True if the monitors have been closed in the current burst of this thread. */
 let isOverrun = false;
 
 /**
- * Appends the line for a command, unless it is too long for the log. `origin`: address of the client, or 'lua'. In a burst the monitors are
+ * Appends the line for a command, unless it is too long for the log. `origin` is the address of the client, or 'lua'. In a burst the monitors are
  * closed instead, so that their lines do not overwrite the records of other clients.
  */
 export function appendMonitorLine(

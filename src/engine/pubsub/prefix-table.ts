@@ -14,12 +14,12 @@ export interface Prefix {
   changes: KeyChange[];
 }
 
-/** Grouped by length, so a key needs one look-up for each length and not for each prefix. */
+/** Groups the prefixes by length, so a key needs one look-up for each length and not for each prefix. */
 export class PrefixTable {
   size = 0;
   private readonly byLength = new Map<number, Map<string, Prefix>>();
 
-  /** `prefix`: latin1. True: the prefix is new. */
+  /** Adds a listener of `prefix` (latin1). Returns true if the prefix is new. */
   add(prefix: string, listener: Listener): boolean {
     let same = this.byLength.get(prefix.length);
     if (same === undefined) {
@@ -34,7 +34,7 @@ export class PrefixTable {
     return true;
   }
 
-  /** True: it was the last listener of the prefix. */
+  /** Removes a listener. Returns true if it was the last one of the prefix. */
   remove(prefix: string, listener: Listener): boolean {
     const same = this.byLength.get(prefix.length);
     const known = same?.get(prefix);

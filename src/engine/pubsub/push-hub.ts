@@ -24,6 +24,7 @@ import { TransactionMessages } from './transaction-messages.ts';
 const PUSH = 62;
 const ARRAY = 42;
 
+/** A worker's entry point for pushes. It owns the worker's views of the event log, the subscriptions and the tracked keys. */
 export class PushHub {
   readonly log: EventLog;
   /** Published messages for other nodes, if a feature sends them. They then stay out of the stream of changes. */
@@ -31,7 +32,7 @@ export class PushHub {
   /** True if the messages of a transaction leave only with its commit. */
   defersMessages = false;
   readonly transactionMessages: TransactionMessages;
-  /** The messages in `batch` must wait for the journals. */
+  /** True if the messages in `batch` must wait for the journals. */
   private isBatchHeld = false;
   readonly registry: SubscriptionRegistry;
   readonly tracking: TrackingClients;
@@ -42,7 +43,7 @@ export class PushHub {
   private readonly channels = new NamedListeners();
   private readonly patterns = new PatternTable();
   private readonly shardChannels = new NamedListeners();
-  /** Set during `announce`. */
+  /** Selects the receivers during `announce`, and is null otherwise. */
   private audience: ((listener: Listener) => boolean) | null = null;
   private lastChannel = '';
   private readonly monitors = new Set<Listener>();
@@ -60,11 +61,11 @@ export class PushHub {
     workers: number;
     hashKey: [number, number];
     wakeWorker: (worker: number) => void;
-    /** Does this record still belong to the client with this id? */
+    /** Returns true if this record still belongs to the client with this id. */
     isOpen: (record: number, id: number) => boolean;
     /** Finds a client of this worker. */
     byId: (id: number) => Listener | null;
-    /** From now on, operations of all workers report the keys that they change. */
+    /** Makes the operations of all workers report the keys that they change, from now on. */
     noteAllChanges: () => void;
   }) {
     const { memory, worker, workers } = parts;
@@ -85,7 +86,7 @@ export class PushHub {
     this.changes = new ChangePushes(this.log, this.tracking.table, this.registry);
   }
 
-  // ---- for INFO: figures of all workers
+  // ---- for INFO: statistics of all workers
 
   channelCount(): number {
     return this.registry.names(TOPIC.channel);
@@ -121,7 +122,7 @@ export class PushHub {
     return MAX_NAME_BYTES;
   }
 
-  /** `name`: latin1. A repeated subscription has no effect. False: no memory. */
+  /** Subscribes to `name` (latin1). A repeated subscription has no effect. Returns false if there is no memory for it. */
   subscribe(listener: Listener, topic: number, name: string): boolean {
     const subscriptions = (listener.subscriptions ??= new Subscriptions());
     if (subscriptions.byTopic[topic].has(name)) return true;
@@ -141,7 +142,7 @@ export class PushHub {
     return true;
   }
 
-  /** False: there was no such subscription. */
+  /** Ends a subscription. Returns false if there was none. */
   unsubscribe(listener: Listener, topic: number, name: string): boolean {
     const { subscriptions } = listener;
     if (subscriptions === null || !subscriptions.byTopic[topic].delete(name)) return false;
@@ -186,7 +187,7 @@ export class PushHub {
     takeAll(this.leaving(listener));
   }
 
-  /** The same in steps, for a closed connection. */
+  /** Does the same as `leave` in steps, for a closed connection. */
   *leaving(listener: Listener): Generator<boolean, void> {
     this.setMonitor(listener, false);
     yield* this.tracking.leaving(listener);
@@ -226,20 +227,20 @@ export class PushHub {
 
   // ---- delivery
 
-  /** Delivers new records. True: there are more. Must not be called during an operation. */
+  /** Delivers new records. Returns true if there are more. Must not be called during an operation. */
   deliver(): boolean {
     const more = this.read();
     this.flush();
     return more;
   }
 
-  /** For use during a batch: hands all new records to the connections. flush() then sends them. */
+  /** Hands all new records to the connections, and may be called during a batch. flush() then sends them. */
   gather(): void {
     while (this.read());
     this.isGathered = this.touched.size > 0;
   }
 
-  /** flush() must follow a gather(). */
+  /** True if gather() has left pushes that flush() must send. */
   isGathered = false;
 
   flush(): void {
@@ -250,7 +251,7 @@ export class PushHub {
     this.batch.clear();
   }
 
-  /** Hands new records to the connections. True: there are more. */
+  /** Hands new records to the connections. Returns true if there are more. */
   private read(): boolean {
     if (!this.log.listening || !this.log.hasNews()) return false;
     const outcome = this.log.read(this.onRecord);
@@ -282,7 +283,7 @@ export class PushHub {
     this.flush();
   }
 
-  /** The records from `position` on were overwritten. Only the clients that one of them was for are closed. */
+  /** Handles the loss of the records from `position` on, which were overwritten. Closes only the clients that one of them was for. */
   private handleLoss(position: number): void {
     for (const listener of [...this.listeners])
       if (listener.isMonitor || this.hasMissed(listener, position)) listener.peer?.close();
@@ -321,7 +322,7 @@ export class PushHub {
         this.addToBatch(record, this.shardChannels, TOPIC.shardChannel);
         return;
     }
-    // other records must not overtake messages
+    // Other records must not overtake messages.
     this.batch.flush();
     switch (record.kind) {
       case EVENT.keyEvent:
@@ -344,7 +345,7 @@ export class PushHub {
     if (listeners !== null) this.batch.add(listeners, topic, name, record);
   }
 
-  /** Messages come in runs for one channel, and comparing a name is cheaper than making and hashing its string. */
+  /** Returns the record's channel. Messages come in runs for one channel, and comparing a name is cheaper than making and hashing its string. */
   private channelOf({ buf, aStart, aEnd }: LogRecord): string {
     const last = this.lastChannel;
     let isSame = last.length === aEnd - aStart;
@@ -352,7 +353,7 @@ export class PushHub {
     return isSame ? last : (this.lastChannel = buf.toString('latin1', aStart, aEnd));
   }
 
-  /** To the subscribers of the channel, then to those of matching patterns. */
+  /** Delivers a message to the subscribers of its channel, then to those of matching patterns. */
   private deliverMessage(record: LogRecord): void {
     this.addToBatch(record, this.channels, TOPIC.channel);
     if (this.patterns.isEmpty) return;
@@ -398,7 +399,7 @@ export class PushHub {
       if (listener.subscriptions!.byTopic[topic].get(name)! > record.position) continue;
       if (record.kind === EVENT.keyEvent && !isForNode(listener.share, topic, name, record.shard)) continue;
       if (this.audience?.(listener) === false) continue;
-      // RESP2 and RESP3 differ in this byte only
+      // RESP2 and RESP3 differ in this byte only.
       buf[0] = listener.resp === 3 ? PUSH : ARRAY;
       this.send(listener, buf, 0, pos, record.shard);
     }

@@ -12,25 +12,26 @@ export interface SharedPushes {
 }
 
 export interface PushPeer {
-  /** Queues bytes[start, end) after all replies before them. `shard`: the journal that must be durable first (EventLog); -1: none. */
+  /** Queues bytes[start, end) after all replies before them. `shard` names the journal that must be durable first (see EventLog), or is -1. */
   push(bytes: Buffer, start: number, end: number, shard: number): void;
-  /** The same for bytes that several connections get and that depend on no journal. They must not change before flushPushes(). */
+  /** Does the same for bytes that several connections get and that depend on no journal. They must not change before flushPushes(). */
   pushShared(pushes: SharedPushes, start: number, end: number): void;
   flushPushes(): void;
   /** Closes the connection because pushes were lost. */
   close(): void;
 }
 
-/** The heap memory of a subscription or a tracked prefix: entries in two maps, a set of listeners, and up to two copies of the name. */
+/** Returns the heap memory of a subscription or a tracked prefix: entries in two maps, a set of listeners, and up to two copies of the name. */
 export function listenedBytes(name: string): number {
   return 512 + 2 * name.length;
 }
 
+/** The channels, patterns and shard channels that one client has subscribed to. */
 export class Subscriptions {
-  /** For each TOPIC: names (latin1), and the log position where each subscription begins. */
+  /** One map for each TOPIC, from a name (latin1) to the log position where its subscription begins. */
   readonly byTopic: readonly Map<string, number>[] = [new Map(), new Map(), new Map()];
 
-  /** Channels and patterns: the count that SUBSCRIBE and PSUBSCRIBE return. */
+  /** The number of channels and patterns, which SUBSCRIBE and PSUBSCRIBE return. */
   get plain(): number {
     return this.byTopic[0].size + this.byTopic[1].size;
   }
@@ -46,18 +47,18 @@ export class Subscriptions {
 
 export interface Listener {
   readonly id: number;
-  /** See src/engine/stats/client-records.ts. */
+  /** The number of its shared record; see src/engine/stats/client-records.ts. */
   readonly record: number;
   readonly resp: 2 | 3;
   readonly peer: PushPeer | null;
   /** Its subscriptions and prefixes are reserved here. */
   readonly heap: HeapAccount;
-  /** The shards whose keyspace events it gets. Null: all. */
+  /** The shards whose keyspace events it gets, or null for all. */
   readonly share: NodeShare | null;
-  /** Null before the first subscription. */
+  /** Its subscriptions, or null before the first one. */
   subscriptions: Subscriptions | null;
   isSubscriber: boolean;
   isMonitor: boolean;
-  /** True if the client's user may read this key now. */
+  /** Returns true if the client's user may read this key now. */
   mayReadKey(key: Buffer): boolean;
 }

@@ -8,16 +8,17 @@ import type { TrackingClients } from './tracking-clients.ts';
 
 const NO_KEY = Buffer.alloc(0);
 
+/** Knows the client of the running command, and enters the keys that it reads into the shared tracking table. */
 export class ReadTracking {
   private readonly clients: TrackingClients;
   private readonly log: EventLog;
   private readonly worker: number;
   private listener: Listener | null = null;
-  /** The worker of the client whose reads are registered; -1: the running command registers none. */
+  /** The worker of the client whose reads are registered, or -1 if the running command registers none. */
   readerWorker = -1;
   /** Shared record of the client that sent the running command. */
   client = -1;
-  /** The setting tracking-table-max-keys; 0: limited by the size of the table only. */
+  /** The setting tracking-table-max-keys. If it is 0, only the size of the table is a limit. */
   maxKeys = 0;
 
   constructor(clients: TrackingClients, log: EventLog, worker: number) {
@@ -26,26 +27,26 @@ export class ReadTracking {
     this.worker = worker;
   }
 
-  /** Called before a command of a client of this thread. */
+  /** Sets the client of the next command, which is a client of this thread. `tracks` says whether its reads are registered. */
   begin(listener: Listener, tracks: boolean): void {
     this.client = listener.record;
     this.listener = listener;
     this.readerWorker = tracks ? this.worker : -1;
   }
 
-  /** Called before a command of another worker's client. That worker has called remember() for its keys. */
+  /** Sets the client of the next command, which another worker has forwarded. That worker has called remember() for its keys. */
   beginForwarded(record: number, worker: number, tracks: boolean): void {
     this.client = record;
     this.listener = null;
     this.readerWorker = tracks ? worker : -1;
   }
 
-  /** Called for each key of a command that a client of this thread sends to another worker. */
+  /** Remembers a key of a command that a client of this thread sends to another worker. */
   remember(listener: Listener, hash: number, buf: Buffer, start: number, end: number): void {
     this.clients.remember(listener, hash, buf, start, end);
   }
 
-  /** The running command reads a key. The thread holds the latch of its shard. */
+  /** Registers a key that the running command reads. The thread must hold the latch of its shard. */
   note(shard: number, hash: number, buf: Buffer, start: number, end: number): void {
     const { table } = this.clients;
     if (this.listener !== null) this.clients.remember(this.listener, hash, buf, start, end);
@@ -53,7 +54,7 @@ export class ReadTracking {
     table.register(shard, hash, this.readerWorker);
   }
 
-  /** Removes a key of this shard if there are too many tracked keys. False: there are not, or this shard has none. Needs its latch. */
+  /** Removes a key of this shard if too many keys are tracked. Returns false if there are not, or if this shard has none. Needs its latch. */
   evict(shard: number): boolean {
     const { table } = this.clients;
     if (this.maxKeys === 0 || table.countOf(shard) === 0 || table.keys() <= this.maxKeys) return false;

@@ -11,7 +11,7 @@
  * Invariant 2: a message is appended to the log under the same hold of the lock that counts its receivers, and a subscription begins at the
  *   head of the log under its own hold. So exactly the counted connections receive the message, unless they unsubscribe before.
  * Invariant 3: an entry knows the last record that was appended for it. So a worker that has lost records knows whose they were.
- * Invariant 4: a name that is *overrun* gets no records until it has a new subscriber. EVENT.overrun has the earlier ones closed.
+ * Invariant 4: a name that is *overrun* gets no records until it has a new subscriber. EVENT.overrun closes the earlier ones.
  */
 import { Arena, type ArenaMemory, createArenaMemory } from '../../../native-free-shm/arena.ts';
 import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
@@ -80,6 +80,7 @@ function tableOf(topic: number, name: Buffer): number {
   return topic === TOPIC.pattern && mayMatchEvents(name) ? EVENT_PATTERNS : topic;
 }
 
+/** A worker's view of the shared subscription counts. It appends a record to the event log only if somebody wants it. */
 export class SubscriptionRegistry {
   private readonly words: Int32Array;
   private readonly arena: Arena;
@@ -88,10 +89,10 @@ export class SubscriptionRegistry {
   private readonly worker: number;
   private readonly workers: number;
   private readonly nameAt: number;
-  /** The entries that the next record is for, in the first `matchCount` places. */
+  /** The entries that the next record is for, in the first `matchCount` elements. */
   private readonly matches: number[] = [];
   private matchCount = 0;
-  /** By entry: the bytes that it has taken of the log since this thread's burst began. */
+  /** Maps an entry to the bytes of the log that it has used since this thread's burst began. */
   private readonly burstBytes = new Map<number, number>();
 
   constructor(memory: RegistryMemory, worker: number, workers: number, hashKey: [number, number]) {
@@ -104,17 +105,17 @@ export class SubscriptionRegistry {
     this.workers = workers;
   }
 
-  /** Number of names of this topic that have subscribers. Takes no lock. */
+  /** Returns the number of names of this topic that have subscribers. Takes no lock. */
   names(topic: number): number {
     return this.words[COUNTS + topic] + (topic === TOPIC.pattern ? this.words[COUNTS + EVENT_PATTERNS] : 0);
   }
 
-  /** Does any channel or pattern have subscribers? Takes no lock. */
+  /** True if any channel or pattern has subscribers. Takes no lock. */
   get anyChannel(): boolean {
     return this.names(TOPIC.channel) !== 0 || this.names(TOPIC.pattern) !== 0;
   }
 
-  /** Adds a subscription of a connection of this worker. Returns the head of the log at this moment; -1: no memory. */
+  /** Adds a subscription of a connection of this worker. Returns the head of the log at this moment, or -1 if there is no memory. */
   add(topic: number, name: Buffer, log: EventLog): number {
     lockWord(this.words, LOCK);
     const added = this.adjust(topic, name, 1);
@@ -170,7 +171,7 @@ export class SubscriptionRegistry {
     return entry;
   }
 
-  /** Int32 index of the first count of an entry. */
+  /** Returns the Int32 index of the first count of an entry. */
   private countsOf(entry: number): number {
     return ((entry & OFFSET_MASK) << 2) + COUNT_WORDS_AT;
   }
@@ -183,7 +184,7 @@ export class SubscriptionRegistry {
     return sum;
   }
 
-  /** The position of the last record that was appended for the subscribers of a name; -1: there was none. */
+  /** Returns the position of the last record that was appended for the subscribers of a name, or -1 if there was none. */
   lastRecord(topic: number, name: Buffer): number {
     lockWord(this.words, LOCK);
     const entry = this.find(tableOf(topic, name), name, 0, name.length);
@@ -192,7 +193,7 @@ export class SubscriptionRegistry {
     return position;
   }
 
-  /** Number of connections of all workers that have subscribed to this channel or shard channel. */
+  /** Returns the number of connections of all workers that have subscribed to this channel or shard channel. */
   count(topic: number, buf: Buffer, start: number, end: number): number {
     lockWord(this.words, LOCK);
     const entry = this.find(topic, buf, start, end);

@@ -21,11 +21,11 @@ export interface TrackingOptions {
   optIn: boolean;
   optOut: boolean;
   noLoop: boolean;
-  /** Id of the client that receives the invalidations; 0: the client itself. */
+  /** The id of the client that receives the invalidations, or 0 for the client itself. */
   redirect: number;
   /** Shared record of that client. */
   redirectRecord: number;
-  /** Only with `broadcast`; latin1. '': all keys. */
+  /** The prefixes (latin1), which are used only with `broadcast`. '' stands for all keys. */
   prefixes: string[];
 }
 
@@ -33,7 +33,7 @@ export interface TrackingOptions {
 export interface Tracking extends TrackingOptions {
   /** The argument of CLIENT CACHING, for the next command or transaction. */
   caching: boolean | null;
-  /** The client that receives the invalidations has disconnected. */
+  /** True if the client that receives the invalidations has disconnected. */
   isBroken: boolean;
 }
 
@@ -67,7 +67,7 @@ export class TrackingClients {
   private readonly byId: (id: number) => Listener | null;
   private readonly send: (listener: Listener, bytes: Buffer, start: number, end: number, shard: number) => void;
   private readonly states = new Map<Listener, Tracking>();
-  /** By hash. */
+  /** The keys that clients have read, by hash. */
   private keys = new Map<number, TrackedKey>();
   /** Sum of the listeners of all keys. */
   private items = 0;
@@ -104,7 +104,10 @@ export class TrackingClients {
 
   // ---- CLIENT TRACKING
 
-  /** Starts tracking for a client, or changes its options. New prefixes are added to those it has. Null: there is no memory for them, and nothing has changed. */
+  /**
+   * Starts tracking for a client, or changes its options. New prefixes are added to those it has. Returns null, and changes nothing, if there is no
+   * memory for them.
+   */
   start(listener: Listener, options: TrackingOptions): Tracking | null {
     this.noteAllChanges();
     const before = this.states.get(listener);
@@ -145,13 +148,13 @@ export class TrackingClients {
     takeAll(this.leaving(listener));
   }
 
-  /** The same in steps. After the first one the client receives no more invalidations. */
+  /** Does the same as `stop` in steps. After the first one the client receives no more invalidations. */
   *leaving(listener: Listener): Generator<boolean, void> {
     const state = this.states.get(listener);
     if (state === undefined) return;
     this.states.delete(listener);
     this.table.addTo(this.worker, TRACKED.clients, -1);
-    // without clients this worker reads no invalidations, so nothing else would remove these keys
+    // Without clients this worker reads no invalidations, so nothing else would remove these keys.
     if (this.states.size === 0) this.forgetKeys();
     for (const prefix of state.prefixes) {
       if (this.prefixes.remove(prefix, listener)) this.table.addTo(this.worker, TRACKED.prefixes, -1);
@@ -168,7 +171,7 @@ export class TrackingClients {
 
   // ---- reads
 
-  /** Called before a client reads a key (invariant 1). */
+  /** Remembers that a client reads a key. It must be called before the read (invariant 1). */
   remember(listener: Listener, hash: number, buf: Buffer, start: number, end: number): void {
     if (!this.readers.has(listener)) {
       this.readers.add(listener);
@@ -188,7 +191,7 @@ export class TrackingClients {
     this.countItems(1);
   }
 
-  /** See invariant 3. */
+  /** Returns true if `bytes` more fit into the heap's share for tracked keys. The first failure appends EVENT.trackingFull (invariant 3). */
   private hasCapacity(bytes: number): boolean {
     if (this.isFull) return false;
     this.isFull = this.keyBytes + this.items * ITEM_HEAP_BYTES + bytes > HEAP_SHARE.trackedKeys;
@@ -260,7 +263,7 @@ export class TrackingClients {
 
   private tellChanges(listener: Listener, all: readonly KeyChange[]): void {
     const state = this.states.get(listener);
-    // the client is disconnecting
+    // The client is disconnecting.
     if (state === undefined) return;
     const changes = all.filter(({ key, by }) => !(state.noLoop && by === listener.record) && listener.mayReadKey(key));
     const keys = new Map(changes.map((change) => [change.key.toString('latin1'), change]));
@@ -291,7 +294,7 @@ export class TrackingClients {
   }
 
   /**
-   * The records from `position` on were overwritten. Clients whose prefixes one of them was for are closed. The others may have missed an
+   * Handles the loss of the records from `position` on. Closes the clients whose prefixes one of them was for. The others may have missed an
    * invalidation of a key that they have read, or of all keys, so they empty their caches. So do `redirectTargets`.
    */
   handleLoss(position: number, redirectTargets: readonly Listener[]): void {
@@ -313,14 +316,14 @@ export class TrackingClients {
     this.readers.clear();
     this.keyBytes = 0;
     this.isFull = false;
-    // a new map, because clearing one with a million keys takes long
+    // This makes a new map, because clearing one with a million keys takes long.
     if (this.keys.size > 0) this.keys = new Map();
     this.countItems(-this.items);
   }
 
   // ---- sending
 
-  /** Sends an invalidation to a client, or to the one it redirects to. bytes[start, end): the keys as a RESP array; empty: all keys. */
+  /** Sends an invalidation to a client, or to the one it redirects to. bytes[start, end) is a RESP array of keys, or empty for all keys. */
   private tell(listener: Listener, state: Tracking, bytes: Buffer, start: number, end: number, shard: number): void {
     if (state.redirect === 0) return this.sendTo(listener, false, bytes, start, end, shard);
     const target = this.byId(state.redirect);

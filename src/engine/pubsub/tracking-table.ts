@@ -29,7 +29,7 @@ export interface TrackingMemory {
   clients: SharedArrayBuffer;
 }
 
-/** Figures of a worker: clients with tracking, pairs of key and client, prefixes. */
+/** The statistics of a worker: clients with tracking, pairs of key and client, and prefixes. */
 export const TRACKED = { clients: 0, items: 1, prefixes: 2 } as const;
 const WORKER_WORDS = 16;
 
@@ -54,24 +54,24 @@ export class TrackingTable {
     this.slots = this.tables[0].length / SLOT_WORDS;
   }
 
-  /** Keys in the table of a shard. Needs no latch. */
+  /** Returns the number of keys in the table of a shard. Needs no latch. */
   countOf(shard: number): number {
     return this.counts[shard * LINE_WORDS + COUNT];
   }
 
-  /** Keys in all tables. Needs no latch, so the sum may be slightly outdated. */
+  /** Returns the number of keys in all tables. Needs no latch, so the sum may be slightly outdated. */
   keys(): number {
     let sum = 0;
     for (let shard = 0; shard < this.tables.length; shard++) sum += this.countOf(shard);
     return sum;
   }
 
-  /** Adds to a worker's figure (TRACKED). Only that worker's thread may call it. */
+  /** Adds to one of a worker's statistics (TRACKED). Only that worker's thread may call it. */
   addTo(worker: number, figure: number, by: number): void {
     this.clients[worker * WORKER_WORDS + figure] += by;
   }
 
-  /** Sum of a figure over all workers. */
+  /** Returns the sum of a statistic (TRACKED) over all workers. */
   figure(figure: number): number {
     let sum = 0;
     for (let at = figure; at < this.clients.length; at += WORKER_WORDS) sum += this.clients[at];
@@ -80,12 +80,12 @@ export class TrackingTable {
 
   // ---- under the shard's latch
 
-  /** True: a key must be evicted before another one is registered. */
+  /** Returns true if a key must be evicted before another one is registered. */
   isFull(shard: number): boolean {
     return this.countOf(shard) >= FULL_AT;
   }
 
-  /** A client of this worker reads the key with this hash. */
+  /** Records that a client of this worker reads the key with this hash. */
   register(shard: number, hash: number, worker: number): void {
     const table = this.tables[shard];
     const at = this.slotOf(table, hash);
@@ -96,7 +96,7 @@ export class TrackingTable {
     table[at + 1 + (worker >>> 5)] |= 1 << (worker & 31);
   }
 
-  /** Removes the key with this hash. False: no client has read it. */
+  /** Removes the key with this hash. Returns false if no client has read it. */
   take(shard: number, hash: number): boolean {
     if (this.countOf(shard) === 0) return false;
     const table = this.tables[shard];
@@ -113,7 +113,7 @@ export class TrackingTable {
     this.counts[shard * LINE_WORDS + COUNT] = 0;
   }
 
-  /** Removes any key and returns its hash; null: the table is empty. */
+  /** Removes any key and returns its hash, or null if the table is empty. */
   evict(shard: number): number | null {
     if (this.countOf(shard) === 0) return null;
     const table = this.tables[shard];
@@ -126,7 +126,7 @@ export class TrackingTable {
     return hash;
   }
 
-  /** Int32 index of the slot with this hash, or of the free slot where it belongs. */
+  /** Returns the Int32 index of the slot with this hash, or of the free slot where it belongs. */
   private slotOf(table: Int32Array, hash: number): number {
     let slot = this.home(hash);
     for (;;) {
@@ -149,7 +149,7 @@ export class TrackingTable {
       const at = slot * SLOT_WORDS;
       if ((table[at + 1] | table[at + 2]) === 0) break;
       const home = this.home(table[at]);
-      // a key stays in its slot if its home is after the hole and not after the slot; slots form a circle
+      // A key stays in its slot if its home is after the hole and not after the slot. The slots form a circle.
       const isBehind = hole <= slot ? home > hole && home <= slot : home > hole || home <= slot;
       if (isBehind) continue;
       table.copyWithin(hole * SLOT_WORDS, at, at + SLOT_WORDS);

@@ -1,6 +1,6 @@
 /**
- * With Raft: messages that EXEC or a script publishes. They usually announce its writes, so they enter the event log behind its records, and
- * reach subscribers only if those are committed (rule "durable before visible").
+ * With Raft, the messages that EXEC or a script publishes wait here. They usually announce its writes, so they enter the event log after its
+ * records, and reach subscribers only if those are committed (rule "durable before visible").
  *
  *   messages   | u32 1: shard channel | u32 bytes of the name | u32 bytes of the text | name | text |  the next message …
  */
@@ -10,6 +10,7 @@ import type { SubscriptionRegistry } from './subscription-registry.ts';
 
 const HEADER_BYTES = 12;
 
+/** Buffers the messages of the running transaction until `release` publishes them. */
 export class TransactionMessages {
   private readonly log: EventLog;
   private readonly registry: SubscriptionRegistry;
@@ -32,7 +33,7 @@ export class TransactionMessages {
     messages.raw(buf, start, end);
   }
 
-  /** Under the latches of the operation, after it has published its records. */
+  /** Publishes the kept messages. It is called under the latches of the operation, after that has published its records. */
   release(): void {
     const { buf, pos } = this.messages;
     for (let at = 0; at < pos; ) {

@@ -1,4 +1,4 @@
-/** Between bytes and strings with one character per byte. A call into Node.js costs as much as some dozen bytes in JavaScript. */
+/** Converts between bytes and strings with one character per byte. A call into Node.js costs as much as some dozen bytes in JavaScript. */
 import { allocate, allocateText } from '../../lua/runtime/limits.ts';
 
 const SHORT_BYTES = 40;
@@ -16,13 +16,13 @@ interface Latin1Buffer extends Buffer {
 
 type Read = (bytes: Buffer, start: number) => string;
 
-/** By length. String.fromCharCode makes the string at once if it gets all characters as arguments. */
+/** A reader for each length. String.fromCharCode makes the string at once if it gets all characters as arguments. */
 const SHORT: readonly Read[] = Array.from({ length: SHORT_BYTES + 1 }, (_, length) => {
   const codes = Array.from({ length }, (_, i) => `bytes[start+${i}]`);
   return new Function('bytes', 'start', `return String.fromCharCode(${codes.join()})`) as Read;
 });
 
-/** The bytes from `start` to before `end` as a string for the running script. Throws "not enough memory" before it is made. */
+/** Returns bytes[start, end) as a string that counts for the running script's memory. Throws "not enough memory" before the string is made. */
 export function countedTextOf(bytes: Buffer, start: number, end: number): string {
   const length = end - start;
   if (length <= SHORT_BYTES) {
@@ -35,7 +35,7 @@ export function countedTextOf(bytes: Buffer, start: number, end: number): string
 }
 
 function longTextOf(bytes: Latin1Buffer, start: number, end: number): string {
-  // the slices are garbage at once, and the heap has room for one such copy beyond the limit
+  // The slices are garbage at once, and the heap has space for one such copy beyond the limit.
   allocateText(end - start);
   const slices: string[] = [];
   for (let at = start; at < end; at += MAX_SLICE_BYTES)
@@ -43,7 +43,7 @@ function longTextOf(bytes: Latin1Buffer, start: number, end: number): string {
   return slices.join('');
 }
 
-/** `bytes` has room for the text. */
+/** Writes `text` into `bytes` at `start`, where there must be enough space. */
 export function putText(text: string, bytes: Buffer, start: number): void {
   const { length } = text;
   if (length > SHORT_CHARACTERS) (bytes as Latin1Buffer).latin1Write(text, start, length);

@@ -1,7 +1,7 @@
 /** Bounds the compiled code that a thread keeps. What is dropped is compiled again from the shared store when it is needed. */
 
 export interface CachedCode {
-  /** Heap that it takes. */
+  /** The heap memory that it takes. */
   readonly bytes: number;
   /** Its user sets this with each call. It then survives the next round of eviction. */
   isUsed: boolean;

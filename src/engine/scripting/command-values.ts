@@ -13,7 +13,7 @@ export class CommandValues {
   private buf: Buffer = NO_BYTES;
   private pos = 0;
 
-  /** The value of the reply at buf[start]. Throws "not enough memory" if the script has no room for it. */
+  /** Returns the value of the reply at buf[start]. Throws "not enough memory" if it exceeds the script's memory limit. */
   read(buf: Buffer, start: number): LuaValue {
     this.buf = buf;
     this.pos = start;
@@ -57,7 +57,7 @@ export class CommandValues {
 
   private bulk(): LuaValue {
     const length = this.number();
-    // the null of RESP2
+    // This is the null of RESP2.
     if (length < 0) return false;
     const start = this.pos;
     this.pos = start + length + 2;
@@ -100,7 +100,7 @@ export class CommandValues {
       case 61: // =
         return this.verbatim();
       case 124: // |
-        // Lua has nothing for attributes
+        // Lua has no representation for attributes.
         this.map();
         return this.value();
       default:

@@ -47,18 +47,18 @@ const SCRIPT = 'user_script';
 const FUNCTION = 'user_function';
 /** While a script runs, the thread serves other clients this often. */
 const LOOK_MS = 1;
-/** Most scripts end before their first look at the clock. */
+/** Marks that the script has not checked the clock yet. Most scripts end before they do. */
 const NOT_LOOKED = -1;
-/** Level of the log. */
+/** The log level of warnings. */
 const WARNING = 3;
 const LOAD_TIMEOUT = 'ERR Error registering functions: FUNCTION LOAD timeout';
 /** SCRIPT KILL cannot reach the compiler, so it has a timeout. The largest usual source needs a tenth of it. */
 const COMPILE_TIMEOUT_MS = 10_000;
 const COMPILE_TIMEOUT = 'the source takes too long to compile';
 const IS_RUNNING = 'a script is running';
-/** Measured: the least that a compiled script adds to the heap. */
+/** The min heap memory that a compiled script takes, as measured. */
 const BYTES_PER_SCRIPT = 3000;
-/** These are parts of the heap that scripts may use. */
+/** These are fractions of the heap that scripts may use. */
 const CODE_SHARE = 1 / 8;
 const LAZY_TEXT_SHARE = 1 / 8;
 /** The text of an error is copied several times on its way to the client, so a longer one is cut off. */
@@ -69,7 +69,7 @@ export interface EngineParts {
   /** Redis's version, for redis.REDIS_VERSION. */
   version: string;
   uptimeMs: () => number;
-  /** Each script has the same random numbers, as before Redis 7. */
+  /** If set, each script gets the same random numbers, as before Redis 7. */
   hasFixedRandom?: true;
 }
 
@@ -78,6 +78,7 @@ interface CompiledLibrary {
   readonly functions: readonly Registered[];
 }
 
+/** Compiles and runs the scripts and function libraries of one thread, one at a time, under limits of time and memory. */
 export class CompiledEngine implements ScriptEngine {
   readonly failure: ScriptFailure = { text: '', line: 0 };
   readonly error: ScriptError = { isCounted: false };
@@ -94,7 +95,7 @@ export class CompiledEngine implements ScriptEngine {
   private readonly functions = new Map<string, LuaFunction>();
   private lookedMs = 0;
   private isCompiling = false;
-  /** When the compiler or the code of a library runs out of time. */
+  /** The uptime at which the compiler or the code of a library runs out of time. */
   private endsMs = Number.POSITIVE_INFINITY;
 
   constructor(parts: EngineParts) {
@@ -145,7 +146,7 @@ export class CompiledEngine implements ScriptEngine {
   run(name: string, args: Args, firstKey: number, keys: number, reply: ReplyWriter): number {
     const { globals } = this.library;
     this.begin();
-    // a function gets no such allowance, because its strings can outlive the call
+    // A function gets no such allowance, because its strings can outlive the call.
     run.lazyBytes = this.heap.maxBytes * LAZY_TEXT_SHARE;
     try {
       globals.replace('KEYS', tableOf(args, firstKey, firstKey + keys));
@@ -154,7 +155,7 @@ export class CompiledEngine implements ScriptEngine {
     } catch (thrown) {
       return this.fail(thrown);
     } finally {
-      // functions of libraries have the same globals
+      // The functions of libraries have the same globals.
       globals.replace('KEYS', undefined);
       globals.replace('ARGV', undefined);
       this.end();
@@ -188,7 +189,7 @@ export class CompiledEngine implements ScriptEngine {
     if (this.parts.hasFixedRandom === true) seedRandom(0);
   }
 
-  /** `ScriptHost.runsOn` has ended the script. */
+  /** True if `mayGoOn` has ended the script, for example because `ScriptHost.runsOn` said so. */
   private hasEnded = false;
   /** Why the script must end although nobody has stopped it. */
   private shortage: 'not enough memory' | 'stack overflow' | null = null;
@@ -198,7 +199,7 @@ export class CompiledEngine implements ScriptEngine {
     if (this.lookedMs === NOT_LOOKED) this.lookedMs = nowMs;
     if (nowMs - this.lookedMs < LOOK_MS) return true;
     this.lookedMs = nowMs;
-    // without room for the commands of other clients it could stay there for good
+    // Without heap and stack space for the commands of other clients, the script could stay here for good.
     this.shortage = isHeapFull() ? 'not enough memory' : hasCapacity() ? null : 'stack overflow';
     run.isInServer = true;
     this.hasEnded = this.shortage !== null || nowMs > this.endsMs || !(this.isCompiling || this.parts.host.runsOn());
@@ -225,7 +226,10 @@ export class CompiledEngine implements ScriptEngine {
     return OUTCOME.failed;
   }
 
-  /** A mistake in the compiler or the library ends only the script: outside of the server's own code no data is half changed. */
+  /**
+   * Converts a thrown value to a Lua error. A bug in the compiler or the library ends only the script: outside of the server's own code no data is
+   * half changed.
+   */
   private errorOf(thrown: unknown): LuaError {
     try {
       return errorOf(thrown);
@@ -302,7 +306,7 @@ export class CompiledEngine implements ScriptEngine {
     } catch (thrown) {
       return this.fail(thrown);
     } finally {
-      // a call that has looked at the clock or the heap may have allocated any amount
+      // A call that has checked the clock or the heap may have allocated any amount.
       const isShort = this.lookedMs === NOT_LOOKED && !run.hasMeasured;
       this.heap.noteCall(BYTES_PER_MEASUREMENT - (isShort ? run.bytes : 0));
       this.end();
@@ -310,12 +314,12 @@ export class CompiledEngine implements ScriptEngine {
   }
 }
 
-/** Heap that a compiled chunk takes. Its long strings keep the source alive. */
+/** Returns the heap memory that a compiled chunk takes. Its long strings keep the source alive. */
 function codeBytes(main: LuaFunction, source: Buffer): number {
   return BYTES_PER_SCRIPT + codeLength(main) * HEAP_BYTES_PER_CHARACTER + source.length;
 }
 
-/** Arguments from `start` to before `end`, as an array of strings. */
+/** Returns the arguments [start, end) as a Lua array of strings. */
 function tableOf(args: Args, start: number, end: number): LuaTable {
   allocate((end - start) * 8);
   const values = new Array<LuaValue>(end - start);

@@ -15,21 +15,21 @@ export type KnownCommand = object;
 export interface ScriptHost {
   /**
    * Runs a command of the script. The reply is written to `reply`, in protocol version `reply.resp`. The arguments are in the engine's
-   * memory and valid until this returns. False: there is no reply, and the script must end at once.
+   * memory and valid until this returns. Returns false if there is no reply and the script must end at once.
    */
   call(args: Args, reply: ReplyWriter, command?: KnownCommand | null): boolean;
-  /** The command that the first argument names, for later calls with the same name. Null: it is none, or has subcommands. */
+  /** Returns the command that the first argument names, for later calls with that name. Returns null if it is unknown or has subcommands. */
   find(args: Args): KnownCommand | null;
   /**
-   * Called about every millisecond while a script computes, so that the thread can serve other clients. Must not use the engine. False:
+   * Lets the thread serve other clients. It is called about every millisecond while a script computes, and must not use the engine. Returns false if
    * the script must end.
    */
   runsOn(): boolean;
-  /** redis.set_repl: do replicas get the next commands of the script? */
+  /** Sets whether replicas get the next commands of the script (redis.set_repl). */
   setReplicated(on: boolean): void;
-  /** redis.log; 0 debug … 3 warning. */
+  /** Writes a line to the log (redis.log). `level` goes from 0 (debug) to 3 (warning). */
   log(level: number, text: string): void;
-  /** redis.acl_check_cmd: may the user run this command? null: it does not exist. */
+  /** Returns whether the user may run this command, or null if it does not exist (redis.acl_check_cmd). */
   allows(args: Args): boolean | null;
 }
 
@@ -37,7 +37,7 @@ export interface ScriptHost {
 export const OUTCOME = {
   /** The reply is written. */
   done: 0,
-  /** See `failure`. */
+  /** The script failed, and `failure` says why. */
   failed: 1,
   /** `ScriptHost.call` ended it. */
   ended: 2,
@@ -48,20 +48,20 @@ export const OUTCOME = {
 export interface ScriptFailure {
   /** The error, starting with its code (latin1). */
   text: string;
-  /** Line of the script, 0 = unknown. */
+  /** The line of the script, or 0 if it is unknown. */
   line: number;
 }
 
-/** About the error that the script returned, or that ended it. */
+/** Describes the error that the script returned, or that ended it. */
 export interface ScriptError {
-  /** It was the reply of a command, so `ScriptHost.call` has counted it in the statistics. */
+  /** True if the error was the reply of a command, so `ScriptHost.call` has counted it in the statistics. */
   isCounted: boolean;
 }
 
 /** A function that a library has registered. */
 export interface LibraryFunction {
   name: string;
-  /** null: it has none. */
+  /** Its description, or null if it has none. */
   description: string | null;
   flags: string[];
 }
@@ -69,7 +69,7 @@ export interface LibraryFunction {
 /** A library whose code has run. The caller either installs or discards it. */
 export interface LoadedLibrary {
   readonly functions: readonly LibraryFunction[];
-  /** Heap that its code and its variables take. */
+  /** The heap memory that its code and its variables take. */
   readonly bytes: number;
   /** Makes its functions callable. No other library may have this name, or a function with the same name as one of these. */
   install(name: string): void;
@@ -79,11 +79,11 @@ export interface LoadedLibrary {
 export interface ScriptEngine {
   /** Why the last run failed. */
   readonly failure: ScriptFailure;
-  /** About the error of the last run, if there was one. */
+  /** The error of the last run, if there was one. */
   readonly error: ScriptError;
-  /** Heap that compiled scripts may take together. Libraries may take as much again. */
+  /** The heap memory that compiled scripts may take together. Libraries may take as much again. */
   readonly maxCodeBytes: number;
-  /** A script is running, or a library is being loaded. Nothing can be compiled or run meanwhile. */
+  /** True while a script runs or a library is being loaded. Nothing can be compiled or run meanwhile. */
   readonly isRunning: boolean;
   monotonicMs(): number;
   /** Compiles a script under a name (its SHA1). Returns the bytes of heap that it takes, or the compiler's error. */
@@ -96,10 +96,10 @@ export interface ScriptEngine {
   /** Compiles a library and runs its code for at most `timeoutMs`. Returns it, or why it is refused. */
   loadLibrary(code: Buffer, timeoutMs: number): LoadedLibrary | string;
   forgetLibrary(name: string): void;
-  /** Do the variables of libraries take so much of the heap that scripts have too little? Cheap, unless the heap is nearly full. */
+  /** Returns true if the variables of libraries leave too little of the heap for scripts. It is cheap, unless the heap is nearly full. */
   retainsTooMuch(): boolean;
   /** Frees the memory of forgotten libraries, after `retainsTooMuch`. */
   collectLibraries(): void;
-  /** Like `run`, for a function of a loaded library. */
+  /** Runs a function of a loaded library, as `run` does for a script. */
   callFunction(name: string, args: Args, first: number, keys: number, reply: ReplyWriter): number;
 }

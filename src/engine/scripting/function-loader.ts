@@ -1,4 +1,4 @@
-/** redis.register_function: collects the functions of a library while its code runs. */
+/** Implements redis.register_function, which collects the functions of a library while its code runs. */
 
 import { allocate, detachedText } from '../../lua/runtime/limits.ts';
 import { type LuaFunction, type LuaValue, NO_RESULTS } from '../../lua/runtime/lua-values.ts';
@@ -12,7 +12,7 @@ const BAD_NAME =
   'ERR Library names can only contain letters, numbers, or underscores(_) and must be at least one character long';
 const ONE_ARGUMENT =
   'ERR calling redis.register_function with a single argument is only applicable to Lua table (representing named arguments).';
-/** There are only five, but a library could repeat them. */
+/** There are only five flags, but a library could repeat them. */
 const MAX_FLAGS = 32;
 
 /** A registered function with its code. */
@@ -43,7 +43,7 @@ export class FunctionLoader {
     if (found.has(one.name)) fail('ERR Function already exists in the library');
     const { name, description } = one;
     allocate(name.length + (description?.length ?? 0));
-    // the texts are kept even while the library's code is not
+    // The texts are kept even while the library's code is not.
     found.set(name, { ...one, name: detachedText(name), description: description && detachedText(description) });
     return NO_RESULTS;
   };

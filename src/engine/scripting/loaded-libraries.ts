@@ -37,7 +37,7 @@ interface KnownLibrary {
 
 interface Failure {
   readonly error: string;
-  /** Monotonic time. */
+  /** The monotonic time from which the load may be tried again. */
   readonly retryMs: number;
 }
 
@@ -53,7 +53,7 @@ export class LoadedLibraries {
   private readonly warn: (text: string) => void;
   private seenChanges = 0;
   private readonly known = new Map<string, KnownLibrary>();
-  /** By name in lower case. */
+  /** The functions, by name in lower case. */
   private readonly functions = new Map<string, KnownFunction>();
   private readonly failures = new Map<string, Failure>();
   /** The known libraries whose code is in the engine. */
@@ -89,10 +89,10 @@ export class LoadedLibraries {
     for (const [name, code] of store.libraries) if (!this.known.has(name)) this.loadStored(name, code);
   }
 
-  /** The function that argument `i` names. */
+  /** Returns the function that argument `i` names, or undefined. */
   find(args: Args, i: number): KnownFunction | undefined {
     this.sync();
-    // a name of any length would be copied to the heap
+    // Without this check, a name of any length would be copied to the heap.
     return args.length(i) > this.maxNameLength ? undefined : this.functions.get(args.textPrefix(i).toLowerCase());
   }
 
@@ -109,29 +109,29 @@ export class LoadedLibraries {
     else this.loadStored(found.library, this.known.get(found.library)!.code);
     found = this.find(args, i);
     if (found === undefined) return this.notFound();
-    // a later load of the retry may have evicted it
+    // A later load of the retry may have evicted it.
     return this.compiled.get(found.library) === undefined ? this.prepare(args, i) : found;
   }
 
-  /** Code of the library that has a function. */
+  /** Returns the code of the library that has this function. */
   codeOf(name: string): Buffer | undefined {
     const library = this.functions.get(name.toLowerCase())?.library;
     return library === undefined ? undefined : this.known.get(library)?.code;
   }
 
-  /** Functions of a library, in the order of their registration. */
+  /** Returns the functions of a library, in the order of their registration. */
   functionsOf(library: string): readonly LibraryFunction[] {
     return this.known.get(library)?.functions ?? [];
   }
 
-  /** Why this thread could not load a library, or undefined. */
+  /** Returns why this thread could not load a library, or undefined. */
   errorOf(library: string): string | undefined {
     return this.failures.get(library)?.error;
   }
 
   /**
    * Loads a library and stores it for all threads, under the latches of all shards. Returns its name, or the error; then nothing has changed.
-   * `maxBytes`: the limit for all libraries in the store, or null if a master has accepted this one already.
+   * `maxBytes` is the limit for all libraries in the store, or null if a master has accepted this one already.
    */
   add(code: Buffer, mayReplace: boolean, maxBytes: number | null): { name: string } | string {
     const named = libraryName(code);
@@ -153,7 +153,7 @@ export class LoadedLibraries {
 
   private put(name: string, code: Buffer, { functions }: LoadedLibrary, maxBytes: number | null): string | null {
     if (maxBytes === null) return this.store.putLibrary(name, code) ? null : OUT_OF_CAPACITY;
-    // each thread has a copy of all code, and a list of all functions
+    // Each thread has a copy of all code, and a list of all functions.
     const { maxCodeBytes } = this.engine();
     const replaced = this.known.has(name) ? listingBytes(this.functionsOf(name)) : 0;
     const fits = this.listedBytes - replaced + listingBytes(functions) <= maxCodeBytes / 2;
@@ -206,7 +206,7 @@ export class LoadedLibraries {
     return `ERR Function not found, and the library '${failure[0]}' could not be loaded: ${failure[1].error}`;
   }
 
-  /** If variables of libraries have filled the heap, all libraries start afresh, because nobody can tell whose they are. */
+  /** Restarts all libraries if their variables have filled the heap, because nobody can tell which library they belong to. */
   limitVariables(): void {
     if (this.compiled.size === 0 || !this.engine().retainsTooMuch()) return;
     this.warn('Variables of function libraries take too much memory. This worker loads its libraries again.');

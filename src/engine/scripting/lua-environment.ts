@@ -47,7 +47,7 @@ function environment(fields: Readonly<Record<string, LuaValue>>): LuaTable {
   return table;
 }
 
-/** What scripts and functions see. `redis`: their table of that name. */
+/** Returns the globals that scripts and functions see, as a `Library` for the compiler. `redis` is their table of that name. */
 export function scriptLibrary(redis: LuaTable, withoutResults: Library['withoutResults']): Library {
   const globals = environment({
     ...baseFunctions,
@@ -65,7 +65,7 @@ export function scriptLibrary(redis: LuaTable, withoutResults: Library['withoutR
   return library;
 }
 
-/** What the code of a library sees while it is loaded. */
+/** Returns the globals that the code of a library sees while it is loaded. */
 export function loadingGlobals(redis: LuaTable): LuaTable {
   redis.metatable = LuaTable.of({ __index: refuseUnknown });
   return lock(environment({ redis }));

@@ -1,14 +1,15 @@
-/** Names of the scripts that EVALSHA has called lately: to find one by its bytes takes less time than to make a string of them. */
+/** Caches the names of the scripts that EVALSHA has called lately. Finding one by its bytes is faster than making a string of them. */
 import type { Args } from '../../resp/args.ts';
 
-/** A power of two. */
+/** The number of entries, a power of two. */
 const PLACES = 64;
 
+/** A small cache from the bytes of a SHA1 to its string. A name replaces the one that has the same index. */
 export class RecentNames {
   private readonly bytes: (Buffer | null)[] = new Array(PLACES).fill(null);
   private readonly names: string[] = new Array(PLACES).fill('');
 
-  /** Argument i, a SHA1 with 40 digits, in lower case. */
+  /** Returns argument `i`, a SHA1 with 40 digits, in lower case. */
   nameOf(args: Args, i: number): string {
     const { buf } = args;
     const start = args.starts[i];

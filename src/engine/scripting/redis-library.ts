@@ -27,30 +27,30 @@ const COMMAND_STEPS = 50;
 const BYTES_PER_STEP = 16;
 /** Redis cuts the lines of its log at this length, too. */
 const MAX_LOG_LENGTH = 1023;
-/** By number: debug, verbose, notice, warning. */
+/** The number of log levels: debug, verbose, notice and warning. */
 const LOG_LEVELS = 4;
 
 /** The field of an error table that tells that its error is in the statistics already. */
 export const IS_COUNTED = 'ignore_error_stats_update';
 
 export class RedisLibrary {
-  /** The version of redis.setresp. */
+  /** The protocol version that redis.setresp has set. */
   resp: 2 | 3 = 2;
-  /** Where the server has ended the script. */
+  /** The line at which the server has ended the script. */
   endLine = 0;
-  /** For scripts and functions. */
+  /** The table that scripts and functions see. */
   readonly table: LuaTable;
-  /** For the code of a library while it is loaded. */
+  /** The table that the code of a library sees while it is loaded. */
   readonly loadTable: LuaTable;
   private readonly host: ScriptHost;
-  /** By name as scripts spell it. */
+  /** The known commands, by name as scripts spell it. */
   private readonly commands = new Map<string, KnownCommand>();
   private readonly values = new CommandValues();
   private readonly replies = new ReplyWriter(FIRST_BYTES);
   private readonly args = new Args();
   private buf = Buffer.allocUnsafeSlow(FIRST_BYTES);
 
-  /** `register`: redis.register_function. */
+  /** `register` is redis.register_function. */
   constructor(host: ScriptHost, version: string, register: LuaFunction) {
     this.host = host;
     const common = { ...this.commonFunctions(), ...constants(version) };
@@ -60,7 +60,7 @@ export class RedisLibrary {
 
   // ---- commands
 
-  /** Runs a command. Returns its reply as a value; errors are tables. `needsValue` false: undefined, unless it is an error. */
+  /** Runs a command and returns its reply as a value; errors are tables. If `needsValue` is false, returns undefined unless it is an error. */
   private run(values: readonly LuaValue[], needsValue: boolean): LuaValue {
     if (values.length === 0) return errorTable(NO_ARGUMENT);
     if (!this.takeArguments(values)) return errorTable(BAD_ARGUMENT);
@@ -78,7 +78,7 @@ export class RedisLibrary {
     }
     const isError = replies.buf[mark] === MINUS;
     const { buf, pos, isCut } = replies;
-    // the conversion can fail, so the writer is rewound first; the bytes stay until the next command
+    // The conversion can fail, so the writer is rewound first. The bytes stay until the next command.
     replies.rewind(mark);
     if (isCut && (needsValue || isError)) throw new LuaError('not enough memory');
     const value = needsValue || isError ? this.values.read(buf, mark) : undefined;
@@ -102,7 +102,7 @@ export class RedisLibrary {
     return found;
   }
 
-  /** False: an argument is neither string nor number. */
+  /** Copies the values into `args`. Returns false if one is neither a string nor a number. */
   private takeArguments(values: readonly LuaValue[]): boolean {
     const { args } = this;
     const count = values.length;
@@ -127,7 +127,7 @@ export class RedisLibrary {
   }
 
   private grow(used: number, bytes: number): void {
-    // the buffer is outside of the heap, but may be no larger than what the script could allocate
+    // The buffer is outside of the heap, but may be no larger than what the script could allocate.
     allocate(bytes);
     const larger = Buffer.allocUnsafeSlow(bytes * 2);
     this.buf.copy(larger, 0, 0, used);
@@ -153,7 +153,7 @@ export class RedisLibrary {
     return NO_RESULTS;
   };
 
-  /** See `Library`. */
+  /** The variants of `call` and `pcall` for calls whose result is not used; see `Library`. */
   readonly withoutResults: ReadonlyMap<LuaFunction, LuaFunction> = new Map([
     [this.call, this.callForEffect],
     [this.pcall, this.pcallForEffect],
@@ -187,7 +187,7 @@ export class RedisLibrary {
         return NO_RESULTS;
       },
       replicate_commands: () => true,
-      // there is no debugger
+      // There is no debugger.
       breakpoint: () => false,
       debug: () => NO_RESULTS,
     };

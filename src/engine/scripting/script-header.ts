@@ -7,7 +7,7 @@ export const SCRIPT_FLAGS = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluste
 const UPSTASH_FLAG = 'allow-key-locking';
 
 export interface ScriptHeader {
-  /** False: an old script without such a line. */
+  /** False for an old script without such a line. */
   readonly exists: boolean;
   readonly flags: ReadonlySet<string>;
 }
@@ -26,7 +26,7 @@ function firstLine(source: Buffer): string {
   return source.toString('latin1', 0, end < 0 ? source.length : end).replace(/\r$/, '');
 }
 
-/** The words of the first line, quoted as in inline commands. None if a quote is not closed. */
+/** Returns the words of the first line, which are quoted as in inline commands. Returns none if a quote is not closed. */
 function wordsOf(source: Buffer): string[] {
   const line = Buffer.from(firstLine(source), 'latin1');
   const words = new Args();
@@ -34,7 +34,7 @@ function wordsOf(source: Buffer): string[] {
   return Array.from({ length: words.count }, (_, i) => words.text(i));
 }
 
-/** The header of a script, or Redis's error. */
+/** Returns the header of a script, or Redis's error. */
 export function scriptHeader(source: Buffer): ScriptHeader | string {
   if (source[0] !== 35 || source[1] !== 33) return NO_HEADER;
   if (!hasFirstLine(source)) return 'ERR Invalid script shebang';
@@ -52,14 +52,14 @@ export function scriptHeader(source: Buffer): ScriptHeader | string {
   return { exists: true, flags };
 }
 
-/** The source for the compiler: without the header, but with its line end, so that line numbers stay right. */
+/** Returns the source for the compiler: without the header, but with its line end, so that line numbers stay right. */
 export function withoutHeader(source: Buffer): Buffer {
   if (source[0] !== 35 || source[1] !== 33) return source;
   const end = source.indexOf(10);
   return end < 0 ? Buffer.alloc(0) : source.subarray(end);
 }
 
-/** The name of a library by its header, or Redis's error. */
+/** Returns the name in a library's header, or Redis's error. */
 export function libraryName(code: Buffer): { name: string } | string {
   if (code[0] !== 35 || code[1] !== 33) return 'ERR Missing library metadata';
   if (!hasFirstLine(code)) return 'ERR Invalid library metadata';

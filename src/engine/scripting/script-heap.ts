@@ -6,7 +6,7 @@ import { BYTES_PER_MEASUREMENT, heapBytes, run } from '../../lua/runtime/limits.
 
 /** What functions keep between their calls may fill this part of the scripts' share. */
 const RETAINED_SHARE = 0.75;
-/** A call can allocate about this much that nothing counts, such as closures, before its first look at the clock. */
+/** A call can allocate about this much that nothing counts, such as closures, before it first checks the clock. */
 const UNCOUNTED_BYTES_PER_CALL = 256 * 1024;
 /** Less code in V8's cache is not worth a thorough collection. */
 const MIN_CACHED_CODE_LENGTH = 1024 * 1024;
@@ -29,7 +29,7 @@ export class ScriptHeap {
   readonly maxBytes = Math.floor(HEAP_SHARE.scripts);
   private unmeasuredBytes = 0;
   private checkedCodeLength = 0;
-  /** What remained when the libraries were last dropped. To drop them again frees nothing of it. */
+  /** The heap bytes that remained when the libraries were last dropped. Dropping them again frees none of these. */
   private otherBytes = 0;
 
   constructor() {
@@ -42,7 +42,10 @@ export class ScriptHeap {
     this.unmeasuredBytes += bytes + UNCOUNTED_BYTES_PER_CALL;
   }
 
-  /** Do the calls so far keep too much memory? Measures it if they may have allocated enough for that. Not while a script runs. */
+  /**
+   * Returns true if the calls so far keep too much memory. Measures it only if they may have allocated enough for that. It must not be called while a
+   * script runs.
+   */
   isOverRetained(): boolean {
     if (this.unmeasuredBytes < BYTES_PER_MEASUREMENT) return false;
     this.unmeasuredBytes = 0;
@@ -55,7 +58,10 @@ export class ScriptHeap {
     return !isEnough();
   }
 
-  /** Call this before compiling. V8 keeps the code of dropped scripts in its cache until the heap is nearly full, and short scripts never measure it. */
+  /**
+   * Collects V8's cached code if it fills the heap. Call this before compiling: V8 keeps the code of dropped scripts in its cache until the heap is
+   * nearly full, and short scripts never measure the heap.
+   */
   limitCachedCode(): void {
     if (compiled.codeLength - this.checkedCodeLength < MIN_CACHED_CODE_LENGTH * 4) return;
     this.checkedCodeLength = compiled.codeLength;

@@ -9,7 +9,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 /** Redis has a similar limit, because of its stack. */
 const MAX_DEPTH = 1000;
 const MAX_INTEGER = 2 ** 63;
-/** The longest string of V8 fits, with room to spare. */
+/** The longest string of V8 fits, with a margin. */
 const MAX_RESULT_BYTES = 768 * 1024 * 1024;
 /** A header, or a value that is no string, takes about this much. */
 const VALUE_BYTES = 8;
@@ -17,7 +17,7 @@ const VALUE_STEPS = 4;
 const TOO_DEEP = -1;
 
 /**
- * `scriptResp`: the version of redis.setresp. In version 2, true is 1 and false is null.
+ * Writes a script's result. `scriptResp` is the version of redis.setresp. In version 2, true is 1 and false is null.
  *
  * A table can occur in a result many times, so the reply can be far larger than the script's memory. It is therefore sized first, which
  * counts steps. Throws "not enough memory" if it is too large.
@@ -25,7 +25,7 @@ const TOO_DEEP = -1;
 export function writeResult(value: LuaValue, reply: ReplyWriter, scriptResp: 2 | 3): void {
   if (value instanceof LuaTable) {
     if (addSize(value, 0, 0) === TOO_DEEP) return reply.error('ERR reached lua stack limit');
-    // a look at the clock serves other clients, which must not happen in the middle of a reply
+    // A check of the clock serves other clients, which must not happen in the middle of a reply.
     stopLooking();
   }
   write(value, reply, scriptResp);
@@ -46,7 +46,7 @@ function addSize(value: LuaValue, bytes: number, depth: number): number {
   return sum;
 }
 
-/** The values that `writeTable` writes for a table, up to the first nil. */
+/** Returns the values that `writeTable` writes for a table, up to the first nil. */
 function partsOf(table: LuaTable): readonly LuaValue[] {
   for (const name of ['err', 'ok']) if (typeof table.field(name) === 'string') return [table.field(name)];
   if (typeof table.field('double') === 'number') return [0];
@@ -64,14 +64,14 @@ function write(value: LuaValue, reply: ReplyWriter, resp: 2 | 3): void {
   else if (typeof value === 'number') writeInteger(value, reply);
   else if (typeof value === 'boolean') writeBoolean(value, reply, resp);
   else if (value instanceof LuaTable) writeTable(value, reply, resp);
-  // nil, and what has no type in RESP
+  // This is nil, or a value that has no type in RESP.
   else reply.null();
 }
 
 function writeInteger(value: number, reply: ReplyWriter): void {
   const whole = Math.trunc(value);
   if (Number.isSafeInteger(whole)) reply.integer(whole + 0);
-  // a conversion in C: what does not fit becomes the smallest integer
+  // As in a C conversion, what does not fit becomes the smallest integer.
   else reply.bigInteger(BigInt(whole >= -MAX_INTEGER && whole < MAX_INTEGER ? whole : -MAX_INTEGER));
 }
 
@@ -81,7 +81,7 @@ function writeBoolean(value: boolean, reply: ReplyWriter, resp: 2 | 3): void {
   else reply.null();
 }
 
-/** Fields that give a table another type than array, in the order in which Redis asks for them. */
+/** Writes a table. Some fields give it another type than array; they are checked in the same order as in Redis. */
 function writeTable(table: LuaTable, reply: ReplyWriter, resp: 2 | 3): void {
   if (table.hash === null) return writeArray(table, reply, resp);
   const error = table.field('err');
@@ -108,13 +108,13 @@ function verbatimOf(table: LuaTable): [text: string, format: string] | null {
   return typeof text === 'string' && typeof format === 'string' ? [text, format] : null;
 }
 
-/** Redis copies statuses and errors as strings of C, which end at a zero byte. */
+/** Cuts a text at its first zero byte, because Redis copies statuses and errors as C strings. */
 function lineOf(text: string): string {
   const end = text.indexOf('\0');
   return end < 0 ? text : text.slice(0, end);
 }
 
-/** The values from 1 to the first nil. */
+/** Writes the values from index 1 up to the first nil. */
 function writeArray({ array }: LuaTable, reply: ReplyWriter, resp: 2 | 3): void {
   const end = array.indexOf(undefined);
   const count = end < 0 ? array.length : end;
@@ -130,11 +130,11 @@ function writeEntries(table: LuaTable, isMap: boolean, reply: ReplyWriter, resp:
 }
 
 function writeValues(values: readonly LuaValue[], count: number, reply: ReplyWriter, resp: 2 | 3): void {
-  // beyond its output limit the client is disconnected
+  // A client beyond its output limit is disconnected, so writing stops there.
   for (let i = 0; i < count && reply.pos <= reply.max; i++) write(values[i], reply, resp);
 }
 
-/** The keys of a table, each followed by its value if `withValues`. */
+/** Returns the keys of a table, each followed by its value if `withValues`. */
 function entriesOf(table: LuaTable, withValues: boolean): LuaValue[] {
   const values: LuaValue[] = [];
   const cursor = new TableCursor(table, undefined);

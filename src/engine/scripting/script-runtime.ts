@@ -23,14 +23,15 @@ interface CompiledScript extends CachedCode {
 
 /** How `ScriptRuntime.add` stores a script. */
 export interface AddOptions {
-  /** It stays until SCRIPT FLUSH. */
+  /** True if it stays until SCRIPT FLUSH. */
   readonly isLoaded: boolean;
-  /** A master or a data file has accepted it already, so `budgetBytes` does not apply. */
+  /** True if a master or a data file has accepted it already, so `budgetBytes` does not apply. */
   readonly isAccepted: boolean;
-  /** Gets the number of scripts of EVAL that had to make room. */
+  /** Gets the number of scripts of EVAL that were evicted. */
   readonly onEvicted: (count: number) => void;
 }
 
+/** A thread's entry point for scripts and functions. It compiles stored scripts on demand and caches their code. */
 export class ScriptRuntime {
   readonly store: ScriptStore;
   readonly libraries: LoadedLibraries;
@@ -47,7 +48,7 @@ export class ScriptRuntime {
     this.libraries = new LoadedLibraries(store, () => this.engine, warn);
   }
 
-  /** Made at the first use: it calls what is created later than this object. */
+  /** The engine. It is made at the first use, because it calls objects that are created later than this one. */
   get engine(): ScriptEngine {
     return (this.made ??= this.makeEngine());
   }
@@ -63,18 +64,18 @@ export class ScriptRuntime {
     return maxMemory === 0 ? Number.POSITIVE_INFINITY : Math.max(maxMemory * MAXMEMORY_SHARE, MIN_BUDGET_BYTES);
   }
 
-  /** Memory that the engine uses for scripts and libraries. */
+  /** Returns the memory that the engine uses for scripts and libraries. */
   heapBytes(): number {
     return this.compiled.bytes + this.libraries.heapBytes;
   }
 
-  /** Frees the code of scripts that are no longer stored, and what libraries keep beyond their limit. Not while a script runs. */
+  /** Frees the code of scripts that are no longer stored, and what libraries keep beyond their limit. No script may be running. */
   freeMemory(): void {
     this.libraries.limitVariables();
     this.compiled.removeIf(({ handle }) => !this.store.scripts.isStored(handle));
   }
 
-  /** A copy of the source of a script that any thread has stored, or undefined. */
+  /** Returns a copy of the source of a script that any thread has stored, or undefined. */
   sourceOf(sha: string): Buffer | undefined {
     const { scripts } = this.store;
     return scripts.read(scripts.find(sha));
@@ -84,7 +85,7 @@ export class ScriptRuntime {
     return this.store.scripts.find(sha) !== NOT_STORED;
   }
 
-  /** The header of a stored script, without compiling it. Undefined: there is no such script. */
+  /** Returns the header of a stored script or an error text, without compiling it. Returns undefined if there is no such script. */
   headerOf(sha: string): ScriptHeader | string | undefined {
     const known = this.compiled.get(sha);
     if (known !== undefined && this.store.scripts.isStored(known.handle)) return known.header;
@@ -112,7 +113,7 @@ export class ScriptRuntime {
 
   /**
    * Makes a script ready to run and stores it for all threads. Returns its header, or an error text. A script of EVAL for which there is no
-   * room can run nevertheless, and counts as evicted.
+   * space can run nevertheless, and counts as evicted.
    */
   add(sha: string, source: Buffer, { isLoaded, isAccepted, onEvicted }: AddOptions): ScriptHeader | string {
     const script = this.compile(sha, source);
@@ -147,7 +148,7 @@ export class ScriptRuntime {
     if (!this.store.putLibrary(name, code)) throw new Error(`There is no room for the function library '${name}'`);
   }
 
-  /** For INFO. */
+  /** Returns the statistics for INFO. */
   stats(): { scripts: number; scriptBytes: number; libraries: number; libraryBytes: number; functions: number } {
     const { store, libraries } = this;
     libraries.sync();

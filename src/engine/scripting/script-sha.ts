@@ -2,12 +2,12 @@
 import { createHash } from 'node:crypto';
 import type { Args } from '../../resp/args.ts';
 
-/** 40 hexadecimal digits, lower case. */
+/** Returns the SHA1 as 40 hexadecimal digits in lower case. */
 export function scriptSha(source: Uint8Array): string {
   return createHash('sha1').update(source).digest('hex');
 }
 
-/** Argument `i` in lower case. It is empty if it has not the length of a SHA1, so that no long argument is copied to the heap. */
+/** Returns argument `i` in lower case, or '' if it does not have the length of a SHA1. So no long argument is copied to the heap. */
 export function shaOfArgument(args: Args, i: number): string {
   return args.length(i) === 40 ? args.text(i).toLowerCase() : '';
 }

@@ -1,13 +1,13 @@
 /**
  * The sources of scripts by SHA1, in memory that all threads share. No thread keeps a copy.
  *
- *   words     | lock | figures | slots of the scripts of EVAL | first slot of each bucket |
+ *   words     | lock | statistics | slots of the scripts of EVAL | first slot of each bucket |
  *   slots     | serial | next in the bucket, or next free slot | offset | length | last use | is loaded | SHA1 |
  *   sources   | slot | length | bytes | padding to 4 | …
  *
  * As in Redis, the 500 most recently used scripts of EVAL are kept, and those of SCRIPT LOAD until SCRIPT FLUSH.
  *
- * Invariant 1: all changes, and all reads of sources, happen under the lock. `touch` and the figures need none.
+ * Invariant 1: all changes, and all reads of sources, happen under the lock. `touch` and the statistics need none.
  * Invariant 2: the serial of a slot changes when its script is removed, so a handle never finds another script.
  */
 import { bufferOf, sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
@@ -56,13 +56,13 @@ export interface ScriptHandle {
 export const NOT_STORED: ScriptHandle = { slot: 0, serial: -1 };
 
 export interface AddedScript {
-  /** NOT_STORED: there is no room for it. */
+  /** It is NOT_STORED if there is no space for the script. */
   readonly handle: ScriptHandle;
-  /** The number of scripts of EVAL that were removed to make room. */
+  /** The number of scripts of EVAL that were removed to free space. */
   readonly evicted: number;
 }
 
-/** `capacity`: bytes for sources, a multiple of 512. */
+/** Allocates the shared memory. `capacity` is the number of bytes for sources, a multiple of 512. */
 export function createScriptSources(capacity: number): SharedArrayBuffer {
   return sparseBytes((WORDS + (capacity / BYTES_PER_SLOT + 1) * SLOT_WORDS) * 4 + capacity);
 }
@@ -71,7 +71,7 @@ function recordBytes(length: number): number {
   return Math.ceil((HEAD_BYTES + length) / 4) * 4;
 }
 
-/** Null: the text is no SHA1 in lower case. */
+/** Returns a SHA1 as five 32-bit words, or null if the text is not a SHA1 in lower case. */
 function wordsOfSha(sha: string): number[] | null {
   if (!/^[0-9a-f]{40}$/.test(sha)) return null;
   return Array.from({ length: SHA_WORDS }, (_, i) => Number.parseInt(sha.slice(i * 8, i * 8 + 8), 16) | 0);
@@ -103,22 +103,22 @@ export class ScriptSources {
     return Atomics.load(this.slots, slot * SLOT_WORDS + SERIAL) === serial;
   }
 
-  /** Notes a use of a script, which delays its eviction. False: it is no longer stored. */
+  /** Notes a use of a script, which delays its eviction. Returns false if it is no longer stored. */
   touch(handle: ScriptHandle): boolean {
     if (!this.isStored(handle)) return false;
     const at = handle.slot * SLOT_WORDS + LAST_USE;
-    // the clock moves only when a script is added, so threads that run the same script do not write to its slot each time
+    // The clock moves only when a script is added, so threads that run the same script do not write to its slot each time.
     const now = (this.words[LAST_SERIAL] * 2 + 1) | 0;
     if (this.slots[at] !== now) this.slots[at] = now;
     return true;
   }
 
-  /** NOT_STORED if there is no such script. `sha`: in lower case. */
+  /** Returns the handle of a script, or NOT_STORED if there is no such script. `sha` is in lower case. */
   find(sha: string): ScriptHandle {
     return underWordLock(this.words, LOCK, () => this.handleOf(this.slotOf(wordsOfSha(sha))));
   }
 
-  /** A copy of the source, or undefined if the script is no longer stored. */
+  /** Returns a copy of the source, or undefined if the script is no longer stored. */
   read(handle: ScriptHandle): Buffer | undefined {
     return underWordLock(this.words, LOCK, () => {
       if (!this.isStored(handle)) return undefined;
@@ -128,8 +128,8 @@ export class ScriptSources {
   }
 
   /**
-   * Stores a script, unless it is there. `isLoaded`: it is never evicted. `maxBytes` limits all scripts of its kind together: scripts of
-   * EVAL make room by eviction, a loaded one is rejected.
+   * Stores a script, unless it is there. If `isLoaded` is set, it is never evicted. `maxBytes` limits all scripts of its kind together: a script of
+   * EVAL evicts others to fit, and a loaded one is rejected.
    */
   add(sha: string, source: Buffer, isLoaded: boolean, maxBytes: number): AddedScript {
     const key = wordsOfSha(sha)!;
@@ -220,7 +220,7 @@ export class ScriptSources {
     let slot = words[EVAL_SLOTS];
     for (let i = 1; i < words[EVAL_COUNT]; i++) {
       const other = words[EVAL_SLOTS + i];
-      // the clock wraps around, so only differences have a meaning
+      // The clock wraps around, so only differences have a meaning.
       if (((slots[other * SLOT_WORDS + LAST_USE] - slots[slot * SLOT_WORDS + LAST_USE]) | 0) < 0) slot = other;
     }
     this.leaveEvalScripts(slot);

@@ -4,7 +4,7 @@
  *
  *   control   Int32:  | lock, generation and end of the log | scripts may run all commands | slow scripts | bytes of libraries | the log is in use | – … |
  *                     per thread, 8 words:  | kind | wrote, or killed | – | number of scripts begun | bytes of the description | – |
- *             then Float64 per thread: start of its script, steady ms
+ *             then Float64 per thread: start of its script, uptime in ms
  *             then 4 KiB per thread: description of a slow script, name and command as JSON
  *   sources   see script-sources.ts
  *   log       the libraries, see native-free-shm/shared-record-log.ts
@@ -19,11 +19,11 @@ import { createScriptSources, ScriptSources } from './script-sources.ts';
 const LOG_BYTES = 1 << 29;
 const CONTROL_WORDS = 1024;
 const MAX_THREADS = 64;
-/** DEBUG SET-DISABLE-DENY-SCRIPTS. */
+/** 1 if scripts may run all commands (DEBUG SET-DISABLE-DENY-SCRIPTS). */
 const FREE = 3;
 const SLOW = 4;
 const LIBRARY_BYTES = 5;
-/** 1 from the first library on. */
+/** 1 once the first library has been stored. */
 const IS_LOG_USED = 6;
 const RUNNING = 64;
 const RUNNING_WORDS = 8;
@@ -54,6 +54,7 @@ export interface ScriptStoreMemory {
   log: SharedArrayBuffer;
 }
 
+/** Allocates the shared store. `logBytes`, a multiple of 512, is the capacity for libraries, and as much again is for the sources of scripts. */
 export function createScriptStore(logBytes: number = LOG_BYTES): ScriptStoreMemory {
   return {
     control: sparseBytes(TEXTS + MAX_THREADS * TEXT_BYTES),
@@ -62,11 +63,12 @@ export function createScriptStore(logBytes: number = LOG_BYTES): ScriptStoreMemo
   };
 }
 
-/** What a library takes in the log: its record, and room for the record that deletes it. 0 if there is no such library. */
+/** Returns the bytes that a library takes in the log: its record, and space for the record that deletes it. Returns 0 without `code`. */
 function bytesOfLibrary(name: string, code: Buffer | undefined): number {
   return code === undefined ? 0 : 2 * (name.length + 16) + code.length;
 }
 
+/** A thread's view of the shared scripts, libraries and running scripts. `libraries` is a local copy, which `sync` updates. */
 export class ScriptStore {
   readonly scripts: ScriptSources;
   /** Code of libraries by name. */
@@ -113,7 +115,7 @@ export class ScriptStore {
     for (const [name, body] of this.libraries) yield { kind: RECORD.library, name, body };
   }
 
-  /** Appends a record that sets or deletes libraries. False: they would need more than `maxBytes`, and nothing has changed. */
+  /** Appends a record that sets or deletes libraries. Returns false, and changes nothing, if they would need more than `maxBytes`. */
   private change(record: LogRecord, maxBytes: number): boolean {
     const { kind, name, body } = record;
     const { words, log } = this;
@@ -122,7 +124,7 @@ export class ScriptStore {
       const before = words[LIBRARY_BYTES];
       const others = kind === RECORD.noLibraries ? 0 : before - bytesOfLibrary(name, this.libraries.get(name));
       const added = bytesOfLibrary(name, body ?? undefined);
-      // the log holds the old code and the new one for a moment
+      // The log holds the old code and the new one for a moment.
       fits = body === null || (others + added <= Math.max(maxBytes, before) && before + added <= this.logCapacity);
       if (fits) words[LIBRARY_BYTES] = others + added;
       if (fits && body !== null) words[IS_LOG_USED] = 1;
@@ -132,7 +134,7 @@ export class ScriptStore {
     return fits;
   }
 
-  /** Stores a library and replaces one with the same name. False: there is no room, or all libraries would exceed `maxBytes`. */
+  /** Stores a library and replaces one with the same name. Returns false if the log is full or all libraries would exceed `maxBytes`. */
   putLibrary(name: string, code: Buffer, maxBytes = Number.POSITIVE_INFINITY): boolean {
     return this.change({ kind: RECORD.library, name, body: code }, maxBytes);
   }
@@ -145,7 +147,7 @@ export class ScriptStore {
     this.change({ kind: RECORD.noLibraries, name: '', body: null }, 0);
   }
 
-  /** The code of each library, as RDB files have it (opcode FUNCTION2). */
+  /** Returns the code of each library, as RDB files have it (opcode FUNCTION2). */
   libraryPayloads(): Buffer[] {
     this.sync();
     return [...this.libraries.values()];
@@ -175,7 +177,7 @@ export class ScriptStore {
     return RUNNING + (thread % MAX_THREADS) * RUNNING_WORDS;
   }
 
-  /** This thread starts to run a script. `kind`: one of RUNS. */
+  /** Records that this thread starts to run a script. `kind` is one of RUNS. */
   begin(thread: number, kind: number, uptimeMs: number): void {
     const { words } = this;
     const at = this.place(thread);
@@ -198,7 +200,7 @@ export class ScriptStore {
     return Atomics.load(this.words, this.place(thread) + KIND) !== RUNS.nothing;
   }
 
-  /** The number of scripts that a thread has started. It identifies the running one. */
+  /** Returns the number of scripts that a thread has started. It identifies the running one. */
   runNumber(thread: number): number {
     return this.words[this.place(thread) + NUMBER];
   }
@@ -218,24 +220,24 @@ export class ScriptStore {
     Atomics.add(this.words, SLOW, 1);
   }
 
-  /** Does any thread run a slow script (one with a description)? */
+  /** True if any thread runs a slow script (one with a description). */
   get isAnySlow(): boolean {
     return this.words[SLOW] !== 0;
   }
 
-  /** The description of a thread's script: its name, then the words of the command. null: none yet. */
+  /** Returns the description of a thread's script: its name, then the words of the command. Returns null if there is none yet. */
   description(thread: number): string[] | null {
     const at = this.place(thread);
     const number = this.runNumber(thread);
     const length = Atomics.load(this.words, at + TEXT_LENGTH);
     const place = (thread % MAX_THREADS) * TEXT_BYTES;
     const text = this.texts.toString('latin1', place, place + length);
-    // the script may have ended while its text was read, and another one started
+    // The script may have ended while its text was read, and another one may have started.
     if (length === 0 || this.runs(thread) === RUNS.nothing || this.runNumber(thread) !== number) return null;
     return JSON.parse(text) as string[];
   }
 
-  /** Before the first write of a script. False: it was killed, and must not write. */
+  /** Records that a script is about to write. Returns false if it was killed and must not write. */
   noteWrite(thread: number): boolean {
     return Atomics.compareExchange(this.words, this.place(thread) + FATE, 0, WROTE) !== KILLED;
   }
@@ -244,22 +246,22 @@ export class ScriptStore {
     return this.words[this.place(thread) + FATE] === KILLED;
   }
 
-  /** False: the script has written, and runs on. */
+  /** Marks a thread's script as killed. Returns false if it has written, in which case it runs on. */
   kill(thread: number): boolean {
     return Atomics.compareExchange(this.words, this.place(thread) + FATE, 0, KILLED) !== WROTE;
   }
 
-  /** What a thread runs: one of RUNS. */
+  /** Returns what a thread runs, as one of RUNS. */
   runs(thread: number): number {
     return Atomics.load(this.words, this.place(thread) + KIND);
   }
 
-  /** How long a thread's script has been running, in ms. */
+  /** Returns how long a thread's script has been running, in ms. */
   runsForMs(thread: number, uptimeMs: number): number {
     return uptimeMs - this.beganMs[thread % MAX_THREADS];
   }
 
-  /** The thread whose script has been running longest, if at least `ms`; 0: none. */
+  /** Returns the thread whose script has been running longest, or 0 if none has run for at least `ms`. */
   slowThread(ms: number, uptimeMs: number): number {
     let slowest = 0;
     let longest = ms;

@@ -7,7 +7,7 @@
  *   record   1088 bytes:
  *     0..63    Int32: sequence, state, kill word, flags, db, command id, fd, resp, lengths of the six texts, bytes that count for maxmemory, 1: not logged in
  *     64..127  Float64: id, created ms, last used ms, bytes of: query, output, all memory, arguments, free query buffer
- *     128..    texts with fixed places: addr, laddr, name, libName, libVersion, user
+ *     128..    texts with fixed offsets: addr, laddr, name, libName, libVersion, user
  *     1024..   Int32: subscriptions to channels, patterns, shard channels | Float64: id of the client that gets its invalidations
  *     1048..   Int32: watch word, queued commands + 1, watched keys, claim word | Float64: bytes of queued commands | Int32: tracked prefixes, number of the user
  *     1080..   Int32: worker and PINNED, next free record + 1
@@ -55,7 +55,7 @@ const D_ARGUMENTS = 14;
 const D_QUERY_FREE = 15;
 const D_REDIRECT = 130;
 const WATCH = 262;
-/** Commands since MULTI + 1; 0: no MULTI. */
+/** The number of commands since MULTI + 1, or 0 outside of MULTI. */
 const QUEUED = 263;
 const WATCHED = 264;
 const CLAIM = 265;
@@ -64,7 +64,7 @@ const D_QUEUED_BYTES = 133;
 const USER = 269;
 const WORKER = 270;
 const NEXT_FREE = 271;
-/** In the word WORKER: see `pin`. */
+/** A bit of the word WORKER; see `pin`. */
 const PINNED = 1 << 16;
 
 /** Offset and size of each text in a record. */
@@ -111,12 +111,12 @@ export const CLIENT_FLAG = {
   tracking: 1 << 7,
   brokenRedirect: 1 << 8,
   broadcast: 1 << 9,
-  /** CLIENT CAPA REDIRECT */
+  /** The client has sent CLIENT CAPA REDIRECT. */
   takesRedirects: 1 << 10,
   replica: 1 << 11,
   /** The connection to the master of this replica. */
   master: 1 << 12,
-  /** READONLY in cluster mode. */
+  /** The client has sent READONLY in cluster mode. */
   readsReplica: 1 << 13,
 } as const;
 
@@ -127,7 +127,7 @@ export interface ClientRecordsMemory {
   capacity: number;
 }
 
-/** In latin1, and cut to their size in the record. */
+/** The texts that a client can set. They are in latin1, and are cut to their size in the record. */
 export interface ClientTexts {
   name?: string;
   libName?: string;
@@ -164,13 +164,13 @@ export interface ClientInfo {
   channels: number;
   patterns: number;
   shardChannels: number;
-  /** Id of the client that gets its invalidations. 0: itself, -1: none. */
+  /** The id of the client that gets its invalidations, 0 for itself, or -1 for none. */
   redirect: number;
-  /** Commands since MULTI; -1: no MULTI. */
+  /** The number of commands since MULTI, or -1 outside of MULTI. */
   queued: number;
   queuedBytes: number;
   watched: number;
-  /** A watched key has changed. */
+  /** True if a watched key has changed. */
   watchBroken: boolean;
   queryBytes: number;
   queryFreeBytes: number;
@@ -183,7 +183,7 @@ export interface ClientInfo {
 export interface ClientBuffers {
   /** Input that is not processed yet. */
   queryBytes: number;
-  /** Allocated, but unused. */
+  /** The part of the input buffer that is allocated but unused. */
   queryFreeBytes: number;
   /** Arguments of a waiting command. */
   argumentBytes: number;
@@ -191,12 +191,12 @@ export interface ClientBuffers {
   outputBytes: number;
 }
 
-/** The kill word for a client id; never 0, which means "no request". */
+/** Returns the kill word for a client id. It is never 0, which means "no request". */
 function killWord(id: number): number {
   return ((id % 0xffffffff) + 1) | 0;
 }
 
-/** The system commits the memory as records are used. */
+/** Allocates records for `capacity` connections. The system commits the memory as records are used. */
 export function createClientRecords(workers: number, capacity: number): ClientRecordsMemory {
   return {
     head: new SharedArrayBuffer((workers * HEAD_WORDS_PER_WORKER + POOL_WORDS) * 4),
@@ -206,10 +206,11 @@ export function createClientRecords(workers: number, capacity: number): ClientRe
   };
 }
 
+/** A thread's view of the shared records of all connections. Methods name a connection by the number of its record. */
 export class ClientRecords {
   private readonly head: Int32Array;
   private readonly pool: Int32Array;
-  /** By worker, HEAD_D_TOTAL. Only the worker writes it. Connections move, so only the sum of all has a meaning. */
+  /** Each worker's HEAD_D_TOTAL and HEAD_D_COUNTED. Only that worker writes them. Connections move, so only the sum of all has a meaning. */
   private readonly totals: Float64Array;
   private readonly newestId: BigInt64Array;
   private readonly i32: Int32Array;
@@ -219,7 +220,7 @@ export class ClientRecords {
   private readonly capacity: number;
   private readonly worker: number;
 
-  /** `worker`: this thread's worker number; -1: it only reads. */
+  /** `worker` is this thread's worker number, or -1 if it only reads. */
   constructor(memory: ClientRecordsMemory, worker: number) {
     this.head = new Int32Array(memory.head);
     this.totals = new Float64Array(memory.head);
@@ -233,12 +234,12 @@ export class ClientRecords {
     this.worker = worker;
   }
 
-  /** A new client id, greater than all others of the process. */
+  /** Returns a new client id, greater than all others of the process. */
   nextId(): number {
     return Number(Atomics.add(this.newestId, 0, 1n)) + 1;
   }
 
-  /** Returns a record for a new connection; -1: all are in use. */
+  /** Returns a record for a new connection, or -1 if all are in use. */
   open(opening: ClientOpening): number {
     const record = underWordLock(this.pool, POOL.lock, () => this.takeFromPool());
     if (record < 0) return -1;
@@ -307,18 +308,18 @@ export class ClientRecords {
     });
   }
 
-  /** The connection has moved to this worker, where it has the file descriptor `fd`. */
+  /** Records that the connection has moved to this worker, where it has the file descriptor `fd`. */
   takeOver(record: number, fd: number): void {
     const w = record * RECORD_WORDS;
     const from = this.workerOf(record);
     this.i32[w + FD] = fd;
-    // another thread may set PINNED at the same time
+    // Another thread may set PINNED at the same time.
     Atomics.add(this.i32, w + WORKER, this.worker - from);
     Atomics.add(this.head, this.worker * HEAD_WORDS_PER_WORKER + HEAD_OPEN, 1);
     Atomics.sub(this.head, from * HEAD_WORDS_PER_WORKER + HEAD_OPEN, 1);
   }
 
-  /** Keeps a connection at its worker, which is returned. A move that has begun still ends. For any thread. */
+  /** Keeps a connection at its worker, and returns that worker. A move that has begun still completes. Any thread may call it. */
   pin(record: number): number {
     return Atomics.or(this.i32, record * RECORD_WORDS + WORKER, PINNED) & ~PINNED;
   }
@@ -327,7 +328,7 @@ export class ClientRecords {
     return (Atomics.load(this.i32, record * RECORD_WORDS + WORKER) & PINNED) !== 0;
   }
 
-  /** Called once per batch. */
+  /** Records the time, command and database of the connection's last use. It is called once per batch. */
   touch(record: number, nowMs: number, commandId: number, db: number): void {
     const w = record * RECORD_WORDS;
     this.i32[w + COMMAND] = commandId;
@@ -335,7 +336,7 @@ export class ClientRecords {
     this.f64[record * RECORD_DOUBLES + D_LAST] = nowMs;
   }
 
-  /** `isAnonymous`: the client has not logged in, so none of its memory counts for maxmemory. */
+  /** Records the sizes of the buffers. If `isAnonymous` is set, the client has not logged in, so none of its memory counts for maxmemory. */
   buffers(record: number, sizes: ClientBuffers, isAnonymous = false): void {
     const d = record * RECORD_DOUBLES;
     this.i32[record * RECORD_WORDS + IS_ANONYMOUS] = +isAnonymous;
@@ -367,12 +368,12 @@ export class ClientRecords {
     this.i32[at] = bytes;
   }
 
-  /** The memory of connections that counts for maxmemory. Their records do not, because they are there from the start. */
+  /** Returns the memory of connections that counts for maxmemory. Their records do not, because they are there from the start. */
   dynamicBytes(): number {
     return this.sumOfWorkers(HEAD_D_COUNTED);
   }
 
-  /** Memory of all connections. */
+  /** Returns the memory of all connections. */
   totalBytes(): number {
     return this.sumOfWorkers(HEAD_D_TOTAL);
   }
@@ -385,7 +386,7 @@ export class ClientRecords {
 
   /**
    * Marks the largest connections without CLIENT NO-EVICT as to be closed, until the others use at most `maxBytes`. Returns them; the caller
-   * rings their workers. One thread at a time does so, or each would close enough of them.
+   * wakes their workers. One thread at a time does so, or each would close enough of them.
    */
   evictLargest(maxBytes: number): { record: number; id: number }[] {
     return underWordLock(this.pool, POOL.evictionLock, () => {
@@ -427,7 +428,7 @@ export class ClientRecords {
     Atomics.add(this.i32, w + SEQUENCE, 1);
   }
 
-  /** `number`: User.number (src/engine/acl/user.ts). */
+  /** Records the connection's user. `number` is User.number (src/engine/acl/user.ts). */
   setUser(record: number, name: string, number: number): void {
     const w = record * RECORD_WORDS;
     Atomics.add(this.i32, w + SEQUENCE, 1);
@@ -469,7 +470,7 @@ export class ClientRecords {
     return record * RECORD_WORDS + WATCH;
   }
 
-  /** Starts a new ticket. Watches with older tickets have no effect any more. Only for the connection's thread. */
+  /** Starts a new ticket. Watches with older tickets have no effect any more. Only the connection's thread may call it. */
   newWatchTicket(record: number): number {
     const place = this.watchPlace(record);
     const ticket = ((Atomics.load(this.i32, place) | 1) + 1) | 0;
@@ -477,7 +478,7 @@ export class ClientRecords {
     return ticket;
   }
 
-  /** Has a key changed that is watched under this ticket? */
+  /** Returns true if a key that is watched under this ticket has changed. */
   watchTouched(record: number, ticket: number): boolean {
     return Atomics.load(this.i32, this.watchPlace(record)) !== ticket;
   }
@@ -488,7 +489,7 @@ export class ClientRecords {
     return record * RECORD_WORDS + CLAIM;
   }
 
-  /** The client starts to wait under this ticket. Only for the connection's thread. */
+  /** Returns a new ticket, under which the client starts to wait. Only the connection's thread may call it. */
   newClaimTicket(record: number): number {
     const place = this.claimPlace(record);
     const ticket = ((Atomics.load(this.i32, place) | 1) + 1) | 0;
@@ -496,17 +497,17 @@ export class ClientRecords {
     return ticket;
   }
 
-  /** Odd: the client does not wait. */
+  /** Returns the current ticket, which is odd if the client does not wait. */
   claimTicket(record: number): number {
     return Atomics.load(this.i32, this.claimPlace(record));
   }
 
-  /** Does the client still wait under this ticket? */
+  /** Returns true if the client still waits under this ticket. */
   isClaimable(place: number, ticket: number): boolean {
     return Atomics.load(this.i32, place) === ticket;
   }
 
-  /** Ends the wait. False: another thread did so first. */
+  /** Ends the wait. Returns false if another thread did so first. */
   claim(place: number, ticket: number): boolean {
     return Atomics.compareExchange(this.i32, place, ticket, ticket | 1) === ticket;
   }
@@ -516,27 +517,27 @@ export class ClientRecords {
     this.updateTotal(record);
   }
 
-  /** Commands since MULTI; -1: no MULTI. */
+  /** Records the commands that are queued since MULTI. `commands` is -1 outside of MULTI. */
   setQueued(record: number, commands: number, bytes: number): void {
     this.i32[record * RECORD_WORDS + QUEUED] = commands + 1;
     this.f64[record * RECORD_DOUBLES + D_QUEUED_BYTES] = bytes;
     this.updateTotal(record);
   }
 
-  /** Client-side caching. `redirect`: id of the client that gets the invalidations; 0: itself, -1: none. */
+  /** Records the state of client-side caching. `redirect` is the id of the client that gets the invalidations, 0 for itself, or -1 for none. */
   setTracking(record: number, redirect: number, prefixes: number): void {
     this.f64[record * RECORD_DOUBLES + D_REDIRECT] = redirect;
     this.i32[record * RECORD_WORDS + PREFIXES] = prefixes;
     this.updateTotal(record);
   }
 
-  /** Asks the connection's worker to close client `id`, if the record is still its own. The caller then rings that worker. */
+  /** Asks the connection's worker to close client `id`, if the record is still its own. The caller then wakes that worker. */
   kill(record: number, id: number): void {
     Atomics.store(this.i32, record * RECORD_WORDS + KILL, killWord(id));
     Atomics.store(this.head, this.workerOf(record) * HEAD_WORDS_PER_WORKER + HEAD_KILL_WANTED, 1);
   }
 
-  /** For the worker that was rung: true if clients are to be closed. It must then check all its records with killWanted(). */
+  /** Returns true, and clears the request, if clients of this worker are to be closed. It must then check all its records with killWanted(). */
   takeKillWanted(): boolean {
     const at = this.worker * HEAD_WORDS_PER_WORKER + HEAD_KILL_WANTED;
     return this.head[at] !== 0 && Atomics.exchange(this.head, at, 0) !== 0;
@@ -551,7 +552,7 @@ export class ClientRecords {
     return Atomics.load(this.i32, record * RECORD_WORDS + WORKER) & ~PINNED;
   }
 
-  /** Open connections of all workers. */
+  /** Returns the number of open connections of all workers. */
   count(): number {
     return Atomics.load(this.pool, POOL.open);
   }
@@ -560,7 +561,7 @@ export class ClientRecords {
     return Atomics.load(this.head, worker * HEAD_WORDS_PER_WORKER + HEAD_OPEN);
   }
 
-  /** All open connections, sorted by id, without those that are about to be closed by CLIENT KILL or maxmemory-clients. */
+  /** Returns all open connections, sorted by id, without those that are about to be closed by CLIENT KILL or maxmemory-clients. */
   list(): ClientInfo[] {
     const result: ClientInfo[] = [];
     for (const record of this.openRecords()) {
@@ -570,7 +571,7 @@ export class ClientRecords {
     return result.sort((a, b) => a.id - b.id);
   }
 
-  /** Null: the record is free. */
+  /** Returns a consistent copy of a record, or null if the record is free. */
   read(record: number): ClientInfo | null {
     const w = record * RECORD_WORDS;
     for (let attempt = 0; attempt < READ_ATTEMPTS; attempt++) {
@@ -582,7 +583,7 @@ export class ClientRecords {
       const info = this.i32[w + STATE] === STATE_OPEN ? this.readFields(record) : null;
       if (Atomics.load(this.i32, w + SEQUENCE) === before) return info;
     }
-    // the worker died during a write, and the process is about to end
+    // The worker died during a write, and the process is about to end.
     return null;
   }
 
@@ -633,7 +634,7 @@ export class ClientRecords {
   private readText(record: number, name: TextName): string {
     const field = TEXTS[name];
     const at = record * RECORD_BYTES + field.at;
-    // a half-written length is harmless: the caller then reads again, but it must not read outside the field here
+    // A half-written length is harmless, because the caller then reads again. But it must not cause a read outside the field.
     const length = Math.min(Math.max(this.i32[record * RECORD_WORDS + LENGTHS + field.index], 0), field.maxBytes);
     return this.bytes.toString('latin1', at, at + length);
   }

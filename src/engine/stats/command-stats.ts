@@ -34,17 +34,19 @@ export interface CommandTotals {
   failed: number;
 }
 
+/** Allocates the shared counters for this many commands and writing threads. */
 export function createCommandStats(commands: number, threads: number): CommandStatsMemory {
   return { words: new SharedArrayBuffer(((threads + 1) * commands * FIELDS + 1) * 8), commands, threads };
 }
 
+/** Counts the calls of one thread by command id, and reads the sums of all threads. */
 export class CommandStats {
   private readonly all: Float64Array;
   private readonly own: Float64Array;
   private readonly commands: number;
   private readonly threads: number;
 
-  /** `thread`: whose part this object writes to. */
+  /** `thread` selects the part that this object writes to. */
   constructor(memory: CommandStatsMemory, thread: number) {
     if (!(thread >= 0 && thread < memory.threads)) throw new Error(`thread ${thread} has no command statistics`);
     const partBytes = memory.commands * FIELDS * 8;
@@ -54,7 +56,7 @@ export class CommandStats {
     this.threads = memory.threads;
   }
 
-  /** Counts a call. `micros`: its time, 0 if unknown. `failed`: it returned an error. */
+  /** Counts a call. `micros` is its time, or 0 if unknown. `failed` says that it returned an error. */
   called(command: number, micros: number, failed: boolean): void {
     const at = command * FIELDS;
     const own = this.own;
@@ -63,7 +65,7 @@ export class CommandStats {
     if (failed) own[at + FAILED]++;
   }
 
-  /** Adds the time of a call that called() counts, in this or another thread. `exact` false: it is a sample. */
+  /** Adds the time of a call that called() counts, in this or another thread. If `exact` is false, the time is a sample. */
   timed(command: number, micros: number, exact: boolean): void {
     const at = command * FIELDS + (exact ? EXACT_CALLS : SAMPLED_CALLS);
     this.own[at]++;
@@ -82,7 +84,7 @@ export class CommandStats {
     return sum;
   }
 
-  /** Since the last reset. */
+  /** Returns the totals of a command since the last reset. */
   stats(command: number): CommandTotals {
     const at = command * FIELDS;
     const calls = this.sum(at + CALLS);
@@ -96,7 +98,7 @@ export class CommandStats {
     const sampledMicros = this.sum(at + SAMPLED_MICROS);
     if (exactCalls + sampledCalls === 0) return 0;
     const mean = sampledCalls > 0 ? sampledMicros / sampledCalls : exactMicros / exactCalls;
-    // a call may be timed in one thread before it is counted in another
+    // A call may be timed in one thread before it is counted in another.
     return exactMicros + mean * Math.max(0, calls - exactCalls);
   }
 

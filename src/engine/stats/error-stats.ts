@@ -4,7 +4,7 @@
  *   codes    Int32: [ lock | codes in use ], then 64 bytes for each code: [ length | bytes ]
  *   counts   Float64: [ thread 0: a count for each code ] [ thread 1 … ] … [ baseline ]
  *
- * Scripts can invent any number of codes, so the last place counts all codes that do not fit.
+ * Scripts can invent any number of codes, so the last entry counts all codes that do not fit.
  * Invariant 1: a code is written under the lock, and never changes once `codes in use` includes it.
  * Invariant 2: each thread writes its own counts only. A reset stores a baseline, which readers subtract.
  */
@@ -24,6 +24,7 @@ export interface ErrorStatsMemory {
   threads: number;
 }
 
+/** Allocates the shared error codes, and counters for this many writing threads. */
 export function createErrorStats(threads: number): ErrorStatsMemory {
   return {
     codes: new SharedArrayBuffer(HEAD_BYTES + CODES * CODE_BYTES),
@@ -32,6 +33,7 @@ export function createErrorStats(threads: number): ErrorStatsMemory {
   };
 }
 
+/** Counts the error replies of one thread by code, and reads the sums of all threads. */
 export class ErrorStats {
   private readonly words: Int32Array;
   private readonly bytes: Buffer;
@@ -71,7 +73,7 @@ export class ErrorStats {
   }
 
   private findPlace(code: string): number {
-    // new codes are rare, and the lock is held for a few stores
+    // New codes are rare, and the lock is held for only a few stores.
     while (Atomics.compareExchange(this.words, LOCK, 0, 1) !== 0) spinPause();
     const used = Atomics.load(this.words, USED);
     let place = 0;
@@ -91,7 +93,7 @@ export class ErrorStats {
     return sum;
   }
 
-  /** Counts since the last reset, in the order in which the codes first appeared. */
+  /** Returns the counts since the last reset, in the order in which the codes first appeared. */
   stats(): { code: string; count: number }[] {
     const used = Atomics.load(this.words, USED);
     const result: { code: string; count: number }[] = [];
@@ -102,7 +104,7 @@ export class ErrorStats {
     return result;
   }
 
-  /** Since the last reset. */
+  /** Returns the number of error replies since the last reset. */
   total(): number {
     let total = 0;
     for (let place = 0; place < CODES; place++) total += this.sum(place);

@@ -5,7 +5,7 @@
  *   sums     Float64, two for each entry: microseconds, bytes
  *   names    NAME_BYTES for each entry
  *
- * When the table is full the cheapest keys make room. So the sums are approximate, except those of keys that have been dear all the time.
+ * When the table is full the cheapest keys are dropped. So the sums are approximate, except those of keys that have been costly all the time.
  */
 import { copyInto } from '../../../native-free-shm/bytes.ts';
 import { bufferOf, sharedBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
@@ -31,7 +31,7 @@ export interface HotKeyTableMemory {
 }
 
 export interface HotKey {
-  /** latin1 */
+  /** The key, in latin1. */
   name: string;
   sum: number;
 }
@@ -44,6 +44,7 @@ export function createHotKeyTable(): HotKeyTableMemory {
   };
 }
 
+/** A thread's view of the shared table of hot keys. Its public methods take the lock themselves. */
 export class HotKeyTable {
   private readonly words: Int32Array;
   private readonly sums: Float64Array;
@@ -72,7 +73,7 @@ export class HotKeyTable {
     unlockWord(this.words, LOCK);
   }
 
-  /** The `count` dearest keys, dearest first. `metric`: a METRIC. */
+  /** Returns the `count` costliest keys, costliest first. `metric` is a value of METRIC. */
   top(count: number, metric: number): HotKey[] {
     lockWord(this.words, LOCK);
     const found = this.ranked(metric).slice(0, count);
@@ -121,12 +122,12 @@ export class HotKeyTable {
     words[INDEX + slot] = entry + 1;
   }
 
-  /** Keeps the dearest quarter by each metric. */
+  /** Keeps the costliest quarter by each metric, and drops the other keys. */
   private dropCheapest(): void {
     const { words, sums, names } = this;
     const kept = Object.values(METRIC).flatMap((metric) => this.ranked(metric).slice(0, HOT_KEY_ENTRIES / 4));
     words.fill(0, INDEX);
-    // ascending, so an entry never moves onto one that is still needed
+    // The order is ascending, so an entry never moves onto one that is still needed.
     const order = [...new Set(kept)].sort((a, b) => a - b);
     order.forEach((from, to) => {
       words[HASHES + to] = words[HASHES + from];

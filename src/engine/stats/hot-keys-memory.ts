@@ -13,9 +13,9 @@ export const CONTROL = {
   count: 3,
   ratio: 4,
   beganMs: 5,
-  /** Infinity: at HOTKEYS STOP. */
+  /** The time at which tracking ends. It is Infinity while tracking lasts until HOTKEYS STOP. */
   endsMs: 6,
-  /** CPU time of the process, microseconds: at the begin, then during the tracking. */
+  /** The CPU time of the process in microseconds: first its value at the start of the tracking, then the time used during it. */
   user: 7,
   system: 8,
 } as const;
@@ -30,6 +30,7 @@ export interface HotKeysMemory {
   table: HotKeyTableMemory;
 }
 
+/** Allocates the shared state of HOTKEYS, with tracking off. */
 export function createHotKeys(workers: number): HotKeysMemory {
   return {
     control: new SharedArrayBuffer(CONTROL_NUMBERS * 8),

@@ -1,6 +1,7 @@
 /** The lines of a section of INFO. */
 import { humanBytes } from './human-bytes.ts';
 
+/** Collects `name:value` lines in `text`. */
 export class InfoFields {
   text = '';
 
@@ -8,7 +9,7 @@ export class InfoFields {
     this.text += `${name}:${value}\r\n`;
   }
 
-  /** Fields for things that never happen in this version. */
+  /** Adds fields with the value 0, for things that never happen in this version. */
   zeros(...names: string[]): void {
     for (const name of names) this.add(name, 0);
   }

@@ -12,21 +12,21 @@ import type { ServerCounters } from './server-counters.ts';
 import type { ServerSamples } from './server-samples.ts';
 import type { ShardLoads } from './shard-loads.ts';
 
-/** Figures of a shard. */
+/** The statistics of a shard. */
 export interface InfoSpace {
   readonly arena: { liveBytes(): number; usedPageBytes(): number; committedBytes(): number };
-  /** Databases that exist, hidden ones included. */
+  /** The number of databases that exist, hidden ones included. */
   readonly rootCount: number;
   count(db: number): number;
-  /** Keys with a deadline, and bytes of their heap. */
+  /** The number of keys with an expiry time, and the bytes of their heap. */
   readonly expiries: { count(db: number): number; bytes(db: number): number };
-  /** Hashes that have fields with a deadline. */
+  /** The number of hashes that have fields with an expiry time. */
   readonly fieldExpiries: { count(db: number): number };
   /** Large values are freed in steps. */
   readonly values: { readonly objectsPending: number; readonly objectsFreed: number };
   /** Bytes of the keys of each memory rule. */
   readonly accounts: { bytesOf(rule: number): number };
-  /** Hash table of a database. 0: the database has none. */
+  /** Returns the hash table of a database, or 0 if it has none. */
   root(db: number): number;
   readonly table: { bytes(root: number): number };
   /** The index by hash slot, in cluster mode. */
@@ -62,7 +62,7 @@ export interface InfoSource {
   peerLinks?: { readonly linkCount: number; readonly unsentBytes: number };
   readonly spaces: readonly InfoSpace[];
   readonly journals: readonly InfoJournal[];
-  /** See save-state.ts. */
+  /** The numbers of SAVE; see save-state.ts. */
   readonly saves: Float64Array;
 
   /** Snapshots of connections. */
@@ -73,30 +73,30 @@ export interface InfoSource {
   readonly blocked: InfoBlocked;
   readonly watches: { keyCount(): number };
   readonly shards: number;
-  /** See src/storage/shard/shard-owners.ts. */
+  /** The workers that own the shards; see src/storage/shard/shard-owners.ts. */
   readonly owners: { ofShard: Int32Array; inService: number; moves: number; running(): number[] };
   readonly databases: number;
-  /** Monotonic ms. */
+  /** The start of the server, in monotonic ms. */
   readonly startedMs: number;
   readonly runId: string;
   readonly executablePath: string;
   readonly configFile: string;
   readonly pid: number;
   readonly loading: boolean;
-  /** A replica serves its old data while it loads a snapshot. */
+  /** True while a replica serves its old data and loads a snapshot. */
   readonly asyncLoading: boolean;
-  /** `beganMs`: monotonic time. */
+  /** Returns how far loading has come. `beganMs` is a monotonic time. */
   loadProgress(): { beganMs: number; totalBytes: number; loadedBytes: number };
-  /** Estimated average time to live of keys with an expiry time, in ms. */
+  /** Returns the estimated average time to live of keys with an expiry time, in ms. */
   averageTtl(db: number): number;
-  /** The bytes that maxmemory counts. */
+  /** Returns the bytes that maxmemory counts. */
   usedBytes(): number;
   diskBroken(): boolean;
-  /** How often commands have waited for a shard. */
+  /** Returns how often commands have waited for a shard. */
   latchWaits(shard: number): number;
-  /** Number of fsyncs that took longer than 2 s. */
+  /** Returns the number of fsyncs that took longer than 2 s. */
   delayedSyncs(): number;
-  /** CLIENT PAUSE. `endMs`: monotonic time, 0: no pause. `all`: pauses all commands, not only writes. */
+  /** Returns the state of CLIENT PAUSE. `endMs` is a monotonic time, or 0 without a pause. `all` is true if it pauses reads, too. */
   pauseState(): { endMs: number; all: boolean };
   clockMicros(): number;
   nowMs(): number;
@@ -109,11 +109,11 @@ export interface InfoSource {
 export interface InfoReplication {
   readonly id: string;
   readonly secondId: string;
-  /** Changes are recorded. */
+  /** True if changes are recorded. */
   readonly isOpen: boolean;
-  /** This server is a replica. */
+  /** True if this server is a replica. */
   readonly follows: boolean;
-  /** A FAILOVER (src/storage/backlog/replication-memory.ts). */
+  /** The state of a FAILOVER (src/storage/backlog/replication-memory.ts). */
   readonly failover: number;
   readonly link: Pick<LinkState, 'state' | 'stats'>;
   readonly applyError: { readonly text: string };
@@ -128,7 +128,7 @@ export interface InfoScripts {
   stats(): { scripts: number; scriptBytes: number; libraries: number; libraryBytes: number; functions: number };
 }
 
-/** Figures of pub/sub and client-side caching. */
+/** The statistics of pub/sub and client-side caching. */
 export interface InfoPushes {
   channelCount(): number;
   patternCount(): number;
@@ -142,7 +142,7 @@ export interface InfoPushes {
 /** Numbers of keys for which clients are blocked. */
 export interface InfoBlocked {
   keyCount(): number;
-  /** Keys whose deletion also unblocks (XREADGROUP). */
+  /** Returns the number of keys whose deletion also unblocks a client (XREADGROUP). */
   endCount(): number;
 }
 

@@ -17,7 +17,7 @@ import type { CounterName } from './server-counters.ts';
 
 const SECONDS_PER_DAY = 86_400;
 
-/** By shard: does the client's node count its keys (cluster-ports)? Null: the client has connected to no node's port. */
+/** Says for each shard whether the client's node counts its keys (cluster-ports). It is null if the client has connected to no node's port. */
 type Counted = readonly boolean[] | null;
 export type InfoWriter = (
   source: InfoSource,
@@ -43,12 +43,12 @@ function sum<T>(items: readonly T[], of: (item: T) => number): number {
   return total;
 }
 
-/** Memory of the blocks of all shards. */
+/** Returns the memory of the allocated blocks of all shards. */
 export function arenaBytes(source: Pick<InfoSource, 'spaces'>): number {
   return sum(source.spaces, (space) => space.arena.liveBytes());
 }
 
-/** Size of a database's hash table in one shard. */
+/** Returns the size of a database's hash table in one shard. */
 export function tableBytes(space: Pick<InfoSpace, 'root' | 'table'>, db: number): number {
   return space.root(db) === 0 ? 0 : space.table.bytes(space.root(db));
 }
@@ -134,11 +134,11 @@ function memory(source: InfoSource, fields: InfoFields): void {
   fields.bytes('used_memory_rss', rss);
   fields.bytes('used_memory_peak', peak);
   fields.add('used_memory_peak_perc', `${ratio(used * 100, peak)}%`);
-  // scripts and connections are overhead, too
+  // Scripts and connections are overhead, too.
   const overhead = overheadBytes(source) + Math.max(0, used - allocated);
   const dataset = Math.max(0, used - overhead);
   fields.add('used_memory_overhead', overhead);
-  // nothing that counts exists at the start
+  // Nothing that counts exists at the start.
   fields.zeros('used_memory_startup');
   fields.add('used_memory_dataset', dataset);
   fields.add('used_memory_dataset_perc', `${ratio(dataset * 100, used)}%`);
@@ -147,7 +147,7 @@ function memory(source: InfoSource, fields: InfoFields): void {
   fields.add('allocator_resident', resident);
   const { scripts, scriptBytes, libraries, libraryBytes, functions } = source.scripting.stats();
   const heapBytes = source.counters.sum('scriptHeapBytes');
-  // scripts and functions share an engine
+  // Scripts and functions share an engine.
   fields.add('used_memory_vm_eval', heapBytes);
   fields.bytes('used_memory_lua', heapBytes);
   fields.add('used_memory_scripts_eval', scriptBytes);
@@ -180,7 +180,7 @@ function memory(source: InfoSource, fields: InfoFields): void {
   fields.add('mem_replication_backlog', backlog);
   fields.add('mem_total_replication_buffers', backlog + replicas);
   fields.add('mem_cluster_links', source.peerLinks?.unsentBytes ?? 0);
-  // used_memory is what maxmemory counts, so none of it is left out for eviction
+  // The field used_memory is what maxmemory counts, so none of it is left out for eviction.
   fields.zeros('mem_not_counted_for_evict', 'allocator_muzzy');
   fields.add('mem_allocator', 'skein-arena');
   fields.zeros('active_defrag_running');
@@ -194,7 +194,7 @@ function memory(source: InfoSource, fields: InfoFields): void {
   );
 }
 
-/** The pattern comes last, because it can contain any character. */
+/** Adds a field for each memory rule. The pattern comes last, because it can contain any character. */
 function memoryRules({ settings, spaces }: InfoSource, fields: InfoFields): void {
   const words = settings.text('memory-rule').split(' ');
   for (let rule = 0; rule * 3 + 2 < words.length; rule++) {
@@ -211,7 +211,7 @@ function loading(source: InfoSource, fields: InfoFields): void {
   fields.add('loading_total_bytes', totalBytes);
   fields.add('loading_loaded_bytes', loadedBytes);
   fields.add('loading_loaded_perc', `${ratio(loadedBytes * 100, totalBytes)}%`);
-  // no estimate in the first second
+  // There is no estimate in the first second.
   const left = Math.floor((elapsedSeconds * (totalBytes - loadedBytes)) / (loadedBytes + 1));
   fields.add('loading_eta_seconds', elapsedSeconds === 0 ? 1 : left);
 }
@@ -363,7 +363,7 @@ function commandstats(source: InfoSource, fields: InfoFields, commands: readonly
     const failed = sum(counts, (one) => one.failed);
     if (calls + rejected + failed === 0) continue;
     const micros = sum(counts, (one) => one.micros);
-    // monitoring tools parse these by position
+    // Monitoring tools parse these by position.
     const time = `usec=${Math.round(micros)},usec_per_call=${ratio(micros, calls)}`;
     fields.add(`cmdstat_${name}`, `calls=${calls},${time},rejected_calls=${rejected},failed_calls=${failed}`);
   }
@@ -433,7 +433,7 @@ export const CORE_SECTIONS: readonly InfoSection[] = [
   { name: 'shards', title: 'Shards', write: shards, isDefault: false },
 ];
 
-/** `names`: sections in lower case, or 'default', 'all', 'everything'. Empty: the default sections. */
+/** Returns the reply of INFO. `names` has sections in lower case, or 'default', 'all' or 'everything'. If it is empty, the default ones are shown. */
 export function infoText(
   source: InfoSource,
   names: readonly string[],

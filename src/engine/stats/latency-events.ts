@@ -5,7 +5,7 @@
  *   Float64:  for each event: number of samples | highest latency ms | ring of 160 samples: unix seconds, latency ms
  *
  * All threads read and write under the lock. That is cheap enough, because recorded events take milliseconds.
- * Invariant 1: sample n is at place n % 160. Events of the same second share a sample, which has the highest latency.
+ * Invariant 1: sample n is at index n % 160. Events of the same second share a sample, which has the highest latency.
  */
 import { underWordLock } from '../../../native-free-shm/word-lock.ts';
 
@@ -30,16 +30,18 @@ export interface LatencySample {
 
 export interface LatencySeries {
   event: LatencyEvent;
-  /** Oldest first. */
+  /** The samples, oldest first. */
   samples: LatencySample[];
-  /** Since the last reset. */
+  /** The highest latency since the last reset. */
   highestMs: number;
 }
 
+/** Allocates the shared memory for the samples of all LATENCY_EVENTS. */
 export function createLatencyEvents(): SharedArrayBuffer {
   return new SharedArrayBuffer(HEAD_BYTES + LATENCY_EVENTS.length * EVENT_DOUBLES * 8);
 }
 
+/** A thread's view of the shared latency samples. The caller compares a latency with the threshold before it adds it. */
 export class LatencyEvents {
   private readonly words: Int32Array;
   private readonly f64: Float64Array;
@@ -49,7 +51,7 @@ export class LatencyEvents {
     this.f64 = new Float64Array(memory, HEAD_BYTES);
   }
 
-  /** Fractions of a millisecond are cut off. */
+  /** Records that an event took `ms`. Fractions of a millisecond are cut off. */
   add(event: LatencyEvent, ms: number, unixMs: number): void {
     const latencyMs = Math.floor(ms);
     const unixSeconds = Math.floor(unixMs / 1000);
@@ -70,12 +72,12 @@ export class LatencyEvents {
     });
   }
 
-  /** The events that have samples. */
+  /** Returns the events that have samples. */
   all(): LatencySeries[] {
     return LATENCY_EVENTS.map((event) => this.series(event)).filter(({ samples }) => samples.length > 0);
   }
 
-  /** Null: no such event, or no samples. */
+  /** Returns the samples of an event, or null if there is no such event or it has no samples. */
   byName(name: string): LatencySeries | null {
     const event = LATENCY_EVENTS.find((one) => one === name.toLowerCase());
     if (event === undefined) return null;

@@ -22,7 +22,7 @@ export interface LatencyHistogramsMemory {
   threads: number;
 }
 
-/** Commands that are never called use no memory: the system commits pages when they are written. */
+/** Allocates the histograms. Commands that are never called use no memory, because the system commits pages when they are written. */
 export function createLatencyHistograms(commands: number, threads: number): LatencyHistogramsMemory {
   return { words: sparseBytes((threads + 1) * commands * BUCKETS * 8), commands, threads };
 }
@@ -34,20 +34,21 @@ function bucketOf(nanos: number): number {
   return shift * STEPS + (nanos >> shift);
 }
 
-/** Upper limit of a bucket, in nanoseconds. */
+/** Returns the upper limit of a bucket, in nanoseconds. */
 function longestOf(bucket: number): number {
   if (bucket < STEPS) return bucket;
   const exponent = Math.floor(bucket / STEPS) + STEP_BITS - 1;
   return (STEPS + (bucket % STEPS) + 1) * 2 ** (exponent - STEP_BITS) - 1;
 }
 
+/** Records the latencies of one thread by command id, and reads the histograms of all threads together. */
 export class LatencyHistograms {
   private readonly all: Float64Array;
   private readonly own: Float64Array;
   private readonly commands: number;
   private readonly threads: number;
 
-  /** `thread`: whose part this object writes to. */
+  /** `thread` selects the part that this object writes to. */
   constructor(memory: LatencyHistogramsMemory, thread: number) {
     if (!(thread >= 0 && thread < memory.threads)) throw new Error(`thread ${thread} has no latency histograms`);
     const part = memory.commands * BUCKETS;
@@ -57,13 +58,13 @@ export class LatencyHistograms {
     this.threads = memory.threads;
   }
 
-  /** A call took `micros`. It represents `calls` calls. */
+  /** Records a call that took `micros` and represents `calls` calls. */
   add(command: number, micros: number, calls: number): void {
     const nanos = Math.min(Math.max(0, Math.floor(micros * 1000)), MAX_NANOS);
     this.own[command * BUCKETS + bucketOf(nanos)] += calls;
   }
 
-  /** The histogram of these commands together, and the sum of its buckets. */
+  /** Returns the histogram of these commands together, and the sum of its buckets. */
   private counts(commands: readonly number[]): { counts: Float64Array; total: number } {
     const stride = this.commands * BUCKETS;
     const counts = new Float64Array(BUCKETS);
@@ -80,7 +81,7 @@ export class LatencyHistograms {
     return { counts, total };
   }
 
-  /** Percentiles of these commands together, in microseconds. Null: no call was timed. */
+  /** Returns percentiles of these commands together, in microseconds, or null if no call was timed. */
   percentiles(commands: readonly number[], percents: readonly number[]): number[] | null {
     const { counts, total } = this.counts(commands);
     if (total === 0) return null;
@@ -93,7 +94,7 @@ export class LatencyHistograms {
     });
   }
 
-  /** How many calls of these commands took how long: the upper limit of each bucket in microseconds, and its calls. */
+  /** Returns how many calls of these commands took how long: the upper limit of each bucket in microseconds, and its calls. */
   distribution(commands: readonly number[]): [micros: number, calls: number][] {
     const result: [number, number][] = [];
     this.counts(commands).counts.forEach((calls, bucket) => {
@@ -103,8 +104,8 @@ export class LatencyHistograms {
   }
 
   /**
-   * The cumulative distribution of these commands: how many calls took at most 1, 2, 4 … microseconds. Steps without calls are left out.
-   * Not all calls are timed, so the result is scaled to `calls` calls. Empty: no call was timed.
+   * Returns the cumulative distribution of these commands: how many calls took at most 1, 2, 4 … microseconds. Steps without calls are left out. Not
+   * all calls are timed, so the result is scaled to `calls` calls. It is empty if no call was timed.
    */
   cumulative(commands: readonly number[], calls: number): [micros: number, calls: number][] {
     const { counts, total } = this.counts(commands);
@@ -130,7 +131,7 @@ export class LatencyHistograms {
     for (let word = 0; word < stride; word++) {
       let sum = 0;
       for (let thread = 0; thread < this.threads; thread++) sum += this.all[thread * stride + word];
-      // without a change there is no write, and the page stays uncommitted
+      // Without a change there is no write, and the page stays uncommitted.
       if (sum !== this.all[this.threads * stride + word]) this.all[this.threads * stride + word] = sum;
     }
   }

@@ -5,7 +5,7 @@ const MARKS: Record<LogLevel, string> = { debug: '.', verbose: '-', notice: '*',
 const ORDER: readonly LogLevel[] = ['debug', 'verbose', 'notice', 'warning'];
 const MONTHS = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec'];
 
-/** Local time: '07 Mar 2026 08:15:02.042'. */
+/** Formats a time as local time, such as '07 Mar 2026 08:15:02.042'. */
 export function logTime(unixMs: number): string {
   const d = new Date(unixMs);
   const two = (n: number): string => String(n).padStart(2, '0');
@@ -13,6 +13,7 @@ export function logTime(unixMs: number): string {
   return `${day} ${two(d.getHours())}:${two(d.getMinutes())}:${two(d.getSeconds())}.${String(d.getMilliseconds()).padStart(3, '0')}`;
 }
 
+/** Formats log lines and passes on those at or above its level, which is 'notice' until `setLevel` changes it. */
 export class Log {
   private readonly pid: number;
   private readonly nowMs: () => number;

@@ -1,6 +1,6 @@
 let lastBytes = 0;
 
-/** Resident memory of the process. If the system does not return it (no free file descriptor), INFO shows the last known value. */
+/** Returns the resident memory of the process. If the system does not tell it (no free file descriptor), returns the last known value. */
 export function residentBytes(): number {
   try {
     lastBytes = process.memoryUsage.rss();

@@ -3,13 +3,13 @@
  * check before a write).
  */
 export const SAVE = {
-  /** Unix ms of the last successful snapshot; at first, of the start. */
+  /** The unix ms of the last successful snapshot, or of the server's start before the first one. */
   lastSaveMs: 0,
-  /** 1: the last snapshot failed. */
+  /** 1 if the last snapshot failed. */
   failed: 1,
-  /** Monotonic ms when the current snapshot began; 0: there is none. */
+  /** The monotonic ms when the current snapshot began, or 0 if there is none. */
   begunMs: 2,
-  /** Duration of the last snapshot; -1: there was none. */
+  /** The duration of the last snapshot, or -1 if there was none. */
   lastSeconds: 3,
   /** The counter `changes` at the last successful snapshot. */
   changesThen: 4,
@@ -17,23 +17,23 @@ export const SAVE = {
   saves: 5,
   /** Highest copy-on-write memory during the last snapshot. */
   lastKeptBytes: 6,
-  /** The same for journal rewrites. */
+  /** These four mean for journal rewrites what `failed`, `begunMs`, `lastSeconds` and `saves` mean for snapshots. */
   rewriteFailed: 7,
   rewriteBegunMs: 8,
   rewriteLastSeconds: 9,
   rewrites: 10,
-  /** 1: a rewrite follows the current snapshot. */
+  /** 1 if a rewrite follows the current snapshot. */
   rewriteScheduled: 11,
   /** Size of the snapshots with which the journal begins. */
   baseBytes: 12,
-  /** 1: the current snapshot or rewrite must stop. Any thread sets it; it is cleared when that has ended. */
+  /** 1 if the current snapshot or rewrite must stop. Any thread sets it; it is cleared when that has ended. */
   stop: 13,
   /** Keys of the current snapshot: all, and those that are written. */
   keysTotal: 14,
   keysDone: 15,
   /** Current copy-on-write memory. */
   keptBytes: 16,
-  /** Setting rdb-key-save-delay. */
+  /** The setting rdb-key-save-delay. */
   keyDelayMicros: 17,
   /** Keys of the last RDB file that was loaded: added, and skipped because they had expired. */
   loadedKeys: 18,
@@ -41,6 +41,7 @@ export const SAVE = {
 } as const;
 const SAVE_WORDS = 24;
 
+/** Allocates the Float64 numbers of SAVE. `nowMs` (unix ms) counts as the time of the last save. */
 export function createSaveState(nowMs: number): SharedArrayBuffer {
   const memory = new SharedArrayBuffer(SAVE_WORDS * 8);
   const words = new Float64Array(memory);

@@ -1,7 +1,10 @@
 /** Counters for INFO. Each thread has a Float64Array and needs no lock: `counters[COUNTER.changes]++`. INFO shows the sums. */
 import type { Counters } from '../../../native-free-shm/counters.ts';
 
-/** Counters that CONFIG RESETSTAT keeps: save points use the changes, memory and threads in use are no statistics, and monitoring tools follow the busy time of threads. */
+/**
+ * The counters that CONFIG RESETSTAT keeps. Save points use the changes, memory and threads in use are not statistics, and monitoring tools follow
+ * the busy time of threads.
+ */
 export const KEPT_COUNTERS: readonly string[] = [
   'fixedConnections',
   'servingWorkers',

@@ -1,7 +1,7 @@
 /**
  * Rates and the memory peak for INFO. The acceptor takes a sample ten times a second; all threads read.
  *
- *   Float64:  [ time of the last sample, next place in the rings, memory peak, counters at the last sample, memory above maxmemory: ms in
+ *   Float64:  [ time of the last sample, next index in the rings, memory peak, counters at the last sample, memory above maxmemory: ms in
  *               all, monotonic ms since when ]
  *             [ a ring of 16 rates per second for each of RATES ]
  */
@@ -28,10 +28,12 @@ export interface ServerSamplesMemory {
   words: SharedArrayBuffer;
 }
 
+/** Allocates the shared memory for the rates and the memory peak. */
 export function createServerSamples(): ServerSamplesMemory {
   return { words: new SharedArrayBuffer(WORDS * 8) };
 }
 
+/** A thread's view of the shared samples. Only one thread may call `sample`. All times are monotonic ms. */
 export class ServerSamples {
   private readonly f64: Float64Array;
 
@@ -39,7 +41,7 @@ export class ServerSamples {
     this.f64 = new Float64Array(memory.words);
   }
 
-  /** Takes a sample. `usedBytes`: memory that the data uses now. `maxBytes`: maxmemory, 0 = no limit. */
+  /** Takes a sample. `usedBytes` is the memory that the data uses now. `maxBytes` is maxmemory, or 0 for no limit. */
   sample(nowMs: number, counters: ServerCounters, usedBytes: number, maxBytes: number): void {
     const f64 = this.f64;
     const isExceeded = maxBytes !== 0 && usedBytes > maxBytes;
@@ -55,7 +57,7 @@ export class ServerSamples {
     for (let i = 0; i < RATES.length; i++) {
       const raw = counters.sum(RATES[i]);
       const grown = raw - f64[AT_RAW + i];
-      // no rate if the clock did not advance, and none below 0 after a reset of the counters
+      // There is no rate if the clock did not advance, and none below 0 after a reset of the counters.
       if (!isFirst && elapsedMs > 0) f64[AT_RINGS + i * RING + place] = Math.max(0, (grown * 1000) / elapsedMs);
       f64[AT_RAW + i] = raw;
     }
@@ -63,7 +65,7 @@ export class ServerSamples {
     f64[AT_MS] = nowMs;
   }
 
-  /** Milliseconds since memory exceeds maxmemory; 0: it does not. */
+  /** Returns for how many milliseconds memory has exceeded maxmemory, or 0 if it does not. */
   exceededMs(nowMs: number): number {
     const since = this.f64[AT_EXCEEDED_SINCE];
     return since === 0 ? 0 : nowMs - since;
@@ -79,7 +81,7 @@ export class ServerSamples {
     return sum / RING;
   }
 
-  /** Average of the last 1.6 s, as are the other rates. */
+  /** Returns the commands per second. Like the other rates, it is the average of the last 1.6 s. */
   opsPerSecond(): number {
     return Math.round(this.rate(0));
   }
@@ -100,12 +102,12 @@ export class ServerSamples {
     return this.rate(4);
   }
 
-  /** The highest memory use so far. */
+  /** Returns the highest memory use so far. */
   peakBytes(usedBytesNow: number): number {
     return Math.max(this.f64[AT_PEAK_BYTES], usedBytesNow);
   }
 
-  /** For CONFIG RESETSTAT. */
+  /** Clears the rates, for CONFIG RESETSTAT. */
   resetRates(): void {
     this.f64.fill(0, AT_RINGS, WORDS);
   }

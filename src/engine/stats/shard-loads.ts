@@ -17,28 +17,30 @@ function partDoubles(shards: number): number {
   return Math.ceil(shards / LINE_DOUBLES) * LINE_DOUBLES;
 }
 
+/** Allocates the shared busy times for this many shards and writing threads. */
 export function createShardLoads(shards: number, threads: number): ShardLoadsMemory {
   return { words: new SharedArrayBuffer(partDoubles(shards) * threads * 8), shards };
 }
 
+/** Adds up how long one thread holds each shard, and reads the sums of all threads. */
 export class ShardLoads {
   private readonly all: Float64Array;
   private readonly own: Float64Array;
   private readonly stride: number;
 
-  /** `thread`: whose part this object writes to. */
+  /** `thread` selects the part that this object writes to. */
   constructor(memory: ShardLoadsMemory, thread: number) {
     this.stride = partDoubles(memory.shards);
     this.all = new Float64Array(memory.words);
     this.own = this.all.subarray(thread * this.stride, thread * this.stride + memory.shards);
   }
 
-  /** A command held the first `count` of `shards` for `micros`. */
+  /** Records that a command held the first `count` of `shards` for `micros`. */
   add(shards: Int32Array, count: number, micros: number): void {
     for (let i = 0; i < count; i++) this.own[shards[i]] += micros;
   }
 
-  /** Since the start. */
+  /** Returns the estimated busy time of a shard since the start. */
   busyMicros(shard: number): number {
     let sum = 0;
     for (let at = shard; at < this.all.length; at += this.stride) sum += this.all[at];

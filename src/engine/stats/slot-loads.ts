@@ -8,11 +8,12 @@ import { lockWord, underWordLock, unlockWord } from '../../../native-free-shm/wo
 
 export const SLOT_METRICS: readonly string[] = ['cpu-usec', 'network-bytes-in', 'network-bytes-out'];
 
-/** The system commits its pages when samples come. */
+/** Allocates the shared table. The system commits its pages when samples come. */
 export function createSlotLoads(slots: number): SharedArrayBuffer {
   return sparseBytes((1 + slots * SLOT_METRICS.length) * 8);
 }
 
+/** A thread's view of the shared sums of each hash slot. Writes take the lock, reads do not. */
 export class SlotLoads {
   private readonly lock: Int32Array;
   private readonly sums: Float64Array;
@@ -32,13 +33,13 @@ export class SlotLoads {
     unlockWord(this.lock, 0);
   }
 
-  /** `metric`: an index of SLOT_METRICS. */
+  /** Returns a slot's rounded sum. `metric` is an index of SLOT_METRICS. */
   sum(slot: number, metric: number): number {
     return Math.round(this.sums[slot * SLOT_METRICS.length + metric]);
   }
 
   reset(): void {
-    // an unused table stays uncommitted
+    // An unused table stays uncommitted.
     if (this.sums.some((sum) => sum !== 0)) underWordLock(this.lock, 0, () => this.sums.fill(0));
   }
 }

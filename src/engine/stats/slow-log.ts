@@ -1,7 +1,7 @@
 /**
  * SLOWLOG: slow commands of all threads, in shared memory.
  *
- *   control  Int32: [ lock | entries | place of the oldest | free slots ] [ ring of used slots, oldest first ] [ stack of free slots ]
+ *   control  Int32: [ lock | entries | index of the oldest | free slots ] [ ring of used slots, oldest first ] [ stack of free slots ]
  *            then one Float64: the next id
  *   slots    6 KiB each:  Float64 id, unix seconds, micros | Int32 arguments, lengths of address, name, arguments 0 … 31
  *                         | bytes of address, name and arguments
@@ -14,7 +14,7 @@ import { bufferOf, doublesOf, sparseBytes, wordsOf } from '../../../native-free-
 import { underWordLock } from '../../../native-free-shm/word-lock.ts';
 import type { Args } from '../../resp/args.ts';
 
-/** Upper limit for slowlog-max-len. */
+/** The upper limit for slowlog-max-len. */
 export const SLOWLOG_SLOTS = 16_384;
 const SLOT_BYTES = 6144;
 const SHOWN_ARGUMENTS = 32;
@@ -56,6 +56,7 @@ export interface SlowLogClient {
   readonly name: string;
 }
 
+/** Allocates the shared memory of an empty slow log. */
 export function createSlowLog(): SlowLogMemory {
   const control = sparseBytes(CONTROL_WORDS * 4 + 8);
   const words = new Int32Array(control, 0, CONTROL_WORDS);
@@ -64,6 +65,7 @@ export function createSlowLog(): SlowLogMemory {
   return { control, slots: sparseBytes(SLOWLOG_SLOTS * SLOT_BYTES) };
 }
 
+/** A thread's view of the shared slow log. The caller decides which commands are slow. */
 export class SlowLog {
   private readonly words: Int32Array;
   private readonly nextId: Float64Array;
@@ -79,7 +81,7 @@ export class SlowLog {
     this.bytes = bufferOf(memory.slots);
   }
 
-  /** Adds a command, with at most 32 arguments of at most 128 bytes, and without secret ones. `maxEntries`: slowlog-max-len. */
+  /** Adds a command, with at most 32 arguments of at most 128 bytes, and without secret ones. `maxEntries` is slowlog-max-len. */
   add(
     args: Args,
     isSecret: (arg: number) => boolean,
@@ -130,7 +132,7 @@ export class SlowLog {
     }
   }
 
-  /** Drops the oldest entries until `max` are left. The caller has the lock. */
+  /** Drops the oldest entries until `max` are left. The caller holds the lock. */
   private trim(max: number): void {
     const { words } = this;
     while (words[ENTRIES] > max) {
@@ -144,7 +146,7 @@ export class SlowLog {
     return Atomics.load(this.words, ENTRIES);
   }
 
-  /** Newest first. */
+  /** Returns up to `count` entries, newest first. */
   newest(count: number): SlowLogEntry[] {
     return underWordLock(this.words, LOCK, () => {
       const { words } = this;
@@ -173,7 +175,7 @@ export class SlowLog {
     return { id: this.f64[d], unixSeconds: this.f64[d + 1], micros: this.f64[d + 2], args, addr, name };
   }
 
-  /** Drops all entries. Ids continue. */
+  /** Drops all entries. The ids do not start again. */
   reset(): void {
     underWordLock(this.words, LOCK, () => this.trim(0));
   }

@@ -1,5 +1,5 @@
 /**
- * Published messages between the workers and the thread of the cluster bus.
+ * Carries published messages between the workers and the thread of the cluster bus.
  *
  *   PUBLISH on a worker ──► a log with one reader ──► BusMessages.listen ──► other nodes
  *   other nodes ──► BusMessages.deliver ──► the event log of the workers
@@ -20,23 +20,24 @@ import { EVENT_LOG_BYTES, type PubsubMemory } from '../../engine/pubsub/pubsub-m
 import { SubscriptionRegistry } from '../../engine/pubsub/subscription-registry.ts';
 import type { Publication } from './bus/packet.ts';
 
-/** Messages for other nodes. */
+/** The shared memory of the log of messages for other nodes. */
 export interface BusLogMemory {
   log: EventLogMemory;
   doorbell: SharedArrayBuffer;
 }
 
+/** Creates the shared memory of a log whose only reader is the cluster thread. */
 export function createBusLog(): BusLogMemory {
   return { log: createEventLog(1, EVENT_LOG_BYTES), doorbell: new SharedArrayBuffer(4) };
 }
 
-/** The log of messages for other nodes. Its `wakeListeners` wakes the thread of the bus. */
+/** Opens the log of messages for other nodes. Its `wakeListeners` wakes the thread of the bus. */
 export function busLog({ log, doorbell }: BusLogMemory): EventLog {
   const bell = new Doorbell(new Int32Array(doorbell), 0);
   return new EventLog(log, 0, () => bell.ring());
 }
 
-/** For the thread of the bus. */
+/** The cluster thread's end of pub/sub: reads the messages for other nodes, and delivers the messages from them. */
 export class BusMessages {
   private readonly outgoing: EventLog;
   private readonly doorbell: Doorbell;
@@ -51,12 +52,12 @@ export class BusMessages {
   ) {
     this.outgoing = busLog(outgoing);
     this.doorbell = new Doorbell(new Int32Array(outgoing.doorbell), 0);
-    // this thread only publishes there, which needs no worker number of its own
+    // This thread only publishes there, which needs no worker number of its own.
     this.local = new EventLog(memory.log, 0, wakeWorker);
     this.registry = new SubscriptionRegistry(memory.registry, 0, maxWorkers, hashKey);
   }
 
-  /** Calls `send` for each message of this node's clients. `onLoss`: this thread fell a whole log behind, and has skipped messages. */
+  /** Calls `send` for each message of this node's clients. Calls `onLoss` if this thread fell a whole log behind and has skipped messages. */
   listen(send: (publication: Publication) => void, onLoss: () => void): void {
     const show = ({ kind, buf, aStart, aEnd, bEnd }: LogRecord): void => {
       const own = Buffer.from(buf.subarray(aStart, bEnd));
@@ -71,7 +72,7 @@ export class BusMessages {
     });
   }
 
-  /** Gives a message of another node to the subscribers of this one. False: it is too long. */
+  /** Gives a message of another node to the subscribers of this one. Returns false if it is too long. */
   deliver({ isSharded, channel, message }: Publication): boolean {
     if (channel.length + message.length > this.local.maxBytes) return false;
     const both = Buffer.concat([channel, message]);

@@ -1,7 +1,7 @@
-/** What a client's command asks of the cluster thread. */
+/** The orders that clients' commands give to the cluster thread. */
 import type { BusCommand } from './bus/bus-types.ts';
 
-/** DEBUG CLUSTERLINK KILL and DEBUG DROP-CLUSTER-PACKET-FILTER. */
+/** The orders of DEBUG CLUSTERLINK KILL and DEBUG DROP-CLUSTER-PACKET-FILTER. */
 export type LinkOrder = { name: 'kill-link'; node: string; direction: string } | { name: 'drop-packets'; type: number };
 
 /** The acceptor adds `hasKeys`, because the answer must hold until the command is done. */

@@ -1,4 +1,6 @@
-/** Figures of the cluster bus that change with each packet. The cluster thread replaces them ten times a second; the topology table has the rest. */
+/**
+ * Statistics of the cluster bus that change with each packet. The cluster thread replaces them ten times a second; the topology table has the rest.
+ */
 import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
 import { SharedJson } from '../../../native-free-shm/shared-json.ts';
 import type { NodeRecord } from './bus/bus-types.ts';
@@ -6,7 +8,7 @@ import type { NodeRecord } from './bus/bus-types.ts';
 export type Contact = Pick<NodeRecord, 'pingSent' | 'pongReceived' | 'isConnected' | 'offset'>;
 
 export interface LinkReport {
-  /** `to`: this node has dialled it. */
+  /** The direction is `to` if this node has dialled the link. */
   direction: 'to' | 'from';
   node: string;
   createdMs: number;
@@ -14,13 +16,13 @@ export interface LinkReport {
 }
 
 export interface BusStats {
-  /** By node id. */
+  /** The contact with each node, by node id. */
   contacts: Record<string, Contact | undefined>;
   links: LinkReport[];
-  /** Numbers of packets, in the order of PACKET_TYPES. */
+  /** The number of packets of each type, in the order of PACKET_TYPES. */
   sent: number[];
   received: number[];
-  /** Links that were closed because of cluster-link-sendbuf-limit. */
+  /** The number of links that were closed because of cluster-link-sendbuf-limit. */
   overflows: number;
 }
 
@@ -28,17 +30,19 @@ export const NO_STATS: BusStats = { contacts: {}, links: [], sent: [], received:
 
 export interface BusStatusMemory {
   stats: SharedArrayBuffer;
-  /** One Int32. */
+  /** One Int32: the number of link kills that are on their way to the cluster thread. */
   linkKills: SharedArrayBuffer;
 }
 
 /** A node and its two links need 400 bytes. */
 const STATS_BYTES = 1 << 24;
 
+/** Creates the shared memory behind a `BusStatus`. */
 export function createBusStatus(): BusStatusMemory {
   return { stats: sparseBytes(STATS_BYTES), linkKills: new SharedArrayBuffer(4) };
 }
 
+/** One thread's access to the shared statistics of the bus. The cluster thread publishes them, and any thread reads them. */
 export class BusStatus {
   private readonly json: SharedJson<BusStats>;
   private readonly linkKills: Int32Array;
@@ -64,7 +68,7 @@ export class BusStatus {
     return this.stats.links.reduce((sum, link) => sum + link.unsentBytes, 0);
   }
 
-  /** A DEBUG CLUSTERLINK KILL is on its way to the cluster thread. Published messages take a shorter way, and must not overtake it. */
+  /** True while a DEBUG CLUSTERLINK KILL is on its way to the cluster thread. Published messages take a shorter way, and must not overtake it. */
   get expectsLinkKill(): boolean {
     return Atomics.load(this.linkKills, 0) > 0;
   }

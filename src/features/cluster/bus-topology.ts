@@ -1,4 +1,4 @@
-/** The view of the cluster bus as a topology. */
+/** Converts the view of the cluster bus to a topology. */
 
 import type { ClusterNode, Topology } from '../../storage/shard/topology.ts';
 import type { BusView, NodeRecord } from './bus/bus-types.ts';
@@ -14,6 +14,7 @@ function clusterNode(record: NodeRecord): ClusterNode {
   };
 }
 
+/** Returns the content of the topology table for a view. It has no `shares` or `workers`, which belong to cluster-ports. */
 export function busTopology({ currentEpoch, nodes, isUp, migrating, importing }: BusView): Topology {
   const bus = { isUp, migrating, importing };
   return { epoch: currentEpoch, nodes: nodes.map(clusterNode), shares: [], workers: [], bus };

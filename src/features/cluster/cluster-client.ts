@@ -1,4 +1,4 @@
-/** What a cluster node keeps for a client that has sent ASKING or READONLY. */
+/** The state that a cluster node keeps for a client that has sent ASKING or READONLY. */
 
 import { ClientState } from '../../engine/api/client-state.ts';
 import type { Session } from '../../engine/api/session.ts';
@@ -13,7 +13,7 @@ declare module '../../engine/api/client-state.ts' {
 export const ASKING = { no: 0, now: 1, next: 2 } as const;
 
 export class ClusterClient extends ClientState {
-  /** An ASKING number. */
+  /** One of the values of ASKING. */
   asking: number = ASKING.no;
   /** The client has sent READONLY. */
   readsReplica = false;

@@ -5,13 +5,13 @@ import type { BusOrder } from './bus-orders.ts';
 import type { ImportWork, MigrationRequest } from './slot-migration/migration-messages.ts';
 
 export type ClusterRequest =
-  /** Each order gets a reply. Those of one EXEC come together. */
+  /** Each order gets a reply. The orders of one EXEC come together. */
   { kind: 'cluster'; orders: BusOrder[] } | { kind: 'slot-migration'; request: MigrationRequest };
 
 export type ClusterToWorker =
-  /** Delete the keys of slots that this node has lost, or all data. Answer: `slots-dropped`. */
+  /** Asks the worker to delete the keys of slots that this node has lost, or all data. It answers with `slots-dropped`. */
   | { kind: 'drop-slots'; slots: SlotRange[] | 'all' }
-  /** Answer: `import-worked`. */
+  /** Asks the worker to do a step of an import. It answers with `import-worked`. */
   | { kind: 'import-work'; request: number; work: ImportWork };
 
 export type ClusterFromWorker =

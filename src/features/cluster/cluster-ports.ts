@@ -1,4 +1,4 @@
-/** `cluster-ports` on the acceptor: fills the topology table from the owners of the shards and the ports that tcp-listeners.ts has opened. */
+/** Runs `cluster-ports` on the acceptor: fills the topology table from the owners of the shards and the ports that tcp-listeners.ts has opened. */
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { randomHex } from '../../env/random.ts';
 import { type NodePorts, portOfNode } from '../../server/net/tcp-listeners.ts';
@@ -32,7 +32,7 @@ export class ClusterPorts implements NodePorts {
     return this.nodes.workerOf(node, this.owners.ofShard, this.owners.inService);
   }
 
-  /** `count` nodes listen behind these main ports; 0: there is no such port. */
+  /** Publishes a topology of `count` nodes whose ports follow these main ports. A port of 0 means that there is no such port. */
   publish(count: number, port: number, tlsPort: number): void {
     const { settings } = this;
     const addresses = Array.from({ length: count }, (_, node) => ({

@@ -1,4 +1,4 @@
-/** Cluster mode on a worker. */
+/** The part of cluster mode that runs on a worker. */
 
 import type { Session } from '../../engine/api/session.ts';
 import type { MessageHandlers } from '../../server/threads/message-handlers.ts';
@@ -46,7 +46,7 @@ export function clusterWorkerPart(worker: WorkerThread): WorkerPart {
   };
 }
 
-/** The CLUSTER commands of one EXEC leave in one message, so that no packet of another node comes between them. */
+/** Returns the function that sends orders. Those of one EXEC leave in one message, so that no packet of another node comes between them. */
 function orderSender({ control, start }: WorkerThread): ClusterContext['ask'] {
   const unsent = new Map<number, BusOrder[]>();
   return (session, order) => {

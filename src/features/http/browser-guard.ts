@@ -17,14 +17,14 @@ const PUBLIC_NAME =
   'without a password, the server is only reached by IP address, as localhost, or by a name in .internal, .svc or .test';
 const PRIVATE_NAME = /^(\[.*\]|[\d.]+|localhost|.*\.(localhost|internal|test|svc))$/;
 
-/** Returns why a request is refused, or null. `isOpen`: the default user, or the user of the request, has no password. */
+/** Returns why a request is refused, or null. `isOpen` means that the default user, or the user of the request, has no password. */
 export function findForeign(headers: IncomingHttpHeaders, isOpen: boolean): string | null {
   const { origin, host = '' } = headers;
   const site = headers['sec-fetch-site'];
   if (site !== undefined && site !== 'same-origin' && site !== 'none') return FOREIGN;
   if (origin !== undefined) {
     const from = origin.slice(origin.indexOf('://') + 3);
-    // a proxy in front of the server may rename the host, and a foreign page cannot send its header
+    // A proxy in front of the server may rename the host, and a foreign page cannot send its header.
     if (from !== host && from !== headers['x-forwarded-host']) return FOREIGN;
   }
   return isOpen && !isPrivate(host) ? PUBLIC_NAME : null;
@@ -41,12 +41,12 @@ function isPrivate(host: string): boolean {
 }
 
 /**
- * For requests that run commands: returns what is missing, or null. `hasPasswordInUrl`: the request's `_token` is, or has yet to be shown to
- * be, a real password. Any page can put some other token into the address of an image.
+ * Returns the proof that a request lacks to run commands, or null. `hasPasswordInUrl` means that the request's `_token` is, or has yet to be shown
+ * to be, a real password. Any page can put some other token into the address of an image.
  */
 export function findUnproven(headers: IncomingHttpHeaders, hasPasswordInUrl: boolean): string | null {
   const { authorization } = headers;
-  // browsers add Basic credentials by themselves, so they prove nothing
+  // Browsers add Basic credentials by themselves, so they prove nothing.
   const hasProof = authorization === undefined ? hasPasswordInUrl : /^bearer /i.test(authorization);
   return hasProof || headers['content-type']?.startsWith('application/json') === true ? null : NO_PROOF;
 }

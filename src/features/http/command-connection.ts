@@ -5,6 +5,6 @@ import type { CommandConnection, ReplySink } from '../../server/net/local-socket
 
 export interface HttpWorker {
   readonly server: ServerContext;
-  /** `socket`: the one of which the commands come, for CLIENT LIST. Null: there are too many clients. */
+  /** Opens a connection, or returns null if there are too many clients. `socket` is where the commands come from, for CLIENT LIST. */
   open(socket: Socket, sink: ReplySink): CommandConnection | null;
 }

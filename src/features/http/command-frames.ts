@@ -7,7 +7,7 @@ const FIRST_BYTES = 64 * 1024;
 const KEPT_BYTES = 1024 * 1024;
 /** Shorter texts are copied by a loop, which is faster than a call. */
 const SHORT_CHARACTERS = 32;
-/** Type byte, ten digits, CR LF, and the CR LF after a payload. */
+/** The space for a type byte, ten digits, CR LF, and the CR LF after a payload. */
 const HEADER_BYTES = 16;
 
 export class CommandFrames {
@@ -37,7 +37,7 @@ export class CommandFrames {
     this.lineEnd();
   }
 
-  /** As `argument`, without calls into the library. False: the text is not ASCII, and nothing is written. */
+  /** Works like `argument`, without calls into the library. Returns false and writes nothing if the text is not ASCII. */
   private shortArgument(text: string): boolean {
     this.reserve(text.length + HEADER_BYTES);
     const { buf, end } = this;

@@ -59,7 +59,7 @@ export function addDatabaseMetrics(metrics: MetricText, server: ServerContext): 
   );
 }
 
-/** Errors, SLOWLOG, LATENCY and some settings. */
+/** Adds the metrics of errors, SLOWLOG, LATENCY and some settings. */
 export function addLogMetrics(metrics: MetricText, server: ServerContext): void {
   const { slowLog, latencyEvents, errorStats, settings } = server;
   const errors = errorStats.stats();

@@ -4,7 +4,7 @@ import type { CommandArgument, CommandWords } from './command-frames.ts';
 
 const NO_COMMAND = 'ERR a command must be a JSON array of strings and numbers that begins with its name';
 const NO_COMMANDS = 'ERR the body must be a JSON array of commands';
-/** They do not have exactly one reply, or change the form of all replies. */
+/** These commands do not have exactly one reply, or change the form of all replies. */
 const REFUSED: ReadonlySet<string> = new Set([
   ...['subscribe', 'psubscribe', 'ssubscribe', 'unsubscribe', 'punsubscribe', 'sunsubscribe'],
   ...['monitor', 'hello', 'client|reply', 'psync', 'sync', 'replconf'],
@@ -15,7 +15,7 @@ const MAX_NAMES = 2000;
 /** Matches every number that a double might not give back as it was written, and some strings. */
 const INEXACT_NUMBER = /[[,]\s*(-0|-?\d{16}|-?\d{1,15}[.eE])/;
 
-/** Undefined: it is not JSON. A number in an array that might lose digits becomes the string with which it was written. */
+/** Returns undefined if the body is not JSON. A number in an array that might lose digits becomes the string with which it was written. */
 export function parseJson(body: Buffer): unknown {
   try {
     const text = body.toString();
@@ -40,7 +40,7 @@ export function readBatch(value: unknown, table: CommandTable): CommandWords[] |
   return value;
 }
 
-/** Returns null, or an error. Changes the array: each word becomes a CommandArgument. */
+/** Checks a command and returns an error, or null. Changes the array: each word becomes a CommandArgument. */
 export function checkWords(words: unknown): string | null {
   if (!Array.isArray(words) || words.length === 0) return NO_COMMAND;
   for (let i = 0; i < words.length; i++) {
@@ -60,13 +60,13 @@ function readBytes(word: unknown): Buffer | null {
 
 const known = new Map<string, Command>();
 
-/** The error for a command that a request cannot run, or null. */
+/** Returns the error for a command that a request cannot run, or null. */
 export function findRefused(words: readonly CommandArgument[], table: CommandTable): string | null {
   const name = String(words[0]);
   let command = known.get(name) ?? null;
   if (command === null) {
     command = table.byName(name);
-    // the command itself will fail
+    // The command itself will fail.
     if (command === null) return null;
     if (known.size < MAX_NAMES) known.set(name, command);
   }

@@ -1,15 +1,15 @@
-/** Names and passwords in HTTP requests. */
+/** Reads user names and passwords in HTTP requests. */
 import { DEFAULT_USER } from '../../engine/acl/users.ts';
 
-/** Both in latin1, as they came. */
+/** A user name and a password, both in latin1, as they came. */
 export interface Credentials {
   name: string;
   password: string;
 }
 
 /**
- * `authorization`: the header. A Bearer token is `name:password`, or the password of the default user. A token whose part before the colon
- * is no user (`isUser`) is a password as a whole. Null: the header is not valid.
+ * Parses the Authorization header, and returns null if it is not valid. A Bearer token is `name:password`, or the password of the default user. A
+ * token whose part before the colon is no user (`isUser`) is a password as a whole.
  */
 export function readCredentials(authorization: string, isUser: (name: string) => boolean): Credentials | null {
   const blank = authorization.indexOf(' ');

@@ -1,5 +1,5 @@
 /**
- * SUBSCRIBE, PSUBSCRIBE and MONITOR as server-sent events, in Upstash's form:
+ * Serves SUBSCRIBE, PSUBSCRIBE and MONITOR as server-sent events, in Upstash's form:
  *
  *   data: subscribe,news,1
  *   data: message,news,hello
@@ -19,11 +19,11 @@ const CR = 13;
 const LF = 10;
 const HEAD = ['Content-Type', 'text/event-stream', 'Cache-Control', 'no-cache', 'X-Accel-Buffering', 'no'];
 
-/** `/subscribe/channel/…`, `/psubscribe/pattern/…` or `/monitor`. */
+/** Serves `/subscribe/channel/…`, `/psubscribe/pattern/…` or `/monitor`. */
 export function streamEvents(exchange: HttpExchange): void {
   const words = exchange.pathWords();
   if (words === null) return;
-  // clients send an empty command in the body
+  // Clients send an empty command in the body.
   exchange.request.resume();
   exchange.client.run([words], new EventStream(exchange));
 }
@@ -31,7 +31,7 @@ export function streamEvents(exchange: HttpExchange): void {
 class EventStream implements ReplySink {
   private readonly exchange: HttpExchange;
   private hasBegun = false;
-  /** Bytes of replies whose events wait for the client. They count for client-output-buffer-limit. */
+  /** The bytes of replies whose events wait for the client. They count for client-output-buffer-limit. */
   private kept = 0;
   /** Replies that came while the response was full, from `laterStart` on. As events they would take many times their size of the heap. */
   private later = new ReplyWriter(1024);
@@ -48,7 +48,7 @@ class EventStream implements ReplySink {
     return false;
   }
 
-  /** Returns false if the response is full; `continue` is called when it has room again. */
+  /** Writes replies as events. Returns false if the response is full; `continue` is called when it has drained. */
   private write(buf: Buffer, start: number, end: number): boolean {
     const { response } = this.exchange;
     const events = readReplies(buf, start, end);
@@ -95,7 +95,7 @@ class EventStream implements ReplySink {
   }
 }
 
-/** A line end in a message begins another line with `data:`, as the format demands. */
+/** Returns a reply as an event. A line end in a message begins another line with `data:`, as the format demands. */
 function eventBytes(reply: ReplyValue): Buffer {
   const text = reply === 'OK' ? '"OK"' : Array.isArray(reply) ? reply.join(',') : String(reply);
   const bytes = Buffer.from(text);

@@ -1,12 +1,15 @@
-/** For load balancers and Kubernetes. */
+/** The health checks for load balancers and Kubernetes. */
 import type { HttpExchange } from './http-exchange.ts';
 
-/** The process serves requests. */
+/** Answers 200, which shows that the process serves requests. */
 export function answerLiveness(exchange: HttpExchange): void {
   exchange.send(200, 'text/plain', 'ok\n');
 }
 
-/** The server has loaded its data, so commands do not get LOADING. As a replica it has not stopped at an error, and as a Raft member it needs no repair. */
+/**
+ * Answers 200 if the server has loaded its data (so commands do not get LOADING), has not stopped at an error as a replica, and needs no repair as
+ * a Raft member. Otherwise it answers 503.
+ */
 export function answerReadiness(exchange: HttpExchange): void {
   const { loading, replication, features } = exchange.client.server;
   // The path needs no login, so it does not quote the error, which can name a key.

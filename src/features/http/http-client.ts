@@ -42,16 +42,16 @@ export class HttpClient implements ReplySink {
   readonly socket: Socket;
   private readonly worker: HttpWorker;
   private connection: CommandConnection | null = null;
-  /** Of the request that is being answered. */
+  /** The sink of the request that is being answered. */
   private sink: ReplySink | null = null;
   /** The Authorization header with which the session began. */
   private authorization = '';
   private user: User | null = null;
-  /** Of `user` when the session began. They are replaced with each change of the user. */
+  /** The passwords of `user` when the session began. The array is replaced with each change of the user. */
   private passwords: readonly string[] = [];
   private isBusy = false;
   private isClosed = false;
-  /** Requests that came before the answer to the one before them. */
+  /** The requests that arrived while an earlier one was being answered. */
   private waiting: Denque<HttpExchange> | null = null;
   /** The heap memory of the waiting requests. */
   private readonly account: HeapAccount;
@@ -104,7 +104,7 @@ export class HttpClient implements ReplySink {
     if (parser) parser.onIncoming = () => STOP_PARSING;
   }
 
-  /** The request has been answered. The next one waits until the system has taken the response, so unread responses do not pile up. */
+  /** Ends an answered request. The next one waits until the system has taken the response, so unread responses do not pile up. */
   finish(exchange: HttpExchange): void {
     this.sink = null;
     if (!this.isClosed) this.account.release(exchange.reservedBytes);
@@ -121,11 +121,11 @@ export class HttpClient implements ReplySink {
     const next = this.waiting?.shift();
     this.isBusy = next !== undefined;
     if (next === undefined) return;
-    // not now: replies are being sent, and no command may run meanwhile
+    // The next request waits for a later turn: replies are being sent now, and no command may run meanwhile.
     setImmediate(() => this.isClosed || this.answer(next));
   }
 
-  /** The HTTP connection has ended. */
+  /** Releases the memory and the session. Call it when the HTTP connection has ended. */
   close(): void {
     this.isClosed = true;
     this.waiting = null;
@@ -144,7 +144,7 @@ export class HttpClient implements ReplySink {
     return this.worker.server;
   }
 
-  /** True if the session is that of a request with this header or token, is as new, and the user has not changed since it began. */
+  /** Returns true if the session is that of a request with this header or token, is as new, and the user has not changed since it began. */
   isEntered(authorization: string): boolean {
     this.worker.server.users.sync();
     const { connection, user } = this;
@@ -152,7 +152,7 @@ export class HttpClient implements ReplySink {
     return this.authorization === authorization && user?.passwords === this.passwords;
   }
 
-  /** Begins a session. Returns null, or the error. `credentials`: those of `authorization`, of which '' stands for the default user. */
+  /** Begins a session. Returns null, or the error. `credentials` are those in `authorization`, which is '' for the default user. */
   enter(authorization: string, credentials: Credentials | null): string | null {
     this.leave();
     this.connection = this.worker.open(this.socket, this);
@@ -175,21 +175,21 @@ export class HttpClient implements ReplySink {
     return authenticate(session, name, Buffer.from(password, 'latin1'), 'HTTP') ? null : WRONG_PASSWORD;
   }
 
-  /** After `enter`. */
+  /** The current session. It exists only after `enter`. */
   get session(): Session {
     return this.connection!.session;
   }
 
-  /** Runs commands for the present request. */
+  /** Runs commands for the current request. */
   run(commands: readonly CommandWords[], sink: ReplySink): void {
-    // the server may have closed it while the request was read
+    // The server may have closed the connection while the request was read.
     if (this.connection === null) return sink.onClosed();
     this.sink = sink;
     frames.write(commands);
     this.connection.run(frames.buf, 0, frames.end);
   }
 
-  /** See CommandConnection. */
+  /** Reports that the client has taken `bytes` of the replies. See `CommandConnection.taken`. */
   taken(bytes: number): void {
     this.connection?.taken(bytes);
   }
@@ -207,7 +207,7 @@ export class HttpClient implements ReplySink {
     try {
       return this.sink === null || this.sink.onReplies(buf, start, end);
     } catch (error) {
-      // other clients' replies are being sent, too
+      // The error must not escape, because other clients' replies are being sent, too.
       this.server.control.log(`An HTTP answer has failed: ${error instanceof Error ? error.stack : error}`);
       this.socket.destroy();
       return true;
@@ -222,7 +222,7 @@ export class HttpClient implements ReplySink {
   }
 }
 
-/** True if the next request cannot see anything of the last one. */
+/** Returns true if the next request cannot see anything of the last one. */
 function isClean(session: Session, user: User | null): boolean {
   return (
     session.user === user &&

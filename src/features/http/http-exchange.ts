@@ -17,11 +17,11 @@ export class HttpExchange implements BodyHolder {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
   readonly client: HttpClient;
-  /** Without the query. */
+  /** The path of the URL, without the query. */
   readonly path: string;
-  /** Without the question mark. */
+  /** The query of the URL, without the question mark. */
   readonly query: string;
-  /** What the client has reserved for this request, until it is answered. */
+  /** The heap bytes that the client has reserved for this request, until it is answered. */
   reservedBytes = 0;
   private isFinished = false;
 
@@ -53,7 +53,7 @@ export class HttpExchange implements BodyHolder {
 
   // ---- the user
 
-  /** The words of the path. Null: they are not valid, and the response says so. */
+  /** Returns the decoded words of the path. If they are not valid, it answers with an error and returns null. */
   pathWords(): string[] | null {
     const words = this.path.slice(1).split('/');
     if (!this.path.includes('%')) return words;
@@ -70,12 +70,12 @@ export class HttpExchange implements BodyHolder {
     return this.query.includes('_token=') ? (new URLSearchParams(this.query).get('_token') ?? '') : '';
   }
 
-  /** The query has a token, be it right or wrong. */
+  /** True if the query has a token, be it right or wrong. */
   get hasQueryToken(): boolean {
     return this.queryToken !== '';
   }
 
-  /** Makes the session that of the user whom the request names. False: that is not possible, and the response says why. */
+  /** Enters a session of the user whom the request names. If that is not possible, it answers with an error and returns false. */
   enter(): boolean {
     const { client } = this;
     const header = this.request.headers.authorization;
@@ -105,7 +105,7 @@ export class HttpExchange implements BodyHolder {
     });
   }
 
-  /** Upstash: strings in the answer come in base64. */
+  /** True if the request has Upstash's header that asks for strings in base64. */
   get wantsBase64(): boolean {
     return this.request.headers['upstash-encoding'] === 'base64';
   }
@@ -148,7 +148,7 @@ export class HttpExchange implements BodyHolder {
   send(status: number, type: string, body: string | Buffer): void {
     if (this.isFinished) return;
     const headers = ['Content-Type', type, 'Content-Length', String(Buffer.byteLength(body))];
-    // Upstash: a client sends the token of its last write, and a replica waits for that write. Here all threads read the same memory.
+    // With Upstash, a client sends the token of its last write, and a replica waits for that write. Here all threads read the same memory.
     if (this.request.headers['upstash-sync-token'] !== undefined)
       headers.push('Upstash-Sync-Token', this.client.server.runId);
     this.response.writeHead(status, headers);
@@ -159,7 +159,7 @@ export class HttpExchange implements BodyHolder {
     this.send(status, JSON_TYPE, text);
   }
 
-  /** The client sees the error, or a response that breaks off if its head has been sent. */
+  /** Answers with an error, or breaks the response off if its head has been sent. */
   fail(status: number, error: string): void {
     const { response } = this;
     if (response.headersSent) return void response.destroy();

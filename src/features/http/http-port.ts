@@ -18,10 +18,10 @@ import { HttpExchange } from './http-exchange.ts';
 import { findRoute, type Route } from './http-routes.ts';
 import { IncomingRequest } from './incoming-request.ts';
 
-/** For a slow client: until its headers are here, and until the whole request is here. */
+/** The timeouts for a slow client: until its headers are here, and until the whole request is here. */
 const HEADERS_MS = 10_000;
 const REQUEST_MS = 300_000;
-/** Longer than clients and proxies keep an idle connection, so that they do not send into a closed one. */
+/** This is longer than clients and proxies keep an idle connection, so that they do not send into a closed one. */
 const IDLE_MS = 75_000;
 const CHECK_MS = 2000;
 const MAX_HEADER_BYTES = 16 * 1024;
@@ -54,7 +54,7 @@ export class HttpPort {
     // Node.js would itself answer this and a missing Host header, and its answers would pile up past the limits of HttpClient.
     this.server.on('checkExpectation', (request, response) => this.onRequest(request, response));
     this.server.maxHeadersCount = MAX_HEADERS + 1;
-    // has the server check its timeouts, although it does not listen
+    // This event makes the server check its timeouts, although it does not listen.
     this.server.emit('listening');
   }
 
@@ -70,11 +70,11 @@ export class HttpPort {
       client.close();
     });
     this.server.emit('connection', socket);
-    // the HTTP server expects a socket that is being read
+    // The HTTP server expects a socket that is being read.
     socket.resume();
   }
 
-  /** The oldest stranger makes room, because refusing the newest would let strangers lock out all users. */
+  /** Adds a stranger, and drops the oldest if there are too many. Refusing the newest would let strangers lock out all users. */
   private addStranger(socket: Socket): void {
     this.strangers.add(socket);
     if (this.strangers.size <= MAX_STRANGERS) return;
@@ -119,7 +119,7 @@ function hasValidHeaders(exchange: HttpExchange): boolean {
   return false;
 }
 
-/** False: the request is refused, and the response says why. */
+/** Answers with an error and returns false if the request is refused. */
 function isAllowed(exchange: HttpExchange, route: Route): boolean {
   const { request, client } = exchange;
   if (!hasValidHeaders(exchange)) return false;

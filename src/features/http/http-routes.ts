@@ -1,4 +1,4 @@
-/** What the HTTP port answers. A path whose first word is not in the table is a command, as in Upstash's REST interface. */
+/** The routes of the HTTP port. A path whose first word is not in the table is a command, as in Upstash's REST interface. */
 
 import { streamEvents } from './event-streams.ts';
 import { answerLiveness, answerReadiness } from './health-checks.ts';
@@ -10,8 +10,8 @@ import { answerStats } from './server-stats.ts';
 export interface Route {
   readonly methods: readonly string[];
   /**
-   * 'nobody': works without a user. 'info': needs one who may run INFO. 'metrics': the same, unless http-open-metrics is set. 'commands': runs
-   * commands, so foreign web pages must be unable to send it.
+   * The access that the route needs. 'nobody' works without a user. 'info' needs one who may run INFO, and so does 'metrics' unless
+   * http-open-metrics is set. 'commands' runs commands, so foreign web pages must be unable to send it.
    */
   readonly needs: 'nobody' | 'info' | 'metrics' | 'commands';
   /** Answers by `exchange.send` or one of its relatives. A rejected promise becomes status 500. */
@@ -26,7 +26,7 @@ const COMMAND: Route = { methods: RUN, needs: 'commands', answer: runFromPath };
 
 const STREAM: Route = { methods: RUN, needs: 'commands', answer: streamEvents };
 
-/** By the first word of the path. */
+/** The routes, by the first word of the path. */
 const ROUTES: ReadonlyMap<string, Route> = new Map<string, Route>([
   ['healthz', { methods: READ, needs: 'nobody', answer: answerLiveness }],
   ['readyz', { methods: READ, needs: 'nobody', answer: answerReadiness }],
@@ -41,7 +41,7 @@ const ROUTES: ReadonlyMap<string, Route> = new Map<string, Route>([
 
 const HOME: Route = { methods: READ, needs: 'nobody', answer: (exchange) => exchange.redirect('/dashboard/') };
 
-/** The files of the dashboard. They contain no data: its commands name a user. */
+/** Serves the files of the dashboard. They contain no data: its commands name a user. */
 async function answerDashboard(exchange: HttpExchange): Promise<void> {
   const { request, response } = exchange;
   response.on('close', () => exchange.end());

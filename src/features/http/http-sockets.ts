@@ -4,7 +4,7 @@ import type { HttpWorker } from './command-connection.ts';
 import type { HttpPort } from './http-port.ts';
 
 export interface HttpSocketsParts extends HttpWorker {
-  /** Called when a connection has ended. */
+  /** This is called when a connection has ended. */
   finished: () => void;
 }
 

@@ -4,7 +4,7 @@
  */
 import type { MetricText } from './metric-text.ts';
 
-/** The metric has the name of the field. */
+/** The fields whose metric has the same name. */
 const SAME_NAME: readonly string[] = [
   ...['uptime_in_seconds', 'process_id', 'io_threads_active', 'hz', 'configured_hz'],
   ...['connected_clients', 'blocked_clients', 'tracking_clients', 'pubsub_clients', 'watching_clients'],
@@ -23,7 +23,7 @@ const SAME_NAME: readonly string[] = [
   ...['slave_expires_tracked_keys', 'cluster_enabled', 'cluster_connections'],
 ];
 
-/** Field, metric. */
+/** Pairs of a field's name and its metric's name. */
 const GAUGES: readonly (readonly [string, string])[] = [
   ['maxclients', 'max_clients'],
   ['client_recent_max_output_buffer', 'client_recent_max_output_buffer_bytes'],
@@ -125,7 +125,7 @@ const INSTANCE_LABELS = [
 
 const WORDS: Readonly<Record<string, number>> = { ok: 1, err: 0 };
 
-/** `info`: the text of INFO. */
+/** Adds the metrics that come from `info`, the text of INFO. */
 export function addInfoMetrics(metrics: MetricText, info: string, nowMs: number): void {
   const fields = new Map<string, string>();
   for (const line of info.split('\r\n')) {
@@ -134,7 +134,7 @@ export function addInfoMetrics(metrics: MetricText, info: string, nowMs: number)
   }
   const add = (field: string, name: string, type: 'gauge' | 'counter'): void => {
     const text = fields.get(field);
-    // some fields exist only sometimes
+    // Some fields exist only sometimes.
     if (text !== undefined) metrics.single(`redis_${name}`, type, `${field} of INFO.`, WORDS[text] ?? Number(text));
   };
   for (const name of SAME_NAME) add(name, name, 'gauge');

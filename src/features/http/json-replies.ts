@@ -12,7 +12,7 @@ const COLON = 58;
 const DOLLAR = 36;
 const STAR = 42;
 const LF = 10;
-/** Longer strings are turned in parts. A multiple of 3, so that the parts of a base64 text fit together. */
+/** Longer strings are converted in parts. It is a multiple of 3, so that the parts of a base64 text fit together. */
 const PART_BYTES = 48 * 1024;
 /** Shorter strings are often ASCII without anything to escape, which a loop finds out faster than JSON.stringify. */
 const SHORT_BYTES = 64;
@@ -21,17 +21,17 @@ export class JsonReplies {
   private buf: Buffer = Buffer.alloc(0);
   private pos = 0;
   private end = 0;
-  /** For each open array: elements that are still missing. */
+  /** The number of elements that each open array still lacks. */
   private readonly missing: number[] = [];
   /** Elements of arrays at this depth become objects with `result` or `error`. */
   private readonly objectDepth: number;
   private readonly isBase64: boolean;
   private needsComma = false;
   private hasBegun = false;
-  /** End of a long string of which a part is still missing; 0: none. */
+  /** The end of a long string that is converted only in part, or 0 if there is none. */
   private stringEnd = 0;
 
-  /** `commands`: how many replies make an array; 0: the one reply is no element. `objectDepth`: see the field. */
+  /** `commands` is the number of replies that make an array, or 0 for a single reply without an array. For `objectDepth`, see the field. */
   constructor(commands: number, objectDepth: number, isBase64: boolean) {
     if (commands > 0) this.missing.push(commands);
     this.objectDepth = objectDepth;
@@ -45,18 +45,18 @@ export class JsonReplies {
     this.end = end;
   }
 
-  /** Nothing more can be made of the present range. */
+  /** True if the current range can give no more text. */
   get isUsedUp(): boolean {
-    // an array that is complete must still be closed
+    // An array that is complete must still be closed.
     return this.pos === this.end && this.missing.at(-1) !== 0;
   }
 
-  /** The text is complete. */
+  /** True if the text is complete. */
   get isDone(): boolean {
     return this.hasBegun && this.missing.length === 0 && this.stringEnd === 0;
   }
 
-  /** The next piece. Stops after about `characters`, and where the range ends. */
+  /** Returns the next piece of text. Stops after about `characters`, and where the range ends. */
   next(characters: number): string {
     let text = '';
     if (!this.hasBegun) {
@@ -114,7 +114,7 @@ export class JsonReplies {
     return open + this.closed(isOk ? '"OK"' : this.string(start, this.pos - 2));
   }
 
-  /** The end of a value. */
+  /** Returns the last text of a value, with the closing brace if the value is in an object. */
   private closed(text: string): string {
     this.needsComma = true;
     return this.missing.length === this.objectDepth ? `${text}}` : text;
@@ -127,11 +127,11 @@ export class JsonReplies {
     return JSON.stringify(buf.toString('utf8', start, end));
   }
 
-  /** The next part of a long string. */
+  /** Returns the next part of a long string. */
   private stringPart(): string {
     const { buf, pos, stringEnd } = this;
     let end = Math.min(pos + PART_BYTES, stringEnd);
-    // a character must not be cut: the bytes after its first one begin with the bits 10
+    // A character must not be cut. The bytes after its first one begin with the bits 10.
     if (!this.isBase64 && end < stringEnd) for (let i = 0; i < 3 && (buf[end] & 0xc0) === 0x80; i++) end--;
     const text = this.string(pos, end).slice(1, -1);
     this.pos = end;
@@ -153,7 +153,7 @@ export class JsonReplies {
   }
 }
 
-/** Only printable ASCII, without quotes and backslashes. */
+/** Returns true if the bytes are only printable ASCII, without quotes and backslashes. */
 function isPlain(buf: Buffer, start: number, end: number): boolean {
   for (let i = start; i < end; i++) {
     const byte = buf[i];

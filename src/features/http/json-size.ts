@@ -13,7 +13,7 @@ const BYTES_PER_BYTE = 2;
 const VALUE_BYTES = 32;
 const CONTAINER_BYTES = 96;
 
-/** True if the parsed body fits into the share of the heap that one request may use. */
+/** Returns true if the parsed body fits into the share of the heap that one request may use. */
 export function jsonFitsHeap(body: Buffer): boolean {
   if (body.length * (BYTES_PER_BYTE + CONTAINER_BYTES) <= HEAP_SHARE.request) return true;
   let bytes = body.length * BYTES_PER_BYTE;

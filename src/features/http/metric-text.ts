@@ -16,13 +16,13 @@ export class MetricText {
     this.text += `${name}${labels === null ? '' : labelText(labels)} ${value}\n`;
   }
 
-  /** A metric with one sample. */
+  /** Writes a metric with one sample. */
   single(name: string, type: MetricType, help: string, value: number): void {
     this.begin(name, type, help);
     this.sample(name, null, value);
   }
 
-  /** A metric with a sample for each item. */
+  /** Writes a metric with a sample for each item. */
   each<T>(
     name: string,
     type: MetricType,

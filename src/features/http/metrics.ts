@@ -1,5 +1,5 @@
 /**
- * `/metrics` for Prometheus: `redis_…` as redis_exporter has them, `skein_…` for what only Skein has.
+ * Serves `/metrics` for Prometheus: `redis_…` as redis_exporter has them, `skein_…` for what only Skein has.
  *
  * prom-client does not fit: it keeps counters of its own, while these exist already in shared memory, and has no way to show a histogram that
  * somebody else has counted.

@@ -6,9 +6,9 @@ import { replyEnd } from './reply-values.ts';
 
 export class RawAnswer implements ReplySink {
   private readonly exchange: HttpExchange;
-  /** Replies that are still missing. */
+  /** The number of replies that are still missing. */
   private missing: number;
-  /** Bytes that wait for the client. */
+  /** The number of bytes that wait for the client. */
   private kept = 0;
 
   constructor(exchange: HttpExchange, commands: number) {
@@ -19,7 +19,7 @@ export class RawAnswer implements ReplySink {
   onReplies(buf: Buffer, start: number, end: number): boolean {
     const { response } = this.exchange;
     for (let pos = start; pos < end; pos = replyEnd(buf, pos)) this.missing--;
-    // the buffer is used again, but the response may keep its bytes
+    // The bytes are copied: the buffer is used again, but the response may keep them.
     const bytes = Buffer.from(buf.subarray(start, end));
     if (!response.headersSent) response.writeHead(200, ['Content-Type', 'application/octet-stream']);
     if (this.missing <= 0) {

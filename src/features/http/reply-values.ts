@@ -1,10 +1,10 @@
-/** Replies of commands (RESP2) as JavaScript values, for routes that read few and small ones. */
+/** Reads replies of commands (RESP2) as JavaScript values, for routes that read few and small ones. */
 export class CommandError extends Error {}
 
-/** Strings are UTF-8. */
+/** A parsed reply. Its strings are decoded as UTF-8. */
 export type ReplyValue = string | number | null | CommandError | ReplyValue[];
 
-/** The replies in buf[start, end), which are whole. */
+/** Parses the replies in buf[start, end), which must be whole. */
 export function readReplies(buf: Buffer, start: number, end: number): ReplyValue[] {
   const values: ReplyValue[] = [];
   let pos = start;
@@ -29,9 +29,9 @@ export function readReplies(buf: Buffer, start: number, end: number): ReplyValue
   return values;
 }
 
-/** The position after the reply that begins at `pos`, which is whole. */
+/** Returns the position after the reply that begins at `pos`, which must be whole. */
 export function replyEnd(buf: Buffer, pos: number): number {
-  // replies that still have to be passed: elements of an array are replies, too
+  // `left` counts the replies that are still to be skipped. Elements of an array are replies, too.
   for (let left = 1; left > 0; left--) {
     const next = buf.indexOf(10, pos) + 1;
     const type = buf[pos];

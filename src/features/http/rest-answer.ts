@@ -18,17 +18,17 @@ interface Range {
 export class RestAnswer implements ReplySink {
   private readonly exchange: HttpExchange;
   private readonly json: JsonReplies;
-  /** The status tells whether the one command has failed. */
+  /** True if there is one command, so the status tells whether it has failed. */
   private readonly isSingle: boolean;
   private status = 200;
   /** Text that has not been sent. */
   private text = '';
-  /** The head of the response has been sent. */
+  /** True if the head of the response has been sent. */
   private hasBegun = false;
   private isFull = false;
-  /** Replies after those that `json` has. */
+  /** The replies that come after those that `json` has. */
   private readonly later = new Denque<Range>();
-  /** Bytes of the present range that the connection waits for. */
+  /** The bytes of the current range that the connection waits for. */
   private kept = 0;
 
   constructor(exchange: HttpExchange, json: JsonReplies, isSingle: boolean) {
@@ -53,7 +53,7 @@ export class RestAnswer implements ReplySink {
     this.exchange.fail(500, 'ERR the server has closed the connection');
   }
 
-  /** True: the present range is used up. False: the client must take more first. */
+  /** Sends what it can. Returns true if the current range is used up, and false if the client must take more first. */
   private sendSome(): boolean {
     const { json, exchange } = this;
     while (true) {
@@ -68,7 +68,7 @@ export class RestAnswer implements ReplySink {
     }
   }
 
-  /** False: the client must take more first. */
+  /** Sends the collected text. Returns false if the client must take more first. */
   private sendPart(): boolean {
     const { response } = this.exchange;
     if (!this.hasBegun) response.writeHead(this.status, ['Content-Type', 'application/json']);

@@ -1,5 +1,5 @@
 /**
- * Commands by Upstash's REST interface.
+ * Runs commands through Upstash's REST interface.
  *
  *   GET /set/key/value                    a command
  *   POST /set/key?EX=10                   with the last argument in the body, before the options of the query
@@ -27,7 +27,7 @@ export function runFromPath(exchange: HttpExchange): void {
   );
 }
 
-/** `EX=10&NX` are the words EX, 10 and NX. */
+/** Returns the words of a query: `EX=10&NX` gives EX, 10 and NX. */
 function queryWords(query: string): string[] {
   const words: string[] = [];
   for (const [name, value] of new URLSearchParams(query))
@@ -57,7 +57,7 @@ function runOne(exchange: HttpExchange, words: CommandWords): void {
   run(exchange, [words], true);
 }
 
-/** `isSingle`: the answer is not in an array, and its status tells whether the command has failed. */
+/** Runs the commands. With `isSingle` the answer is not in an array, and its status tells whether the command has failed. */
 function run(exchange: HttpExchange, commands: readonly CommandWords[], isSingle: boolean): void {
   const { headers } = exchange.request;
   const format = headers['upstash-response-format'] ?? 'json';
@@ -71,7 +71,7 @@ function run(exchange: HttpExchange, commands: readonly CommandWords[], isSingle
   } else exchange.fail(400, 'ERR Upstash-Response-Format must be json, or resp2 without Upstash-Encoding');
 }
 
-/** The commands in the body. They run in a session that is as new, and leave nothing in it. */
+/** Passes the commands in the body to `run`. They run in a session that is as new, and leave nothing in it. */
 function withBatch(exchange: HttpExchange, run: (commands: CommandWords[]) => void): void {
   readJson(exchange, (value) => {
     const commands = readBatch(value, exchange.client.server.commands);

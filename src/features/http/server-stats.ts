@@ -1,4 +1,4 @@
-/** `/figures`: what INFO does not tell, for the dashboard. All counts begin with the process, so that readers can build differences. */
+/** Serves `/figures`, the dashboard's statistics that INFO lacks. All counts begin with the process, so that readers can compute differences. */
 
 import type { ServerContext } from '../../engine/api/session.ts';
 import { unixMsOf } from '../../engine/stats/info-source.ts';
@@ -11,11 +11,11 @@ export function answerStats(exchange: HttpExchange): void {
 function serverStats(server: ServerContext): object {
   const { latencyHistograms, commandStats } = server;
   const called = server.commands.byId.filter(({ id }) => commandStats.stats(id).calls > 0);
-  // the dashboard itself asks for INFO each second: an idle server would seem to be slow
+  // INFO is left out: the dashboard itself asks for it each second, so an idle server would seem to be slow.
   const timed = called.filter(({ fullName }) => fullName !== 'info').map(({ id }) => id);
   return {
     ...{ timeMs: server.nowMs(), startedMs: unixMsOf(server, server.startedMs), runId: server.runId },
-    // upper limit of each step of time in microseconds, and the calls of all commands in it, but INFO
+    // Each bucket has its upper limit in microseconds, and the number of calls in it of all commands but INFO.
     latency: latencyHistograms.distribution(timed),
     workers: workerStats(server),
     shards: Array.from(server.spaces.keys(), (shard) => shardStats(server, shard)),
@@ -23,7 +23,7 @@ function serverStats(server: ServerContext): object {
 }
 
 export interface WorkerStats {
-  /** Time in which its event loop was not idle. */
+  /** The time in which its event loop was not idle. */
   busyMs: number;
   commands: number;
   clients: number;
@@ -40,9 +40,9 @@ export interface ShardStats {
   keys: number;
   bytes: number;
   latchWaits: number;
-  /** An estimate. */
+  /** The estimated time that its commands took. */
   busyMicros: number;
-  /** Bytes of the journal: published, in the file, on stable storage. */
+  /** The bytes of the journal that are published, in the file, and on stable storage. */
   journalHead: number;
   journalWritten: number;
   journalDurable: number;

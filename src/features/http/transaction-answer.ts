@@ -9,9 +9,9 @@ const MINUS = 45;
 export class TransactionAnswer implements ReplySink {
   private readonly exchange: HttpExchange;
   private readonly answer: ReplySink;
-  /** Replies before that of EXEC. */
+  /** The number of replies that still come before that of EXEC. */
   private before: number;
-  /** Why there is no transaction. */
+  /** The reason why the transaction has not run, or ''. */
   private error = '';
 
   constructor(exchange: HttpExchange, commands: number, answer: ReplySink) {
@@ -24,7 +24,7 @@ export class TransactionAnswer implements ReplySink {
     let pos = start;
     for (; this.before > 0 && pos < end; this.before--) {
       this.noteError(buf, pos);
-      // not always a line: the commands may contain an EXEC of their own
+      // The reply is not always one line: the commands may contain an EXEC of their own.
       pos = replyEnd(buf, pos);
     }
     if (pos === end) return true;
@@ -34,7 +34,7 @@ export class TransactionAnswer implements ReplySink {
     return true;
   }
 
-  /** Only the first one counts: EXEC then replies EXECABORT, which tells less. */
+  /** Keeps only the first error, because EXEC then replies EXECABORT, which tells less. */
   private noteError(buf: Buffer, pos: number): void {
     if (buf[pos] === MINUS && this.error === '') this.error = buf.toString('utf8', pos + 1, replyEnd(buf, pos) - 2);
   }

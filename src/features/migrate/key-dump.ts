@@ -20,7 +20,7 @@ const ELEMENTS_PER_CHECK = 16;
 
 export interface KeyDump {
   payload: Buffer[];
-  /** Unix ms, or NO_EXPIRY. */
+  /** The expiry time in unix ms, or NO_EXPIRY. */
   expiry: number;
 }
 
@@ -28,7 +28,7 @@ export function findKey(ks: Keyspace, db: number, key: Buffer): number {
   return ks.find(db, ks.hasher.hash(key, 0, key.length), key, 0, key.length);
 }
 
-/** Null: the key is gone. */
+/** Returns the payload and expiry time of a key, or null if the key is gone. */
 export async function dumpKey(worker: WorkerThread, db: number, key: Buffer, inSteps = true): Promise<KeyDump | null> {
   const { access, settings, shardSteps } = worker;
   const shard = worker.executor.ctx.shardOfKey(key, 0, key.length);
@@ -43,11 +43,11 @@ export async function dumpKey(worker: WorkerThread, db: number, key: Buffer, inS
   });
   if (!(dump instanceof LargeDump)) return dump;
   while (await shardSteps.read(shard, () => dump.step()));
-  // writes to other keys have used up snapshot-memory, and would do so again
+  // An incomplete dump means that writes to other keys have used up snapshot-memory. They would do so again, so the retry takes no steps.
   return dump.isComplete ? dump : dumpKey(worker, db, key, false);
 }
 
-/** Used under the latch. */
+/** Dumps a large value in steps. It must be used under the latch. */
 class LargeDump implements KeyDump {
   readonly payload: Buffer[] = [];
   readonly expiry: number;
@@ -74,7 +74,7 @@ class LargeDump implements KeyDump {
     else writer.begin();
   }
 
-  /** True: there is more to do. */
+  /** Writes the next piece. Returns true if there is more to do. */
   step(): boolean {
     const { out, crc } = this;
     if (this.versions.blocks.hasEnded(this.epoch)) return false;

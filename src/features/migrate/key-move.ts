@@ -1,16 +1,16 @@
-/** MIGRATE, between its handler and src/features/migrate. */
+/** The types that MIGRATE's handler, the code that moves the keys, and the cluster share. */
 
 export interface KeyMoveOrder {
   host: string;
   port: number;
-  /** At the target. */
+  /** The database at the target. */
   db: number;
   timeoutMs: number;
   copies: boolean;
   replaces: boolean;
-  /** The arguments of AUTH; empty: none is sent. */
+  /** The arguments of AUTH. If the list is empty, no AUTH is sent. */
   credentials: string[];
-  /** They exist, differ, and are in held shards. */
+  /** The keys exist, are distinct, and are in held shards. */
   keys: Buffer[];
 }
 

@@ -12,9 +12,9 @@ interface Move {
   session: Session;
   command: Command;
   transfer: KeyTransfer;
-  /** By shard. */
+  /** The locks of the keys, by shard. */
   locks: Map<number, number[]>;
-  /** EXEC has counted the command, and has left a gap for its reply. */
+  /** True if EXEC has counted the command, and has left a gap for its reply. */
   isInExec: boolean;
   isAnswered: boolean;
 }
@@ -39,7 +39,7 @@ export class KeyMoves {
     return this.last.size === 0;
   }
 
-  /** Its changes pass the locks. So the moves under way must keep their keys, also if this server is promoted again. */
+  /** Makes the moves under way keep their keys, also if this server is promoted again, because the changes of a new master pass the locks. */
   noteNewMaster(): void {
     for (const transfer of this.transfers) transfer.hasNewMaster = true;
   }
@@ -49,7 +49,7 @@ export class KeyMoves {
     const { worker, last } = this;
     const locks = this.lock(ctx, order.keys);
     if (locks === null) return false;
-    // for the next commands of an EXEC
+    // The next commands of an EXEC must see the locks.
     ctx.listening |= INTEREST.locks;
     const session = ctx.session!;
     const isInExec = session.isExecuting;
@@ -66,7 +66,7 @@ export class KeyMoves {
     return true;
   }
 
-  /** All or none. */
+  /** Locks all keys or none. Returns null if there is no memory for the locks. */
   private lock(ctx: CommandContext, keys: readonly Buffer[]): Move['locks'] | null {
     const { interests } = this.worker.parts;
     const locks: Move['locks'] = new Map();
@@ -103,7 +103,7 @@ export class KeyMoves {
     session.isDeferred = false;
     if (session.peer === null) return;
     this.worker.readClock();
-    // rule "durable before visible"
+    // The reply waits for the deletions (rule "durable before visible").
     for (const shard of transfer.changedShards) executor.batch.touch(shard);
     const start = reply.mark();
     if (transfer.changedShards.size > 0 && !move.isInExec) executor.batch.noteWrite(command, start);

@@ -38,7 +38,7 @@ export class KeyTransfer {
   /** Keys that were sent, and whose replies have not come in time. */
   private doubtful: Buffer[] = [];
 
-  /** `db`: at this server. */
+  /** `db` is the database at this server. */
   constructor(worker: WorkerThread, links: LinkCache, order: KeyMoveOrder, db: number) {
     this.worker = worker;
     this.links = links;
@@ -56,12 +56,12 @@ export class KeyTransfer {
     return (this.worker.access.stateBits() & STATE.replica) !== 0;
   }
 
-  /** The role changes before this worker hears of the new master. */
+  /** True if the server has got a new master since the move began. The role changes before this worker hears of that master. */
   private get isDemoted(): boolean {
     return this.hasNewMaster || (this.isReplica && !this.wasReplica);
   }
 
-  /** This node owns the slot of the keys, and sends clients to the target for keys that it lacks. */
+  /** Returns true if this node owns the slot of the keys, and sends clients to the target for keys that it lacks. */
   private readonly isMigrating = (): boolean => {
     const [key] = this.order.keys;
     return this.slotRules?.isMigrating(slotOf(key, 0, key.length)) === true;
@@ -93,7 +93,7 @@ export class KeyTransfer {
   private async sendAll(link: TargetLink, failEarly: (error: string) => void): Promise<void> {
     const { order } = this;
     let isLate = false;
-    // a slow target may still create the keys, and they can be removed only after that
+    // A slow target may still create the keys, and they can be removed only after that.
     const waitLonger = (): void => {
       isLate = true;
       link.timeoutMs = STRAY_TIMEOUT_MS;
@@ -112,7 +112,7 @@ export class KeyTransfer {
     }
   }
 
-  /** The commands for the next keys. */
+  /** Returns the RESTORE commands for the next keys. */
   private async nextBatch(): Promise<Map<Buffer, Words>> {
     const { order, worker } = this;
     const batch = new Map<Buffer, Words>();
@@ -122,7 +122,7 @@ export class KeyTransfer {
       const dump = await dumpKey(worker, this.db, key);
       const nowMs = worker.host.clock.wallMs();
       if (dump === null || (dump.expiry !== NO_EXPIRY && dump.expiry <= nowMs)) continue;
-      // the clock of the target may differ
+      // The TTL is relative, because the clock of the target may differ.
       const ttl = dump.expiry === NO_EXPIRY ? 0 : dump.expiry - nowMs;
       const options = order.replaces || this.followsItsKey(at) ? ['REPLACE'] : [];
       batch.set(key, [this.isCluster ? 'RESTORE-ASKING' : 'RESTORE', key, ttl, dump.payload, ...options]);
@@ -131,7 +131,7 @@ export class KeyTransfer {
     return batch;
   }
 
-  /** The arrival of a key begins a history at the target. The real one replaces it. */
+  /** Returns true for a history key right after its key. The arrival of a key begins a history at the target, which the real one must replace. */
   private followsItsKey(at: number): boolean {
     const { keys } = this.order;
     if (!this.isCluster || at === 0 || !isHistoryKey(keys[at], 0, keys[at].length)) return false;
@@ -143,7 +143,7 @@ export class KeyTransfer {
 
   private isTaken(key: Buffer, line: string): boolean {
     if (line === '+OK') return true;
-    // requests that got ASK have made the target write this key by itself. It is newer, and must not stop the resharding
+    // Requests that got ASK have made the target write this key by itself. It is newer, and must not stop the resharding.
     const hasHistories = this.worker.executor.ctx.versions!.rules !== null;
     const isOwn = isSessionKey(key, 0, key.length) || (hasHistories && isHistoryKey(key, 0, key.length));
     if (isOwn && line.startsWith('-BUSYKEY') && this.isMigrating()) return true;
@@ -151,7 +151,9 @@ export class KeyTransfer {
     return false;
   }
 
-  /** Under the latch. Once CLUSTER MIGRATESLOTS holds a slot, a deletion here may not reach the next owner. */
+  /**
+   * Returns why a key must stay, or null. It runs under the latch: once CLUSTER MIGRATESLOTS holds a slot, a deletion may not reach the next owner.
+   */
   private refuseDeletion(key: Buffer): string | null {
     if (this.isDemoted) return DEMOTED;
     return this.slotRules?.mayDelete(slotOf(key, 0, key.length)) === false ? SLOT_LEFT : null;
@@ -159,7 +161,7 @@ export class KeyTransfer {
 
   private async delete(taken: Buffer[]): Promise<void> {
     const { executor, shardSteps, server } = this.worker;
-    // rule "a move ends before its master"
+    // A pause does not hold up the deletion during a failover or shutdown (rule "a move ends before its master").
     const waitBits = () => (server.replication.isEnding ? STATE.snapshotFull : WAIT_BITS);
     for (const [shard, keys] of Map.groupBy(taken, (key) => executor.ctx.shardOfKey(key, 0, key.length))) {
       await shardSteps.delete(shard, { db: this.db, event: GENERIC_EVENT.del, waitBits }, (ks) => {

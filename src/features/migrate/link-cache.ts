@@ -8,7 +8,7 @@ import { TargetError, TargetLink } from './target-link.ts';
 const MAX_IDLE_LINKS = 64;
 const IDLE_MS = 10_000;
 
-/** A client without the password must not get a link that another one has authenticated. */
+/** Returns the cache key of a link. It has the credentials: a client without the password must not get a link that another has authenticated. */
 const nameOf = ({ host, port, credentials }: KeyMoveOrder): string => JSON.stringify([host, port, credentials]);
 
 export class LinkCache {
@@ -25,7 +25,7 @@ export class LinkCache {
   }
 
   /**
-   * A link that has just answered AUTH and SELECT, or the target's error line. So no key goes to the wrong database, or into a dead
+   * Returns a link that has just answered AUTH and SELECT, or the target's error line. So no key goes to the wrong database, or into a dead
    * connection. Rejects with TargetError.
    */
   async open(order: KeyMoveOrder): Promise<TargetLink | string> {

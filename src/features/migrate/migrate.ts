@@ -1,4 +1,4 @@
-/** MIGRATE: checks the arguments and finds the keys. src/features/migrate moves them. */
+/** The handler of MIGRATE: checks the arguments and finds the keys. KeyMoves moves them. */
 
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -18,12 +18,12 @@ const KEY_HEAP_BYTES = 256;
 const TOO_MANY_KEYS = 'OOM the keys need more memory than the heap limit allows';
 const KEY_BESIDE_KEYS = 'ERR When using MIGRATE KEYS option, the key argument must be set to the empty string';
 
-/** The number of arguments that belong to option `at`. */
+/** Returns the number of arguments that belong to option `at`. */
 function valuesOf(args: Args, at: number): number {
   return args.equalsIgnoreCase(at, 'auth') ? 1 : args.equalsIgnoreCase(at, 'auth2') ? 2 : 0;
 }
 
-/** CommandSpec.findKeys. A password may be the word KEYS. */
+/** Finds the keys of MIGRATE for CommandSpec.findKeys. A password may be the word KEYS. */
 export function migratedKeys(args: Args, out: Int32Array): number {
   for (let at = FIRST_OPTION; at < args.count; at += 1 + valuesOf(args, at)) {
     if (!args.equalsIgnoreCase(at, 'keys')) continue;
@@ -51,7 +51,7 @@ function readOrder(args: Args): Omit<KeyMoveOrder, 'keys'> | string {
   return { ...options, host: args.text(1), port, db, timeoutMs: timeoutMs > 0 ? timeoutMs : DEFAULT_TIMEOUT_MS };
 }
 
-/** These must have their reply before they release their latches. */
+/** Returns the error for callers that cannot run MIGRATE, or null. They must have their reply before they release their latches. */
 function refusalOf(ctx: CommandContext): string | null {
   if (ctx.inScript) return 'ERR MIGRATE is not allowed from scripts';
   if (!ctx.isRecord && ctx.session?.server.settings.flag('raft'))
@@ -78,7 +78,7 @@ export function migrate(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   if (!features.migrate!.begin(ctx, commands.lookupOwn(args)!, { ...order, keys })) reply.error(ERR.OOM);
 }
 
-/** In a cluster a key and its history move together, the key first. Apart, each node would have half a history. */
+/** Returns a key and its history key. In a cluster they move together, the key first: apart, each node would have half a history. */
 function withHistory(ctx: CommandContext, name: string): string[] {
   const key = Buffer.from(keyOfHistory(name) ?? name, 'latin1');
   const ks = ctx.spaceOf(ctx.shardOfKey(key, 0, key.length));

@@ -6,10 +6,10 @@ import { markerKey } from '../../storage/keyspace/own-keys.ts';
 import { entryOf } from '../../storage/shard/held-slots.ts';
 import { STATE } from '../../storage/shard/shared-memory.ts';
 
-/** As in Redis, a pause does not stop it. The next changes of the cluster wait for it, and one of them may end the pause. */
+/** As in Redis, a pause does not stop the deletion. The next changes of the cluster wait for it, and one of them may end the pause. */
 const DELETION: Deletion = { db: 0, event: null, waitBits: () => STATE.snapshotFull };
 
-/** `goesOn` is asked under the latch before each step; false leaves the rest of that slot. Returns the number of deleted keys. */
+/** Deletes the keys of `slots`, and returns their number. `goesOn` is asked under the latch before each step; false leaves the rest of that slot. */
 export async function deleteSlotKeys(
   { access, executor, shardSteps }: WorkerThread,
   slots: Iterable<number>,
@@ -20,10 +20,10 @@ export async function deleteSlotKeys(
     const key = markerKey(slot);
     for (let deleted = KEYS_PER_STEP; deleted > 0; total += deleted) {
       deleted = await shardSteps.delete(access.shardOfSlot[slot], DELETION, (ks) => {
-        // the keys of a replica are those of its master
+        // The keys of a replica are those of its master.
         if ((access.stateBits() & STATE.replica) !== 0 || !goesOn(slot)) return [];
         const entries = Array.from(ks.slots!.entries(0, slot, KEYS_PER_STEP, executor.ctx.random32()));
-        // the marker goes last, so a restart finishes the work
+        // The marker goes last, so a restart finishes the work.
         const marker = entries.length > 1 ? entryOf(ks, key) : 0;
         return entries.filter((h) => h !== marker);
       });
@@ -32,7 +32,7 @@ export async function deleteSlotKeys(
   return total;
 }
 
-/** The keys of these slots are this node's own from now on. */
+/** Deletes the marker keys of these slots, so their other keys are this node's own from now on. */
 export async function deleteMarkers({ access, shardSteps }: WorkerThread, slots: Iterable<number>): Promise<void> {
   for (const slot of slots) {
     const key = markerKey(slot);

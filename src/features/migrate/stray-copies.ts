@@ -9,7 +9,9 @@ import { TargetError, type TargetLink } from './target-link.ts';
 /** How long a silent target may keep the keys locked after the timeout: once for its replies, and once for the removal. */
 export const STRAY_TIMEOUT_MS = 5000;
 
-/** `isMigrating`: the keys of this node are still the valid ones. Returns why copies may be left, or null. */
+/**
+ * Deletes the target's copies of `keys` while `isMigrating` says that this node's keys are the valid ones. Returns why copies may be left, or null.
+ */
 export async function removeStrayCopies(
   links: LinkCache,
   order: KeyMoveOrder,
@@ -20,7 +22,7 @@ export async function removeStrayCopies(
     const link = await links.open({ ...order, timeoutMs: STRAY_TIMEOUT_MS });
     if (typeof link === 'string') return link.slice(1);
     return await removeEach(link, keys, isMigrating).finally(() => {
-      // it may have a watch or an open transaction
+      // The link may have a watch or an open transaction.
       link.close();
       links.giveBack(order, link);
     });
@@ -36,10 +38,10 @@ async function removeEach(
   isMigrating: () => boolean,
 ): Promise<string | null> {
   for (const key of keys) {
-    // a DEL that runs late must not remove what the next MIGRATE has brought
+    // A DEL that runs late must not remove what the next MIGRATE has brought.
     const [, watched] = await link.pipeline([['ASKING'], ['WATCH', key]]);
     if (watched !== '+OK') return watched.slice(1);
-    // a target that answers without ASKING owns the slot, even if this node has not learned that yet
+    // A target that answers without ASKING owns the slot, even if this node has not learned that yet.
     if (!(await link.call('EXISTS', key)).startsWith('-MOVED') || !isMigrating()) return 'the slot is no longer open';
     const lines = await link.pipeline([['ASKING'], ['MULTI'], ['DEL', key], ['EXEC']]);
     if (!lines[3].startsWith(':')) return lines.find((line) => line.startsWith('-'))?.slice(1) ?? 'a copy has changed';

@@ -6,10 +6,10 @@ import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Host, Timer } from '../../env/host.ts';
 import { dial } from '../../server/net/dial.ts';
 
-/** Texts are latin1. An array is one argument in pieces. */
+/** The arguments of a command. Strings are latin1, and an array is one argument in pieces. */
 export type Words = readonly (string | number | Buffer | Buffer[])[];
 
-/** One write encrypts no more, and the timeout starts again after each. */
+/** The max size of one write, which bounds the time for encryption. The timeout starts again after each write. */
 const WRITE_BYTES = 256 * 1024;
 /** Shorter buffers are copied, and share a write. */
 const SHORT_BYTES = 16 * 1024;
@@ -17,6 +17,7 @@ const MAX_LINE_BYTES = 64 * 1024;
 const MAX_TIMER_MS = 2 ** 31 - 1;
 const KEEP_ALIVE_MS = 5000;
 
+/** The reason why a TargetLink has ended. `phase` says what the link was doing then. */
 export class TargetError extends Error {
   readonly phase: 'connecting' | 'writing' | 'reading';
   readonly isTimeout: boolean;
@@ -35,10 +36,11 @@ interface Request {
   reject(error: TargetError): void;
 }
 
+/** Connects when it is created, and pipelines commands. After its first error or timeout it is closed, and all calls reject. */
 export class TargetLink {
   /** The link fails if it waits this long for a reply and no bytes move. */
   timeoutMs: number;
-  /** Why the link has ended; null: it is open. */
+  /** Why the link has ended, or null while it is open. */
   error: TargetError | null = null;
   /** If set, the next timeout calls it instead, and the link waits once more. */
   onSilence: (() => void) | null = null;
@@ -73,12 +75,12 @@ export class TargetLink {
     this.socket.on('data', onData).on('error', onError).on('end', onEnd);
   }
 
-  /** The reply without its CRLF, such as '+OK', ':3' or '-ERR …'. Rejects with TargetError. Calls may overlap. */
+  /** Sends a command, and returns the reply without its CRLF, such as '+OK', ':3' or '-ERR …'. Rejects with TargetError. Calls may overlap. */
   async call(...words: Words): Promise<string> {
     return (await this.pipeline([words]))[0];
   }
 
-  /** As `call`, for several commands. Long buffers are not copied, and must not change until the replies are there. */
+  /** Sends several commands like `call`. Long buffers are not copied, and must not change until the replies are there. */
   pipeline(commands: readonly Words[]): Promise<string[]> {
     if (this.error !== null) return Promise.reject(this.error);
     if (commands.length === 0) return Promise.resolve([]);
@@ -100,7 +102,7 @@ export class TargetLink {
     const onWritten = (error?: Error | null): void => {
       if (error) return this.fail(error.message);
       this.restartTimer();
-      // the system may take all writes at once, and the event loop would not run between them
+      // The system may take all writes at once, and the event loop would not run between them.
       if (this.unsent.length > 0) this.host.soon(() => this.writeNext());
       else this.isWriting = false;
     };
@@ -125,7 +127,7 @@ export class TargetLink {
     this.timer?.close();
     this.timer = null;
     if (this.requests.length === 0) return;
-    // if this thread was busy, the reply may be in the socket: it is read before `soon`
+    // If this thread was busy, the reply may be in the socket: it is read before `soon`.
     const expire = (): void => this.host.soon(() => this.timer === timer && this.timeOut());
     const timer: Timer = this.host.after(Math.min(this.timeoutMs, MAX_TIMER_MS), expire);
     this.timer = timer;
@@ -152,7 +154,7 @@ export class TargetLink {
   }
 }
 
-/** The bytes of the commands, in pieces of about WRITE_BYTES. */
+/** Yields the bytes of the commands, in pieces of about WRITE_BYTES. */
 function* piecesOf(commands: readonly Words[]): Generator<Buffer> {
   let text = '';
   for (const words of commands) {

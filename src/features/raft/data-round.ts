@@ -14,9 +14,9 @@ export interface RoundPart {
   readonly records: Buffer;
 }
 
-/** A round cannot be applied. Later rounds build on it, so the data is of no use any more. */
+/** Thrown when a round cannot be applied. Later rounds build on it, so the data is of no use any more. */
 export class BadRoundError extends Error {
-  /** Where the record begins in the bytes of the round. */
+  /** The offset of the bad record in the bytes of the round. */
   readonly offset: number;
 
   constructor(message: string, offset = 0) {
@@ -25,21 +25,23 @@ export class BadRoundError extends Error {
   }
 }
 
-/** Returns the position behind the head. */
+/** Writes the version and the leader's time. Returns the offset after them. */
 export function writeRoundHead(round: Buffer, nowMs: number): number {
   round[0] = VERSION;
   return round.writeDoubleLE(nowMs, 1);
 }
 
-/** Returns the position of the part's records. */
+/** Writes the header of a part at the offset `at`. Returns the offset of the part's records. */
 export function writePartHead(round: Buffer, at: number, shard: number, length: number): number {
   return round.writeUInt32LE(length, round.writeUInt16LE(shard, at));
 }
 
+/** Returns the time at which the leader cut the round, in unix ms. */
 export function timeOfRound(round: Buffer): number {
   return round.readDoubleLE(1);
 }
 
+/** Splits a round into its parts without copying the records. Throws BadRoundError if the round is malformed. */
 export function partsOfRound(round: Buffer): RoundPart[] {
   if (round.length < ROUND_HEAD_BYTES || round[0] !== VERSION) throw new BadRoundError('a round has an unknown format');
   const parts: RoundPart[] = [];

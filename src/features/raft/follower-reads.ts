@@ -1,23 +1,24 @@
-/** When a follower may serve a read. A token names a commit index for each region: `0:17,1:4`. */
+/** Decides when a follower may serve a read. A token names a commit index for each region: `0:17,1:4`. */
 import { MODE, type RaftWords, READ_MODE, type RegionWords, STATUS } from './raft-memory.ts';
 import { firstShardOf, parentOfRegion } from './region-layout.ts';
 
-/** The choice of a connection. Session describes the fields. */
+/** How a connection has chosen to read. RaftClient describes the fields. */
 export interface ReadChoice {
   readonly readMode: number;
   readonly staleMs: number;
   readonly afterToken: string;
 }
 
-/** A connection keeps its token on the heap. One that names all regions is shorter. */
+/** Limits the token that a connection keeps on the heap. A token that names all regions is shorter than this. */
 const MAX_TOKEN_LENGTH = 8192;
 const TOKEN = /^\d{1,3}:\d{1,15}(,\d{1,3}:\d{1,15}){0,1023}$/;
 
+/** Returns the token for the current commit indexes of these regions. */
 export function tokenOf(regions: readonly RegionWords[]): string {
   return regions.map(({ number, status }) => `${number}:${status[STATUS.committed]}`).join();
 }
 
-/** The indexes by region. Tokens may be joined by commas: the highest index counts. Null: it is no token. */
+/** Returns the indexes by region, or null if the token is malformed. Tokens may be joined by commas: the highest index counts. */
 export function parseToken(token: string): number[] | null {
   if (token.length > MAX_TOKEN_LENGTH || !TOKEN.test(token)) return null;
   const indexes: number[] = [];
@@ -28,23 +29,24 @@ export function parseToken(token: string): number[] | null {
   return indexes;
 }
 
-// the commands of a batch have the same token
+// The last parsed token is cached, because the commands of a batch have the same one.
 let lastToken = '';
 let lastIndexes: number[] = [];
 
-/** A region that the token does not name was split off later, and its log begins with that of its parent. */
+/** Returns the token's index for a region. A region that it does not name was split off later, so the index of its parent counts. */
 function indexIn(token: string, region: number): number {
   if (token !== lastToken) lastIndexes = parseToken((lastToken = token))!;
   return lastIndexes[region] ?? (region === 0 ? 0 : indexIn(token, parentOfRegion(region)));
 }
 
-/** The last token names a region whose shards this node still counts to `region`. */
+/** Returns true if the last token names a region whose shards this node still counts as part of `region`. */
 function lacksSplit({ regionOfShard }: RaftWords, region: number): boolean {
   for (let other = region + 1; other < lastIndexes.length; other++)
     if (lastIndexes[other] > 0 && regionOfShard[firstShardOf(other, regionOfShard.length)] === region) return true;
   return false;
 }
 
+/** Returns true if this node follows the region, and its data is recent enough for the connection's read mode (`stale` or `after`). */
 export function followerServes(
   raft: RaftWords,
   { mode, status, number }: RegionWords,

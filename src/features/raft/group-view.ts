@@ -2,11 +2,12 @@
 import { type Member, NOBODY, type NodeId } from './core/raft-types.ts';
 import { type RaftWords, type RegionWords, STATUS } from './raft-memory.ts';
 
-/** NOBODY while the node joins. */
+/** Returns the id of this node, or NOBODY while it joins. */
 export function ownId(raft: RaftWords): NodeId {
   return raft.node.read()?.id ?? NOBODY;
 }
 
+/** Returns the members of region 0, including learners. The list is empty until the region is open. */
 export function membersOf(raft: RaftWords): readonly Member[] {
   return raft.regions[0].description.read()?.members.nodes ?? [];
 }
@@ -16,15 +17,17 @@ export function memberOf(raft: RaftWords, id: NodeId): Member | null {
   return null;
 }
 
+/** Returns the leader of a region, or null if none is known. */
 export function leaderOf(raft: RaftWords, region = 0): Member | null {
   return memberOf(raft, raft.regions[region].status[STATUS.leader]);
 }
 
-/** The regions that have shards. */
+/** Returns the regions that have shards. */
 export function openRegions(raft: RaftWords): RegionWords[] {
   return raft.regions.slice(0, raft.count).filter(({ number }) => raft.regionOfShard.includes(number));
 }
 
+/** Returns true if the node `id` leads at least one region. */
 export function leadsAny(raft: RaftWords, id: NodeId): boolean {
   for (let region = 0; region < raft.count; region++) {
     if (raft.regions[region].status[STATUS.leader] === id) return id !== NOBODY;
@@ -32,21 +35,22 @@ export function leadsAny(raft: RaftWords, id: NodeId): boolean {
   return false;
 }
 
+/** Returns true unless the Raft thread has reported that it has no working link to the node `id`. */
 export function isReachable(raft: RaftWords, id: NodeId): boolean {
   return raft.node.read()?.unreachable.includes(id) !== true;
 }
 
-/** The members that lead no region. */
+/** Returns the members that lead no region. */
 export function followersOf(raft: RaftWords): Member[] {
   return membersOf(raft).filter(({ id }) => !leadsAny(raft, id));
 }
 
-/** The 40 digits by which CLUSTER and SENTINEL name a node. */
+/** Returns the 40 hex digits by which CLUSTER and SENTINEL name a node. */
 export function nodeName(raft: RaftWords, id: NodeId): string {
   return (id.toString(16).padStart(8, '0') + (raft.node.read()?.groupId ?? '')).padEnd(40, '0').slice(0, 40);
 }
 
-/** The data of a region lacks at most the writes of this many ms. -1: unknown. */
+/** Returns the age of a region's data: it lacks at most the writes of this many ms. Returns -1 if the age is unknown. */
 export function dataAgeMs({ status }: RegionWords, uptimeMs: number): number {
   const age = uptimeMs - status[STATUS.freshAtMs];
   return Number.isFinite(age) ? Math.max(Math.ceil(age), 0) : -1;

@@ -46,7 +46,7 @@ function regionFields(raft: RaftWords, region: RegionWords, uptimeMs: number): [
   });
 }
 
-/** The single fields are those of region 0. */
+/** Writes INFO raft. The fields that name no region describe region 0. */
 export function raftSection({ features: { raft }, uptimeMs, counters }: InfoSource, fields: InfoFields): void {
   fields.add('raft_enabled', raft === undefined ? 0 : 1);
   if (raft === undefined) return;
@@ -73,7 +73,7 @@ export function raftSection({ features: { raft }, uptimeMs, counters }: InfoSour
   }
 }
 
-/** Clients of Sentinel check the role. Offsets are indexes of region 0. */
+/** Writes INFO replication of a member, because Sentinel clients check the role. The offsets are log indexes of region 0. */
 export function memberReplication(raft: RaftWords, fields: InfoFields): void {
   const { status } = raft.regions[0];
   const leads = leadsAny(raft, ownId(raft));

@@ -1,7 +1,7 @@
 /** Raft's messages as bytes: kind, region, the fields of the kind as doubles, and for `append` its rounds. docs/internals/formats.md has the table. */
 import { type Message, ROUND_KINDS, type Round } from './core/raft-types.ts';
 
-/** The bytes are no message. Ends the link, not the server. */
+/** Thrown when bytes are not a valid message. It ends the link, not the server. */
 export class BadMessageError extends Error {}
 
 type FieldsOf<K> = Record<
@@ -36,7 +36,7 @@ function headBytes(kind: number): number {
   return 2 + 8 * LAYOUTS[kind].length;
 }
 
-/** The message is the parts one after the other. The bytes of rounds are not copied. */
+/** Returns the message as buffers to be sent in order. The bytes of rounds are not copied. */
 export function encodeMessage(region: number, message: Message): Uint8Array[] {
   const kind = KINDS.indexOf(message.kind);
   const head = Buffer.allocUnsafe(headBytes(kind));
@@ -70,11 +70,12 @@ function encodeRoundHead({ kind, term, bytes }: Round): Buffer {
   return head;
 }
 
+/** Returns the region number of an encoded message. */
 export function regionOfMessage(bytes: Buffer): number {
   return bytes[1];
 }
 
-/** The bytes of its rounds are parts of `bytes`. Throws BadMessageError. */
+/** Decodes a message. Its rounds refer to `bytes` and are not copied. Throws BadMessageError. */
 export function decodeMessage(bytes: Buffer): Message {
   const kind = bytes[0];
   if (!(kind < KINDS.length)) throw new BadMessageError('a message has an unknown kind');

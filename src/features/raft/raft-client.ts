@@ -15,11 +15,11 @@ declare module '../../engine/api/client-state.ts' {
 export class RaftClient extends ClientState {
   /** A READ_MODE number. */
   readMode: number = READ_MODE.standard;
-  /** The greatest age of a follower's data, with READ_MODE.stale. */
+  /** The max age of a follower's data, with READ_MODE.stale. */
   staleMs = 0;
-  /** With READ_MODE.after, a follower must have applied what this token names. */
+  /** The token that a follower must have applied, with READ_MODE.after. */
   afterToken = '';
-  /** Another node has run a command of this connection on the data. */
+  /** True once another node has run a data command of this connection. */
   hasUsedOtherNode = false;
   /** The last write that ran on this node is committed when this shard is durable up to this position. The shard is -1 before the first. */
   lastWriteShard = -1;
@@ -44,7 +44,7 @@ export class RaftClient extends ClientState {
     return this.relayed?.isBlocked === true;
   }
 
-  /** For a link, the timeout of the client's own node applies. */
+  /** A link never times out here: the timeout of the client's own node applies. */
   override get mayTimeOut(): boolean {
     return !this.isBusy && this.linkState === LINK_STATE.none;
   }

@@ -44,15 +44,15 @@ export const STATUS = {
   committed: 4,
   applied: 5,
   snapshotIndex: 6,
-  /** Both by Clock.uptimeMs. */
+  /** These two are times of Clock.uptimeMs. */
   leaseUntilMs: 7,
   freshAtMs: 8,
 } as const;
-/** By TICKET. */
+/** The first of the words with the confirmed tickets, indexed by TICKET. */
 const CONFIRMED = 9;
-/** 1: WAIT has counted copies, and needs a ring when there are more. */
+/** This word is 1 if WAIT has counted copies, and must be woken when there are more. */
 const COPIES_ASKED = 11;
-/** Their number, then the last stored round of each. WAIT counts no further ones. */
+/** The number of followers, then the last stored round of each. WAIT counts at most MAX_FOLLOWERS. */
 const FOLLOWERS = 12;
 const MAX_FOLLOWERS = 35;
 const MODE_WORD = 48;
@@ -70,13 +70,13 @@ export interface RegionDescription {
   readonly repairs: number;
 }
 
-/** This node. The Raft thread writes it. */
+/** The facts about this node. The Raft thread writes them. */
 export interface NodeFacts {
   readonly id: NodeId;
-  /** Hexadecimal. */
+  /** The id of the group, in hexadecimal. */
   readonly groupId: string;
   readonly secret: string;
-  /** Members to which it has no working link. */
+  /** The members to which this node has no working link. */
   readonly unreachable: readonly NodeId[];
 }
 
@@ -87,7 +87,7 @@ export interface RaftMemory {
   descriptions: SharedArrayBuffer[];
 }
 
-/** There is room for a region per shard. Region 0 has all shards at first. */
+/** Creates the shared memory, with capacity for one region per shard. Region 0 has all shards at first. */
 export function createRaftMemory(shards: number): RaftMemory {
   const layout = new SharedArrayBuffer((1 + shards) * 4);
   new Int32Array(layout)[0] = 1;
@@ -104,11 +104,12 @@ export function closedRaftMemory(shared: SharedMemory): RaftMemory {
   return createRaftMemory(shared.shards.length);
 }
 
+/** A thread's view of the shared state of one region: its mode, status, read tickets and description. */
 export class RegionWords {
   readonly number: number;
-  /** By STATUS. */
+  /** The status words, indexed by STATUS. */
   readonly status: Float64Array;
-  /** Null until the Raft thread has opened the region. */
+  /** It reads as null until the Raft thread has opened the region. */
   readonly description: SharedJson<RegionDescription>;
   private readonly tickets: BigInt64Array;
 
@@ -127,7 +128,7 @@ export class RegionWords {
     this.status[MODE_WORD] = mode;
   }
 
-  /** It has discarded its data because it cannot apply a round, and has not loaded a snapshot yet. */
+  /** True if the region has discarded its data because it cannot apply a round, and has not loaded a snapshot yet. */
   get isRepairing(): boolean {
     return this.status[REPAIRING_WORD] !== 0;
   }
@@ -136,7 +137,7 @@ export class RegionWords {
     this.status[REPAIRING_WORD] = +isRepairing;
   }
 
-  /** Since its last load, memory has reached a commit index that a leader named. */
+  /** True if memory has reached a commit index that a leader named, since the last load. */
   get hasCaughtUp(): boolean {
     const { status } = this;
     const hasAll =
@@ -144,7 +145,7 @@ export class RegionWords {
     return hasAll || status[STATUS.freshAtMs] > Number.NEGATIVE_INFINITY;
   }
 
-  /** A worker takes one after reads have run. `kind`: a TICKET number. */
+  /** Returns a new ticket. A worker takes one after reads have run. `kind` is a TICKET number. */
   takeTicket(kind: number): number {
     return Number(Atomics.add(this.tickets, kind, 1n)) + 1;
   }
@@ -157,21 +158,21 @@ export class RegionWords {
     return this.status[CONFIRMED + kind];
   }
 
-  /** Leader: the number of followers that have stored this round. */
+  /** Returns the number of followers that have stored the round at `index`, and asks to be woken on news. Only a leader knows this. */
   followersWith(index: number): number {
     const { status } = this;
     status[COPIES_ASKED] = 1;
     return status.subarray(FOLLOWERS + 1, FOLLOWERS + 1 + status[FOLLOWERS]).filter((match) => match >= index).length;
   }
 
-  /** True once after `followersWith`. */
+  /** Returns true if `followersWith` has been called since the last call. */
   takeCopiesAsked(): boolean {
     if (this.status[COPIES_ASKED] === 0) return false;
     this.status[COPIES_ASKED] = 0;
     return true;
   }
 
-  /** Until the next `store`, no read may rely on the memory of the region. */
+  /** Resets the applied index, lease and freshness, so that no read relies on the region's memory until the next `store`. */
   forgetData(): void {
     this.status[STATUS.applied] = 0;
     this.status[STATUS.leaseUntilMs] = this.status[STATUS.freshAtMs] = Number.NEGATIVE_INFINITY;
@@ -196,8 +197,9 @@ export class RegionWords {
   }
 }
 
+/** A thread's view of RaftMemory: the regions, the region of each shard, and the facts about this node. */
 export class RaftWords {
-  /** By number, also those that do not exist yet. */
+  /** All regions by number, including those that do not exist yet. */
   readonly regions: readonly RegionWords[];
   readonly regionOfShard: Int32Array;
   readonly node: SharedJson<NodeFacts>;
@@ -219,23 +221,23 @@ export class RaftWords {
     return this.regions[this.regionOfShard[shard]];
   }
 
-  /** May this node change the shard by its own decision? Exact under the shard's latch. */
+  /** Returns true if this node may change the shard by its own decision. The answer is exact under the shard's latch. */
   leads(shard: number): boolean {
     return this.regionOf(shard).mode === MODE.leading;
   }
 
-  /** Memory lacks committed keys of some shard, or has keys that will be dropped. */
+  /** True if memory lacks committed keys of some shard, or has keys that will be dropped. */
   get isIncomplete(): boolean {
     const { regions } = this;
     return this.regionOfShard.some((n) => regions[n].mode === MODE.loading || regions[n].mode === MODE.deposed);
   }
 
-  /** Also: a region has loaded its snapshot, but may lack much of the log behind it. */
+  /** True if memory is incomplete, or if a region has loaded its snapshot but may lack much of the log after it. */
   get isBehind(): boolean {
     return this.isIncomplete || this.regionOfShard.some((number) => !this.regions[number].hasCaughtUp);
   }
 
-  /** Some region has discarded its data because it cannot apply a round, and has not loaded a snapshot yet. */
+  /** True if some region has discarded its data because it cannot apply a round, and has not loaded a snapshot yet. */
   get isRepairing(): boolean {
     return this.regions.some((region) => region.isRepairing);
   }
@@ -244,7 +246,7 @@ export class RaftWords {
     return this.regions.some(({ mode }) => mode >= MODE.paused);
   }
 
-  /** Gives shards to a region. The caller has all latches. */
+  /** Gives shards to a region. The caller must hold all latches. */
   assign(region: number, shards: ShardRange): void {
     this.regionOfShard.fill(region, shards.first, shards.end);
     this.layout[0] = Math.max(this.count, region + 1);

@@ -17,7 +17,7 @@ function slotsByLeader(raft: RaftWords): Map<NodeId, SlotRange[]> {
   return ranges;
 }
 
-/** This node comes first, with `ownPort` while it is no member. `isTls`: the ports of the members are TLS ports. */
+/** Returns the topology. This node comes first, with `ownPort` while it is not a member. `isTls` says that the members' ports are TLS ports. */
 export function raftTopology(raft: RaftWords, ownPort: number, isTls: boolean): Topology {
   const members = membersOf(raft);
   const myself = members.find(({ id }) => id === ownId(raft)) ?? {

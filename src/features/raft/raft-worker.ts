@@ -1,4 +1,4 @@
-/** Raft on a worker: where commands run, when their replies leave, and on worker 0 the committed rounds. */
+/** The worker's part of Raft: it decides where commands run and when their replies leave. Worker 0 also applies the committed rounds. */
 
 import type { MessageHandlers } from '../../server/threads/message-handlers.ts';
 import type { WorkerPart } from '../../server/worker/worker-part.ts';

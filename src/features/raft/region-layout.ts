@@ -3,42 +3,43 @@
 import type { ShardRange } from '../../storage/shard/shard-range.ts';
 import type { Round } from './core/raft-types.ts';
 
-/** The region from which `region`, which is not 0, splits off. */
+/** Returns the region from which `region` splits off. `region` must not be 0. */
 export function parentOfRegion(region: number): number {
   return region - 2 ** (31 - Math.clz32(region));
 }
 
-/** The bits of the number, from the lowest, choose the lower or the upper half. */
+/** Returns the first shard of a region. The bits of its number, from the lowest, choose the lower or the upper half. */
 export function firstShardOf(region: number, shardCount: number): number {
   let share = 0;
   for (let bits = region, half = 0.5; bits > 0; bits >>= 1, half /= 2) share += (bits & 1) * half;
   return Math.floor(share * shardCount);
 }
 
-/** With more regions than this, one could have no shard. */
+/** Returns the max number of regions. With more, one of them could have no shard. */
 export function maxRegions(shardCount: number): number {
   return 2 ** (31 - Math.clz32(shardCount));
 }
 
-/** A region ends where the next of the `existing` ones begins. */
+/** Returns the shards of a region. It ends where the next of the `existing` regions begins. */
 export function shardsOfRegion(region: number, existing: readonly number[], shardCount: number): ShardRange {
   const first = firstShardOf(region, shardCount);
   const later = existing.map((other) => firstShardOf(other, shardCount)).filter((shard) => shard > first);
   return { first, end: Math.min(shardCount, ...later) };
 }
 
-/** The region that the next split of `region` makes, or Infinity if it cannot split. */
+/** Returns the region that the next split of `region` creates, or Infinity if it cannot split. */
 export function nextChildOf(region: number, shards: ShardRange, shardCount: number): number {
   for (let step = 2 ** (32 - Math.clz32(region)); step < maxRegions(shardCount); step *= 2)
     if (firstShardOf(region + step, shardCount) < shards.end) return region + step;
   return Infinity;
 }
 
-/** A round of the kind `split` holds the number of the new region. */
+/** Returns the bytes of a round of the kind `split`: the number of the new region. */
 export function encodeSplit(child: number): Uint8Array {
   return Uint8Array.of(child & 0xff, child >> 8);
 }
 
+/** Returns the number of the region that a round of the kind `split` creates. */
 export function childOfSplit(round: Round): number {
   return round.bytes[0] | (round.bytes[1] << 8);
 }

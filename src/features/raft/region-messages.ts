@@ -2,19 +2,19 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { ShardRange } from '../../storage/shard/shard-range.ts';
 
-/** The Raft thread's ends. */
+/** The Raft thread's ends of its channels to the acceptor and to worker 0. */
 export interface DataPorts {
   acceptor: MessagePort;
   worker: MessagePort;
 }
 
-/** For the acceptor. RegionData describes them. */
+/** A task for the acceptor. RegionData describes the kinds. */
 export type RegionTask =
   | { kind: 'open' | 'lead' | 'pause' | 'resume' | 'depose' }
   | { kind: 'load'; path: string | null }
   /** A round has failed: the shards are emptied, and stay in the mode `loading`. */
   | { kind: 'discard' }
-  /** A `save` will come. */
+  /** Announces that a `save` will come. */
   | { kind: 'prepare' }
   | { kind: 'save'; path: string };
 
@@ -24,7 +24,7 @@ export interface RegionOrder {
   shards: ShardRange;
 }
 
-/** For worker 0: rounds one after the other, and where each ends. */
+/** An order for worker 0: the concatenated bytes of rounds, and the offset at which each ends. */
 export interface ApplyOrder extends RegionOrder {
   bytes: ArrayBuffer;
   ends: number[];
@@ -39,11 +39,11 @@ export interface RegionOutcome {
   heads?: number[];
 }
 
-/** `flush`: end the running batches. `fail`: fail all that waits for the shards. `empty`, for worker 0: remove their keys. */
+/** `flush` ends the running batches. `fail` fails all that waits for the shards. `empty` removes their keys, and goes only to worker 0. */
 export type RegionStep = 'flush' | 'fail' | 'empty';
 
 export type RegionToWorker =
-  /** For worker 0: ApplyOrder comes by this port. */
+  /** Gives worker 0 the port on which ApplyOrders arrive. */
   | { kind: 'apply-from'; port: MessagePort }
-  /** Answer: `region-stepped`. */
+  /** The worker answers with `region-stepped`. */
   | { kind: 'region-step'; step: RegionStep; shards: ShardRange };

@@ -18,10 +18,10 @@ export type Done = (error: Error | null) => void;
 /** The error of `RegionData.save` while the process writes another snapshot, such as that of BGSAVE. */
 export const SAVE_LATER = 'another snapshot is in progress';
 
-/** A committed round that the data cannot apply. Plain data. */
+/** Describes a committed round that the data cannot apply. It is plain data. */
 export interface ApplyFailure {
   readonly index: number;
-  /** Where the record begins in the bytes of the round. */
+  /** The offset of the bad record in the bytes of the round. */
   readonly offset: number;
   /** Names the command and its error. */
   readonly message: string;
@@ -44,25 +44,25 @@ export interface RegionStore {
   readonly firstIndex: number;
   readonly lastIndex: number;
   saveVote(vote: Vote): void;
-  /** Writes rounds behind `lastIndex`, and syncs them. */
+  /** Writes rounds after `lastIndex`, and syncs them. */
   append(rounds: readonly Round[], done: Done): void;
-  /** Stored rounds from `first` to at most `last`: at least one, and no further one once they have `maxBytes`. */
+  /** Returns stored rounds from `first` to at most `last`: at least one, and no further one once they have `maxBytes`. */
   read(first: number, last: number, maxBytes: number): Round[];
-  /** The file that has a stored round, and the offset of the round's bytes in it. */
+  /** Returns the file that has a stored round, and the offset of the round's bytes in it. */
   locate(index: number): { path: string; offset: number };
   dropAfter(index: number): void;
   /** Drops all rounds; the next one will be `index + 1`. The driver repeats it at the start if the log does not fit the snapshot. */
   resetLog(index: number): void;
   /** May drop rounds up to `index`, but keeps about `keepBytes` of them for slow followers. */
   compact(index: number, keepBytes: number): void;
-  /** A new name for a file that does not count yet. A start removes such files. */
+  /** Returns a new name for a file that does not count yet. A start removes such files. */
   newSnapshotPath(): string;
   /** Makes a complete, synced file the snapshot, atomically with its head, and removes the one before. */
   adoptSnapshot(path: string, head: SnapshotHead): void;
   /** Removes a file that was not adopted, if it exists. Does not throw. */
   discard(path: string): void;
   /**
-   * A split: creates the directory of another region atomically, with this snapshot, this log up to `index`, and no vote.
+   * Creates the directory of a split-off region atomically, with this snapshot, this log up to `index`, and no vote.
    * Files that no longer change are linked, not copied.
    */
   fork(region: number, index: number): void;
@@ -72,11 +72,11 @@ export interface RegionStore {
 export interface Peers {
   send(message: Message): void;
   /**
-   * Opens the file before it returns. The other side checks and syncs it at a `newSnapshotPath`, then calls `receiveSnapshot`. Always ends.
-   * A damaged file gives a DamageError, and does not arrive.
+   * Sends a snapshot, and opens its file before it returns. The other side checks and syncs it at a `newSnapshotPath`, then calls `receiveSnapshot`.
+   * The transfer always ends. A damaged file gives a DamageError, and does not arrive.
    */
   sendSnapshot(offer: SnapshotOffer, path: string, done: Done): void;
-  /** The members have changed. A removed node still gets a few messages, so that it learns of its removal. */
+  /** Announces new members. A removed node still gets a few messages, so that it learns of its removal. */
   setMembers(members: Members): void;
 }
 
@@ -92,29 +92,29 @@ export interface RegionData {
    * part of that round, the region's shards are empty, and they serve nothing until the next `load`.
    */
   apply(rounds: readonly Round[], done: (failure: ApplyFailure | null) => void): void;
-  /** From now on commands run here, and writes are not paused. Memory has all committed rounds. */
+  /** Lets commands run here from now on, with writes not paused. Memory must have all committed rounds. */
   lead(done: () => void): void;
-  /** Leader: all that was published since the last cut, or null. It becomes the round at `index`. */
+  /** Returns all that the leader has published since the last cut, or null. It becomes the round at `index`. */
   cut(index: number): Uint8Array | null;
-  /** Leader: its cuts up to `index` are committed. */
+  /** Tells the leader's data that its cuts up to `index` are committed. */
   committed(index: number): void;
-  /** Leader: after `done` of a pause nothing is published (no expiry either), so one more cut takes the rest. */
+  /** Pauses or resumes the leader's writes. After `done` of a pause nothing is published (no expiry either), so one more cut takes the rest. */
   pauseWrites(isPaused: boolean, done: () => void): void;
-  /** Stops leading, ends a pause, and fails all held replies. `needsRebuild`: memory has changes that `committed` has not covered. */
+  /** Stops leading, ends a pause, and fails all held replies. `needsRebuild` is true if memory has changes that `committed` has not covered. */
   depose(done: (needsRebuild: boolean) => void): void;
   /**
    * Writes and syncs a snapshot. It calls `begun` as soon as its moment is fixed; up to then the driver neither cuts nor applies.
    * On a leader the first `cut` after that must end exactly at that moment. It may fail without `begun`: the driver tries again later.
    */
   save(path: string, begun: () => void, done: Done): void;
-  /** A split: the region keeps only these shards, and the others keep their keys. It does not lead at that time, and nothing else runs. */
+  /** Keeps only these shards after a split; the others keep their keys. The region does not lead at that time, and nothing else runs. */
   narrow(shards: ShardRange): void;
   /**
-   * Reads take tickets from two rising counters, after they have run. This is the newest ticket: of reads that wait for
-   * a majority's answer (`index`), or for a round (`log`).
+   * Returns the newest ticket of the reads that wait for a majority's answer (`index`), or for a round (`log`).
+   * Reads take tickets from these two rising counters after they have run.
    */
   readTicket(kind: 'index' | 'log'): number;
-  /** Called after each turn of the driver, and before it sends what ends a lease. The object is used again. */
+  /** Publishes the status. The driver calls it after each turn, and before it sends what ends a lease. The object is reused. */
   publish(status: RegionStatus): void;
 }
 
@@ -125,9 +125,9 @@ export interface RegionStatus {
   role: Role;
   term: number;
   leader: NodeId;
-  /** The same object until they change. */
+  /** It stays the same object until the members change. */
   members: Members;
-  /** The data leads, in this term. */
+  /** True if the data leads in this term. */
   serves: boolean;
   lastIndex: number;
   stored: number;
@@ -143,20 +143,20 @@ export interface RegionStatus {
   /** Memory has all that was committed anywhere before this time. */
   freshAtMs: number;
   disk: DiskState;
-  /** The node has discarded its data because of this round, and waits for a snapshot. The same object until it changes. */
+  /** The round because of which the node has discarded its data and waits for a snapshot. It stays the same object until it changes. */
   failure: ApplyFailure | null;
   /** How often it has discarded its data for such a reason since the start. */
   repairs: number;
-  /** Leader: how far each other member has stored the log. */
+  /** How far each other member has stored the log. Only a leader knows this. */
   followers: readonly { readonly match: number }[];
 }
 
-/** The driver reads them at each use, so they may change. */
+/** The driver reads these limits at each use, so they may change. */
 export interface RegionLimits {
   /** A snapshot is due when the log has grown by this much since the last one. */
   readonly snapshotAfterBytes: number;
   readonly logKeepBytes: number;
-  /** Rounds are sent and applied in batches of this size; 1 MiB unless given. Read once. */
+  /** Rounds are sent and applied in batches of this size; 1 MiB by default. It is read only once. */
   readonly batchBytes?: number;
 }
 
@@ -172,17 +172,17 @@ export interface RegionHost {
   readonly shardCount: number;
   readonly timing: Timing;
   readonly limits: RegionLimits;
-  /** Never runs backwards, and goes on while the process is stopped. */
+  /** Returns a time that never runs backwards, and goes on while the process is stopped. */
   nowMs(): number;
   random(): number;
   /** Runs `task` after the events that are ready now. */
   defer(task: () => void): void;
   log(text: string): void;
   warn(text: string): void;
-  /** The node cannot go on. */
+  /** Reports that the node cannot go on. */
   fatal(error: Error): void;
   wantedRegions(): number;
-  /** Whether the leader of region 0 should lead all regions. Otherwise the leaders spread. */
+  /** Returns true if the leader of region 0 should lead all regions. Otherwise the leaders spread over the nodes. */
   gathersLeaders(): boolean;
   /** Opens the directory of a region, or creates it durably. */
   open(region: number, shards: ShardRange): RegionPorts;

@@ -36,6 +36,7 @@ export interface RegionFamily {
   add(region: Region): void;
 }
 
+/** Drives one Raft group. Events schedule a turn, which stores, sends and applies what is due. Errors in a turn go to `host.fatal`. */
 export class Region implements DriverContext {
   readonly number: number;
   readonly host: RegionHost;
@@ -58,7 +59,7 @@ export class Region implements DriverContext {
   private isTurnDue = false;
   private isStopped = false;
 
-  /** `forkIndex`: the split up to which memory has the region's data already, or 0. */
+  /** `forkIndex` is the index of the split up to which memory has the region's data already, or 0. */
   constructor(host: RegionHost, family: RegionFamily, number: number, shards: ShardRange, forkIndex: number) {
     this.host = host;
     this.family = family;
@@ -83,12 +84,12 @@ export class Region implements DriverContext {
     return this.publisher.status;
   }
 
-  /** It leads, and could begin a change of members or a split at once. */
+  /** True if the region leads, and could begin a change of members or a split at once. */
   get isReadyForTask(): boolean {
     return this.driver.serves && this.tasks.isIdle && this.isSettled;
   }
 
-  /** Until a new region has committed, most nodes may have its data only in this region's files. No snapshot may replace them. */
+  /** False until a new region has committed: most nodes may have its data only in its parent's files, so no snapshot may replace them. */
   get isSettled(): boolean {
     if (this.driver.applied <= this.birthIndex) return false;
     const children = this.family.all.filter(({ number }) => number > 0 && parentOfRegion(number) === this.number);
@@ -103,7 +104,7 @@ export class Region implements DriverContext {
     return this.nextChild < this.host.wantedRegions();
   }
 
-  /** The log up to here is inherited. Infinity while this node lacks a part of that. */
+  /** The index up to which the log is inherited, or Infinity while this node lacks a part of that. */
   private get birthIndex(): number {
     const hasOwnSnapshot = this.store.snapshot?.head.shards.first === this.shards.first;
     return this.number === 0 || hasOwnSnapshot ? 0 : this.writer.splitIndex;
@@ -120,7 +121,7 @@ export class Region implements DriverContext {
     return others.every(hasFollowed) ? others.map((other) => other.core.log.members) : null;
   }
 
-  /** Empty unless this node leads. */
+  /** Returns the progress of each follower. The list is empty unless this node leads. */
   followers(): readonly Readonly<FollowerProgress>[] {
     return this.core.leadership?.followers ?? [];
   }
@@ -142,7 +143,7 @@ export class Region implements DriverContext {
 
   tick(): void {
     const nowMs = this.host.nowMs();
-    // inherited rounds name members that never were a majority of this region
+    // Inherited rounds name members that never were a majority of this region.
     this.core.mayCampaign = this.birthIndex !== Infinity;
     this.core.isLoading = this.driver.needsLoad;
     this.core.tick(nowMs);
@@ -152,7 +153,7 @@ export class Region implements DriverContext {
     this.wake();
   }
 
-  /** Leader: adds a learner, which votes once it has caught up, or changes the address of a member. */
+  /** Adds a learner, which votes once it has caught up, or changes the address of a member. This node must lead. */
   addMember(id: NodeId, address: NodeAddress, done: Done): void {
     this.tasks.add(id, address, done);
   }
@@ -161,7 +162,7 @@ export class Region implements DriverContext {
     this.tasks.remove(id, done);
   }
 
-  /** Leader: lets `to` lead, or with NOBODY the voter that has most of the log. */
+  /** Hands the leadership to `to`, or with NOBODY to the voter that has most of the log. This node must lead. */
   handOver(to: NodeId, done: Done): void {
     this.tasks.handOver(to, done);
   }
@@ -171,7 +172,7 @@ export class Region implements DriverContext {
     else this.tasks.split(done);
   }
 
-  /** Follower: asks the leader to hand over, and waits until this node serves. */
+  /** Asks the leader to hand over to this node, and calls `done` when this node serves. */
   takeOver(done: Done): void {
     if (!isVoter(this.core.log.members, this.host.id)) return done(new Error('this node is not a voter'));
     if (this.core.failedIndex > 0) return done(new Error('this node waits for a snapshot that repairs its data'));
@@ -191,7 +192,7 @@ export class Region implements DriverContext {
     this.host.defer(this.runTurn);
   }
 
-  /** From now on it writes and sends nothing. */
+  /** Stops the region: from now on it writes and sends nothing. */
   stop(): void {
     this.isStopped = true;
   }
@@ -216,7 +217,7 @@ export class Region implements DriverContext {
   splitOff(forkIndex: number): void {
     const { host, nextChild: number } = this;
     const given = { first: firstShardOf(number, host.shardCount), end: this.shards.end };
-    // first: if the disk refuses the directory, this region keeps its shards
+    // This comes first: if the disk refuses the directory, this region keeps its shards.
     const child = new Region(host, this.family, number, given, forkIndex);
     this.shards = { first: this.shards.first, end: given.first };
     this.nextChild = nextChildOf(this.number, this.shards, host.shardCount);
@@ -235,7 +236,9 @@ export class Region implements DriverContext {
     }
   };
 
-  /** A leader sends before it syncs, so all disks work at once. A follower syncs first, so a fast disk needs only one answer. */
+  /**
+   * Does all that is due. A leader sends before it syncs, so all disks work at once. A follower syncs first, so a fast disk needs only one answer.
+   */
   private turn(nowMs: number): void {
     const { core, driver } = this;
     driver.releaseReplies();
@@ -243,7 +246,7 @@ export class Region implements DriverContext {
     this.tasks.step(nowMs);
     this.snapshots.step(nowMs);
     if (core.leadership) this.transmit(nowMs);
-    // a split needs the store between two writes
+    // A split needs the store between two writes.
     driver.step();
     const { committed } = core.log;
     this.writer.step();
@@ -263,7 +266,7 @@ export class Region implements DriverContext {
     this.reads.askForRound(leadership, nextIndex);
   }
 
-  /** The workers see the end of a lease, and the disk has the vote, before another node can act on them. */
+  /** Sends the outbox. The workers see the end of a lease, and the disk has the vote, before another node can act on them. */
   private transmit(nowMs: number): void {
     const { outbox } = this.core;
     this.core.flush(nowMs);
@@ -301,20 +304,20 @@ export class Region implements DriverContext {
     return successor !== undefined && (isBroken || successor.match > this.core.log.stored);
   }
 
-  /** For a task that nobody waits for. */
+  /** Returns a callback that logs the failure of a task that nobody waits for. */
   reportFailure(action: string): Done {
     return (error) => {
       if (error) this.report(`could not ${action}: ${error.message}`);
     };
   }
 
-  /** Memory has all that was committed a moment ago. */
+  /** Returns true if memory has all that was committed a moment ago. */
   isFresh(nowMs: number): boolean {
     const { electionMs, heartbeatMs } = this.host.timing;
     return nowMs - this.status.freshAtMs < electionMs + 3 * heartbeatMs;
   }
 
-  /** It asks only with fresh data, because clients wait while a new leader catches up. */
+  /** Advances the pending take-overs. It asks the leader only with fresh data, because clients wait while a new leader catches up. */
   private pursueTakeOver(nowMs: number): void {
     if (this.status.serves) for (let left = this.takeOvers.length; left > 0; left--) this.takeOvers.shift()!.done(null);
     else if (nowMs > this.takeOvers.peekFront()!.untilMs)

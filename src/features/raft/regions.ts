@@ -1,4 +1,4 @@
-/** All regions of a node. Region 0 sets the members and the places of the leaders; the others follow it. */
+/** All regions of a node. Region 0 sets the members and which nodes lead; the others follow it. */
 import { memberOf, votersOf } from './core/members.ts';
 import { type Member, NOBODY } from './core/raft-types.ts';
 import { Region, type RegionFamily } from './region.ts';
@@ -8,23 +8,24 @@ import type { RegionHost } from './region-ports.ts';
 /** A split or a hand-over pauses writes, so one that fails is repeated only after this many election timeouts. */
 const RETRY_ELECTIONS = 4;
 
+/** Opens and ticks the regions of a node. It starts splits, copies the members of region 0 to the others, and distributes the leaders. */
 export class Regions implements RegionFamily {
-  /** In the order of their numbers. On a node that lags, some may be missing. */
+  /** The regions in the order of their numbers. On a node that lags, some may be missing. */
   all: readonly Region[] = [];
   private readonly host: RegionHost;
   private readonly byNumber: (Region | undefined)[] = [];
-  /** By region: no new attempt in this term before this time. */
+  /** The regions that make no new attempt in the given term before the given time. */
   private readonly delays = new Map<Region, { term: number; untilMs: number }>();
-  /** By the number of a region that does not exist yet. */
+  /** The time since which each region that does not exist yet has been wanted, by its number. */
   private readonly wantedSinceMs: number[] = [];
-  /** A shutdown that fails takes it back. */
+  /** True after `retire`. A shutdown that fails resets it. */
   isRetiring = false;
 
   constructor(host: RegionHost) {
     this.host = host;
   }
 
-  /** `numbers`: the regions that have a directory; [0] on a new node. */
+  /** Opens the regions. `numbers` lists those that have a directory, and is [0] on a new node. */
   start(numbers: readonly number[]): void {
     for (const number of numbers.toSorted((a, b) => a - b))
       this.add(new Region(this.host, this, number, shardsOfRegion(number, numbers, this.host.shardCount), 0));
@@ -40,7 +41,7 @@ export class Regions implements RegionFamily {
     region.tick();
   }
 
-  /** Several times per heartbeat. */
+  /** Advances the timers of all regions. It must be called several times per heartbeat. */
   tick(): void {
     const nowMs = this.host.nowMs();
     for (const region of this.all) {
@@ -51,12 +52,12 @@ export class Regions implements RegionFamily {
     }
   }
 
-  /** There are new writes, or reads that wait. */
+  /** Schedules a turn of each region, because there are new writes, or reads that wait. */
   wake(): void {
     for (const region of this.all) region.wake();
   }
 
-  /** Before a shutdown: hands over the regions that this node leads, as far as others can take them. */
+  /** Hands over the regions that this node leads before a shutdown, as far as others can take them. */
   retire(done: () => void): void {
     this.isRetiring = true;
     let open = this.all.length;
@@ -83,7 +84,7 @@ export class Regions implements RegionFamily {
     }
   }
 
-  /** The leader does not seem to have this node's number of regions. Then this node takes over, and splits. */
+  /** Returns true if the leader seems to want fewer regions than this node does. Then this node takes over, and splits. */
   private isSplitOverdue(region: Region, nowMs: number): boolean {
     if (!region.wantsSplit) return false;
     const sinceMs = (this.wantedSinceMs[region.nextChild] ??= nowMs);
@@ -94,7 +95,7 @@ export class Regions implements RegionFamily {
     const { id } = this.host;
     const { leader, members } = this.all[0].status;
     if (leader === NOBODY || !memberOf(members, id)) return false;
-    // a removed node no longer hears of region 0, so it cannot follow it
+    // A removed node no longer hears of region 0, so it cannot follow it.
     if (!memberOf(members, region.core.leader)) return true;
     if (this.host.gathersLeaders()) return leader === id;
     const voters = votersOf(members);

@@ -19,17 +19,18 @@ import { inSlices } from './long-work.ts';
 
 const TRIES_PER_NAP = 64;
 
+/** Cuts the rounds of one region from the journals of its shards, without taking a latch. */
 export class RoundCutter {
   private readonly first: number;
   private readonly control: JournalControl;
-  /** These three by shard, from `first` on. */
+  /** These three arrays are indexed by shard, counted from `first`. */
   private readonly words: JournalWords[] = [];
   private readonly chains: ChainReader[] = [];
   private readonly headLows: Int32Array;
   private readonly uncommitted = new Denque<{ index: number; ends: number[] }>();
   private hasFence = false;
 
-  /** One object for each time that the node leads. */
+  /** A new cutter is created each time the node begins to lead. */
   constructor(memory: JournalMemory, { first, end }: ShardRange) {
     this.first = first;
     this.control = new JournalControl(memory);
@@ -41,13 +42,13 @@ export class RoundCutter {
     }
   }
 
-  /** The next cut ends at these heads of the region's shards, which a snapshot has read under their latches. */
+  /** Makes the next cut end at these heads of the region's shards, which a snapshot has read under their latches. */
   fence(heads: readonly number[]): void {
     this.headLows.set(heads);
     this.hasFence = true;
   }
 
-  /** The round at `index`, or null if nothing was published. `nowMs`: unix ms. */
+  /** Returns the bytes of the round at `index`, or null if nothing was published. `nowMs` is in unix ms. */
   cut(index: number, nowMs: number): Buffer | null {
     if (this.hasFence) this.hasFence = false;
     else this.captureHeads();
@@ -70,7 +71,7 @@ export class RoundCutter {
     return round;
   }
 
-  /** False: no durable position has moved. */
+  /** Moves the durable positions past the rounds up to `index`. Returns false if none has moved. */
   commit(index: number): boolean {
     const { uncommitted, words } = this;
     let ends: number[] | null = null;
@@ -85,7 +86,7 @@ export class RoundCutter {
     return (this.headLows[i] - i32[writtenLow]) >>> 0;
   }
 
-  /** Reads the heads until they equal those read before. It ends, because writers wait for their replies or for room in the journal. */
+  /** Reads the heads until they equal those read before. The loop ends, because writers wait for their replies or for free space in the journal. */
   private captureHeads(): void {
     const { i32 } = this.words[0];
     for (let tries = 1; ; tries++) {
@@ -96,7 +97,7 @@ export class RoundCutter {
     }
   }
 
-  /** True: a head has moved since the last call. */
+  /** Reads the heads into `headLows`. Returns true if one has moved since the last call. */
   private readHeads(): boolean {
     const { words, headLows } = this;
     let hasMoved = false;

@@ -4,14 +4,14 @@ import type { InfoFields } from '../../engine/stats/info-fields.ts';
 import type { InfoSource } from '../../engine/stats/info-source.ts';
 import { replicaFields } from './info-replica.ts';
 
-/** By FAILOVER. */
+/** The names of the states, indexed by FAILOVER. */
 const FAILOVER_NAMES = ['no-failover', 'waiting-for-sync', 'failover-in-progress'];
 
 export function replication(source: InfoSource, fields: InfoFields): void {
   const { replication: stream, settings } = source;
   const { head, first, secondOffset } = stream.stats();
   const replicas = stream.replicas.all();
-  // the setting, because inside EXEC the role has not changed yet
+  // The setting decides, because inside EXEC the role has not changed yet.
   if (settings.text('replicaof') !== '') replicaFields(source, fields, head);
   else fields.add('role', 'master');
   fields.add('connected_slaves', replicas.length);

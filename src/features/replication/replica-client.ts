@@ -12,11 +12,11 @@ declare module '../../engine/api/client-state.ts' {
 
 /** What sends the replication stream to a replica (src/features/replication/master/replica-feed.ts). */
 export interface ReplicaFeedLink {
-  /** Everything that was written before has left. */
+  /** Sends more, after everything that was written before has left. */
   continue(): void;
-  /** REPLCONF ACK. `synced`: the offset that is on its disk; -1: it did not tell. `hasStopped`: it cannot apply what follows. */
+  /** Handles REPLCONF ACK. `synced` is the offset on the replica's disk, or -1 if it did not tell. `hasStopped` says it cannot apply what follows. */
   acknowledge(offset: number, synced: number, hasStopped: boolean): void;
-  /** The connection has closed. */
+  /** Is called when the connection has closed. */
   end(): void;
 }
 

@@ -19,7 +19,7 @@ const FROM_MASTER = "ERR A master can't SYNC on the link to its replica";
 const WITH_RAFT = 'ERR A Raft group has no replicas. Add a node with raft-join';
 const FILTERED = 'ERR A filtered snapshot requires REPLCONF RDB-ONLY 1';
 
-/** PSYNC id offset: continues after byte `offset` - 1 of the history `id`, or begins with a snapshot. */
+/** Runs PSYNC id offset [FAILOVER]: continues after byte `offset` - 1 of the history `id`, or begins with a snapshot. */
 export function psync(session: Session, args: Args, reply: ReplyWriter): void {
   const offset = longArgument(args, 2, reply);
   if (Number.isNaN(offset))
@@ -31,7 +31,7 @@ export function psync(session: Session, args: Args, reply: ReplyWriter): void {
   synchronize(session, { id: args.text(1), position: offset - 1 }, reply);
 }
 
-/** The master hands its role over to this replica, and becomes its replica. Returns an error or null. */
+/** Promotes this replica, because its master hands the role over and becomes its replica. Returns an error or null. */
 function becomeMaster({ server }: Session, id: string): string | null {
   const { replication, settings, control } = server;
   if (server.placement?.splitsBySlot) return 'ERR PSYNC FAILOVER not allowed in cluster mode.';
@@ -47,12 +47,12 @@ export function sync(session: Session, _args: Args, reply: ReplyWriter): void {
   synchronize(session, null, reply);
 }
 
-/** The answer is no reply: the feed sends it. */
+/** Begins the synchronization of a replica. It writes a reply only for errors: the feed sends the answer. */
 function synchronize(session: Session, request: SyncRequest | null, reply: ReplyWriter): void {
-  // a replica that is served already
+  // A replica that is served already gets no answer.
   if (session.isReplica) return;
   if (session.peer === null) return reply.error(FROM_MASTER);
-  // the stream would show changes before they are committed
+  // The stream would show changes before they are committed.
   if (session.server.settings.flag('raft')) return reply.error(WITH_RAFT);
   const { replication, features } = session.server;
   const options = replicaClient(session).options;
@@ -67,7 +67,7 @@ export function replconf(session: Session, args: Args, reply: ReplyWriter): void
   if (args.count % 2 === 0) return reply.error(ERR.SYNTAX);
   for (let i = 1; i < args.count; i += 2) {
     if (args.equalsIgnoreCase(i, 'ack')) return acknowledge(session, args, i);
-    // the master sends it to replicas
+    // GETACK is what a master sends to its replicas.
     if (args.equalsIgnoreCase(i, 'getack')) return;
     const error = setOption(replicaClient(session).options, args.text(i), args.text(i + 1));
     if (error !== null) return reply.error(error);
@@ -75,7 +75,7 @@ export function replconf(session: Session, args: Args, reply: ReplyWriter): void
   reply.ok();
 }
 
-/** Returns an error or null. */
+/** Stores one option of REPLCONF. Returns an error or null. */
 function setOption(options: ReplicaOptions, name: string, value: string): string | null {
   const word = value.toLowerCase();
   switch (name.toLowerCase()) {
@@ -86,7 +86,7 @@ function setOption(options: ReplicaOptions, name: string, value: string): string
     case 'ip-address':
       if (value.length > MAX_ADDRESS_BYTES)
         return `ERR REPLCONF ip-address provided by replica instance is too long: ${value.length} bytes`;
-      // INFO shows it, and Sentinel parses INFO
+      // INFO shows the address, and Sentinel parses INFO.
       if (/[^!-~]|,/.test(value)) return 'ERR REPLCONF ip-address provided by replica instance is not an address';
       options.ip = value;
       return null;
@@ -111,7 +111,7 @@ function setOption(options: ReplicaOptions, name: string, value: string): string
   }
 }
 
-/** REPLCONF ACK offset [FACK offset] [STOPPED 1]. It has no reply. */
+/** Runs REPLCONF ACK offset [FACK offset] [STOPPED 1]. It has no reply. */
 function acknowledge(session: Session, args: Args, at: number): void {
   const feed = session.states.replication?.feed;
   const offset = Number(args.text(at + 1));

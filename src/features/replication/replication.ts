@@ -8,10 +8,10 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { FAILOVER, LINK } from '../../storage/backlog/replication-memory.ts';
 
 const MAX_PORT = 65535;
-/** By LINK. */
+/** The names that ROLE shows, indexed by LINK. */
 const LINK_STATES = ['connect', 'connecting', 'sync', 'connected', 'connect', 'handshake'];
 
-/** Stores the setting at once, because CONFIG REWRITE may follow in the same transaction. The role changes soon after. */
+/** Runs REPLICAOF. It stores the setting at once, because CONFIG REWRITE may follow in the same transaction. The role changes soon after. */
 export function replicaof(session: Session, args: Args, reply: ReplyWriter): void {
   const { settings, control } = session.server;
   if (session.server.replication.failover !== FAILOVER.none)
@@ -37,7 +37,7 @@ interface FailoverOptions {
   force: boolean;
 }
 
-/** Null: an error has been written. */
+/** Reads the options of FAILOVER. Returns null after it has written an error. */
 function failoverOptions(args: Args, reply: ReplyWriter): FailoverOptions | null {
   const options: FailoverOptions = { host: '', port: 0, timeoutMs: 0, force: false };
   for (let i = 1; i < args.count; i++) {

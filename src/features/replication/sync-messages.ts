@@ -12,21 +12,21 @@ import type { JournalStart } from '../../storage/journal/journal-memory.ts';
 export type SyncSource = string | PipeMemory;
 
 export interface SyncOrder {
-  /** As the setting replicaof. */
+  /** The master's address, in the form of the setting replicaof. */
   master: string;
   source: SyncSource;
   /** The snapshot has the state at this offset of this history. */
   id: string;
   offset: number;
-  /** The old data stays until the new data is complete. */
+  /** If true, the old data stays until the new data is complete. */
   keepsOld: boolean;
 }
 
 export interface SyncFailure {
   errorText: string;
   /**
-   * `cut`: the transfer was broken off. `large`: only a file can bring this snapshot. `unsupported`: the snapshot is sound, but has data that
-   * this server does not know or has no room for.
+   * `cut` means that the transfer was broken off, and `large` that only a file can bring this snapshot. `unsupported` means that the snapshot is
+   * sound, but has data that this server does not know or has no capacity for.
    */
   cause: 'cut' | 'large' | 'unsupported' | 'other';
 }
@@ -43,16 +43,16 @@ export type SyncLoaded = { loaded: RdbLoaded; libraries: string[] } | SyncFailur
 /** What belongs to the keys in the hidden databases. */
 export interface DataSwap {
   place: StreamPosition;
-  /** Codes of the function libraries, latin1. */
+  /** The code of each function library, in latin1. */
   libraries: string[];
-  /** By shard: the new file of its journal. Empty: the journals stay as they are. */
+  /** The new journal file of each shard. If the list is empty, the journals stay as they are. */
   journals: JournalStart[];
 }
 
 export type SyncToWorker =
-  /** Load a share of the shards into the hidden databases. Answer: `sync-loaded`. */
+  /** Loads a share of the shards into the hidden databases. The answer is `sync-loaded`. */
   | ({ kind: 'load-sync' } & SyncLoadRequest)
-  /** For worker 0: the hidden databases replace the visible ones. Answer: `data-swapped`. */
+  /** Tells worker 0 to replace the visible databases with the hidden ones. The answer is `data-swapped`. */
   | ({ kind: 'swap-data' } & DataSwap)
   | { kind: 'sync-ended'; failure: SyncFailure | null }
   /** The role may have changed: worker 0 follows the setting replicaof. */
@@ -61,18 +61,18 @@ export type SyncToWorker =
   | { kind: 'sync-step'; client: number; step: SyncStep };
 
 export type SyncFromWorker =
-  /** Answer: `sync-ended`. */
+  /** Asks the acceptor to load the master's snapshot. The answer is `sync-ended`. */
   | ({ kind: 'begin-sync' } & SyncOrder)
   | { kind: 'sync-loaded'; outcome: SyncLoaded }
   | { kind: 'data-swapped' }
   | { kind: 'full-sync'; replica: WaitingReplica }
   /** A replica is online, or has gone. */
   | { kind: 'replicas-changed' }
-  /** During a failover: the new master has accepted this server as its replica, or `errorText` says why not. */
+  /** Reports in a failover that the new master has accepted this server as its replica, or `errorText` says why not. */
   | { kind: 'handed-over'; errorText: string };
 
 export type ReplicationRequest =
-  /** FAILOVER; null: FAILOVER ABORT. */
+  /** Stands for FAILOVER, or for FAILOVER ABORT if `order` is null. */
   | { kind: 'failover'; order: FailoverOrder | null }
   /** The settings replicaof or replica-read-only have changed. */
   | { kind: 'replicate' };
@@ -83,7 +83,7 @@ export interface WaitingReplica extends ReplicaPlace {
   readonly options: ReplicaOptions;
 }
 
-/** `cut`, then `file` or `pipe`. `failed` can come at any time. */
+/** A step of a full synchronization. `cut` comes first, then `file` or `pipe`. `failed` can come at any time. */
 export type SyncStep =
   | { kind: 'cut'; id: string; offset: number; historyName: string }
   /** The worker closes the file. */
@@ -94,8 +94,8 @@ export type SyncStep =
 export interface FailoverOrder {
   /** Replicas that may become the master: the ids of their connections, and their addresses as in the setting replicaof. */
   readonly candidates: readonly { client: number; address: string }[];
-  /** 0: for ever. */
+  /** The max time to wait for a replica, or 0 to wait forever. */
   readonly timeoutMs: number;
-  /** After the timeout the first candidate becomes the master, even if it lacks changes. */
+  /** If true, the first candidate becomes the master after the timeout, even if it lacks changes. */
   readonly force: boolean;
 }

@@ -5,19 +5,20 @@
 import { endPositions } from '../../engine/api/journal-positions.ts';
 import type { Journal } from '../../storage/journal/journal.ts';
 
+/** Turns the durable positions of the journals into an offset of the replication stream. */
 export class SyncedOffset {
   private synced: number;
   /** The next offset, and the journal positions that it waits for. */
   private next: { offset: number; positions: number[] } | null = null;
   private readonly areSynced: (positions: number[]) => boolean;
 
-  /** `first`: the result until something is synced. */
+  /** `first` is the result of `update` until something is synced. */
   constructor(first: number, areSynced: (positions: number[]) => boolean) {
     this.synced = first;
     this.areSynced = areSynced;
   }
 
-  /** Returns the synced offset. `journals` have all changes before `offset`. */
+  /** Returns the synced offset. `journals` must have all changes before `offset`. */
   update(offset: number, journals: readonly Journal[]): number {
     while (this.synced < offset) {
       this.next ??= { offset, positions: endPositions(journals) };
@@ -27,7 +28,7 @@ export class SyncedOffset {
     return this.synced;
   }
 
-  /** Nothing before `offset` needs a sync. Returns it. */
+  /** Notes that nothing before `offset` needs a sync, and returns `offset`. */
   skipTo(offset: number): number {
     this.next = null;
     return (this.synced = offset);

@@ -54,7 +54,7 @@ export function wait(session: Session, args: Args, reply: ReplyWriter): void {
   if (options === null) return;
   const { replicas, timeoutMs } = options;
   const { blocked, replication } = session.server;
-  // all writes of this connection are before it
+  // All writes of this connection are before this offset.
   const offset = replication.changedNow();
   const answer = (to: ReplyWriter): void => to.integer(replication.replicas.countAcked(offset));
   const isDone = (): boolean => replication.replicas.countAcked(offset) >= replicas;
@@ -70,7 +70,7 @@ export function waitaof(session: Session, args: Args, reply: ReplyWriter): void 
   const { journals, replication } = session.server;
   if (replication.follows) return reply.error(WAITAOF_ON_REPLICA);
   if (local === 1 && !journals.some((journal) => journal.enabled)) return reply.error(NO_JOURNAL);
-  // the writes of this connection are before them
+  // The writes of this connection are before these positions.
   const positions = endPositions(journals);
   const offset = replication.changedNow();
   const synced = (): number => replication.replicas.countAcked(offset, true);

@@ -10,11 +10,11 @@
 
 export interface Variable {
   readonly name: string;
-  /** Unique in the chunk. */
+  /** A number that is unique in the chunk. */
   readonly id: number;
-  /** Something assigns to it after its declaration. */
+  /** True if something assigns to it after its declaration. */
   isAssigned: boolean;
-  /** An inner function uses it. */
+  /** True if an inner function uses it. */
   isCaptured: boolean;
 }
 
@@ -24,22 +24,22 @@ export type Expression =
   | { type: 'nil' }
   | { type: 'boolean'; value: boolean }
   | { type: 'number'; value: number }
-  /** One character per byte. */
+  /** `value` has one character per byte. */
   | { type: 'string'; value: string }
   | { type: 'vararg' }
   | { type: 'local'; variable: Variable }
-  /** `isMain`: outside of all inner functions. */
+  /** `isMain` is true outside of all inner functions. */
   | { type: 'global'; name: string; isMain: boolean; line: number }
-  /** object[key], also object.key */
+  /** Stands for object[key], and also for object.key. */
   | { type: 'index'; object: Expression; key: Expression; line: number }
   | { type: 'call'; callee: Expression; args: Expression[]; line: number }
-  /** object:name(args) */
+  /** Stands for object:name(args). */
   | { type: 'method'; object: Expression; name: string; args: Expression[]; line: number }
   | { type: 'function'; body: FunctionBody }
   | { type: 'logical'; operator: 'and' | 'or'; left: Expression; right: Expression }
   | { type: 'binary'; operator: BinaryOperator; left: Expression; right: Expression; line: number }
   | { type: 'unary'; operator: '-' | '#' | 'not'; operand: Expression; line: number }
-  /** In source order; a null key stands for the next position. `line` of an item with a key: of the error that its key is nil or NaN. */
+  /** The items are in source order, and a null key stands for the next position. An item's `line` is for the error that its key is nil or NaN. */
   | { type: 'table'; items: { key: Expression | null; value: Expression; line: number }[]; line: number }
   /** A call or ... in brackets, which has exactly one value. Other brackets leave no trace. */
   | { type: 'single'; expression: Expression };
@@ -62,7 +62,7 @@ export type Statement =
   /** The condition sees the variables of the body. */
   | { type: 'repeat'; body: Statement[]; condition: Expression; line: number }
   | { type: 'if'; clauses: { condition: Expression; body: Statement[] }[]; otherwise: Statement[] | null; line: number }
-  /** `line`: of `do`, for errors of the range. */
+  /** `line` is that of `do`, for errors of the range. */
   | {
       type: 'for';
       variable: Variable;
@@ -72,7 +72,7 @@ export type Statement =
       body: Statement[];
       line: number;
     }
-  /** `line`: of the first value, for errors of the call. */
+  /** `line` is that of the first value, for errors of the call. */
   | { type: 'forIn'; variables: Variable[]; values: Expression[]; body: Statement[]; line: number }
   | { type: 'return'; values: Expression[]; line: number }
   | { type: 'break'; line: number };

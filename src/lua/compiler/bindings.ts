@@ -17,12 +17,12 @@ export interface Library {
   changing: ReadonlySet<string>;
   /** Functions that always return exactly one value, by path ('string.format'), with its type. */
   results: ReadonlyMap<string, StaticType>;
-  /** What to call instead of a function whose results are not used. */
+  /** Maps a function to the one that is called instead where its results are not used. */
   withoutResults?: ReadonlyMap<LuaFunction, LuaFunction>;
 }
 
 export interface Binding {
-  /** As in 'string.format'. */
+  /** The dotted name, such as 'string.format'. */
   path: string;
   value: LuaValue;
 }
@@ -45,7 +45,7 @@ const RESULTS: Record<string, readonly string[]> = {
 };
 const UNKNOWN = ['tostring', 'tonumber', 'rawget', 'getmetatable', 'cjson.decode'];
 
-/** For the libraries of Lua and those that Redis adds. */
+/** The `results` of the libraries of Lua and of those that Redis adds. */
 export const STANDARD_RESULTS: ReadonlyMap<string, StaticType> = new Map([
   ...Object.entries(RESULTS).flatMap(([type, paths]) => paths.map((path) => [path, type as StaticType] as const)),
   ...UNKNOWN.map((path) => [path, null] as const),
@@ -53,7 +53,7 @@ export const STANDARD_RESULTS: ReadonlyMap<string, StaticType> = new Map([
 
 export class Bindings {
   private readonly library: Library;
-  /** The only value that a local variable ever has, or null. */
+  /** Returns the only value that a local variable ever has, or null. */
   private readonly constantValue: (variable: Variable) => Expression | null;
   /** Functions of the chunk that always return exactly one value, as far as is known. */
   private readonly single = new Set<FunctionBody>();
@@ -66,7 +66,7 @@ export class Bindings {
     this.constantValue = constantValue;
   }
 
-  /** Null: the value is not known before the run. */
+  /** Returns the library value that an expression names, or null if its value is not known before the run. */
   resolve(e: Expression): Binding | null {
     const { globals, mainGlobals, changing } = this.library;
     countNode();
@@ -94,13 +94,16 @@ export class Bindings {
     return value === undefined ? null : { path: parent.path === '' ? name : `${parent.path}.${name}`, value };
   }
 
-  /** The function that a statement calls, if it is known: it needs no results. */
+  /** Returns the function that a statement calls, or null if it is not known. A variant without results is preferred. */
   calledByStatement(callee: Expression): LuaFunction | null {
     const known = this.resolve(callee)?.value;
     return typeof known === 'function' ? (this.library.withoutResults?.get(known) ?? known) : null;
   }
 
-  /** The type of the one value that a call returns; null: unknown. Undefined: it may return any number of values. */
+  /**
+   * Returns the type of the one value that a call returns, or null if that type is unknown. Returns undefined if the call may return any number of
+   * values.
+   */
   resultOf(callee: Expression): StaticType | undefined {
     const own = callee.type === 'local' ? this.constantValue(callee.variable) : null;
     if (own?.type === 'function') return this.returnsOne(own.body) ? null : undefined;
@@ -109,21 +112,21 @@ export class Bindings {
     return this.library.results.get(binding.path);
   }
 
-  /** True if a function of the chunk always returns exactly one value. */
+  /** Returns true if a function of the chunk always returns exactly one value. */
   private returnsOne(body: FunctionBody): boolean {
     if (this.single.has(body)) return true;
     if (this.notSingle.has(body)) return false;
-    // so that a recursive call does not contradict it
+    // Assume it for now, so that a recursive call does not contradict it.
     this.single.add(body);
     const isSingle = body.body.at(-1)?.type === 'return' && body.body.every((one) => this.leavesOne(one));
     if (isSingle) return true;
     this.notSingle.add(body);
-    // others may be here only because this one was
+    // Others may be in the set only because this one was.
     this.single.clear();
     return false;
   }
 
-  /** True if no `return` in a statement has another number of values than one. */
+  /** Returns true if every `return` in a statement has exactly one value. */
   private leavesOne(s: Statement): boolean {
     countNode();
     const all = (statements: readonly Statement[]): boolean => statements.every((one) => this.leavesOne(one));

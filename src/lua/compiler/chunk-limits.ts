@@ -19,7 +19,7 @@ export function countNode(): void {
   allocate(NODE_BYTES);
 }
 
-/** Throws the LuaSyntaxError for a chunk that is over a limit. `chunk`: its name in errors. */
+/** Throws the LuaSyntaxError for a chunk that is over a limit. `chunk` is its name in errors. */
 export function chunkTooLarge(chunk: string): never {
   throw new LuaSyntaxError(`${chunk}: chunk is too large to compile`);
 }

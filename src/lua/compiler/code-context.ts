@@ -26,11 +26,11 @@ export function atLine(line: number): string {
 /** What stands for the line of an operator that is written before its operands. */
 export interface OperatorLine {
   readonly mark: string;
-  /** For the text with the operands' names. */
+  /** A prefix for the text with the operands' names. */
   readonly names: string;
 }
 
-/** If the operands begin on an earlier line, a mark would move them down: then the line stands in the names. */
+/** Returns how to mark an operator's line. If the operands begin on an earlier line, a mark would move them down, so the line goes into the names. */
 export function operatorLine(line: number, ...operands: readonly string[]): OperatorLine {
   return lineAfter(firstLine(operands) ?? line, line);
 }
@@ -39,13 +39,13 @@ function lineAfter(first: number, line: number): OperatorLine {
   return first < line ? { mark: '', names: `${line}:` } : { mark: atLine(line), names: '' };
 }
 
-/** The line of the first mark. */
+/** Returns the line of the first mark. */
 function firstLine(operands: readonly string[]): number | undefined {
   const code = operands.find((operand) => operand.includes(MARK));
   return code === undefined ? undefined : Number.parseInt(code.slice(code.indexOf(MARK) + 1), 10);
 }
 
-/** Code without the mark that it begins with. */
+/** Returns code without the mark that it begins with. */
 export function withoutLine(code: string): string {
   return code.startsWith(MARK) ? code.slice(code.indexOf(MARK, 1) + 1) : code;
 }
@@ -69,25 +69,25 @@ export function withLines(code: string, chunk: string): string {
 /** The function that is being written. */
 export interface FunctionCode {
   readonly body: FunctionBody;
-  /** It ends with a call of itself somewhere, which is a jump to its begin. */
+  /** True if it has a tail call of itself, which becomes a jump to its start. */
   isLoop: boolean;
-  /** It calls functions that might call it again. */
+  /** True if it calls functions that might call it again. */
   mayRecurse: boolean;
   readonly owned: Set<Variable>;
-  /** Temporaries in use, and the most at one time. */
+  /** The number of temporaries in use, and the max at one time. */
   temporaries: number;
   maxTemporaries: number;
-  /** Expressions around the one that is being written, and the most at one time. */
+  /** The number of expressions around the one that is being written, and the max at one time. */
   nesting: number;
   maxNesting: number;
 }
 
 export interface CodeContextParts {
-  /** The chunk's, as errors show it. */
+  /** The name of the chunk, as errors show it. */
   name: string;
   types: VariableTypes;
   bindings: Bindings;
-  /** Every function is a generator, so that coroutines can yield in it. */
+  /** True if every function is a generator, so that coroutines can yield in it. */
   hasCoroutines: boolean;
 }
 
@@ -122,20 +122,20 @@ export class CodeContext {
     return name;
   }
 
-  /** The code for a string of the source. */
+  /** Returns the code for a string of the source. */
   text(value: string): string {
     return value.length > MAX_LITERAL_LENGTH ? `S[${this.texts.push(value) - 1}]` : literal(value);
   }
 
   /**
-   * Counts the finished code of a node, which includes that of its children, and returns it. `lengthBefore`: `codeLength` when the node
+   * Counts the finished code of a node, which includes that of its children, and returns it. `lengthBefore` is `codeLength` when the node
    * began. Throws LuaSyntaxError if the chunk becomes too long.
    */
   count(lengthBefore: number, code: string): string {
     this.codeLength = lengthBefore + code.length;
     if (this.codeLength > MAX_CODE_LENGTH) chunkTooLarge(this.name);
     countNode();
-    // the parent may copy it
+    // The parent may copy it.
     spend((code.length / CHARACTERS_PER_STEP) >>> 0);
     allocate(code.length);
     return code;
@@ -146,7 +146,7 @@ export class CodeContext {
     return nameOf(variable);
   }
 
-  /** Names for `count` temporaries, until `release(count)`. */
+  /** Returns names for `count` temporaries, which are reserved until `release(count)`. */
   take(count: number): string[] {
     const { current } = this;
     const from = current.temporaries;
@@ -159,7 +159,7 @@ export class CodeContext {
     this.current.temporaries -= count;
   }
 
-  /** `operatorLine` for `e`. Its first operand can be a chain of thousands. */
+  /** Works like `operatorLine` for `e`, whose first operand can be a chain of thousands. */
   chainLine(e: Expression & { line: number }, first: Expression, ...operands: readonly string[]): OperatorLine {
     const begin = this.firstLines.get(first) ?? firstLine(operands) ?? e.line;
     this.firstLines.set(e, Math.min(begin, e.line));
@@ -172,10 +172,10 @@ export class CodeContext {
     this.firstLines.set(e, this.firstLines.get(first) ?? e.line);
   }
 
-  /** How errors name an expression: "local 'x'", or '' for those without a name. */
+  /** Returns how errors name an expression: "local 'x'", or '' for those without a name. */
   describe(e: Expression): string {
     if (e.type === 'local') return `${this.current.owned.has(e.variable) ? 'local' : 'upvalue'} '${e.variable.name}'`;
-    // Lua looks along the first jump, which leads to the second operand in `nil or x` and `y and z or x`
+    // Lua follows the first jump, which leads to the second operand in `nil or x` and `y and z or x`.
     if (e.type === 'logical' && e.operator === 'or') return leadsToRight(e.left) ? this.describe(e.right) : '';
     if (e.type === 'global') return `global '${e.name}'`;
     return e.type === 'index'
@@ -191,7 +191,7 @@ export class CodeContext {
 function leadsToRight(left: Expression): boolean {
   if (isNever(left)) return true;
   if (left.type !== 'logical' || left.operator !== 'and') return false;
-  // `true and x` is x for Lua, too
+  // `true and x` is x for Lua, too.
   return isAlways(left.left) ? leadsToRight(left.right) : true;
 }
 
@@ -212,9 +212,9 @@ export function nameOf({ name, id }: Variable): string {
   return `${name.slice(0, MAX_NAME_LENGTH)}$${id}`;
 }
 
-/** A string literal. Characters from 0x80 on need no escape. */
+/** Returns a JavaScript string literal. Characters from 0x80 on need no escape. */
 export function literal(text: string): string {
-  // an escape has up to six characters
+  // An escape has up to six characters.
   allocate(text.length * 6);
   return JSON.stringify(text);
 }

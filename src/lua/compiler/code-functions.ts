@@ -7,7 +7,7 @@ import { numberOf, textOfNumber } from '../runtime/number-texts.ts';
 import { callable, lessOrEqual, lessThan } from '../runtime/operators.ts';
 import { LuaTable, TableCursor } from '../runtime/table.ts';
 
-/** a > b, where both have side effects and `a` comes first. */
+/** Computes a > b, where both operands have side effects and `a` comes first. */
 export function lessThanSwapped(a: LuaValue, b: LuaValue): boolean {
   return lessThan(b, a);
 }
@@ -27,15 +27,15 @@ export function callFromLoop(f: LuaValue, state: LuaValue, control: LuaValue): L
   return callMetamethod(callable(f), state, control);
 }
 
-/** The table `arg` of functions with `...`. */
+/** Returns the table `arg` of functions with `...`. */
 export function argTable(values: readonly LuaValue[]): LuaTable {
   return new LuaTable([...values]).with('n', values.length);
 }
 
-/** In `mixedTable`: the next position instead of a key. */
+/** Stands for the next position instead of a key, in `mixedTable`. */
 export const POSITION = Symbol('position');
 
-/** A table from fields and positions: [key, value, key, value …], then values at the next positions. */
+/** Builds a table from `pairs`, which is [key, value, key, value …], and then stores `more` at the next positions. */
 export function mixedTable(pairs: readonly (LuaValue | typeof POSITION)[], more: readonly LuaValue[]): LuaTable {
   const table = new LuaTable();
   const positions: LuaValue[] = [];
@@ -45,7 +45,7 @@ export function mixedTable(pairs: readonly (LuaValue | typeof POSITION)[], more:
     if (key === POSITION) positions.push(value);
     else table.set(key as LuaValue, value);
   }
-  // positions are stored last, over fields of the same number
+  // Positions are stored last, so they overwrite fields with the same number.
   for (const [i, value] of [...positions, ...more].entries()) table.set(i + 1, value);
   return table;
 }
@@ -74,7 +74,7 @@ export function ipairsCursor(...args: readonly LuaValue[]): SequenceCursor {
   return new SequenceCursor(checkTable(args[0], 1, 'ipairs', args.length));
 }
 
-/** `error(value)` in compiled code, which knows its place: 'chunk:line: '. `receiver`: see `raise`. */
+/** Implements `error(value)` for compiled code, which knows its position: 'chunk:line: '. See `raise` for `receiver`. */
 export function errorAt(place: string, value: LuaValue, receiver?: unknown): LuaResults {
   const text = typeof value === 'number' ? textOfNumber(value) : value;
   return raise(receiver, new LuaError(typeof text === 'string' ? joinedText(place + text) : text));

@@ -33,13 +33,15 @@ export const HEAP_BYTES_PER_CHARACTER = 4;
 /** The length of all code that this thread has given to V8. */
 export const compiled = { codeLength: 0 };
 
-/** The text of a function that gets the values of SCOPE, the globals, the long strings and the constants, and returns the chunk's function. */
+/**
+ * Returns the text of a function that takes the values of SCOPE, the globals, the long strings and the constants, and returns the chunk's function.
+ */
 export function generate(
   source: string,
   name: string,
   library: Library,
 ): { code: string; constants: readonly unknown[]; texts: readonly string[] } {
-  // an error can quote a token, which can be as long as the source
+  // An error can quote a token, which can be as long as the source.
   allocate(source.length);
   const { main, globals } = parse(source, name);
   const bindings = new Bindings(library, (variable) => types.constantValue(variable));
@@ -68,7 +70,7 @@ export function compile(source: string, name: string, library: Library): LuaFunc
     keepCode(filename, code, main);
     return main;
   } catch (error) {
-    // a chain of thousands of operators is as deep as it is long
+    // A chain of thousands of operators is as deep as it is long.
     if (error instanceof RangeError) throw new LuaSyntaxError(`${name}: chunk has too many syntax levels`);
     throw error;
   }

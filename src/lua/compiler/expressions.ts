@@ -10,7 +10,7 @@ const ITEMS_PER_PORTION = 50;
 type TableItem = Extract<Expression, { type: 'table' }>['items'][number];
 
 export abstract class ExpressionParser extends Grammar {
-  /** What follows the word `function` and its name. */
+  /** Parses what follows the word `function` and its name. */
   protected abstract functionBody(isMethod: boolean, line: number): FunctionBody;
 
   protected name(): string {
@@ -19,7 +19,7 @@ export abstract class ExpressionParser extends Grammar {
     return text;
   }
 
-  /** Expressions between commas. The last one has no register yet. */
+  /** Parses expressions between commas. The last one has no register yet. */
   private list(): Expression[] {
     const before = this.registers;
     const list = [this.expression(0)];
@@ -30,7 +30,7 @@ export abstract class ExpressionParser extends Grammar {
     return list;
   }
 
-  /** An expression that is not part of a list. */
+  /** Parses an expression that is not part of a list. */
   protected value(): Expression {
     const before = this.registers;
     const value = this.expression(0);
@@ -38,7 +38,7 @@ export abstract class ExpressionParser extends Grammar {
     return value;
   }
 
-  /** `targets`: to how many places they go. */
+  /** Parses a list of values that go to `targets` variables. */
   protected values(targets: number): Expression[] {
     const before = this.registers;
     const list = this.list();
@@ -67,7 +67,7 @@ export abstract class ExpressionParser extends Grammar {
   }
 
   private logical(left: Expression, token: number, before: number): Expression {
-    // in a chain Lua tests the value that was read last, where it is
+    // In a chain, Lua tests the value that was read last, where it is.
     this.toOperand(left.type === 'logical' ? left.right : left, before);
     this.registers = before;
     const right = this.expression(RIGHT[token]!);
@@ -140,7 +140,7 @@ export abstract class ExpressionParser extends Grammar {
     return expression;
   }
 
-  /** A name, or an expression in brackets. */
+  /** Parses a name, or an expression in brackets. */
   protected prefix(): Expression {
     const { lexer, registers } = this;
     if (lexer.token === t.NAME) return this.variable();
@@ -161,7 +161,7 @@ export abstract class ExpressionParser extends Grammar {
       : { type: 'local', variable };
   }
 
-  /** What follows a prefix: fields, indexes, arguments. `before`: registers in use before the prefix. */
+  /** Parses what follows a prefix: fields, indexes and arguments. `before` is the number of registers in use before the prefix. */
   protected suffixes(expression: Expression, before: number): Expression {
     for (;;) {
       switch (this.lexer.token) {
@@ -194,7 +194,7 @@ export abstract class ExpressionParser extends Grammar {
     }
   }
 
-  /** .name, or :name in the name of a function */
+  /** Parses `.name`, or `:name` in the name of a function. */
   protected field(object: Expression, before: number): Expression {
     this.toOperand(object, before);
     this.lexer.next();
@@ -213,7 +213,7 @@ export abstract class ExpressionParser extends Grammar {
     return { type: 'method', object, name, args, line };
   }
 
-  /** [key] */
+  /** Parses `[key]`. */
   private key(): Expression {
     const before = this.registers;
     this.lexer.next();

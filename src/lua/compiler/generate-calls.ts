@@ -5,16 +5,16 @@ import type { Call, Expression } from './ast.ts';
 import { atLine, type CodeContext, literal, withoutLine } from './code-context.ts';
 import { expression } from './generate-expressions.ts';
 
-/** No constant is worth to read code of this length again. */
+/** Code of this length is not worth reading again to check whether it is a constant. */
 const LONG_CODE = 1000;
 
-/** True if an expression may have any number of values at the end of a list. */
+/** Returns true if an expression may have any number of values at the end of a list. */
 export function isMultiple(ctx: CodeContext, e: Expression): boolean {
   if (e.type === 'call') return ctx.bindings.resultOf(e.callee) === undefined;
   return e.type === 'vararg' || e.type === 'method';
 }
 
-/** Elements of an array or arguments: the last expression brings all its values. */
+/** Returns the code for the elements of an array or for arguments. The last expression contributes all its values. */
 export function valueList(ctx: CodeContext, values: readonly Expression[]): string {
   return values
     .map((value, i) => {
@@ -24,13 +24,13 @@ export function valueList(ctx: CodeContext, values: readonly Expression[]): stri
     .join();
 }
 
-/** All values of an expression, as an array or as one bare value. */
+/** Returns the code for all values of an expression, as an array or as one bare value. */
 export function resultsOf(ctx: CodeContext, e: Expression, isLast = false): string {
   if (e.type === 'vararg') return 'va';
   return e.type === 'call' || e.type === 'method' ? results(ctx, e, isLast) : expression(ctx, e);
 }
 
-/** All results of a call. `isLast`: the function returns them, so that Lua forgets it before the call. */
+/** Returns the code for all results of a call. `isLast` says that the function returns them, so that Lua forgets it before the call. */
 export function results(ctx: CodeContext, e: Call, isLast = false): string {
   if (isPlainError(ctx, e)) return errorCall(ctx, e, 'undefined');
   if (ctx.hasCoroutines) return inCoroutine(ctx, e, isLast);
@@ -41,7 +41,7 @@ export function results(ctx: CodeContext, e: Call, isLast = false): string {
   return `${target}(${note(ctx, e, isLast)}${[self, valueList(ctx, e.args)].filter(Boolean).join()})`;
 }
 
-/** `error(value)`. */
+/** Returns true for a call of the form `error(value)`. */
 function isPlainError(ctx: CodeContext, e: Call): boolean {
   if (e.type !== 'call' || e.args.length !== 1) return false;
   return ctx.resolve(e.callee)?.path === 'error' && !isMultiple(ctx, e.args[0]);
@@ -51,9 +51,9 @@ function errorCall(ctx: CodeContext, e: Call, receiver: string): string {
   return `${atLine(e.line)}errorAt(${literal(`${ctx.name}:${e.line}: `)},${expression(ctx, e.args[0])},${receiver})`;
 }
 
-/** A call as a statement. */
+/** Returns the code for a call as a statement. */
 export function statementCall(ctx: CodeContext, e: Call): string {
-  // it returns only to pcall, which restores the depth
+  // It returns only to pcall, which restores the depth.
   if (!ctx.hasCoroutines && isPlainError(ctx, e)) return `return(${errorCall(ctx, e, 'this')})`;
   const known = e.type === 'call' ? ctx.bindings.calledByStatement(e.callee) : null;
   const last = e.args.at(-1);
@@ -63,7 +63,10 @@ export function statementCall(ctx: CodeContext, e: Call): string {
   return `${atLine(e.line)}${ctx.constant(known)}(${note(ctx, e, false)}${valueList(ctx, e.args)})`;
 }
 
-/** A comment about the call, for errors (src/lua/runtime/code-files.ts): > if it is the last one of its function, : for methods, the function's name. */
+/**
+ * Returns a comment about the call, for errors (src/lua/runtime/code-files.ts). It has `>` if the call is the last one of its function, `:` for a
+ * method, and the function's name.
+ */
 function note(ctx: CodeContext, e: Call, isLast: boolean): string {
   const last = isLast ? '>' : '';
   if (e.type === 'method') return `/*${last}:${e.name}*/`;
@@ -72,7 +75,7 @@ function note(ctx: CodeContext, e: Call, isLast: boolean): string {
   return text === '' ? '' : `/*${text}*/`;
 }
 
-/** The code of the function to call, with its line, and that of the first argument that the source does not show. */
+/** Returns the code of the function to call, with its line, and that of the first argument that the source does not show. */
 function targetOf(ctx: CodeContext, e: Call): [target: string, self: string] {
   const line = atLine(e.line);
   if (e.type === 'method') {
@@ -92,7 +95,9 @@ function targetOf(ctx: CodeContext, e: Call): [target: string, self: string] {
   return [`(typeof(t=${code})==='function'?t:${line}callable(t,${names}))${line}`, ''];
 }
 
-/** f(a, g()): without an array if g returns one value, as it mostly does. What is evaluated before g waits in temporaries. */
+/**
+ * Returns the code for f(a, g()), which needs no array if g returns one value, as it mostly does. What is evaluated before g waits in temporaries.
+ */
 function withLastCall(ctx: CodeContext, e: Call, last: Call, isLast: boolean): string {
   const names = ctx.take(e.args.length + 2);
   const result = names.pop()!;
@@ -112,12 +117,12 @@ function withLastCall(ctx: CodeContext, e: Call, last: Call, isLast: boolean): s
   return `(${assignments.join()},Array.isArray(${result})?${call(`...counted(${result})`)}:${call(result)})`;
 }
 
-/** A literal, or a value of the library. */
+/** Returns true for a literal, or a value of the library. */
 function isConstant(code: string): boolean {
   return code.length < LONG_CODE && /^(?:[\d.]+|"[^"\\]*"|true|false|undefined|L\d+)$/.test(withoutLine(code));
 }
 
-/** Calls in functions that are generators: `begin` returns the results, or a generator that goes on with them after a yield. */
+/** Returns the code for a call in a generator. There `begin` returns the results, or a generator that goes on with them after a yield. */
 function inCoroutine(ctx: CodeContext, e: Call, isLast: boolean): string {
   const [target, self] = targetOf(ctx, e);
   const args = [self, valueList(ctx, e.args)].filter(Boolean);

@@ -9,7 +9,7 @@ import { functionCode } from './generate-functions.ts';
 
 type Binary = Extract<Expression, { type: 'binary' }>;
 
-/** By operator: the function of operators.ts, and JavaScript's operator for numbers where there is one. */
+/** Maps an operator to its function in operators.ts, and to JavaScript's operator for numbers where there is one. */
 const OPERATORS: Record<BinaryOperator, readonly [name: string, forNumbers: string | null]> = {
   '+': ['add', '+'],
   '-': ['subtract', '-'],
@@ -77,7 +77,7 @@ function numberLiteral(value: number): string {
   return value < 0 || Object.is(value, -0) ? `(${Object.is(value, -0) ? '-0' : value})` : String(value);
 }
 
-/** The value of an expression whose binding is known, or null. */
+/** Returns the code for an expression whose binding is known, or null. */
 function bound(ctx: CodeContext, e: Expression): string | null {
   const binding = ctx.resolve(e);
   if (binding === null) return null;
@@ -115,7 +115,7 @@ function firstResult(ctx: CodeContext, e: Extract<Expression, { type: 'call' | '
 
 // ---- conditions
 
-/** A JavaScript expression that is truthy exactly if the value of `e` is neither nil nor false. */
+/** Returns a JavaScript expression that is truthy exactly if the value of `e` is neither nil nor false. */
 export function condition(ctx: CodeContext, e: Expression): string {
   if (e.type === 'unary' && e.operator === 'not') return `!${condition(ctx, e.operand)}`;
   if (e.type === 'logical') {
@@ -148,12 +148,12 @@ function unary(ctx: CodeContext, e: Extract<Expression, { type: 'unary' }>): str
   return `${mark}${name}(${operand},${literal(names + ctx.describe(e.operand))})`;
 }
 
-/** It can be written twice: no side effects, and cheap. */
+/** Returns true if an expression can be written twice, because it is cheap and has no side effects. */
 function isName(e: Expression): boolean {
   return e.type === 'local' || e.type === 'number';
 }
 
-/** Lua reads an operand that is a local variable last, so it sees what a call in the `other` one has assigned to it. */
+/** Returns true if `operand` must be read after `other`. Lua reads a local variable last, so it sees what a call in `other` has assigned to it. */
 export function isReadLast(ctx: CodeContext, operand: Expression, other: Expression): boolean {
   if (operand.type !== 'local' || isName(other) || other.type === 'string' || other.type === 'function') return false;
   const { variable } = operand;
@@ -191,7 +191,7 @@ function operation(ctx: CodeContext, e: Binary, left: string, right: string): st
   return `(${checks.filter(Boolean).join('&&')}?${left}${forNumbers}${right}:${slow})`;
 }
 
-/** Lua compares a > b as b < a, but evaluates a first. */
+/** Returns the call of an operator's function. Lua compares a > b as b < a, but evaluates a first. */
 function slowBinary(ctx: CodeContext, e: Binary, name: string, left: string, right: string): string {
   const { mark, names } = ctx.chainLine(e, e.left, left, right);
   if (e.operator === '>' || e.operator === '>=') {
@@ -224,7 +224,7 @@ function table(ctx: CodeContext, e: Extract<Expression, { type: 'table' }>): str
       return `${code}${operatorLine(line, keyCode, valueCode).mark}.with(${keyCode},${valueCode})`;
     }, made);
   }
-  // in the order of the source: [key, value …], and what follows the last comma
+  // The items stay in source order: [key, value …], and then what follows the last comma.
   const last = e.items.at(-1)!;
   const end = last.key === null && isMultiple(ctx, last.value) ? [last.value] : [];
   const pairs = e.items

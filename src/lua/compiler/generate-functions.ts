@@ -30,7 +30,7 @@ export function functionCode(ctx: CodeContext, body: FunctionBody): string {
   if (body.isVararg) parameters.push('...va');
   const code = block(ctx, body.body) + (body.body.at(-1)?.type === 'return' ? '' : returnCode('NONE'));
   ctx.current = outer;
-  // a function with a large frame counts its depth even if it calls only the library, which can call it again
+  // A function with a large frame counts its depth even if it calls only the library, which can call it again.
   if (own.maxNesting > MAX_UNCOUNTED_NESTING) own.mayRecurse = true;
   const temporaries = ['t', ...Array.from({ length: own.maxTemporaries }, (_, i) => `t${i}`)].join();
   const start = `${own.mayRecurse ? enter(own) : ''}let ${temporaries};${argTable}`;
@@ -44,8 +44,8 @@ export function functionCode(ctx: CodeContext, body: FunctionBody): string {
 const BEGIN = 'begin';
 
 /**
- * `return f(…)` in f itself, as a jump: Lua needs no stack for it. Null if that is not possible. A closure would see how the parameters
- * change.
+ * Returns the code for `return f(…)` in f itself as a jump, because Lua needs no stack for it. Returns null if that is not possible, for example
+ * because a closure would see how the parameters change.
  */
 export function jumpToBegin(ctx: CodeContext, value: Expression): string | null {
   const { current } = ctx;

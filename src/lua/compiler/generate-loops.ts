@@ -12,17 +12,17 @@ export function numericFor(ctx: CodeContext, s: Of<'for'>): string {
   const [start, limit, step] = [`$a${id}`, `$e${id}`, `$s${id}`];
   const stepValue: Expression = s.step ?? { type: 'number', value: 1 };
   const values = [s.start, s.end, stepValue].map((value) => expression(ctx, value));
-  // Lua evaluates all three before it checks them
+  // Lua evaluates all three before it checks them.
   const check = (e: Expression, name: string, what: string): string =>
     ctx.types.typeOf(e) === 'number' ? '' : `${atLine(s.line)}${name}=loopNumber(${name},'${what}');`;
   const checks = check(s.start, start, 'initial') + check(s.end, limit, 'limit') + check(stepValue, step, 'step');
   const name = ctx.declare(s.variable);
-  // the body may assign to its variable, which does not change the loop
+  // The body may assign to its variable, which does not change the loop.
   const counter = s.variable.isAssigned ? `$i${id}` : name;
   const copy = counter === name ? '' : `let ${name}=${counter};`;
   const [up, down] = [`${counter}<=${limit}`, `${counter}>=${limit}`];
   const test = stepValue.type === 'number' && stepValue.value > 0 ? up : `(${step}>0?${up}:${down})`;
-  // Lua begins one step before the start, which shows where that is not exact
+  // Lua begins one step before the start, which shows where that is not exact.
   const head = `let ${counter}=${start}-${step}+${step};${test};${counter}+=${step}`;
   const declared = `let ${start}=${values[0]},${limit}=${values[1]},${step}=${values[2]};${checks}`;
   const body = block(ctx, s.body);
@@ -45,7 +45,7 @@ export function forIn(ctx: CodeContext, s: Of<'forIn'>): string {
 
 type Call = Extract<Expression, { type: 'call' }>;
 
-/** `for k, v in pairs(t)` and `for i, v in ipairs(t)`, without the functions that these return. */
+/** Returns the code for `for k, v in pairs(t)` and `for i, v in ipairs(t)`, without the functions that these return. */
 function overTable(ctx: CodeContext, s: Of<'forIn'>, { args, line }: Call, path: 'pairs' | 'ipairs'): string {
   const cursor = `$c${s.variables[0].id}`;
   const head = `const ${cursor}=${atLine(line)}${path}Cursor(${valueList(ctx, args)})`;

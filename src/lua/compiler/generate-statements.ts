@@ -8,7 +8,7 @@ import { forIn, numericFor } from './generate-loops.ts';
 
 const CHARACTERS_PER_STEP = 128;
 
-/** Code that counts one turn of a loop or one call of a function, by the length of its `code`. */
+/** Returns code that counts one turn of a loop or one call of a function, by the length of its `code`. */
 export function countSteps(code: string): string {
   return `if((run.steps-=${1 + Math.floor(code.length / CHARACTERS_PER_STEP)})<0)look();`;
 }
@@ -66,19 +66,19 @@ function returned(ctx: CodeContext, { values }: Of<'return'>): string {
 
 // ---- assignments
 
-/** Code that makes values available, and that of the value for each of `count` places. */
+/** The code that makes values available, and the code of the value for each target. */
 interface Spread {
   before: string;
   values: string[];
 }
 
-/** Evaluates `values` for `count` places. If the last one has many values, `name` holds them. */
+/** Evaluates `values` for `count` targets. If the last one has many values, `name` holds them. */
 function spread(ctx: CodeContext, values: readonly Expression[], count: number, name: string): Spread {
   const last = values.at(-1);
   if (last === undefined || values.length >= count || !isMultiple(ctx, last)) {
     return { before: '', values: values.map((value) => expression(ctx, value)) };
   }
-  // each expression is generated once: twice would double the time with each nested function
+  // Each expression is generated once. Twice would double the time with each nested function.
   const codes = values.slice(0, -1).map((value) => expression(ctx, value));
   const from = values.length - 1;
   const many = last.type === 'vararg' ? 'va' : `all(${resultsOf(ctx, last)})`;
@@ -89,7 +89,7 @@ function spread(ctx: CodeContext, values: readonly Expression[], count: number, 
 }
 
 function local(ctx: CodeContext, { variables, values }: Of<'local'>): string {
-  // the values do not see the new variables
+  // The values do not see the new variables.
   const [results] = ctx.take(1);
   const { before, values: codes } = spread(ctx, values, variables.length, results);
   ctx.release(1);
@@ -105,7 +105,7 @@ function local(ctx: CodeContext, { variables, values }: Of<'local'>): string {
 
 function assign(ctx: CodeContext, { targets, values }: Of<'assign'>): string {
   if (targets.length === 1 && values.length === 1) return `${store(ctx, targets[0], values[0])};`;
-  // first the tables and keys, then the values, then the assignments from right to left
+  // The tables and keys are evaluated first, then the values. Then the assignments run from right to left.
   const count = targets.length * 2 + values.length + 1;
   const names = ctx.take(count);
   const steps: string[] = [];

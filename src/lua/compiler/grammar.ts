@@ -9,16 +9,16 @@ import type { Lexer } from './lexer.ts';
 import type { Names } from './names.ts';
 import { textOfToken } from './tokens.ts';
 
-/** Of nested blocks and expressions together. */
+/** The max nesting of blocks and expressions together. */
 export const MAX_LEVELS = 200;
 const REGISTERS = 250;
 
 export abstract class Grammar {
   protected readonly lexer: Lexer;
   protected readonly names: Names;
-  /** Nested blocks and expressions around the current place. */
+  /** The number of nested blocks and expressions around the current position. */
   protected level = 0;
-  /** In use by local variables and by values that wait for the rest of an expression. */
+  /** The number of registers in use by local variables and by values that wait for the rest of an expression. */
   protected registers = 0;
   /** The newest operation on numbers only, which Lua computes at once: 60 * 60. */
   protected folded: Expression | null = null;
@@ -39,7 +39,7 @@ export abstract class Grammar {
     this.lexer.next();
   }
 
-  /** Expects what closes `opening` of this line. */
+  /** Expects the token that closes `opening`, which stands on `line`. */
   protected expectClosing(token: number, opening: number, line: number): void {
     if (this.skip(token)) return;
     if (line === this.lexer.line) this.expect(token);
@@ -51,7 +51,7 @@ export abstract class Grammar {
     if (++this.level > MAX_LEVELS) this.lexer.fail('chunk has too many syntax levels');
   }
 
-  /** Between statements only local variables need registers. */
+  /** Frees all registers but those of local variables, as between statements. */
   protected freeRegisters(): void {
     this.registers = this.names.localCount();
   }
@@ -61,7 +61,7 @@ export abstract class Grammar {
     if (this.registers >= REGISTERS) this.lexer.unexpected('function or expression too complex');
   }
 
-  /** A global or an index is read now. Until then its line is 0. `before`: registers in use before the expression. */
+  /** Notes that a global or an index is read now. Until then its line is 0. `before` is the number of registers in use before the expression. */
   protected read(expression: Expression, before: number): void {
     const { type } = expression;
     if (type !== 'global' && type !== 'index') return;
@@ -69,14 +69,14 @@ export abstract class Grammar {
     this.registers = before;
   }
 
-  /** The value becomes one of a list: it gets the next register. */
+  /** Puts a value into the next register, as for an element of a list. */
   protected toRegister(expression: Expression, before: number): void {
     this.read(expression, before);
     this.registers = before;
     this.reserve(1);
   }
 
-  /** The value is an operand: constants and the function's own variables need no register. */
+  /** Makes a value an operand. Constants and the function's own variables need no register. */
   protected toOperand(expression: Expression, before: number): void {
     switch (expression.type) {
       case 'nil':

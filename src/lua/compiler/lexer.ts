@@ -17,7 +17,7 @@ export class Lexer extends LiteralReader {
   token = 0;
   text = '';
   number = 0;
-  /** Where the token before the current one ended. */
+  /** The line on which the token before the current one ended. */
   lastLine = 1;
   /** What `peek` has read, otherwise END_OF_SOURCE. */
   private peeked = t.END_OF_SOURCE;
@@ -37,7 +37,7 @@ export class Lexer extends LiteralReader {
     }
   }
 
-  /** The token after the current one, which is a name. */
+  /** Returns the token after the current one, which must be a name. */
   peek(): number {
     const name = this.text;
     this.peeked = this.read();
@@ -137,7 +137,7 @@ export class Lexer extends LiteralReader {
     return (KINDS[this.bytes[this.position]!]! & DIGIT) === 0 ? t.DOT : this.readNumber();
   }
 
-  /** A long string or [. */
+  /** Reads a long string or `[`. */
   private bracket(): number {
     const level = this.longBracket();
     if (level >= 0) {
@@ -148,7 +148,7 @@ export class Lexer extends LiteralReader {
     return this.fail('invalid long string delimiter', this.source.slice(this.start, this.position));
   }
 
-  /** What follows --. */
+  /** Skips the comment after `--`. */
   private comment(): void {
     const { bytes } = this;
     const level = bytes[this.position] === t.OPEN_INDEX ? this.longBracket() : -1;

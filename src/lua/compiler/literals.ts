@@ -23,7 +23,7 @@ const ZERO = 48;
 const NINE = 57;
 const BACKSLASH = 92;
 const [SMALL_E, LARGE_E] = [101, 69];
-/** What a letter stands for behind a backslash. */
+/** What a letter stands for after a backslash. */
 const ESCAPES: ReadonlyMap<number, string> = new Map(
   [...'abfnrtv'].map((letter, index) => [letter.charCodeAt(0), '\x07\b\f\n\r\t\v'[index]!]),
 );
@@ -34,11 +34,11 @@ const ESCAPE_BYTES = 64;
 const ESCAPE_STEPS = 5;
 
 export class LiteralReader {
-  /** Where the newest token ends. */
+  /** The line on which the newest token ends. */
   line = 1;
   protected readonly source: string;
   protected readonly chunk: string;
-  /** The source with a zero behind it. */
+  /** The source with a zero byte after it. */
   protected readonly bytes: Uint8Array;
   protected position = 0;
   /** Where the newest token begins. */
@@ -54,7 +54,7 @@ export class LiteralReader {
   }
 
   fail(message: string, near?: string): never {
-    // Lua prints the token as a C string
+    // Lua prints the token as a C string.
     const place = near === undefined ? '' : ` near '${near.split('\0', 1)[0]}'`;
     throw new LuaSyntaxError(`${this.chunk}:${this.line}: ${message}${place}`);
   }
@@ -113,7 +113,7 @@ export class LiteralReader {
     return joinedText(value + source.slice(from, this.position++));
   }
 
-  /** What a backslash and the characters behind it stand for. `before`: the string so far, for an error. */
+  /** Reads a backslash and the characters after it, and returns what they stand for. `before` is the string so far, for an error. */
   private escape(before: string): string {
     const { bytes } = this;
     const byte = bytes[++this.position]!;
@@ -135,7 +135,7 @@ export class LiteralReader {
       : String.fromCharCode(value);
   }
 
-  /** Skips [ and the = behind it. If another [ follows, returns the number of =, otherwise -1. */
+  /** Skips [ and the = after it. If another [ follows, returns the number of =, otherwise -1. */
   protected longBracket(): number {
     const from = ++this.position;
     while (this.bytes[this.position] === ASSIGN) this.position++;

@@ -7,7 +7,7 @@ import * as t from './tokens.ts';
 const OWN_VARIABLES = 3;
 
 export abstract class LoopParser extends ExpressionParser {
-  /** Statements up to the word that ends their block. */
+  /** Parses statements up to the word that ends their block. */
   protected abstract statements(): Statement[];
 
   protected while(line: number): Statement {

@@ -1,5 +1,5 @@
 /**
- * What names mean at the place that is being parsed, and Lua's limits for them.
+ * What names mean at the position that is being parsed, and Lua's limits for them.
  *
  * A Map holds the innermost variable of every name; what it hides is in its `hidden`.
  */
@@ -8,7 +8,7 @@ import type { Lexer } from './lexer.ts';
 
 const MAX_LOCALS = 200;
 const MAX_UPVALUES = 60;
-/** Of a function, also those that are not visible at the same time. */
+/** The max locals of a function, including those that are not visible at the same time. */
 const MAX_LOCALS_IN_ALL = 32_767;
 
 interface Binding {
@@ -21,7 +21,7 @@ interface Binding {
 /** A function that is being parsed. */
 export interface FunctionNames {
   readonly outer: FunctionNames | null;
-  /** Where it begins. 0: the main function. */
+  /** The line on which it begins, or 0 for the main function. */
   readonly line: number;
   /** Visible variables of its own. */
   readonly locals: Binding[];
@@ -32,7 +32,7 @@ export interface FunctionNames {
   readonly upvalues: Variable[];
   isVararg: boolean;
   usesVararg: boolean;
-  /** Loops around the current place. */
+  /** The number of loops around the current position. */
   loops: number;
 }
 
@@ -59,7 +59,7 @@ export class Names {
     this.current = this.current.outer!;
   }
 
-  /** Makes a variable that is not visible yet. `pending`: how many others are not. */
+  /** Makes a variable that is not visible yet. `pending` is the number of others that are not. */
   create(name: string, pending: number): Variable {
     this.checkLocals(pending + 1);
     return { name, id: ++this.lastId, isAssigned: false, isCaptured: false };
@@ -80,7 +80,7 @@ export class Names {
     return variable;
   }
 
-  /** Visible variables of the function, and the unnamed ones of its loops. */
+  /** Returns the number of visible variables of the function, plus the unnamed ones of its loops. */
   localCount(): number {
     return this.current.locals.length + this.current.unnamed;
   }
@@ -97,7 +97,7 @@ export class Names {
     return this.lexer.fail(`${name} has more than ${limit} ${what}`);
   }
 
-  /** Ends a block: of the visible variables of the function the first `remaining` stay. */
+  /** Ends a block. The first `remaining` visible variables of the function stay. */
   leave(remaining: number): void {
     const { locals } = this.current;
     while (locals.length > remaining) {
@@ -106,7 +106,7 @@ export class Names {
     }
   }
 
-  /** Null: it is a global. */
+  /** Returns the variable that a name refers to, or null if it is a global. */
   find(name: string): Variable | null {
     const binding = this.bindings.get(name);
     if (binding === undefined) {
@@ -119,7 +119,7 @@ export class Names {
     return variable;
   }
 
-  /** False: a variable of an outer function, which the current one has used. */
+  /** Returns false for a variable of an outer function that the current one has used. */
   isOwn(variable: Variable): boolean {
     return !variable.isCaptured || !this.current.upvalues.includes(variable);
   }

@@ -6,10 +6,7 @@ import { LoopParser } from './loops.ts';
 import { Names } from './names.ts';
 import * as t from './tokens.ts';
 
-/**
- * `source`: one character per byte. `chunk`: its name in error messages, for example user_script.
- * Throws LuaSyntaxError.
- */
+/** Parses a chunk, or throws LuaSyntaxError. `source` has one character per byte. `chunk` is its name in error messages, for example user_script. */
 export function parse(source: string, chunk: string): Chunk {
   const lexer = new Lexer(source, chunk);
   return new Parser(lexer, new Names(lexer)).chunk();
@@ -42,7 +39,7 @@ class Parser extends LoopParser {
     return token === t.END || token === t.ELSE || token === t.ELSEIF || token === t.UNTIL || token === t.END_OF_SOURCE;
   }
 
-  /** Statements with variables of their own. */
+  /** Parses statements with variables of their own. */
   private block(): Statement[] {
     const outside = this.names.current.locals.length;
     const body = this.statements();
@@ -103,7 +100,7 @@ class Parser extends LoopParser {
     return { type: 'if', clauses, otherwise, line };
   }
 
-  /** function a.b:c() … */
+  /** Parses `function a.b:c() …`. */
   private function(line: number): Statement {
     const { lexer } = this;
     lexer.next();
@@ -148,7 +145,7 @@ class Parser extends LoopParser {
     return { type: 'assign', targets: found.map((target) => this.target(target, lexer.lastLine)), values, line };
   }
 
-  /** A call or something that can be assigned to. An expression in brackets is neither. */
+  /** Parses a call or something that can be assigned to. An expression in brackets is neither. */
   private assignable(): Expression {
     const isInBrackets = this.lexer.token === t.OPEN;
     const { registers } = this;
@@ -178,7 +175,7 @@ class Parser extends LoopParser {
     const { isVararg, usesVararg } = current;
     const arg =
       isVararg && current.locals[parameters.length]!.isUsed ? current.locals[parameters.length]!.variable : null;
-    // in a function that uses ... the variable has no value
+    // In a function that uses `...`, the variable has no value.
     if (arg !== null && usesVararg) body.unshift({ type: 'local', variables: [arg], values: [], line });
     names.closeFunction();
     this.registers = registers;

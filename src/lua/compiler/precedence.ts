@@ -1,11 +1,11 @@
 /** How strongly the operators of Lua bind. */
 import { NUMBER_OF_TOKENS, tokenOf } from './tokens.ts';
 
-/** How strongly a token binds as an operator to its left operand. 0: it is none. */
+/** How strongly a token binds as an operator to its left operand, or 0 if it is not an operator. */
 export const LEFT = new Uint8Array(NUMBER_OF_TOKENS);
 /** The same for the right operand. */
 export const RIGHT = new Uint8Array(NUMBER_OF_TOKENS);
-/** Operators with one operand. */
+/** How strongly the operators with one operand bind. */
 export const UNARY = 8;
 /** Operators on numbers bind at least so strongly. */
 export const ARITHMETIC = 6;

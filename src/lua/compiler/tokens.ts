@@ -65,7 +65,7 @@ export const KEYWORDS: ReadonlyMap<string, number> = new Map(
   TEXTS.slice(0, TEXTS.indexOf('while') + 1).map((word) => [word, tokenOf(word)]),
 );
 
-/** As error messages show it. */
+/** Returns a token as error messages show it. */
 export function textOfToken(token: number): string {
   if (token >= FIRST) return TEXTS[token - FIRST]!;
   return token < 32 || token === 127 ? `char(${token})` : String.fromCharCode(token);

@@ -7,22 +7,22 @@
 import type { Expression, FunctionBody, Statement, Variable } from './ast.ts';
 import { countNode } from './chunk-limits.ts';
 
-/** Null: unknown, or not always the same. */
+/** The type of a value, or null if it is unknown or not always the same. */
 export type StaticType = 'number' | 'string' | 'boolean' | 'table' | 'function' | null;
 
-/** 'any': not computed yet, so it does not contradict anything. */
+/** 'any' means that the type is not computed yet, so it does not contradict anything. */
 type Assumed = StaticType | 'any';
 
-/** The type that a call always returns, or null. */
+/** Returns the type that a call always returns, or null. */
 export type CallTypes = (callee: Expression) => StaticType;
 
 const ARITHMETIC = new Set(['+', '-', '*', '/', '%', '^']);
-/** Then no variable gets a type. Real programs need fewer than ten. */
+/** After this many rounds no variable gets a type. Real programs need fewer than ten. */
 const MAX_ROUNDS = 50;
 
 export class VariableTypes {
   private readonly types = new Map<Variable, Assumed>();
-  /** What the source assigns to each variable. Null: a value that no expression shows. */
+  /** What the source assigns to each variable. Null stands for a value that no expression shows. */
   private readonly values = new Map<Variable, (Expression | null)[]>();
   private readonly callTypes: CallTypes;
   /** Types of operations, which may have very many operands. */
@@ -33,13 +33,13 @@ export class VariableTypes {
     this.visitFunction(main);
   }
 
-  /** The only value that a variable ever has, or null. */
+  /** Returns the only value that a variable ever has, or null. */
   constantValue(variable: Variable): Expression | null {
     const values = this.values.get(variable);
     return values === undefined || values.length !== 1 || variable.isAssigned ? null : values[0];
   }
 
-  /** Call this once, before `typeOf`. */
+  /** Infers the types of all variables. Call this once, before `typeOf`. */
   infer(): void {
     for (const variable of this.values.keys()) this.types.set(variable, 'any');
     for (let round = 0; this.refute(); round++) {
@@ -50,14 +50,14 @@ export class VariableTypes {
     }
   }
 
-  /** Gives up assumptions that the values of variables contradict. False: there were none. */
+  /** Gives up assumptions that the values of variables contradict. Returns false if there were none. */
   private refute(): boolean {
     const { found, types } = this;
     let hasChanged = false;
     found.clear();
     for (const [variable, values] of this.values) {
       const before = types.get(variable)!;
-      // what was given up stays so: otherwise variables could change in a circle
+      // What was given up stays so. Otherwise variables could change in a circle.
       const type = values.map((value) => (value === null ? null : this.assumedType(value))).reduce(common, before);
       if (type === before) continue;
       types.set(variable, type);
@@ -135,7 +135,7 @@ export class VariableTypes {
     else values.push(value);
   }
 
-  /** Values beyond the last expression come from a call or are nil. */
+  /** Notes what is assigned to each variable. Values beyond the last expression come from a call or are nil. */
   private noteAll(variables: readonly (Variable | null)[], values: readonly Expression[]): void {
     variables.forEach((variable, i) => {
       if (variable === null) return;

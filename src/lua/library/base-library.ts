@@ -28,7 +28,7 @@ function assert(...values: readonly LuaValue[]): LuaResults {
   checkAny(1, 'assert', values.length);
   if (isTrue(values[0])) return values.length === 1 ? values[0] : values;
   const message = values[1] === undefined ? 'assertion failed!' : checkText(values[1], 2, 'assert', values.length);
-  // C copies it up to a zero byte
+  // C copies it up to a zero byte.
   throw new LuaError(message.split('\0', 1)[0], 1);
 }
 
@@ -59,7 +59,7 @@ function rawset(table: LuaValue, key: LuaValue, value: LuaValue): LuaResults {
   return checked;
 }
 
-/** Errors of the table itself have no line if a library function has caused them. */
+/** Sets a key for a library function. Errors of the table itself have no line if a library function has caused them. */
 export function setFromLibrary(table: LuaTable, key: LuaValue, value: LuaValue): void {
   if (table.isReadonly || key === undefined || Number.isNaN(key)) callFromLibrary(() => setInTable(table, key, value));
   else table.set(key, value);
@@ -168,14 +168,14 @@ function tostring(value: LuaValue): LuaResults {
   return `${typeName(value)}: ${addressOf(value)}`;
 }
 
-/** As objects on the heap of a C program have them. */
+/** The made-up addresses of objects look like those on the heap of a C program. */
 const FIRST_ADDRESS = 0x7f5a_0000_0000;
 const ADDRESS_STEP = 0x40;
 const addresses = new WeakMap<object, string>();
 let given = 0;
 
 function addressOf(value: LuaTable | LuaFunction | object): string {
-  // C writes the null pointer so
+  // C writes the null pointer as "(nil)".
   if (value instanceof LightUserdata) return value.address === 0 ? '(nil)' : `0x${value.address.toString(16)}`;
   let address = addresses.get(value);
   if (address === undefined) {
@@ -187,7 +187,7 @@ function addressOf(value: LuaTable | LuaFunction | object): string {
 
 // ---- memory
 
-/** What collectgarbage has set, in percent. Without effect: the garbage collector of JavaScript runs by itself. */
+/** What collectgarbage has set, in percent. It has no effect: the garbage collector of JavaScript runs by itself. */
 const collector = { setpause: 200, setstepmul: 200 };
 
 function collectgarbage(option: LuaValue, value: LuaValue): LuaResults {
@@ -197,7 +197,7 @@ function collectgarbage(option: LuaValue, value: LuaValue): LuaResults {
     case 'count':
       return getHeapStatistics().used_heap_size / 1024;
     case 'step':
-      // "a cycle has ended", which scripts may wait for
+      // True means that a cycle has ended, which scripts may wait for.
       return true;
     case 'setpause':
     case 'setstepmul': {

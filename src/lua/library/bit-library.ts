@@ -10,7 +10,7 @@ const SHIFT = 6755399441055744;
 const float = new Float64Array(1);
 const words = new Int32Array(float.buffer);
 
-/** An argument as a signed integer. */
+/** Returns an argument as a signed 32-bit integer. */
 function bits(value: LuaValue, number: number, name: string, given: number): number {
   if (typeof value === 'number' && value === (value | 0)) return value | 0;
   const n = numberOf(value);
@@ -29,7 +29,7 @@ export const bitLibrary = LuaTable.of({
   bnot(value: LuaValue) {
     return ~bits(value, 1, 'bnot', arguments.length);
   },
-  // the arguments after the first one are read from the last one on: that decides which one an error names
+  // The arguments after the first one are read from the last one on. That decides which one an error names.
   band(...args: LuaValue[]) {
     const { length } = args;
     let result = bits(args[0], 1, 'band', length);
@@ -71,7 +71,7 @@ export const bitLibrary = LuaTable.of({
     const b = bits(value, 1, 'bswap', arguments.length);
     return (b >>> 24) | ((b >>> 8) & 0xff00) | ((b & 0xff00) << 8) | (b << 24);
   },
-  /** `count`: digits, lowest first counted; negative: with capital letters. */
+  /** Returns the lowest `count` hexadecimal digits. A negative `count` gives capital letters. */
   tohex(value: LuaValue, count: LuaValue) {
     const number = bits(value, 1, 'tohex', arguments.length);
     const wanted = arguments.length < 2 ? HEX_DIGITS : bits(count, 2, 'tohex', arguments.length);

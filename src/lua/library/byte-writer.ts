@@ -24,7 +24,7 @@ export function startText(): void {
   written.text = '';
 }
 
-/** After an error: what was written may be long. */
+/** Drops what was written, which may be long, after an error. */
 export function forgetText(): void {
   written.text = '';
 }
@@ -56,7 +56,7 @@ function addText(text: string): void {
   written.text += text;
 }
 
-/** Makes room for more bytes. Returns the position of the first one. */
+/** Makes space for more bytes. Returns the position of the first one. */
 export function reserve(bytes: number): number {
   if (written.used + bytes > BUFFER_BYTES) emptyBuffer();
   return written.used;

@@ -41,12 +41,12 @@ for (const [name, ranges] of Object.entries(RANGES)) {
 export const ANY: ByteSet = new Uint8Array(256).fill(1);
 const singles: ByteSet[] = [];
 
-/** A set of one byte. */
+/** Returns the set of one byte. */
 export function single(byte: number): ByteSet {
   return (singles[byte] ??= new Uint8Array(256).fill(1, byte, byte + 1));
 }
 
-/** What `%x` stands for in a pattern: a class, or the character itself. */
+/** Returns what `%x` stands for in a pattern: a class, or the character itself. */
 export function escaped(byte: number): ByteSet {
   return CLASSES.get(String.fromCharCode(byte)) ?? single(byte);
 }
@@ -54,7 +54,7 @@ export function escaped(byte: number): ByteSet {
 /** A class or a range in brackets visits up to 256 bytes. */
 const STEPS_PER_MEMBER = 30;
 
-/** The set between the brackets at `start` and `end` of a pattern. */
+/** Returns the set between the brackets at `start` and `end` of a pattern. */
 export function bracketSet(pattern: string, start: number, end: number): ByteSet {
   const set = new Uint8Array(256);
   const isInverted = pattern.charCodeAt(start + 1) === CARET;

@@ -15,7 +15,7 @@ function checkBody(value: LuaValue, name: string): LuaFunction {
   return canYield(value) ? value : badArgument(1, name, 'Lua function expected');
 }
 
-/** As pcall: true and what it yields or returns, or false and the error. */
+/** Resumes a coroutine. Like pcall, it returns true and what the coroutine yields or returns, or false and the error. */
 function resume(...args: LuaValue[]): LuaResults {
   const [coroutine, ...values] = args;
   const found = checkCoroutine(coroutine, 'resume');
@@ -37,7 +37,7 @@ function wrap(...args: LuaValue[]): LuaFunction {
       return coroutine.resume(values);
     } catch (thrown) {
       const { value } = errorOf(thrown);
-      // the error gets the place of this call as well
+      // The error gets the position of this call as well.
       throw new LuaError(typeof value === 'string' ? joinedText(where(1) + value) : value);
     }
   };

@@ -9,7 +9,7 @@ export const error: LuaFunction = function (this: unknown, value: LuaValue, leve
   const checkedLevel = optionalInt(level, 1, 2, 'error');
   const text = typeof value === 'number' && checkedLevel > 0 ? textOfNumber(value) : value;
   if (run.calledByLibrary !== error) throw new LuaError(text, checkedLevel);
-  // pcall(error, 'text'): the caller has no line
+  // In pcall(error, 'text') the caller has no line.
   const found = new LuaError(text, checkedLevel === 1 ? 0 : checkedLevel);
   run.calledByLibrary = null;
   return raise(this, found);

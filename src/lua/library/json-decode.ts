@@ -1,5 +1,5 @@
 /**
- * cjson.decode. `text` is read from `at` on. C strings end with a zero byte, so that is the end of the text here, too.
+ * Implements cjson.decode. `text` is read from `at` on. C strings end with a zero byte, so that is the end of the text here, too.
  *
  * Invariant: every byte is visited a constant number of times.
  */
@@ -16,7 +16,7 @@ export const JSON_NULL = new LightUserdata(0);
 
 /** Steps and memory are counted once for this many bytes. */
 const BYTES_PER_COUNT = 1000;
-/** About what a byte of JSON takes as a part of tables. */
+/** The approximate memory that a byte of JSON takes as a part of tables. */
 const BYTES_PER_BYTE = 4;
 /** A double holds every whole number with this many digits exactly. */
 const EXACT_DIGITS = 15;
@@ -34,7 +34,7 @@ const ZERO = 0x30;
 /** What strtod accepts. */
 const NUMBER =
   /[+-]?(?:0x(?:[\da-f]+\.?[\da-f]*|\.[\da-f]+)(?:p[+-]?\d+)?|(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?|inf(?:inity)?|nan(?:\(\w*\))?)/iy;
-/** Begins as a number that strtod accepts, but JSON does not have. */
+/** Matches the start of a number that strtod accepts, but JSON does not have. */
 const INVALID_NUMBER = /\+|-?(?:0[x\d]|inf|nan)/iy;
 const TOKENS: Record<string, string> = {
   '{': 'T_OBJ_BEGIN',
@@ -79,7 +79,7 @@ export function decodeJson(source: string, given: JsonSettings): LuaValue {
   }
 }
 
-/** The next character that is no blank; 0: the end. */
+/** Skips blanks and returns the next character, or 0 at the end. */
 function next(): number {
   while (at < length) {
     const c = text.charCodeAt(at);
@@ -145,7 +145,7 @@ function array(): LuaTable {
   return new LuaTable(values);
 }
 
-/** A table takes one slot of the stack, its key another one. */
+/** Enters a nested table. A table takes one slot of the stack, its key another one. */
 function descend(taken: number): void {
   depth++;
   if (depth > settings.decodeDepth || slots + taken + 1 > STACK_SLOTS) tooDeep();
@@ -182,7 +182,7 @@ function found(index: number): number {
   return index < 0 ? length : index;
 }
 
-/** A number, true, false or null. */
+/** Reads a number, true, false or null. */
 function scalar(c: number, expected: string): LuaValue {
   if (c === MINUS || (c >= ZERO && c <= ZERO + 9)) {
     if (!settings.decodeInvalid && matches(INVALID_NUMBER)) badToken(expected, 'invalid number', at);
@@ -207,7 +207,7 @@ function matches(pattern: RegExp): boolean {
   return pattern.test(text);
 }
 
-/** A number of few digits, perhaps with a point: the digits and the power of 10 are exact, so the quotient is rounded once. */
+/** Reads a number of few digits, perhaps with a point. The digits and the power of 10 are exact, so the quotient is rounded once. */
 function decimal(c: number, expected: string): number {
   const start = c === MINUS ? at + 1 : at;
   let point = -1;

@@ -1,4 +1,4 @@
-/** cjson.encode. */
+/** Implements cjson.encode. */
 
 import { spend } from '../runtime/limits.ts';
 import { LightUserdata, type LuaValue, typeName } from '../runtime/lua-values.ts';
@@ -27,7 +27,7 @@ export function encodeJson(value: LuaValue, settings: JsonSettings): string {
   }
 }
 
-/** `slots`: how much of Lua's C stack is taken: one slot for each table, another one for a key. */
+/** Writes a value. `slots` is how much of Lua's C stack is taken: one slot for each table, and another one for a key. */
 function write(value: LuaValue, settings: JsonSettings, depth: number, slots: number): void {
   if (typeof value === 'string') writeString(value);
   else if (typeof value === 'number') writeNumber(value, settings);
@@ -64,7 +64,7 @@ function writeTable(table: LuaTable, settings: JsonSettings, depth: number, slot
   else writeObject(table, settings, depth, slots + 2);
 }
 
-/** The largest key if all keys are positive integers. 0 or less: the table becomes an object. */
+/** Returns the largest key if all keys are positive integers. Returns 0 or less if the table becomes an object. */
 function arrayLength(table: LuaTable, settings: JsonSettings): number {
   const { array, hash } = table;
   let max = 0;

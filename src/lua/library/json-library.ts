@@ -1,8 +1,8 @@
 /**
  * The library cjson.
  *
- * As in Redis, the table is read-only for scripts, but its settings are not: what one script sets holds for all that follow, until the
- * interpreter is made anew (SCRIPT FLUSH).
+ * As in Redis, the table is read-only for scripts, but its settings are not. The engine calls `resetJsonSettings` before each script, so what one
+ * script sets does not affect the next.
  */
 import { badArgument, checkInteger, checkText } from '../runtime/arguments.ts';
 import type { LuaFunction, LuaValue } from '../runtime/lua-values.ts';
@@ -91,7 +91,7 @@ function change(settings: JsonSettings, args: readonly LuaValue[], max: number, 
   if (args.length > max) badArgument(max + 1, name, 'found too many arguments');
 }
 
-/** Errors about the range name the first argument, as the original's do. */
+/** Reads an integer argument. Errors about the range name the first argument, as in the original cjson. */
 function readInteger(value: LuaValue, number: number, name: string, min: number, max: number): number {
   const n = checkInteger(value, number, name, number) | 0;
   if (n < min || n > max) badArgument(1, name, `expected integer between ${min} and ${max}`);

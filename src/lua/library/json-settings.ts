@@ -3,29 +3,29 @@
 const MAX_INT = 2 ** 31 - 1;
 
 export class JsonSettings {
-  /** A script has called one of the functions that change them. */
+  /** True if a script has called one of the functions that change the settings. */
   isChanged = false;
-  /** Write an excessively sparse array as an object, instead of an error. */
+  /** True if an excessively sparse array is written as an object, instead of causing an error. */
   sparseAsObject = false;
-  /** An array is excessively sparse if fewer than one in `sparseRatio` elements are there. 0: none is. */
+  /** An array is excessively sparse if fewer than one in `sparseRatio` elements are there. With 0, none is. */
   sparseRatio = 2;
   /** Arrays up to this length are never excessively sparse. */
   safeLength = 10;
   encodeDepth = 1000;
   decodeDepth = 1000;
   precision = 14;
-  /** Without effect here: the original reuses a buffer. */
+  /** This has no effect here. The original cjson reuses a buffer. */
   keepsBuffer = true;
-  /** Infinity and NaN: refuse them, write them as they are, or as null. */
+  /** Says whether Infinity and NaN are refused (false), written as they are (true), or written as null. */
   encodeInvalid: false | true | 'null' = false;
-  /** Read Infinity, NaN, hexadecimal numbers and leading zeros. */
+  /** True if Infinity, NaN, hexadecimal numbers and leading zeros are accepted. */
   decodeInvalid = true;
 }
 
 /** The C stack of Lua has this many slots; each nested table takes one or two. */
 export const STACK_SLOTS = 8000;
 
-/** C's conversion of a whole number to int on x86-64. */
+/** Converts a whole number to int, as C does on x86-64. */
 export function toInt(n: number): number {
   return n > MAX_INT ? -MAX_INT - 1 : n;
 }

@@ -1,4 +1,4 @@
-/** Strings of JSON with escapes. */
+/** Reads JSON strings with escapes. */
 
 import { allocate, spend } from '../runtime/limits.ts';
 
@@ -6,7 +6,7 @@ const BACKSLASH = 0x5c;
 const QUOTE = 0x22;
 /** Longer strings are put together from parts of this length. */
 const PART_BYTES = 16 * 1024;
-/** The most bytes that one escape makes. */
+/** The max bytes that one escape makes. */
 const MAX_ADDED = 4;
 
 /** What follows a backslash, and the byte that it means. */
@@ -17,14 +17,14 @@ for (const [letter, meaning] of ['""', '\\\\', '//', 'b\b', 't\t', 'n\n', 'f\f',
 
 const part = Buffer.alloc(PART_BYTES + MAX_ADDED);
 
-/** A string that was read. `end`: where its closing quote is, or where the error is. */
+/** A string that was read. `end` is where its closing quote is, or where the error is. */
 export interface ReadString {
   value: string;
   end: number;
   error: string;
 }
 
-/** Reads a string from behind its opening quote on. */
+/** Reads a string from `start`, which is just after its opening quote. */
 export function readJsonString(text: string, start: number): ReadString {
   let value = '';
   let used = 0;
@@ -59,7 +59,7 @@ export function readJsonString(text: string, start: number): ReadString {
   }
 }
 
-/** The code point of \uXXXX, or of a pair of them. -1: they are wrong. */
+/** Returns the code point of \uXXXX or of a pair of them, or -1 if they are invalid. */
 function codePoint(text: string, at: number): number {
   const unit = hexadecimal(text, at + 2);
   if (unit < 0xd800 || unit > 0xdfff) return unit;
@@ -68,7 +68,7 @@ function codePoint(text: string, at: number): number {
   return low >= 0xdc00 && low <= 0xdfff ? ((unit & 0x3ff) << 10) + (low & 0x3ff) + 0x10000 : -1;
 }
 
-/** Four digits, or -1. */
+/** Returns the value of four hexadecimal digits, or -1. */
 function hexadecimal(text: string, at: number): number {
   let n = 0;
   for (let i = at; i < at + 4; i++) {
@@ -81,7 +81,7 @@ function hexadecimal(text: string, at: number): number {
   return n;
 }
 
-/** Returns where it ends. */
+/** Writes a code point as UTF-8 into `part`, and returns where it ends. */
 function writeUtf8(point: number, at: number): number {
   if (point < 0x80) {
     part[at] = point;

@@ -1,4 +1,4 @@
-/** Numbers and strings as JSON has them. */
+/** Writes numbers and strings as JSON. */
 import { BUFFER_BYTES, reserve, writeByte, written } from './byte-writer.ts';
 
 /** A byte becomes at most \u00XX. */
@@ -28,7 +28,7 @@ function escapeAs(byte: number, text: string): void {
   IS_ESCAPED[byte] = 1;
 }
 
-/** A whole number of at most 14 digits. */
+/** Writes a whole number of at most 14 digits. */
 export function writeInteger(n: number): void {
   reserve(INTEGER_BYTES);
   if (n < 0) writeByte(MINUS);
@@ -56,7 +56,7 @@ function writeDigits(size: number, digits: number): void {
   written.used = used + digits;
 }
 
-/** A string in quotes. */
+/** Writes a string in quotes. */
 export function writeString(text: string): void {
   const { length } = text;
   if (length > PART_BYTES) return writeLongString(text);
@@ -90,7 +90,7 @@ function escapeInto(text: string, from: number, end: number, start: number): num
   return to;
 }
 
-/** Returns where it ends. */
+/** Writes the escape of a byte, and returns where it ends. */
 function writeEscape(byte: number, start: number): number {
   const text = ESCAPES[byte]!;
   for (let i = 0; i < text.length; i++) written.bytes[start + i] = text.charCodeAt(i);

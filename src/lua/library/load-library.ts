@@ -10,15 +10,15 @@ import { first, type LuaFunction, type LuaResults, type LuaValue } from '../runt
 
 /** Lua cuts names of chunks to this length, with a final zero. */
 const NAME_BYTES = 60;
-/** What stands around the text of a chunk that has no name: [string "…"], with room for dots. */
+/** What stands around the text of a chunk that has no name: [string "…"], with space for dots. */
 const FRAME_BYTES = 17;
 const DOTS_BYTES = 8;
-/** To compile a chunk takes 100 µs or more. */
+/** Compiling a chunk takes 100 µs or more. */
 const CHUNK_STEPS = 20_000;
 
-/** How errors name a chunk: '=name' and '@file' as they say, others as [string "first line..."]. */
+/** Returns how errors name a chunk: '=name' and '@file' as they say, others as [string "first line..."]. */
 export function chunkName(given: string): string {
-  // a string of C
+  // The name is a C string, so it ends at a zero byte.
   const name = given.split('\0', 1)[0];
   if (name.startsWith('=')) return name.slice(1, NAME_BYTES);
   if (name.startsWith('@')) {
@@ -30,7 +30,7 @@ export function chunkName(given: string): string {
   return `[string "${shown}${shown.length < name.length ? '...' : ''}"]`;
 }
 
-/** `library`: what the loaded code sees. */
+/** Returns the functions load and loadstring. `library` is what the loaded code sees. */
 export function loadFunctions(library: Library): Record<'load' | 'loadstring', LuaFunction> {
   const load = (source: string, name: string): LuaResults => {
     spend(CHUNK_STEPS);
@@ -38,7 +38,7 @@ export function loadFunctions(library: Library): Record<'load' | 'loadstring', L
       return compile(source, chunkName(name), library);
     } catch (error) {
       if (error instanceof LuaSyntaxError) return [undefined, error.message];
-      // as in Lua, a lack of memory is a result here
+      // As in Lua, a lack of memory is a result here.
       if (error instanceof LuaError) return [undefined, error.value];
       throw error;
     }

@@ -17,7 +17,7 @@ function unary(name: string, compute: (x: number) => number): LuaFunction {
 
 function binary(name: string, compute: (x: number, y: number) => number): LuaFunction {
   return function (x: LuaValue, y: LuaValue) {
-    // the C compiler has Redis look at the last argument first
+    // Redis checks the last argument first, because of the C compiler's order of evaluation.
     const last = checkNumber(y, 2, name, arguments.length);
     return compute(checkNumber(x, 1, name, arguments.length), last);
   };
@@ -37,7 +37,7 @@ function abs(x: LuaValue): number {
   return Math.abs(typeof x === 'number' ? x : checkNumber(x, 1, 'abs', arguments.length));
 }
 
-/** Not Math.max: what is not a number is only returned if it comes first. */
+/** Returns the largest argument. Unlike with Math.max, NaN is only returned if it comes first. */
 function max(...values: readonly LuaValue[]): number {
   let found = checkNumber(values[0], 1, 'max', values.length);
   for (let i = 1; i < values.length; i++) {
@@ -58,7 +58,7 @@ function min(...values: readonly LuaValue[]): number {
 
 // ---- parts of numbers
 
-/** The whole part and the fraction, both with the sign of x. */
+/** Returns the whole part and the fraction, both with the sign of x. */
 function modf(x: LuaValue): LuaResults {
   const value = checkNumber(x, 1, 'modf', arguments.length);
   const isInfinite = Math.abs(value) === Number.POSITIVE_INFINITY;
@@ -98,7 +98,7 @@ function frexp(x: LuaValue): LuaResults {
   return [parts.fraction, parts.exponent];
 }
 
-/** x · 2^exponent, rounded once. */
+/** Returns x · 2^exponent, rounded once. */
 function ldexp(x: LuaValue, exponent: LuaValue): number {
   const added = checkInt(exponent, 2, 'ldexp', arguments.length);
   split(checkNumber(x, 1, 'ldexp', arguments.length));
@@ -106,7 +106,7 @@ function ldexp(x: LuaValue, exponent: LuaValue): number {
   const greatest = parts.exponent + added;
   if (fraction === 0 || Math.abs(fraction) >= 1 || Number.isNaN(fraction)) return fraction;
   if (greatest > -1000) return fraction * 2 * 2 ** (greatest - 1);
-  // both factors are exact, also where the result has fewer bits
+  // Both factors are exact, also where the result has fewer bits.
   return fraction * 2 ** -60 * 2 ** (Math.max(greatest, -1100) + 60);
 }
 

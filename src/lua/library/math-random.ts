@@ -15,13 +15,13 @@ const INCREMENT = 0xb;
 
 const state = { high: 0x1234ab, low: 0xcd330e };
 
-/** `seed`: 32 bits. */
+/** Restarts the generator from a seed of 32 bits. */
 export function seedRandom(seed: number): void {
   state.high = (seed >>> 8) & 0xffffff;
   state.low = (seed & 0xff) * 0x10000 + 0x330e;
 }
 
-/** From 0 to below 1. */
+/** Returns the next random number, from 0 to below 1. */
 function fraction(): number {
   const low = state.low * MULTIPLIER_LOW + INCREMENT;
   const high = Math.floor(low / HALF) + state.high * MULTIPLIER_LOW + state.low * MULTIPLIER_HIGH;
@@ -31,7 +31,7 @@ function fraction(): number {
 }
 
 export function random(low: LuaValue, high: LuaValue): number {
-  // the generator goes on, also if the arguments are wrong
+  // The generator advances even if the arguments are wrong.
   const r = fraction();
   switch (arguments.length) {
     case 0:
@@ -45,7 +45,7 @@ export function random(low: LuaValue, high: LuaValue): number {
       const min = checkInt(low, 1, 'random', 2);
       const max = checkInt(high, 2, 'random', 2);
       if (min > max) badArgument(2, 'random', 'interval is empty');
-      // an int of C, which overflows
+      // The range is a C int, which overflows.
       return Math.floor(r * ((max - min + 1) | 0)) + min;
     }
     default:

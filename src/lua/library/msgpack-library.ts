@@ -47,7 +47,7 @@ function unpackAll(text: string): LuaResults {
   return values.length === 1 ? values[0] : values;
 }
 
-/** The first result is the offset of what was not read, or -1 if there is none. */
+/** Reads up to `limit` values. The first result is the offset of what was not read, or -1 if there is none. */
 function unpackSome(text: string, limit: number, offset: number): LuaResults {
   const { length } = text;
   if (offset < 0 || limit < 0) {

@@ -10,7 +10,7 @@ import { reserve, writeByte, writeText, written } from './byte-writer.ts';
 const MAX_DEPTH = 16;
 const MAX_INT = 2 ** 31 - 1;
 
-/** `depth`: the number of tables around it. */
+/** Writes a value. `depth` is the number of tables around it. */
 export function packValue(value: LuaValue, depth: number): void {
   if (typeof value === 'string') packString(value);
   else if (typeof value === 'number') packNumber(value);
@@ -27,7 +27,7 @@ function packString(text: string): void {
   writeText(text);
 }
 
-/** `type` is for lengths of 2 bytes, the next one for 4. */
+/** Writes a type and a length. `type` is for lengths of 2 bytes, and the next type for those of 4. */
 function packLength(length: number, type: number): void {
   if (length <= 0xffff) writeInteger(type, length, 2);
   else writeInteger(type + 1, length, 4);

@@ -17,7 +17,7 @@ const STACK_SLOTS = 8000;
 const MANY_RESULTS = 'too many return values at once; use unpack_one or unpack_limit instead.';
 /** Steps are counted once for this many bytes. */
 const BYTES_PER_COUNT = 1000;
-/** About what a byte takes as a part of a table. */
+/** The approximate memory that a byte takes as a part of a table. */
 const BYTES_PER_BYTE = 8;
 
 let text = '';
@@ -42,12 +42,12 @@ export function unpackValues(source: string, offset: number, limit: number): Lua
   return values;
 }
 
-/** Where the last `unpackValues` has stopped. */
+/** Returns where the last `unpackValues` has stopped. */
 export function unpackedUntil(): number {
   return at;
 }
 
-/** `slots`: how much of the stack is taken. */
+/** Reads a value. `slots` is how much of the stack is taken. */
 function value(slots: number): LuaValue {
   need(1);
   if (slots >= STACK_SLOTS) throw new NestedError(`stack overflow (${MANY_RESULTS})`);
@@ -95,7 +95,7 @@ function typed(type: number, slots: number): LuaValue {
       return unsigned(4) | 0;
     case 0xcf:
     case 0xd3:
-      // in Redis, unsigned integers of 64 bits are signed, too
+      // In Redis, unsigned 64-bit integers are read as signed, too.
       need(9);
       at += 9;
       return signed(word(at - 8), word(at - 4));
@@ -122,7 +122,7 @@ function need(bytes: number): void {
   if (length - at < bytes) throw new NestedError('Missing bytes in input.');
 }
 
-/** An integer behind a byte for the type. */
+/** Reads the unsigned integer after a type byte. */
 function unsigned(bytes: number): number {
   need(1 + bytes);
   let n = 0;
@@ -157,7 +157,7 @@ function array(count: number, slots: number): LuaTable {
   return hasHoles ? withHoles(values) : new LuaTable(values);
 }
 
-/** The array part of the table ends where `#` finds the end. */
+/** Builds a table from values with holes. Its array part ends where `#` finds the end. */
 function withHoles(values: LuaValue[]): LuaTable {
   const length = grownLength(values);
   const table = new LuaTable(values.slice(0, length));

@@ -12,7 +12,7 @@ export class NestedError {
   }
 }
 
-/** What a library function throws for an error that it has caught. */
+/** Returns what a library function throws for an error that it has caught. */
 export function withPlace(thrown: unknown): unknown {
   return thrown instanceof NestedError ? new LuaError(thrown.text, 1) : thrown;
 }

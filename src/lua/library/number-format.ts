@@ -12,7 +12,7 @@ export interface Conversion {
   isAlternate: boolean;
   hasZeros: boolean;
   width: number;
-  /** -1: not given. */
+  /** The precision, or -1 if none is given. */
   precision: number;
 }
 
@@ -23,7 +23,7 @@ export function padded(conversion: Conversion, text: string): string {
   return conversion.isLeft ? text.padEnd(conversion.width) : text.padStart(conversion.width);
 }
 
-/** Sign or prefix, then zeros if the width asks for them. */
+/** Pads a number to its width. Zeros, if they are asked for, go between the sign or prefix and the digits. */
 function withPrefix(conversion: Conversion, prefix: string, digits: string, mayHaveZeros: boolean): string {
   if (mayHaveZeros && conversion.hasZeros && !conversion.isLeft) {
     return prefix + digits.padStart(conversion.width - prefix.length, '0');
@@ -36,7 +36,7 @@ function signOf(conversion: Conversion, isNegative: boolean): string {
   return conversion.hasPlus ? '+' : conversion.hasSpace ? ' ' : '';
 }
 
-/** %d %i: what does not fit into 64 bits becomes -2^63. */
+/** Formats %d and %i. What does not fit into 64 bits becomes -2^63. */
 export function formatSigned(conversion: Conversion, n: number): string {
   const whole = n >= MIN_INTEGER && n < -MIN_INTEGER ? Math.trunc(n) : MIN_INTEGER;
   return formatInteger(conversion, signOf(conversion, whole < 0), wholeDigits(Math.abs(whole)));
@@ -46,15 +46,15 @@ function wholeDigits(n: number): string {
   return Number.isSafeInteger(n) ? `${n}` : `${BigInt(n)}`;
 }
 
-/** `prefix` is a sign or 0x. */
+/** Applies precision and width to the digits of an integer. `prefix` is a sign or 0x. */
 function formatInteger(conversion: Conversion, prefix: string, digits: string): string {
   const { precision } = conversion;
-  // an explicit precision of 0 shows no zero
+  // An explicit precision of 0 shows no zero.
   const shown = precision >= 0 ? (digits === '0' ? '' : digits).padStart(precision, '0') : digits;
   return withPrefix(conversion, prefix, shown, precision < 0);
 }
 
-/** %o %u %x %X */
+/** Formats %o, %u, %x and %X. */
 export function formatUnsigned(conversion: Conversion, n: number): string {
   const { letter, isAlternate } = conversion;
   const value = unsignedOf(n);
@@ -73,14 +73,14 @@ export function formatUnsigned(conversion: Conversion, n: number): string {
   return formatInteger(conversion, prefix, digits);
 }
 
-/** C's cast from double to 64 bits without sign, as x86-64 does it. */
+/** Casts a double to an unsigned 64-bit integer, as C does on x86-64. */
 function unsignedOf(n: number): bigint {
   if (n >= 2 ** 64) return 0n;
   if (n > MIN_INTEGER) return BigInt.asUintN(64, BigInt(Math.trunc(n)));
   return 2n ** 63n;
 }
 
-/** %e %E %f %g %G */
+/** Formats %e, %E, %f, %g and %G. */
 export function formatFloat(conversion: Conversion, n: number): string {
   const size = Math.abs(n);
   const hasDigits = size < Number.POSITIVE_INFINITY;

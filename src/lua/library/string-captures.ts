@@ -11,7 +11,7 @@ export const MAX_CAPTURES = 32;
 export const captureStarts = new Int32Array(MAX_CAPTURES);
 export const captureEnds = new Int32Array(MAX_CAPTURES);
 
-/** A capture of the latest match, which goes from `start` to `end`. Without captures the whole match counts as the first one. */
+/** Returns a capture of the latest match, which goes from `start` to `end`. Without captures the whole match counts as the first one. */
 export function captureOf(
   pattern: Pattern,
   subject: string,
@@ -29,7 +29,7 @@ export function captureOf(
   return captures[capture] === POSITION ? from + 1 : subject.slice(from, captureEnds[capture]);
 }
 
-/** All captures of the latest match, or else the whole match. */
+/** Returns all captures of the latest match, or else the whole match. */
 export function capturesOf(pattern: Pattern, subject: string, start: number, end: number): (string | number)[] {
   const values = [captureOf(pattern, subject, 0, start, end)];
   for (let i = 1; i < pattern.captures.length; i++) values.push(captureOf(pattern, subject, i, start, end));

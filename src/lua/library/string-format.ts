@@ -1,4 +1,4 @@
-/** string.format */
+/** Implements string.format. */
 import { badArgument, checkNumber, checkText } from '../runtime/arguments.ts';
 import { allocate, allocateText, joinedText, spend } from '../runtime/limits.ts';
 import { LuaError } from '../runtime/lua-errors.ts';
@@ -7,13 +7,13 @@ import { type Conversion, formatFloat, formatSigned, formatUnsigned, padded } fr
 import { ParsedTexts } from './parsed-texts.ts';
 import { convertPieces } from './text-pieces.ts';
 
-/** Letters are found one by one, so a mistake counts only if everything before it is right. */
+/** A part of a format. Lua finds the conversions one by one, so a mistake counts only if everything before it is right. */
 interface FormatItem {
-  /** Stands before the conversion. */
+  /** The literal text before the conversion. */
   text: string;
-  /** Null: the format ends. */
+  /** The conversion, or null at the end of the format. */
   conversion: Conversion | null;
-  /** Neither flags nor width nor precision. */
+  /** True if it has neither flags nor width nor precision. */
   isPlain: boolean;
   mistake: string;
 }
@@ -131,9 +131,9 @@ function formatText(conversion: Conversion, text: string): string {
   return text.length < width ? padded(conversion, text) : text;
 }
 
-/** C's string ends at a zero byte, also when it is the character itself. */
+/** Formats %c. C's string ends at a zero byte, also when it is the character itself. */
 function formatCharacter(conversion: Conversion, n: number): string {
-  // a cast to 32 bits gives -2^31 where the number does not fit
+  // A cast to 32 bits gives -2^31 where the number does not fit.
   const byte = Math.trunc(n) === (n | 0) ? n & 0xff : 0;
   const text = padded(conversion, String.fromCharCode(byte));
   return byte === 0 ? text.slice(0, text.indexOf('\0')) : text;
@@ -144,7 +144,7 @@ const QUOTES: Readonly<Record<string, string>> = { '\r': '\\r', '\0': '\\000' };
 const quotePiece = (piece: string) =>
   piece.replace(/["\\\n\r\0]/g, (character) => QUOTES[character] ?? `\\${character}`);
 
-/** As Lua reads it again. */
+/** Quotes a string so that Lua can read it back (%q). */
 function quoted(text: string): string {
   return `"${convertPieces(text, quotePiece)}"`;
 }

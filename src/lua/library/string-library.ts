@@ -18,10 +18,10 @@ const BYTES_PER_STEP = 32;
 const REVERSED_BYTES = 64 * 1024;
 /** V8's search can take the product of both lengths for longer texts, and cannot be interrupted. */
 const MAX_SEARCHED_BYTES = 250;
-/** One of ^$*+?.([%- before the first zero byte. */
+/** Matches one of ^$*+?.([%- before the first zero byte. */
 const SPECIAL = /^[^\0^$*+?.([%-]*[\^$*+?.([%-]/;
 
-/** Negative positions count from the end. */
+/** Resolves a position in a string. Negative positions count from the end. */
 function positionOf(position: number, length: number): number {
   return position >= 0 ? position : Math.max(position + length + 1, 0);
 }
@@ -75,7 +75,7 @@ function rep(text: LuaValue, times: LuaValue): string {
 function reverse(text: LuaValue): string {
   const subject = checkText(text, 1, 'reverse', arguments.length);
   let result = '';
-  // Node.js would keep a long string from a buffer outside of the heap, where it is not measured
+  // Node.js would keep a long string from a buffer outside of the heap, where it is not measured.
   for (let end = subject.length; end > 0; end -= REVERSED_BYTES) {
     const piece = subject.slice(Math.max(end - REVERSED_BYTES, 0), end);
     spend(piece.length);
@@ -85,7 +85,7 @@ function reverse(text: LuaValue): string {
   return joinedText(result);
 }
 
-/** Only the letters of ASCII have two cases in C, those of JavaScript's Latin-1 have, too. */
+/** In C only the ASCII letters have two cases. In JavaScript those of Latin-1 do, too. */
 const BEYOND_ASCII = /[\x80-\xff]/;
 
 function lowerPiece(piece: string): string {
@@ -104,7 +104,7 @@ function upper(text: LuaValue): string {
   return convertPieces(checkText(text, 1, 'upper', arguments.length), upperPiece);
 }
 
-/** Where `find` and `match` begin, from 0. */
+/** Returns the offset, counted from 0, at which `find` and `match` begin. */
 function startOf(from: LuaValue, name: string, given: number, length: number): number {
   if (from === undefined) return 0;
   const position = positionOf(checkInteger(from, 3, name, given), length);
@@ -155,7 +155,7 @@ function gmatch(text: LuaValue, patternText: LuaValue): LuaFunction {
   const given = arguments.length;
   const subject = checkText(text, 1, 'gmatch', given);
   const source = checkText(patternText, 2, 'gmatch', given);
-  // no anchor here: ^ stands for itself
+  // There is no anchor here: ^ stands for itself.
   const pattern = patternOf(source.startsWith('^') ? `%${source}` : source);
   let from = 0;
   return () => {
@@ -168,7 +168,7 @@ function gmatch(text: LuaValue, patternText: LuaValue): LuaFunction {
   };
 }
 
-/** Redis loads no bytecode, so its signature is all that can be of use. */
+/** Returns only the signature of bytecode. Redis loads no bytecode, so nothing more can be of use. */
 function dump(f: LuaValue): string {
   checkFunction(f, 1, 'dump', arguments.length);
   return '\x1bLuaQ';

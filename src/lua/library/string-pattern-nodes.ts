@@ -4,25 +4,25 @@ import { ANY, type ByteSet } from './character-classes.ts';
 // What a node does.
 /** The match is complete. */
 export const END = 0;
-/** One byte of `set`. */
+/** Matches one byte of `set`. */
 export const ONE = 1;
-/** One byte, `byte`. */
+/** Matches the one byte `byte`. */
 export const BYTE = 2;
-/** As many bytes of `set` as possible, at least `min`. */
+/** Matches as many bytes of `set` as possible, at least `min`. */
 export const MANY = 3;
-/** As few bytes of `set` as possible. */
+/** Matches as few bytes of `set` as possible. */
 export const FEW = 4;
-/** One byte of `set`, or none. */
+/** Matches one byte of `set`, or none. */
 export const MAYBE = 5;
 /** Capture `capture` begins. */
 export const OPEN = 6;
 /** Capture `capture` ends. */
 export const CLOSE = 7;
-/** The same text as capture `capture`. */
+/** Matches the same text as capture `capture`. */
 export const SAME = 8;
-/** From `byte` to the `lastByte` that belongs to it. */
+/** Matches from `byte` to the `lastByte` that belongs to it. */
 export const BALANCED = 9;
-/** Between a byte outside and one inside of `set`. */
+/** Matches between a byte outside and one inside of `set`. */
 export const FRONTIER = 10;
 /** The subject ends. */
 export const SUBJECT_END = 11;
@@ -41,7 +41,7 @@ export class PatternNode {
   /** What MISTAKE reports, or the character of BYTE. */
   text = '';
   next: PatternNode = this;
-  /** Giving bytes back cannot help, since none of `set` can follow. */
+  /** True if giving bytes back cannot help, since none of `set` can follow. */
   isFinal = false;
 
   // The matcher's notes: where it can go back to.
@@ -49,7 +49,7 @@ export class PatternNode {
   earlier: PatternNode | null = null;
   /** How far this node has come. */
   position = 0;
-  /** The least position that MANY may go back to. */
+  /** The lowest position that MANY may go back to. */
   lowest = 0;
 
   constructor(kind: number, set: ByteSet = ANY) {
@@ -61,7 +61,7 @@ export class PatternNode {
 export interface Pattern {
   first: PatternNode;
   isAnchored: boolean;
-  /** What every match begins with, or null: not known. */
+  /** The bytes that a match can begin with, or null if they are not known. */
   firstSet: ByteSet | null;
   /** The kind of each capture. */
   captures: number[];

@@ -43,7 +43,7 @@ class PatternParser {
   private readonly captures: number[] = [];
 
   constructor(text: string) {
-    // C's string ends there
+    // C's string ends at a zero byte.
     const end = text.indexOf('\0');
     this.text = end < 0 ? text : text.slice(0, end);
   }
@@ -128,7 +128,7 @@ class PatternParser {
     return typeof set === 'string' ? mistake(set) : new PatternNode(FRONTIER, set);
   }
 
-  /** One character or set, and how often. */
+  /** Parses one character or set, and how often it may repeat. */
   private bytes(): PatternNode {
     const set = this.set();
     if (typeof set === 'string') return mistake(set);
@@ -159,7 +159,7 @@ class PatternParser {
         if (++this.at > text.length) return "malformed pattern (ends with '%')";
         return escaped(text.charCodeAt(at + 1));
       case '[': {
-        // a bracket that comes first belongs to the set
+        // A bracket that comes first belongs to the set.
         let end = at + (text[at + 1] === '^' ? 2 : 1);
         do {
           if (end >= text.length) return "malformed pattern (missing ']')";
@@ -180,13 +180,13 @@ function mistake(message: string): PatternNode {
   return node;
 }
 
-/** The first item that is no capture's border. */
+/** Returns the first item that is not the border of a capture. */
 function skipBorders(node: PatternNode): PatternNode {
   while (node.kind === OPEN || node.kind === CLOSE) node = node.next;
   return node;
 }
 
-/** True if the item matches one byte or more. */
+/** Returns true if the item matches one byte or more. */
 function needsByte({ kind, min }: PatternNode): boolean {
   return kind === ONE || kind === BYTE || (kind === MANY && min > 0);
 }
@@ -196,7 +196,7 @@ function firstSetOf(first: PatternNode): ByteSet | null {
   return needsByte(node) && node.set !== ANY ? node.set : null;
 }
 
-/** A repetition that the next item ends needs no second try: `%d+:` */
+/** Marks the repetitions that need no second try because the next item ends them, as in `%d+:`. */
 function markFinal(first: PatternNode): void {
   for (let node = first; node.kind !== END && node.kind !== MISTAKE; node = node.next) {
     if (node.kind !== MANY) continue;

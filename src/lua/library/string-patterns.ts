@@ -55,7 +55,7 @@ export function search(pattern: Pattern, subject: string, from: number): number 
   return -1;
 }
 
-/** Where the byte of `item` is, or the subject's length. */
+/** Returns the next position of the byte of `item`, or the subject's length. */
 function indexOfByte(item: PatternNode, subject: string, from: number): number {
   if (subject.charCodeAt(from) === item.byte) return from;
   const found = subject.indexOf(item.text, from);
@@ -134,7 +134,7 @@ function matchAt(first: PatternNode, subject: string, start: number): number {
         continue;
       }
     }
-    // the latest item that can still match otherwise
+    // Go back to the latest item that can still match in another way.
     for (;;) {
       if (chance === null) {
         spend(steps);
@@ -174,7 +174,7 @@ function skip(set: ByteSet, bit: 0 | 1, subject: string, at: number): number {
   return at;
 }
 
-/** The position after the item, or -1. */
+/** Matches an item of a rare kind. Returns the position after it, or -1. */
 function matchRare(item: PatternNode, subject: string, at: number): number {
   switch (item.kind) {
     case SAME:
@@ -182,7 +182,7 @@ function matchRare(item: PatternNode, subject: string, at: number): number {
     case BALANCED:
       return matchBalanced(item, subject, at);
     case FRONTIER: {
-      // both ends of the subject count as zero bytes
+      // Both ends of the subject count as zero bytes.
       const before = at === 0 ? 0 : subject.charCodeAt(at - 1);
       const after = at === subject.length ? 0 : subject.charCodeAt(at);
       return item.set[before] === 0 && item.set[after] !== 0 ? at : -1;

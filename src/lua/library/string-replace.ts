@@ -1,4 +1,4 @@
-/** string.gsub */
+/** Implements string.gsub. */
 import { badArgument, checkInteger, checkText } from '../runtime/arguments.ts';
 import { allocate, allocateText, joinedText, spend } from '../runtime/limits.ts';
 import { callFromLibrary, LuaError } from '../runtime/lua-errors.ts';
@@ -13,7 +13,7 @@ import { matchStart, search } from './string-patterns.ts';
 
 /** Bytes that one replacement takes besides its text. */
 const REPLACEMENT_BYTES = 64;
-/** For parts of a replacement text. */
+/** The steps and bytes that each part of a replacement text costs. */
 const PART_STEPS = 10;
 const PART_BYTES = 50;
 const WHOLE_MATCH = -1;
@@ -56,7 +56,7 @@ export function gsub(text: LuaValue, patternText: LuaValue, replacement: LuaValu
   return [joinedText(result + subject.slice(copied)), count];
 }
 
-/** Text, and numbers of captures (from 0; -1: the whole match). */
+/** Pieces of text and numbers of captures. Captures count from 0, and -1 is the whole match. */
 type ReplacementParts = readonly (string | number)[];
 
 function replacementParts(replacement: string): ReplacementParts {
@@ -64,7 +64,7 @@ function replacementParts(replacement: string): ReplacementParts {
   let start = 0;
   for (let mark = replacement.indexOf('%'); mark >= 0; mark = replacement.indexOf('%', start)) {
     if (mark > start) parts.push(replacement.slice(start, mark));
-    // C reads the zero byte after a string that ends with %
+    // C reads the zero byte after a string that ends with %.
     const escaped = replacement[mark + 1] ?? '\0';
     parts.push(escaped >= '0' && escaped <= '9' ? Number(escaped) - 1 : escaped);
     start = mark + 2;
@@ -89,7 +89,7 @@ function textOfParts(parts: ReplacementParts, pattern: Pattern, subject: string,
   return text;
 }
 
-/** What a table or a function has for the match. */
+/** Returns what a table or a function has for the match. */
 function replacementOf(
   source: LuaTable | LuaFunction,
   pattern: Pattern,

@@ -12,13 +12,13 @@ const INTEGERS = 'bBhHlLTiI';
 
 export class StructFormat {
   option = '';
-  /** Bytes of the option's value. 0: as the value decides, or it has none. */
+  /** The bytes of the option's value. It is 0 if the value decides, or if the option has none. */
   size = 0;
   isBigEndian = false;
   private alignment = 1;
   private at = 0;
   private readonly text: string;
-  /** Of the library function, for errors. */
+  /** The name of the library function, for errors. */
   private readonly name: string;
 
   constructor(text: string, name: string) {
@@ -27,7 +27,7 @@ export class StructFormat {
     this.name = name;
   }
 
-  /** Reads the next option. False: there is none. */
+  /** Reads the next option. Returns false if there is none. */
   next(): boolean {
     if (this.at === this.text.length) return false;
     spend(1);
@@ -63,14 +63,14 @@ export class StructFormat {
     return this.at === start ? otherwise : n;
   }
 
-  /** Bytes between `position` and where the option's value begins. */
+  /** Returns the number of bytes between `position` and where the option's value begins. */
   padding(position: number): number {
     if (this.size === 0 || this.option === 'c') return 0;
     const size = Math.min(this.size, this.alignment);
     return (size - (position & (size - 1))) & (size - 1);
   }
 
-  /** An option that has no value: it changes how the following ones are read. */
+  /** Applies an option that has no value, but changes how the following ones are read. */
   control(): void {
     const { option } = this;
     if (option === ' ') return;

@@ -60,7 +60,7 @@ export const structLibrary = LuaTable.of({
 });
 
 function packAll(format: StructFormat, values: readonly LuaValue[]): void {
-  // behind the arguments there is a nil, so none is missing
+  // There is a nil after the arguments, so none is missing.
   const given = values.length + 2;
   let number = 2;
   let position = 0;
@@ -81,7 +81,7 @@ function packAll(format: StructFormat, values: readonly LuaValue[]): void {
     } else if (option === 'x') writeByte(0);
     else if (option === 'c' || option === 's') {
       const packed = checkText(value, number++, 'pack', given);
-      // the original names the argument behind it
+      // The original library names the argument after it.
       if (packed.length < size) badArgument(number, 'pack', 'string too short');
       writeText(size === 0 ? packed : packed.substring(0, size));
       if (size === 0) position += packed.length;
@@ -93,13 +93,13 @@ function packAll(format: StructFormat, values: readonly LuaValue[]): void {
   }
 }
 
-/** The integer of 64 bits that C makes of a number on x86-64. */
+/** Returns the 64-bit integer that C makes of a number on x86-64. */
 function wholeNumber(n: number): number {
   if (Number.isNaN(n) || n < -MAX_SIGNED) return -MAX_SIGNED;
   return n < 2 * MAX_SIGNED ? Math.trunc(n) : 0;
 }
 
-/** Writes the lowest bytes of an integer; those behind the eighth are 0. */
+/** Writes the lowest bytes of an integer; those after the eighth are 0. */
 function writeWords(high: number, low: number, size: number, isBigEndian: boolean): void {
   const start = reserve(size);
   for (let i = 0; i < size; i++) {
@@ -109,7 +109,7 @@ function writeWords(high: number, low: number, size: number, isBigEndian: boolea
   written.used = start + size;
 }
 
-/** `start`: negative ones are far behind the end, as in C. */
+/** Returns the values and then the next position. A negative `start` is far beyond the end, as in C. */
 function unpackAll(format: StructFormat, data: string, start: number, max: number): LuaResults {
   const results: LuaValue[] = [];
   let position = start;
@@ -138,7 +138,7 @@ function unpackAll(format: StructFormat, data: string, start: number, max: numbe
   return results;
 }
 
-/** Takes the last result: the size of a string. */
+/** Removes the last result and returns it as the size of a string. */
 function sizeBefore(results: LuaValue[], max: number): number {
   const n = numberOf(results.at(-1));
   if (n === undefined) throw new LuaError("format 'c0' needs a previous size", 1);
@@ -148,7 +148,7 @@ function sizeBefore(results: LuaValue[], max: number): number {
   return size;
 }
 
-/** Four bytes of an integer from its byte `index` on, counted from the lowest. */
+/** Returns four bytes of an integer from its byte `index` on, counted from the lowest. */
 function wordAt(data: string, start: number, size: number, isBigEndian: boolean, index: number): number {
   let word = 0;
   for (let i = Math.min(index + 4, size) - 1; i >= index; i--) {
@@ -157,12 +157,12 @@ function wordAt(data: string, start: number, size: number, isBigEndian: boolean,
   return word;
 }
 
-/** Only the lowest 8 bytes count. */
+/** Reads an integer. Only its lowest 8 bytes count. */
 function integerAt(data: string, start: number, size: number, isBigEndian: boolean, isSigned: boolean): number {
   let low = wordAt(data, start, size, isBigEndian, 0);
   let high = wordAt(data, start, size, isBigEndian, 4);
   if (!isSigned) return unsigned(high, low);
-  // x86-64 shifts by the lowest 6 bits of the count, so that integers of more than 8 bytes have their sign somewhere below
+  // An x86-64 shift uses the lowest 6 bits of the count, so integers of more than 8 bytes have their sign somewhere below.
   const sign = (size * 8 - 1) & 63;
   const highMask = sign < 32 ? -1 : -1 << (sign - 32);
   const lowMask = sign < 32 ? -1 << sign : 0;

@@ -47,7 +47,7 @@ function remove(table: LuaValue, position: LuaValue): LuaResults {
   return value;
 }
 
-/** True if its sequence is the whole array, so that values can be moved within that. */
+/** Returns true if the table's sequence is the whole array, so that values can be moved within that. */
 function isPlain(table: LuaTable, length: number): boolean {
   return table.array.length === length && !table.isReadonly;
 }
@@ -86,7 +86,7 @@ function getn(table: LuaValue): number {
   return checkTable(table, 1, 'getn', arguments.length).length();
 }
 
-/** The largest positive key. */
+/** Returns the largest positive key. */
 function maxn(table: LuaValue): number {
   const cursor = new TableCursor(checkTable(table, 1, 'maxn', arguments.length), undefined);
   let max = 0;

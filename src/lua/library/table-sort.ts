@@ -1,5 +1,5 @@
 /**
- * table.sort. The order of equal elements shows, and so does each call of the order function: elements are compared and exchanged in the
+ * Implements table.sort. The order of equal elements shows, and so does each call of the order function: elements are compared and exchanged in the
  * sequence of Lua 5.1, a quicksort with the median of three as pivot.
  */
 import { checkFunction, checkTable } from '../runtime/arguments.ts';
@@ -12,7 +12,7 @@ import { setFromLibrary } from './base-library.ts';
 
 type Order = (a: LuaValue, b: LuaValue) => boolean;
 
-/** The operator <. Its errors have no line if a library function has caused them. */
+/** Compares with the operator <. Its errors have no line if a library function has caused them. */
 function naturalOrder(a: LuaValue, b: LuaValue): boolean {
   if (typeof a === 'number' && typeof b === 'number') return a < b;
   if (typeof a === 'string' && typeof b === 'string') return a < b;
@@ -42,7 +42,7 @@ function sortBetween(table: LuaTable, low: number, high: number, less: Order): v
     const pivotAt = medianToMiddle(table, low, high, less);
     if (high - low <= 2) return;
     const middle = partition(table, low, high, pivotAt, less);
-    // the smaller part by a call of its own, so that calls stay few
+    // Only the smaller part is sorted by a recursive call, so that the calls stay shallow.
     if (middle - low < high - middle) {
       sortBetween(table, low, middle - 1, less);
       low = middle + 1;
@@ -70,7 +70,7 @@ function medianToMiddle(table: LuaTable, low: number, high: number, less: Order)
   return middle;
 }
 
-/** Elements before the returned position are not greater than the one there, and those behind it not less. */
+/** Partitions around the pivot. Elements before the returned position are not greater than the one there, and those after it are not less. */
 function partition(table: LuaTable, low: number, high: number, pivotAt: number, less: Order): number {
   const pivot = table.get(pivotAt);
   exchange(table, pivotAt, pivot, high - 1, table.get(high - 1));

@@ -3,18 +3,18 @@
  *
  *   sub(text, from) { … checkText(text, 1, 'sub', arguments.length) …
  *
- * `number` counts from 1; `given`: how many arguments the caller has given, for the difference between nil and no value.
+ * `number` counts from 1. `given` is how many arguments the caller has given, for the difference between nil and no value.
  */
 import { calledAs, LuaError } from './lua-errors.ts';
 import { type LuaFunction, type LuaValue, typeName } from './lua-values.ts';
 import { numberOf, textOfNumber } from './number-texts.ts';
 import { LuaTable } from './table.ts';
 
-/** Throws "bad argument #number to 'name' (reason)". `name`: unless the source calls the function by another one. */
+/** Throws "bad argument #number to 'name' (reason)". If the source calls the function by another name, that one is shown. */
 export function badArgument(number: number, name: string, reason: string): never {
   const call = calledAs();
   const shown = call === null ? '?' : call.name || name;
-  // the object of a method is no argument
+  // The object of a method does not count as an argument.
   const counted = call?.isMethod ? number - 1 : number;
   if (call?.isMethod && counted === 0) throw new LuaError(`calling '${shown}' on bad self (${reason})`, 1);
   throw new LuaError(`bad argument #${counted} to '${shown}' (${reason})`, 1);
@@ -25,45 +25,47 @@ function wrongType(value: LuaValue, number: number, name: string, given: number,
   return badArgument(number, name, `${expected} expected, got ${found}`);
 }
 
-/** A string, also from a number. */
+/** Returns the argument as a string. A number is converted. */
 export function checkText(value: LuaValue, number: number, name: string, given: number): string {
   if (typeof value === 'string') return value;
   return typeof value === 'number' ? textOfNumber(value) : wrongType(value, number, name, given, 'string');
 }
 
-/** A number, also from a string. */
+/** Returns the argument as a number. A string is converted. */
 export function checkNumber(value: LuaValue, number: number, name: string, given: number): number {
   if (typeof value === 'number') return value;
   const found = numberOf(value);
   return found === undefined ? wrongType(value, number, name, given, 'number') : found;
 }
 
-/** A number without its fraction, as a conversion in C makes it: NaN and what does not fit into 64 bits become -2^63. */
+/** Returns the number without its fraction, as a conversion in C makes it: NaN and what does not fit into 64 bits become -2^63. */
 export function checkInteger(value: LuaValue, number: number, name: string, given: number): number {
   const found = Math.trunc(checkNumber(value, number, name, given));
   return found >= -(2 ** 63) && found < 2 ** 63 ? found + 0 : -(2 ** 63);
 }
 
+/** Returns the argument if it is a table, and throws "bad argument" otherwise. */
 export function checkTable(value: LuaValue, number: number, name: string, given: number): LuaTable {
   return value instanceof LuaTable ? value : wrongType(value, number, name, given, 'table');
 }
 
+/** Returns the argument if it is a function, and throws "bad argument" otherwise. */
 export function checkFunction(value: LuaValue, number: number, name: string, given: number): LuaFunction {
   return typeof value === 'function' ? value : wrongType(value, number, name, given, 'function');
 }
 
-/** Any value, also nil, but not none. */
+/** Throws if the argument is missing. Any value is accepted, also nil. */
 export function checkAny(number: number, name: string, given: number): void {
   if (number > given) badArgument(number, name, 'value expected');
 }
 
-/** An `int` of C, which has the low 32 bits of the whole number. */
+/** Returns the argument as a C `int`, which has the low 32 bits of the whole number. */
 export function checkInt(value: LuaValue, number: number, name: string, given: number): number {
-  // the same for most numbers, and much faster
+  // The shortcut gives the same for most numbers, and is much faster.
   return typeof value === 'number' && (value | 0) === value ? value : checkInteger(value, number, name, given) | 0;
 }
 
-/** `checkInt` for an argument that may be missing or nil. */
+/** Works like `checkInt`, but returns `otherwise` if the argument is missing or nil. */
 export function optionalInt(value: LuaValue, otherwise: number, number: number, name: string): number {
   return value === undefined ? otherwise : checkInt(value, number, name, number);
 }

@@ -3,9 +3,9 @@ import type { LuaValue } from './lua-values.ts';
 
 const MAX_SIZE_LOG2 = 26;
 
-/** `length`: of the array now. `hash` may have integer keys beyond it: returns the last one that the array should get. */
+/** Returns the last of the integer keys in `hash` that the array should get. `length` is the current length of the array. */
 export function lastArrayKey(hash: ReadonlyMap<LuaValue, LuaValue>, length: number): number {
-  // by power of two: how many keys are up to it, and above the one before
+  // For each power of two, this counts the keys that are up to it and above the one before.
   const counts = new Array<number>(MAX_SIZE_LOG2 + 1).fill(0);
   let largest = 0;
   for (const [key, value] of hash) {

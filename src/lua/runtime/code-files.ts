@@ -1,7 +1,7 @@
 /** Compiled code by the name of its file in JavaScript's stacks: a frame tells the chunk, the line, and what the code notes about the call. */
 import type { LuaFunction } from './lua-values.ts';
 
-/** lua:7:user_script */
+/** Matches the start of a file name such as lua:7:user_script. */
 const FILE = /^lua:\d+:/;
 const NOTE = /^[^(]*\(\/\*(>?)(:?)(\w*)\*\//;
 
@@ -17,13 +17,14 @@ export interface Place {
 
 /** What compiled code notes about a call, in a comment behind its opening bracket. */
 export interface CallNote {
-  /** Nothing follows it in its function: Lua forgets the function when it calls. */
+  /** True if nothing follows the call in its function, so Lua forgets that function when it calls. */
   readonly isLast: boolean;
   readonly isMethod: boolean;
-  /** How the source names what it calls; '' if it does not. */
+  /** The name by which the source calls the function, or '' if there is none. */
   readonly name: string;
 }
 
+/** Returns a file name for a chunk's code that is unique in this thread, such as lua:7:user_script. */
 export function newFileName(chunk: string): string {
   return `lua:${++lastFile}:${chunk}`;
 }
@@ -40,7 +41,7 @@ export function forgetCode(main: LuaFunction): void {
   codeOf.delete(fileOf.get(main) ?? '');
 }
 
-/** The length of the JavaScript that a chunk was compiled to. */
+/** Returns the length of the JavaScript that a chunk was compiled to. */
 export function codeLength(main: LuaFunction): number {
   return codeOf.get(fileOf.get(main) ?? '')?.length ?? 0;
 }
@@ -49,20 +50,20 @@ export function isCompiled(frame: NodeJS.CallSite): boolean {
   return FILE.test(frame.getFileName() ?? '');
 }
 
-/** Null: it is no compiled code. */
+/** Returns the chunk and the line of a frame, or null if it is not compiled code. */
 export function placeOf(frame: NodeJS.CallSite): Place | null {
   if (!isCompiled(frame)) return null;
   return { chunk: frame.getFileName()!.replace(FILE, ''), line: frame.getLineNumber() ?? 0 };
 }
 
-/** About the call that a frame of compiled code is in. */
+/** Returns the note about the call that a frame of compiled code is in. */
 export function noteOf(frame: NodeJS.CallSite): CallNote {
   const line = lineOf(codeOf.get(frame.getFileName()!) ?? '', frame.getLineNumber()!);
   const [, last, method, name] = NOTE.exec(line.slice(frame.getColumnNumber()! - 1)) ?? ['', '', '', ''];
   return { isLast: last !== '', isMethod: method !== '', name };
 }
 
-/** `number` counts from 1. An array of all lines could take eight times the memory of the code. */
+/** Returns a line of the code; `number` counts from 1. An array of all lines could take eight times the memory of the code. */
 function lineOf(code: string, number: number): string {
   let start = 0;
   for (let line = 1; line < number; line++) {

@@ -17,7 +17,7 @@ interface Resumable extends LuaFunction {
   generator?: GeneratorFunction;
 }
 
-/** For instanceof: JavaScript has no name for the class of generators. */
+/** Stands in for instanceof, because JavaScript has no name for the class of generators. */
 function AnyGenerator(): void {}
 AnyGenerator.prototype = Object.getPrototypeOf(function* () {}).prototype;
 
@@ -48,7 +48,7 @@ export function begin(f: LuaFunction, ...args: LuaValue[]): LuaResults | Running
   return generator === undefined ? f(...args) : generator(...args);
 }
 
-/** `f` with one more argument before the others. */
+/** Returns `f` bound to one more argument before the others. */
 export function withFirst(f: Resumable, first: LuaValue): LuaFunction {
   const bound: Resumable = (...args) => f(first, ...args);
   const { generator } = f;
@@ -64,7 +64,7 @@ function* yieldOnce(...args: readonly LuaValue[]): Running {
 
 export const yieldFunction: LuaFunction = generator(yieldOnce);
 
-/** True for functions of a chunk that uses coroutines, false for those of the library. */
+/** Returns true for functions of a chunk that uses coroutines, false for those of the library. */
 export function canYield(f: LuaValue): f is LuaFunction {
   return typeof f === 'function' && f !== yieldFunction && (f as Resumable).generator !== undefined;
 }
@@ -73,16 +73,17 @@ export type CoroutineStatus = 'suspended' | 'running' | 'normal' | 'dead';
 
 type Step = IteratorResult<readonly LuaValue[], LuaResults>;
 
+/** A Lua coroutine (type `thread`), which runs its body as a generator. `Coroutine.current` is the running one, or null. */
 export class Coroutine {
   static current: Coroutine | null = null;
   status: CoroutineStatus = 'suspended';
   private readonly body: GeneratorFunction;
   private running: Running | null = null;
   private outer: Coroutine | null = null;
-  /** Nested calls in it. While it runs, `run.depth` counts them. */
+  /** The number of nested calls in it. While it runs, `run.depth` counts them. */
   private depth = 0;
 
-  /** `body`: see `canYield`. */
+  /** `body` must be a function for which `canYield` is true. */
   constructor(body: LuaFunction) {
     this.body = (body as Resumable).generator!;
   }
@@ -90,7 +91,7 @@ export class Coroutine {
   /** Runs to the next yield or the end. Returns what was yielded or returned; errors of the body pass through, and end it. */
   resume(args: readonly LuaValue[]): readonly LuaValue[] {
     if (this.status !== 'suspended') throw new LuaError(`cannot resume ${this.status} coroutine`);
-    // to go on, JavaScript enters each of its calls again
+    // To go on, JavaScript enters each of the coroutine's calls again.
     spend(this.depth * STEPS_PER_CALL);
     this.outer = Coroutine.current;
     if (this.outer !== null) this.outer.status = 'normal';
@@ -115,7 +116,7 @@ export class Coroutine {
     }
   }
 
-  /** For errors, the library has called the body. */
+  /** Runs the body up to its next yield. In errors, the library counts as its caller. */
   private resumeBody(running: Running, args: readonly LuaValue[]): Step {
     const next = (): Step => {
       run.depth = this.depth;

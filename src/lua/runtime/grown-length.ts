@@ -2,13 +2,14 @@
  * The length (`#`) of a list with holes that was filled key by key: it depends on how Lua's table has grown. Its array part gets larger only
  * when its hash part is full, and then so large that more than half of it is used.
  *
- * Lua sometimes uses the place of a nil in the hash part again, which is not modelled: one in 1,000 lists of more than 13 values gets another
+ * Lua sometimes uses the slot of a nil in the hash part again, which is not modelled: one in 1,000 lists of more than 13 values gets another
  * of its possible lengths.
  */
 import type { LuaValue } from './lua-values.ts';
 
+/** Returns the length that Lua reports after `values` were stored at the keys 1, 2, … in order. Holes are undefined. */
 export function grownLength(values: readonly LuaValue[]): number {
-  /** Of values: those with keys in (2^(i - 1), 2^i]. */
+  /** counts[i] is the number of values with keys in (2^(i - 1), 2^i]. */
   const counts = new Array<number>(33).fill(0);
   let total = 0;
   let arraySize = 0;
@@ -20,7 +21,7 @@ export function grownLength(values: readonly LuaValue[]): number {
     if (key > arraySize) {
       if (capacity > 0) capacity--;
       else {
-        // the new key counts, even if its value is nil
+        // The new key counts, even if its value is nil.
         counts[slice]!++;
         const array = arrayPart(counts, total + 1);
         const others = total + 1 - array.used;
@@ -41,7 +42,7 @@ function roundedLog2(n: number): number {
   return 32 - Math.clz32(n - 1);
 }
 
-/** The largest power of 2 so that more than half of the keys up to it are used. */
+/** Returns the largest power of 2 so that more than half of the keys up to it are used. */
 function arrayPart(counts: readonly number[], total: number): { size: number; used: number } {
   const best = { size: 0, used: 0 };
   let used = 0;
@@ -52,7 +53,7 @@ function arrayPart(counts: readonly number[], total: number): { size: number; us
   return best;
 }
 
-/** A key with a value before one without, as Lua looks for it. */
+/** Returns a key that has a value and is followed by one without, searching as Lua does. */
 function border(values: readonly LuaValue[], arraySize: number, hashSize: number): number {
   let low = 0;
   let high = arraySize;

@@ -14,15 +14,15 @@ import { getHeapStatistics } from 'node:v8';
 import { LuaError } from './lua-errors.ts';
 import type { LuaFunction, LuaValue } from './lua-values.ts';
 
-/** Steps between two looks at the clock: some 100 µs. */
+/** The steps between two checks of the clock, which take some 100 µs. */
 const STEPS_PER_LOOK = 20_000;
 /** Redis's Lua allows 20,000 nested calls. */
 export const MAX_DEPTH = 19_990;
 /** A script may allocate this much before the heap is measured. */
 export const BYTES_PER_MEASUREMENT = 4 * 1024 * 1024;
-/** An operation that counts as one step may read or copy a whole text. Between two looks at the clock it may be this much. */
+/** An operation that counts as one step may read or copy a whole text. Between two checks of the clock it may be this much. */
 const TEXT_BYTES_PER_LOOK = 32 * 1024 * 1024;
-/** Pcall can catch that memory is short. This many times as much ends the script. */
+/** A script can catch "not enough memory" with pcall. This many times the limit ends the script. */
 const MAX_EXCESS = 1.25;
 /** So does a script that catches the error this many times in a row, because each time costs a collection of the whole heap. */
 const MAX_FAILED_COLLECTIONS = 3;
@@ -48,45 +48,45 @@ function always(): boolean {
 
 /** Counters of the running script. Each thread runs one at a time. */
 export const run = {
-  /** Steps until the next look at the clock. */
+  /** The steps until the next check of the clock. */
   steps: STEPS_PER_LOOK,
-  /** Fewer when the script has long texts. */
+  /** The steps between two checks. They are fewer when the script has long texts. */
   stepsPerLook: STEPS_PER_LOOK,
-  /** Nested calls. */
+  /** The number of nested calls. */
   depth: 0,
-  /** In a coroutine: nested calls of the code that has resumed it. `depth` has its own. */
+  /** The nested calls of the code that has resumed the running coroutine. `depth` has the coroutine's own. */
   below: 0,
-  /** Functions that the library has called, in each other. */
+  /** The number of nested functions that the library has called. */
   nested: 0,
-  /** Calls of pcall and the like around the running code. */
+  /** The number of calls of pcall and the like around the running code. */
   guards: 0,
   /** The function that the library has called last. */
   calledByLibrary: null as LuaFunction | null,
   /** Bytes that may be allocated until the heap is measured. */
   bytes: BYTES_PER_MEASUREMENT,
-  /** `bytes` has been used up at least once. */
+  /** True if `bytes` has been used up at least once. */
   hasMeasured: false,
-  /** False: the script must end. Called about every 100 µs. */
+  /** Returns false if the script must end. It is called about every 100 µs. */
   mayGoOn: always,
   /** The heap must stay below this many bytes. */
   maxHeapBytes: Number.POSITIVE_INFINITY,
   /** The lowest measurement of the heap during this script. What is above it is the script's own. */
   minHeapBytes: Number.POSITIVE_INFINITY,
-  /** Collections in a row after which an allocation still had no room. */
+  /** Collections in a row after which an allocation still did not fit. */
   failedCollections: 0,
-  /** The engine sets it together with `maxHeapBytes`. It may stop as soon as `isEnough` returns true. */
+  /** Collects garbage. The engine sets it together with `maxHeapBytes`. It may stop as soon as `isEnough` returns true. */
   collectGarbage: (_isEnough: () => boolean): void => {},
   /** Bytes of joined strings that may still be left as references to their parts. */
   lazyBytes: 0,
   /** Values of long lists that may have been put on the stack since it was last measured. */
   spreadValues: 0,
-  /** The script waits for the server. What is thrown there is no error of Lua: data may be half changed. */
+  /** True while the script waits for the server. What is thrown there is not a Lua error: data may be half changed. */
   isInServer: false,
   /** `joinedText` stores a character here, so that V8 cannot leave out the read. */
   lastCharacter: 0,
 };
 
-/** Called before a script starts, and after its end without `mayGoOn`. */
+/** Resets the counters. It is called before a script starts, and again after its end, then without `mayGoOn`. */
 export function resetLimits(mayGoOn = always): void {
   run.mayGoOn = mayGoOn;
   run.steps = run.stepsPerLook = STEPS_PER_LOOK;
@@ -101,11 +101,11 @@ export function resetLimits(mayGoOn = always): void {
   run.below = 0;
   run.nested = 0;
   run.guards = 0;
-  // it holds the variables of the last script
+  // It holds the variables of the last script.
   run.calledByLibrary = null;
 }
 
-/** From here on the script cannot be ended from outside. */
+/** Stops the checks of the clock, so that the script cannot be ended from outside any more. */
 export function stopLooking(): void {
   run.mayGoOn = always;
 }
@@ -115,15 +115,15 @@ export function spend(steps: number): void {
   if ((run.steps -= steps) < 0) look();
 }
 
-/** Compiled code calls this when its steps are used up. */
+/** Throws SCRIPT_ENDED if the script must end. Compiled code calls this when its steps are used up. */
 export function look(): void {
   run.steps = run.stepsPerLook;
   if (!run.mayGoOn()) throw SCRIPT_ENDED;
 }
 
-/** Compiled code calls this when it has called too deeply. */
+/** Throws "stack overflow". Compiled code calls this when its calls are nested too deeply. */
 export function overflow(): never {
-  // the function that has just begun does not count: its caller is on the line of the call
+  // The function that has just begun does not count: its caller is on the line of the call.
   throw new LuaError('stack overflow', 2, 1);
 }
 
@@ -131,9 +131,9 @@ export function overflow(): never {
 const SHALLOW = 250;
 /** So many values take at most 4 MB of stack: a call can pass them through four functions. */
 const MAX_SPREAD_VALUES = 128 * 1024;
-/** As arguments, a quarter of a megabyte of stack. A command needs less. */
+/** These values take a quarter of a megabyte of stack when they are passed as arguments. A command needs less. */
 const CAPACITY: readonly undefined[] = new Array(32_768).fill(undefined);
-/** This many times ROOM is enough for SHALLOW calls, MAX_SPREAD_VALUES and a command. A thread has four times as much at its start. */
+/** This many times CAPACITY is enough for SHALLOW calls, MAX_SPREAD_VALUES and a command. A thread has four times as much at its start. */
 const AMPLE_CAPACITIES = 32;
 const STEPS_PER_CAPACITY = 5000;
 
@@ -155,9 +155,7 @@ function hasCapacities(count: number): boolean {
   }
 }
 
-/**
- * Is there enough stack for a command of the server? If it became full inside of a command, that would leave data half changed.
- */
+/** Returns true if there is enough stack for a command of the server. An overflow inside of a command would leave data half changed. */
 export function hasCapacity(): boolean {
   if (run.depth + run.below > SHALLOW) return hasCapacities(1);
   if (run.spreadValues <= MAX_SPREAD_VALUES) return true;
@@ -173,7 +171,7 @@ export function counted(values: readonly LuaValue[]): readonly LuaValue[] {
   checkArrayLength(length);
   spend(length >> 3);
   allocate(length * VALUE_BYTES);
-  // a look may measure the stack, and the values are not on it yet
+  // A call of `look` may measure the stack, and the values are not on it yet.
   run.spreadValues += length;
   return values;
 }
@@ -188,7 +186,7 @@ export function allocate(bytes: number): void {
   if ((run.bytes -= bytes) < 0) measure(bytes);
 }
 
-/** Before a string of `length` bytes is made: counts it, or only the `added` bytes that did not exist before. */
+/** Counts a string of `length` bytes before it is made, or only the `added` bytes that did not exist before. */
 export function allocateText(length: number, added = length): void {
   if (length > constants.MAX_STRING_LENGTH) throw new LuaError('not enough memory', 0);
   noteText(length);
@@ -208,12 +206,12 @@ export function joinedText(text: string): string {
   return text;
 }
 
-/** A copy of a short string, for what outlives a script: a part of a long string keeps all of that string alive. */
+/** Returns a copy of a short string, for what outlives a script: a part of a long string keeps all of that string alive. */
 export function detachedText(text: string): string {
   return Buffer.from(text, 'latin1').toString('latin1');
 }
 
-/** The script has a text of this length. */
+/** Notes that the script has a text of this length. With long texts, the clock is checked after fewer steps. */
 export function noteText(length: number): void {
   if (length * run.stepsPerLook <= TEXT_BYTES_PER_LOOK) return;
   run.stepsPerLook = Math.floor(TEXT_BYTES_PER_LOOK / length);
@@ -228,22 +226,22 @@ function measure(bytes: number): void {
     return;
   }
   if (bytes < run.maxHeapBytes) run.failedCollections++;
-  // so that the next allocation is measured again
+  // This makes sure that the next allocation is measured again.
   run.bytes = 0;
   throw new LuaError('not enough memory', 0);
 }
 
-/** True if the script must end because of its memory: it has caught "not enough memory", or takes memory that nothing counts. */
+/** Returns true if the script must end because of its memory: it has caught "not enough memory", or takes memory that nothing counts. */
 export function isHeapFull(): boolean {
   return run.failedCollections >= MAX_FAILED_COLLECTIONS || isOverHeap(run.maxHeapBytes * MAX_EXCESS, 0);
 }
 
-/** Would `bytes` more take the heap over `limit`? Garbage is collected before a script suffers from it. */
+/** Returns true if `bytes` more would take the heap over `limit`. Garbage is collected before a script suffers from it. */
 function isOverHeap(limit: number, bytes: number): boolean {
   const margin = limit * MARGIN_SHARE;
   const used = heapBytes();
   run.minHeapBytes = Math.min(run.minHeapBytes, used);
-  // what other clients keep on the heap must not stop a script that needs little
+  // What other clients keep on the heap must not stop a script that needs little.
   if (used + bytes <= Math.max(limit, run.minHeapBytes + margin)) return false;
   const isEnough = (): boolean => {
     const left = heapBytes();
@@ -251,12 +249,12 @@ function isOverHeap(limit: number, bytes: number): boolean {
     return left + bytes <= Math.max(limit - margin, run.minHeapBytes + margin / 2);
   };
   if (bytes < limit) run.collectGarbage(isEnough);
-  // a collection takes long, so the next step looks at the clock
+  // A collection takes long, so the next step checks the clock.
   run.steps = 0;
   return !isEnough();
 }
 
-/** The used part of this thread's heap, with garbage. Buffers do not count: they are mostly those of other clients. */
+/** Returns the used part of this thread's heap, with garbage. Buffers do not count: they are mostly those of other clients. */
 export function heapBytes(): number {
   return getHeapStatistics().used_heap_size;
 }

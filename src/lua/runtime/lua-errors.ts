@@ -12,11 +12,11 @@ import type { LuaFunction, LuaResults, LuaValue } from './lua-values.ts';
 const LIBRARY_CALL = 'callFromLibrary';
 /** What is below this function belongs to another coroutine (coroutine.ts). */
 const COROUTINE_START = 'resumeBody';
-/** Enough for `error('text')`, which should be fast: each frame costs half a microsecond. */
+/** This many frames are enough for `error('text')`, which should be fast: each frame costs half a microsecond. */
 const FEW_FRAMES = 4;
 /** Deeper frames are of no interest. */
 const MAX_FRAMES = 30;
-/** To read a stack takes some 50 µs. */
+/** Reading a stack takes some 50 µs. */
 const STEPS_PER_STACK = 10_000;
 
 /** What JavaScript has captured a stack into. */
@@ -26,14 +26,14 @@ type Trace = { stack?: unknown };
 export class LuaError {
   /** Mostly a string; `error` takes any value. */
   readonly value: LuaValue;
-  /** Holds the stack. Null inside of pcall, where nobody asks for the place: to hold it takes 20 times as long as to throw and catch. */
+  /** Holds the stack. It is null inside of pcall, where nobody asks for the position: capturing it takes 20 times as long as a throw and catch. */
   private readonly trace: Trace | null;
-  /** Innermost functions that had not begun: they do not count as its place. */
+  /** The number of innermost functions that had not begun. They do not count for the error's position. */
   private readonly skipped: number;
 
   /**
-   * `level`: as in Lua's `error`. 1: the text begins with the line that called the library function, 2: with the line that called that
-   * function, 0: the text stays as it is.
+   * `level` is as in Lua's `error`. With 1, the text begins with the line that called the library function. With 2, it begins with the line that
+   * called that function. With 0, the text stays as it is.
    */
   constructor(value: LuaValue, level = 0, skipped = 0) {
     this.skipped = skipped;
@@ -41,7 +41,7 @@ export class LuaError {
     this.value = typeof value === 'string' && level > 0 ? joinedText(where(level) + value) : value;
   }
 
-  /** Where it was thrown. Null if no Lua code was running, or if pcall has caught it. */
+  /** The position where it was thrown. It is null if no Lua code was running, or if pcall has caught it. */
   get place(): Place | null {
     if (this.trace === null) return null;
     const known = places(this.trace).filter((place) => place !== null);
@@ -49,24 +49,24 @@ export class LuaError {
   }
 }
 
-/** The function of the library, called by Lua code, that is running: its caller's 'chunk:line: ', or '' if that has none. */
+/** Returns 'chunk:line: ' of the caller at `level`, or '' if that has no line. Level 1 is the caller of the running library function. */
 export function where(level: number): string {
   return prefix(caller(level));
 }
 
-/** The line of the innermost Lua code; 0: none runs. */
+/** Returns the line of the innermost Lua code, or 0 if none runs. */
 export function runningLine(): number {
   return places(stack(MAX_FRAMES, runningLine)).find((place) => place !== null)?.line ?? 0;
 }
 
-/** How the running library function was called. Null: by the library (pcall, for example), so that it has no name. */
+/** Returns how the running library function was called, or null if the library (pcall, for example) called it, so that it has no name. */
 export function calledAs(): Pick<CallNote, 'name' | 'isMethod'> | null {
   const frame = levels(1, calledAs)[0];
   if (frame === undefined) return { name: '', isMethod: false };
   return frame.getFunctionName() === LIBRARY_CALL ? null : noteOf(frame);
 }
 
-/** 'chunk:line: ' of the place where JavaScript itself threw an error. */
+/** Returns 'chunk:line: ' of the position where JavaScript itself threw an error. */
 export function whereThrown(error: Error): string {
   return prefix(places(error)[0]);
 }
@@ -80,20 +80,20 @@ function caller(level: number): Place | null | undefined {
   return frame === undefined || (level > 1 && noteOf(frame).isLast) ? undefined : placeOf(frame);
 }
 
-/** Frames below that of `top` that are levels of Lua's stack: the first `count` of them, and perhaps more. */
+/** Returns the frames below that of `top` that are levels of Lua's stack: the first `count` of them, and perhaps more. */
 function levels(count: number, top: unknown): NodeJS.CallSite[] {
   spend(STEPS_PER_STACK);
   const found = ownLevels(framesOf(stack(FEW_FRAMES, top)));
   return found.length < count ? ownLevels(framesOf(stack(MAX_FRAMES, top))) : found;
 }
 
-/** Those of the running coroutine. */
+/** Returns the frames that are levels of the running coroutine's stack. */
 function ownLevels(frames: readonly NodeJS.CallSite[]): NodeJS.CallSite[] {
   const end = frames.findIndex((frame) => frame.getFunctionName() === COROUTINE_START);
   return (end < 0 ? frames : frames.slice(0, end)).filter(isLevel);
 }
 
-/** An object that holds the innermost frames below those of `top`. */
+/** Returns an object that holds the innermost frames below those of `top`. */
 function stack(frames: number, top: unknown): Trace {
   const { stackTraceLimit } = Error;
   Error.stackTraceLimit = frames;
@@ -105,7 +105,7 @@ function stack(frames: number, top: unknown): Trace {
 
 const keepFrames = (_: Error, frames: NodeJS.CallSite[]): NodeJS.CallSite[] => frames;
 
-/** Is it a function of Lua code, or a library function that has called one? */
+/** Returns true for a function of Lua code, or a library function that has called one. */
 function isLevel(frame: NodeJS.CallSite): boolean {
   return isCompiled(frame) || frame.getFunctionName() === LIBRARY_CALL;
 }
@@ -114,27 +114,30 @@ function framesOf(trace: Trace): NodeJS.CallSite[] {
   const { prepareStackTrace } = Error;
   Error.prepareStackTrace = keepFrames;
   try {
-    // it is missing where the stack is too full to describe it
+    // The stack is missing where it is too full to be described.
     return Array.isArray(trace.stack) ? trace.stack : [];
   } finally {
     Error.prepareStackTrace = prepareStackTrace;
   }
 }
 
-/** The levels of Lua's stack, innermost first, from the caller of the running library function on. */
+/** Returns the levels of Lua's stack, innermost first, from the caller of the running library function on. */
 function places(trace: Trace): (Place | null)[] {
   return framesOf(trace).filter(isLevel).map(placeOf);
 }
 
 /** Stack that a call by the library needs, in units of `run.depth`. */
 const CALL_DEPTH = 3;
-/** Calls by the library in each other, as in Lua. */
+/** The max number of nested calls by the library, as in Lua. */
 const MAX_NESTED = 198;
 
 /** The `this` of a function that pcall has called directly. */
 export const PROTECTED = Symbol('protected');
 
-/** For `return raise(this, error)`. Pcall takes a returned error like a thrown one; to throw it takes a microsecond. */
+/**
+ * Throws an error, or returns it if pcall is the caller: `return raise(this, error)`. Pcall takes a returned error like a thrown one, and throwing
+ * takes a microsecond.
+ */
 export function raise(receiver: unknown, error: LuaError): LuaResults {
   if (receiver !== PROTECTED) throw error;
   return error as unknown as LuaValue;

@@ -28,21 +28,22 @@ export type LuaResults = LuaValue | readonly LuaValue[];
 /** What a function returns that has no results. */
 export const NO_RESULTS: readonly LuaValue[] = Object.freeze([]);
 
-/** The first result, or nil. */
+/** Returns the first result, or nil. */
 export function first(results: LuaResults): LuaValue {
   return Array.isArray(results) ? results[0] : (results as LuaValue);
 }
 
-/** All results. */
+/** Returns all results as an array. */
 export function all(results: LuaResults): readonly LuaValue[] {
   return Array.isArray(results) ? results : [results as LuaValue];
 }
 
+/** Returns Lua's truth of a value: only nil and false are false. */
 export function isTrue(value: LuaValue): boolean {
   return value !== undefined && value !== false;
 }
 
-/** The name of a value's type, as `type` returns it. */
+/** Returns the name of a value's type, as `type` does. */
 export function typeName(value: LuaValue): string {
   if (value === undefined) return 'nil';
   if (typeof value !== 'object') return typeof value;

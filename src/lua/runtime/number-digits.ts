@@ -11,7 +11,7 @@ const MANTISSA_BITS = 52n;
 /** toFixed writes larger numbers with an exponent. */
 const MAX_FIXED = 1e21;
 
-/** n / 10^-places, rounded. */
+/** Returns n / 10^-places, rounded half to even. */
 function steps(n: number, places: number): bigint {
   float[0] = n;
   const biased = bits[0]! >> MANTISSA_BITS;
@@ -27,9 +27,9 @@ function steps(n: number, places: number): bigint {
   return isUp ? quotient + 1n : quotient;
 }
 
-/** `%.{places}f` */
+/** Formats like `%.{places}f`. */
 export function fixedDigits(n: number, places: number): string {
-  // a tie at this place is an odd number of steps of 2^-(places + 1)
+  // A tie at this decimal place is an odd number of steps of 2^-(places + 1).
   if (n < MAX_FIXED && !Number.isInteger(n * 2 ** (places + 1))) return n.toFixed(places);
   if (Number.isInteger(n)) {
     const whole = n < Number.MAX_SAFE_INTEGER ? `${n}` : `${BigInt(n)}`;
@@ -39,14 +39,14 @@ export function fixedDigits(n: number, places: number): string {
   return places === 0 ? text : `${text.slice(0, -places)}.${text.slice(-places)}`;
 }
 
-/** As toExponential: "1.25e-7". */
+/** Formats like toExponential: "1.25e-7". */
 export function exponentialDigits(n: number, places: number): string {
   const text = n.toExponential(places);
   if (n === 0) return text;
   const rounded = Number(text.slice(text.indexOf('e') + 1));
-  // a tie is a multiple of half a step, and so of a power of 2
+  // A tie is a multiple of half a step, and so of a power of 2.
   if (!Number.isInteger(n * 2 ** (places + 2 - rounded))) return text;
-  // 20 places never round up to the next power of 10
+  // With 20 places, a number never rounds up to the next power of 10.
   const exact = n.toExponential(20);
   let exponent = Number(exact.slice(exact.indexOf('e') + 1));
   const digits = `${steps(n, places - exponent)}`;
@@ -55,7 +55,7 @@ export function exponentialDigits(n: number, places: number): string {
   return `${digits[0]}${fraction}e${exponent < 0 ? '' : '+'}${exponent}`;
 }
 
-/** `%.{precision}g`. `keepsZeros`: as with the flag #. */
+/** Formats like `%.{precision}g`. `keepsZeros` works like the flag #. */
 export function generalDigits(n: number, precision: number, keepsZeros = false): string {
   const places = precision === 0 ? 0 : precision - 1;
   const text = exponentialDigits(n, places);
@@ -77,7 +77,7 @@ function withPoint(digits: string, whole: number, keepsZeros: boolean): string {
   return `${digits.slice(0, whole)}.${digits.slice(whole, end)}`;
 }
 
-/** C writes at least two digits: e+05. */
+/** Formats an exponent with at least two digits, as C does: e+05. */
 export function exponentOfC(exponent: number): string {
   const size = Math.abs(exponent);
   return `e${exponent < 0 ? '-' : '+'}${size < 10 ? '0' : ''}${size}`;

@@ -13,35 +13,35 @@ const HEXADECIMAL =
   /^[ \t-\r]*([+-]?)0[xX](?:([\da-fA-F]+)(?:\.([\da-fA-F]*))?|\.([\da-fA-F]+))(?:[pP]([+-]?\d+))?[ \t-\r]*$/;
 const NOT_FINITE = /^[ \t-\r]*([+-]?)(?:(inf(?:inity)?)|nan(?:\(\w*\))?)[ \t-\r]*$/i;
 const INTEGER = /^[ \t-\r]*([+-]?)([\da-zA-Z]+)[ \t-\r]*$/;
-/** Of more hexadecimal digits it only matters whether one is not 0. A BigInt has a limit. */
+/** Beyond this many hexadecimal digits it only matters whether one is not 0. A BigInt has a limit. */
 const EXACT_DIGITS = 32;
 const MAX_UNSIGNED = 2n ** 64n - 1n;
 
-/** What `tostring` makes of a number (%.14g). */
+/** Returns what `tostring` makes of a number (%.14g). */
 export function textOfNumber(n: number): string {
   if (n === (n | 0)) return n === 0 && 1 / n < 0 ? '-0' : `${n}`;
   const size = Math.abs(n);
   if (size < MIN_EXPONENTIAL && size >= 1e-4) {
     const text = `${n}`;
-    // 14 digits and the point, or fewer: JavaScript's shortest text is the same
+    // With at most 14 digits and the point, JavaScript's shortest text is the same.
     if (text.length <= 15 || Number.isInteger(n)) return text;
   }
   if (size === Number.POSITIVE_INFINITY || Number.isNaN(n)) return n < 0 ? '-inf' : textOfNotFinite(n);
   return n < 0 ? `-${generalDigits(size, 14)}` : generalDigits(size, 14);
 }
 
-/** What `redis.call` makes of a number. */
+/** Returns what `redis.call` makes of a number. */
 export function argumentText(n: number): string {
   if (n === (n | 0)) return `${n}`;
   return Number.isNaN(n) ? textOfNotFinite(n) : formatDouble(n);
 }
 
-/** JavaScript does not tell the sign of NaN. On x86-64 every operation that has no result gives a negative one. */
+/** Returns 'inf' or '-nan'. JavaScript does not tell the sign of NaN. On x86-64 every operation that has no result gives a negative one. */
 export function textOfNotFinite(size: number): string {
   return size === Number.POSITIVE_INFINITY ? 'inf' : '-nan';
 }
 
-/** The number that a number or a string stands for in arithmetic. Undefined: none. */
+/** Returns the number that a number or a string stands for in arithmetic, or undefined if there is none. */
 export function numberOf(value: LuaValue): number | undefined {
   if (typeof value === 'number') return value;
   return typeof value === 'string' ? numberOfText(value) : undefined;
@@ -81,13 +81,13 @@ function numberOfAnyText(text: string): number | undefined {
   return sign === '-' ? -size : size;
 }
 
-/** C reads a string up to its first zero byte. */
+/** Cuts a string at its first zero byte, where C stops reading. */
 function untilNul(text: string): string {
   const end = text.indexOf('\0');
   return end < 0 ? text : text.slice(0, end);
 }
 
-/** mantissa · 2^exponent, rounded once, also where doubles have fewer bits. */
+/** Returns mantissa · 2^exponent, rounded once, also where doubles have fewer bits. */
 function timesPowerOf2(mantissa: bigint, exponent: number): number {
   if (mantissa === 0n) return 0;
   const hexadecimal = mantissa.toString(16);
@@ -102,7 +102,7 @@ function timesPowerOf2(mantissa: bigint, exponent: number): number {
   return Number(kept) * 2 ** (exponent + dropped);
 }
 
-/** `tonumber` with a base from 2 to 36 other than 10: as strtoul, which makes 2^64 - 1 of "-1". Undefined: not a number. */
+/** Implements `tonumber` with a base from 2 to 36 other than 10. Like strtoul, it makes 2^64 - 1 of "-1". Returns undefined if it is no number. */
 export function parseInteger(text: string, base: number): number | undefined {
   if (text.length > FREE_LENGTH) spend(text.length);
   const parts = INTEGER.exec(untilNul(text));
@@ -111,7 +111,7 @@ export function parseInteger(text: string, base: number): number | undefined {
   let value = 0n;
   for (let i = 0; i < digits.length; i++) {
     const code = digits.charCodeAt(i);
-    // letters of either case follow the 9
+    // Letters of either case follow the 9.
     const digit = code < 0x3a ? code - 0x30 : (code | 0x20) - 0x57;
     if (digit >= base) return undefined;
     if (value <= MAX_UNSIGNED) value = value * BigInt(base) + BigInt(digit);

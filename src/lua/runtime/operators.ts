@@ -18,11 +18,12 @@ const MAX_LINKS = 100;
 /** The methods of strings. */
 export let stringMethods: LuaTable | null = null;
 
+/** Sets the table in which indexing a string looks up its methods, for all scripts of this thread. */
 export function setStringMethods(table: LuaTable): void {
   stringMethods = table;
 }
 
-/** The value of a metatable's field, or undefined. */
+/** Returns the value of a metatable's field, or undefined. */
 export function metamethod(value: LuaValue, name: string): LuaValue {
   return value instanceof LuaTable && value.metatable !== null ? value.metatable.field(name) : undefined;
 }
@@ -36,12 +37,12 @@ function operandError(text: string, value: LuaValue, name: string | undefined): 
   throw new LuaError(joinedText(where(1).replace(/\d+: $/, `${name!.slice(0, at)}: `) + message));
 }
 
-/** The name of the first (0) or second (1) of two operands. */
+/** Returns the name of the first (0) or second (1) of two operands. */
 function nameOf(names: string | undefined, operand: 0 | 1): string | undefined {
   if (names === undefined) return undefined;
   const line = /^\d+:/.exec(names)?.[0] ?? '';
   const both = names.slice(line.length);
-  // a name can contain the mark between them
+  // A name can contain the separator between the two names.
   const quoted = both.indexOf("'|");
   const end = both.startsWith('|') ? 0 : quoted < 0 ? both.length : quoted + 1;
   return line + (operand === 0 ? both.slice(0, end) : both.slice(end + 1));
@@ -49,6 +50,7 @@ function nameOf(names: string | undefined, operand: 0 | 1): string | undefined {
 
 // ---- tables
 
+/** Returns `object[key]`, following __index. Throws LuaError if the object cannot be indexed. */
 export function index(object: LuaValue, key: LuaValue, names?: string): LuaValue {
   if (object instanceof LuaTable) {
     const value = object.get(key);
@@ -57,7 +59,7 @@ export function index(object: LuaValue, key: LuaValue, names?: string): LuaValue
   return indexFurther(object, key, names);
 }
 
-/** `index` for a key that is a string. */
+/** Works like `index`, for a key that is a string. */
 export function field(object: LuaValue, name: string, names?: string): LuaValue {
   if (object instanceof LuaTable) {
     const value = object.field(name);
@@ -103,7 +105,7 @@ function setFurther(object: LuaValue, key: LuaValue, value: LuaValue, names?: st
   throw new LuaError('loop in settable', 1);
 }
 
-/** # */
+/** Implements the operator `#`. */
 export function length(value: LuaValue, names?: string): number {
   if (value instanceof LuaTable) return value.length();
   return typeof value === 'string' ? value.length : operandError('get length of', value, names);
@@ -111,7 +113,7 @@ export function length(value: LuaValue, names?: string): number {
 
 // ---- calls
 
-/** What a call of `value` has to call. If that is not possible, the call throws: Lua evaluates the arguments before. */
+/** Returns the function that a call of `value` runs. If there is none, the returned function throws, because Lua evaluates the arguments first. */
 export function callable(value: LuaValue, names?: string): LuaFunction {
   if (typeof value === 'function') return value;
   const handler = metamethod(value, '__call');
@@ -119,7 +121,7 @@ export function callable(value: LuaValue, names?: string): LuaFunction {
   return withFirst(handler, value);
 }
 
-/** The function that `object:name()` calls. */
+/** Returns the function that `object:name()` calls. */
 export function method(object: LuaValue, name: string, names?: string): LuaFunction {
   const found = field(object, name, names);
   return typeof found === 'function' ? found : callable(found, `method '${name}'`);
@@ -144,13 +146,13 @@ const difference: Operation = (a, b) => a - b;
 const product: Operation = (a, b) => a * b;
 const quotient: Operation = (a, b) => a / b;
 
-/** The result has the sign of b. Rounded as in Lua, which shows with fractions: only for small integers is it JavaScript's. */
+/** Returns `a % b` with the sign of b. It is rounded as in Lua, which shows with fractions, so JavaScript's % serves only for small integers. */
 export function remainder(a: number, b: number): number {
   if (a > 0 && b > 0 && (a | 0) === a && (b | 0) === b) return a % b;
   return a - Math.floor(a / b) * b;
 }
 
-/** As C's pow, which has 1 where JavaScript has NaN. */
+/** Computes C's pow, which returns 1 in some cases where JavaScript has NaN. */
 export function power(a: number, b: number): number {
   return a === 1 || (a === -1 && (b === Number.POSITIVE_INFINITY || b === Number.NEGATIVE_INFINITY)) ? 1 : a ** b;
 }
@@ -210,12 +212,14 @@ export function equal(a: LuaValue, b: LuaValue): boolean {
   );
 }
 
+/** Returns `a < b`, using __lt for other operands than two numbers or two strings. Throws LuaError if they cannot be compared. */
 export function lessThan(a: LuaValue, b: LuaValue): boolean {
   if (typeof a === 'number' && typeof b === 'number') return a < b;
   if (typeof a === 'string' && typeof b === 'string') return a < b;
   return compareOthers('__lt', a, b) ?? comparisonError(a, b);
 }
 
+/** Returns `a <= b`, using __le, or else `not (b < a)` by __lt. Throws LuaError if the operands cannot be compared. */
 export function lessOrEqual(a: LuaValue, b: LuaValue): boolean {
   if (typeof a === 'number' && typeof b === 'number') return a <= b;
   if (typeof a === 'string' && typeof b === 'string') return a <= b;
@@ -225,7 +229,7 @@ export function lessOrEqual(a: LuaValue, b: LuaValue): boolean {
   return opposite === null ? comparisonError(a, b) : !opposite;
 }
 
-/** Null: the operands have no common metamethod for it. */
+/** Compares by the metamethod `event`. Returns null if the operands do not have the same one. */
 function compareOthers(event: string, a: LuaValue, b: LuaValue): boolean | null {
   const handler = metamethod(a, event);
   if (handler === undefined || handler !== metamethod(b, event)) return null;

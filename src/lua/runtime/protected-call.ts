@@ -12,8 +12,8 @@ const TOO_LARGE =
 const TOO_DEEP = 'Maximum call stack size exceeded';
 
 /**
- * The error of Lua that `thrown` is. Throws again what Lua code must not catch: the end of the script, mistakes of our own, and all that
- * was thrown inside of a command.
+ * Returns `thrown` as a Lua error. Throws again what Lua code must not catch: the end of the script, our own bugs, and all that was thrown inside of
+ * a command.
  */
 export function errorOf(thrown: unknown): LuaError {
   if (run.isInServer) throw thrown;
@@ -25,7 +25,7 @@ export function errorOf(thrown: unknown): LuaError {
   throw thrown;
 }
 
-/** The results of the call, or the error that has ended it. For coroutines, too. */
+/** Calls `f` and returns its results, or the error that has ended it. It works in coroutines, too. */
 export function attempt(f: LuaFunction, ...args: readonly LuaValue[]): LuaResults | LuaError {
   const { depth, nested, guards } = run;
   run.guards = guards + 1;
@@ -45,23 +45,25 @@ export function callValue(f: LuaValue, ...args: readonly LuaValue[]): LuaResults
   return callable(f)(...args);
 }
 
-/** The results of pcall and xpcall for a call that has succeeded. */
+/** Returns the results of pcall and xpcall for a call that has succeeded. */
 function success(results: LuaResults): LuaResults {
   return Array.isArray(results) ? [true, ...counted(results)] : [true, results as LuaValue];
 }
 
+/** Implements Lua's pcall: returns true and the results, or false and the error. An error table of redis.call becomes its text. */
 export function pcall(f: LuaValue, ...args: readonly LuaValue[]): LuaResults {
-  // without arguments, Redis calls the true that it has put there as the first result
+  // Without arguments, Redis calls the `true` that it has put there as the first result.
   const called = arguments.length === 0 ? true : f;
   const results = typeof called === 'function' ? attempt(called, ...args) : attempt(callValue, called, ...args);
   if (!(results instanceof LuaError)) return success(results);
   const { value } = results;
   if (!(value instanceof LuaTable)) return [false, value];
-  // what redis.call throws becomes its text; for other tables Redis returns the field, too
+  // What redis.call throws becomes its text. For other tables Redis returns the field, too.
   const text = index(value, 'err');
   return typeof text === 'string' || typeof text === 'number' ? [false, text] : [false, value, text];
 }
 
+/** Implements Lua's xpcall: returns true and the results, or false and what `handler` makes of the error. */
 export function xpcall(f: LuaValue, handler: LuaValue): LuaResults {
   checkAny(2, 'xpcall', arguments.length);
   const results = attempt(callValue, f);

@@ -3,12 +3,12 @@ import { LuaError } from './lua-errors.ts';
 import type { LuaValue } from './lua-values.ts';
 import type { LuaTable } from './table.ts';
 
-/** It may pass this many places without a value before it counts them. */
+/** A cursor may pass this many empty elements before it counts them as steps. */
 const FREE_GAP = 100;
 
 /**
  * Visits the entries of a table: first the array, then the others in the order in which they were added. It ends, even if each turn adds a
- * key that is no position.
+ * key that is not an array index.
  */
 export class TableCursor {
   key: LuaValue;
@@ -16,10 +16,10 @@ export class TableCursor {
   private readonly table: LuaTable;
   private index = 0;
   private entries: MapIterator<[LuaValue, LuaValue]> | null = null;
-  /** Entries of the hash that were there when it came to them, and are not visited yet. */
+  /** The number of entries that the hash had when the cursor reached it, and that are not visited yet. */
   private left = 0;
 
-  /** Begins after `key`; undefined: at the first entry. */
+  /** Begins after `key`, or at the first entry if `key` is undefined. */
   constructor(table: LuaTable, key: LuaValue) {
     this.table = table;
     this.key = key;
@@ -39,12 +39,12 @@ export class TableCursor {
     } else if (!hasLostKeys) throw new LuaError("invalid key to 'next'");
   }
 
-  /** Goes to the next entry. False: there is none. */
+  /** Goes to the next entry. Returns false if there is none. */
   advance(): boolean {
     const { array } = this.table;
     if (this.entries === null && this.index < array.length) {
       const from = this.index;
-      // the array has a last value, unless a constructor has made it
+      // The array has a last value, unless a constructor has made it.
       while (this.index < array.length && (this.value = array[this.index++]) === undefined);
       if (this.index - from > FREE_GAP) spend(this.index - from);
       if (this.value !== undefined) {

@@ -20,7 +20,7 @@ export { TableCursor };
 const TABLE_BYTES = 100;
 const ELEMENT_BYTES = 8;
 const ENTRY_BYTES = 40;
-/** Integer keys in the hash before the array may grow over gaps. */
+/** The min number of integer keys before the array may grow over gaps. */
 const FEWEST_GATHERED = 16;
 /** Fewer removed keys are kept. */
 const KEPT_REMOVED = 16;
@@ -28,36 +28,37 @@ const KEPT_REMOVED = 16;
 const MOVED_PER_STEP_LOG2 = 5;
 const READONLY = 'Attempt to modify a readonly table';
 
-/** Throws for the two values that are no keys. */
+/** Throws for nil and NaN, which cannot be keys. */
 export function checkKey(key: LuaValue): void {
   if (key === undefined) throw new LuaError('table index is nil', 1);
   if (Number.isNaN(key)) throw new LuaError('table index is NaN', 1);
 }
 
+/** A Lua table. Its accessors are raw: operators.ts handles metatables. It counts its memory for the running script. */
 export class LuaTable {
   array: LuaValue[];
   hash: Map<LuaValue, LuaValue> | null = null;
   metatable: LuaTable | null = null;
-  /** Lua code cannot change it, not even with rawset. */
+  /** True if Lua code cannot change it, not even with rawset. */
   isReadonly = false;
-  /** Positive integer keys that were added to `hash`: they move into the array when it reaches them. */
+  /** The number of positive integer keys that were added to `hash`. They move into the array when it reaches them. */
   private integers = 0;
-  /** About how many elements of the array are nil. */
+  /** The approximate number of elements of the array that are nil. */
   private gaps = 0;
-  /** About the number of keys in `hash` whose value is undefined. */
+  /** The approximate number of keys in `hash` whose value is undefined. */
   private removed = 0;
-  /** `next` may get keys that the array had, or `hash` before all that it has now. */
+  /** True if `next` may get a key that is gone: one that the array had, or that `hash` had before all of its current keys. */
   hasLostKeys = false;
   /** Where the last `next` has stopped, for the one that follows. */
   private cursor: TableCursor | null = null;
 
-  /** `array`: values from key 1 on; the table owns it. */
+  /** `array` has the values from key 1 on. The table takes ownership of it. */
   constructor(array: LuaValue[] = []) {
     this.array = array;
     allocate(TABLE_BYTES + array.length * ELEMENT_BYTES);
   }
 
-  /** For libraries: a table with these fields. */
+  /** Returns a new table with these fields, for libraries. */
   static of(fields: Readonly<Record<string, LuaValue>>): LuaTable {
     const table = new LuaTable();
     for (const [name, value] of Object.entries(fields)) table.set(name, value);
@@ -67,13 +68,13 @@ export class LuaTable {
   get(key: LuaValue): LuaValue {
     if (typeof key === 'number') {
       const { array } = this;
-      // not for fractions, 0 and what is too large
+      // This excludes fractions, 0 and keys that are too large.
       if (key > 0 && key <= array.length && Number.isInteger(key)) return array[key - 1];
     }
     return this.hash === null ? undefined : this.hash.get(key);
   }
 
-  /** `get` for a key that is a string. */
+  /** Works like `get`, for a key that is a string. */
   field(name: string): LuaValue {
     return this.hash === null ? undefined : this.hash.get(name);
   }
@@ -99,7 +100,7 @@ export class LuaTable {
     this.hash!.set(name, value);
   }
 
-  /** For constructors of tables. */
+  /** Sets a key and returns the table, so that table constructors can chain calls. */
   with(key: LuaValue, value: LuaValue): this {
     this.set(key, value);
     return this;
@@ -144,7 +145,7 @@ export class LuaTable {
     }
   }
 
-  /** Sets the value behind the array's last one. */
+  /** Sets the value after the array's last one. */
   private append(value: LuaValue): void {
     if (value === undefined) return;
     checkArrayLength(this.array.length);
@@ -229,7 +230,7 @@ export class LuaTable {
     if (this.integers > 0) this.moveIntegers();
   }
 
-  /** Removes the value at `position` (1 … length), and moves those behind it down. */
+  /** Removes the value at `position` (1 … length), and moves those after it down. */
   remove(position: number): void {
     const { array } = this;
     spend((array.length - position) >> MOVED_PER_STEP_LOG2);
@@ -238,7 +239,7 @@ export class LuaTable {
     if (array.length > 0 && array[array.length - 1] === undefined) this.shorten();
   }
 
-  /** What `#` returns: a number n with a value at n, but none at n + 1. Finds the same one as Lua for tables that a constructor has made. */
+  /** Returns the result of `#`: an n with a value at n, but none at n + 1. It finds the same n as Lua for tables that a constructor has made. */
   length(): number {
     const { array } = this;
     let high = array.length;
@@ -252,7 +253,7 @@ export class LuaTable {
     return low;
   }
 
-  /** True if there is a key after `key` (undefined: a first one). Then `nextKey` and `nextValue` have it. */
+  /** Returns true if there is a key after `key`, or any key if `key` is undefined. Then `nextKey` and `nextValue` have that entry. */
   next(key: LuaValue): boolean {
     if (key === undefined || this.cursor === null || this.cursor.key !== key) this.cursor = new TableCursor(this, key);
     return this.cursor.advance();

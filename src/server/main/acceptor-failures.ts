@@ -20,7 +20,7 @@ const CORE_REQUESTS = [
 
 type Request = AcceptorRequest & Asker;
 
-/** By kind of request: returns the number of replies that its client expects. */
+/** The kinds of requests whose handlers may fail, each with a function that returns how many replies the client expects. */
 export type RecoverableRequests = {
   readonly [Kind in Request['kind']]?: (request: Extract<Request, { kind: Kind }>) => number;
 };
@@ -29,14 +29,17 @@ export type RecoverableRequests = {
 export const oneReply = (): number => 1;
 
 export interface FailureParts {
-  /** True if the acceptor holds a latch: then the handler has failed in the middle of a change. */
+  /** Returns true if the acceptor holds a latch, which means that the handler has failed in the middle of a change. */
   holdsLatch(): boolean;
   warn(text: string): void;
   /** Sends a reply (RESP in latin1) to the client that has asked. */
   answer(request: Request, reply: string): void;
 }
 
-/** Returns `handlers`, with those of CORE_REQUESTS and `further` guarded. These must answer as their last step, or their client would get two replies. */
+/**
+ * Returns `handlers`, with those of CORE_REQUESTS and `further` wrapped so that an exception becomes an error reply. These handlers must
+ * answer as their last step, or their client would get two replies.
+ */
 export function answeringFailures(
   handlers: MessageHandlers<FromWorker>,
   further: RecoverableRequests,

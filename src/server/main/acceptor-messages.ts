@@ -24,7 +24,7 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
   const own: MessageHandlers<CoreFromWorker> = {
     'load-failed': ({ message }) => startup.fatal(`${CANNOT_LOAD}: ${message}`),
     log: ({ level, text }) => {
-      // the line may directly follow a CONFIG SET of the level
+      // The line may directly follow a CONFIG SET of the level.
       log.setLevel(enumWord('loglevel', acceptor.settings.number('loglevel')));
       log.line(level, text);
     },
@@ -54,7 +54,7 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
       answer(message)('+OK\r\n');
     },
     reload: async (message) => answer(message)(await reload(acceptor, message.loadsAof)),
-    // answers: the acceptor waits for them (Supervisor.next)
+    // These are answers, which the acceptor awaits with Supervisor.next.
     ...{ ready: ignore, scanned: ignore, replayed: ignore, 'rdb-loaded': ignore, 'records-loaded': ignore },
     ...{ 'rings-added': ignore, 'ring-checked': ignore, retired: ignore },
     ...{ listening: ignore, 'listen-failed': ignore, quiet: ignore, 'subscriptions-checked': ignore, stopped: ignore },
@@ -75,12 +75,12 @@ async function listen({ listeners, featureParts }: Acceptor): Promise<string> {
   return failure === null ? '+OK\r\n' : `-${failed(failure.setting, failure.reason)}\r\n`;
 }
 
-/** DEBUG RELOAD and LOADAOF: drops the data and loads it again. Returns the reply. */
+/** Runs DEBUG RELOAD or LOADAOF: drops the data and loads it again. Returns the reply. */
 async function reload(acceptor: Acceptor, loadsAof: boolean): Promise<string> {
   const { access, supervisor, snapshots, memory, settings, log } = acceptor;
   if (acceptor.dataKeeper !== undefined) return `-${acceptor.dataKeeper.reloadError}\r\n`;
   if ((access.stateBits() & LOADING_BITS) !== 0) return '-LOADING the data set is being loaded already\r\n';
-  // the final snapshot would have only the keys that are loaded by then
+  // The final snapshot would have only the keys that are loaded by then.
   if (acceptor.shutdown.hasBegun) return '-ERR The server is shutting down\r\n';
   const errorText = await reloadJournals({
     ...{ supervisor, access, memory: memory.journal, snapshots, settings, log, loadsAof },

@@ -64,6 +64,7 @@ import { WorkerPool } from './worker-pool.ts';
 /** Clients wait this long for the data before they get LOADING. */
 const TIMEOUT_MS = 150;
 
+/** Holds all parts of the main thread. The constructor opens the data directory and creates the shared memory; `run` starts the server. */
 export class Acceptor {
   readonly host: Host;
   private readonly loaded: LoadedSettings;
@@ -74,7 +75,7 @@ export class Acceptor {
   readonly memory: ProcessMemory;
   readonly access: ShardAccess;
   readonly counters: ServerCounters;
-  /** Of all workers, for reading. */
+  /** The client records of all workers, for reading only. */
   readonly clientRecords: ClientRecords;
   readonly runningScripts: RunningScripts;
   readonly samples: ServerSamples;
@@ -99,13 +100,13 @@ export class Acceptor {
   /** The parts of the features that are on. */
   readonly featureParts: MainPart[] = [];
   readonly commands: CommandTable;
-  /** Words of SAVE. */
+  /** The shared state of saving, indexed by SAVE. */
   readonly saves: Float64Array;
   /** The highest thread number, that of the journal thread. */
   private readonly threads: number;
   private readonly startedMs: number;
 
-  /** `workerLinks`: load their modules already, and wait for their memory. */
+  /** The workers in `workerLinks` are already loading their modules, and wait for their memory. */
   constructor({ loaded, commands, starts }: PreparedStart, workerLinks: readonly WorkerLink[], host: Host) {
     this.host = host;
     this.startedMs = host.clock.monotonicMs();
@@ -230,7 +231,7 @@ export class Acceptor {
     const handlers = acceptorHandlers(this);
   }
 
-  /** It is undefined if the journal files keep the data. */
+  /** The feature's part that keeps the data durable, or undefined if the journal files do. */
   get dataKeeper(): DataKeeper | undefined {
     return this.featureParts.find((part) => part.dataKeeper !== undefined)?.dataKeeper;
   }
@@ -251,11 +252,11 @@ export class Acceptor {
     access.setState(STATE.loading, true);
     const staticReader = process.env['SKEIN_READER'] !== 'data' && (await readerWorks());
     if (!staticReader) log.line('notice', 'Connections are read through plain data events');
-    // a socket with `data` events may hold bytes that it has read
+    // A socket with `data` events may hold bytes that it has read.
     this.router.canMove = staticReader && this.sockets.way === 'transfer' && this.firstWorkers[0].isLocal !== true;
     await this.listen();
     for (const part of featureParts) await part.beforeLoad?.();
-    // after listening: if the port is taken, the pid file may be that of the other server
+    // This comes after listening, because if the port is taken, the pid file may be that of the other server.
     startup.writePidFile();
     startup.announce();
     this.manager.loading();
@@ -333,7 +334,7 @@ export class Acceptor {
     try {
       unlinkSync(path);
     } catch {
-      // there is none, or it cannot be removed: then listening fails
+      // There is no such file, or it cannot be removed, in which case listening fails.
     }
     const done = Promise.race([
       supervisor.next(0, 'listening').then(() => ''),

@@ -21,7 +21,7 @@ const LIGHT_LOAD = 0.3;
 export interface ConnectionRouterParts {
   settings: SettingsStore;
   owners: Pick<ShardOwners, 'inService'>;
-  /** The acceptor's own. */
+  /** The acceptor's own counters. */
   counters: Float64Array;
   uptimeMs: () => number;
   idleCores: (uptimeMs: number) => number;
@@ -31,11 +31,11 @@ export interface ConnectionRouterParts {
 }
 
 export class ConnectionRouter {
-  /** This version of Node.js can move open connections. Set at the start. */
+  /** True if this version of Node.js can move open connections. It is set at the start. */
   canMove = false;
   private readonly parts: ConnectionRouterParts;
   private readonly needed = new ServingWorkers();
-  /** By worker. */
+  /** The latest report of each worker. */
   private readonly latest = new Map<number, { report: LoadReport; atMs: number }>();
   private settledMs = 0;
 
@@ -48,10 +48,10 @@ export class ConnectionRouter {
     return this.canMove && this.parts.settings.text('connection-routing') === 'slot';
   }
 
-  /** Workers 0 to `serving` - 1 get the connections that can move. */
+  /** The number of serving workers. Workers 0 to `serving` - 1 get the connections that can move. */
   get serving(): number {
     const { settings, owners, openConnections } = this.parts;
-    // with rings every owner runs commands anyway
+    // With rings, every owner runs commands anyway.
     if (!this.isOn || settings.text('cross-shard') === 'ring') return owners.inService;
     const min = Math.ceil(openConnections() / CONNECTIONS_PER_WORKER);
     return Math.min(Math.max(this.needed.count, min), owners.inService);
@@ -61,13 +61,13 @@ export class ConnectionRouter {
     this.latest.set(worker, { report, atMs: this.parts.uptimeMs() });
   }
 
-  /** Called once a round. */
+  /** Orders moves if they are needed. Called every ROUND_MS. */
   tick(): void {
     if (this.isOn) this.decide(this.parts.uptimeMs());
     this.parts.counters[COUNTER.servingWorkers] = this.serving;
   }
 
-  /** DEBUG SHUFFLE-CLIENTS. */
+  /** Runs DEBUG SHUFFLE-CLIENTS: each worker passes its connections to the next one. */
   shuffle(): void {
     const { inService } = this.parts.owners;
     for (let worker = 0; worker < inService; worker++)
@@ -91,7 +91,10 @@ export class ConnectionRouter {
     if (moves.length > 0) this.settledMs = nowMs + SETTLE_MS;
   }
 
-  /** Clients on this machine need cores too: a worker that takes them lowers the throughput. Other programs get no such regard. */
+  /**
+   * Returns the total load and the cores that workers may use. Clients on this machine need cores too, so a worker that takes theirs lowers
+   * the throughput. Other programs get no such regard.
+   */
   private demandOf(reports: readonly LoadReport[], nowMs: number): Demand {
     const sum = (field: 'busy' | 'cpu' | 'active' | 'local'): number =>
       reports.reduce((total, report) => total + report[field], 0);

@@ -21,7 +21,7 @@ import type { RecoverableRequests } from './acceptor-failures.ts';
 import type { ShutdownHooks } from './shutdown.ts';
 
 export interface Feature extends WorkerFeature {
-  /** Is called on the main thread before the shared memory exists. It may end the server. */
+  /** Called on the main thread before the shared memory exists. It may end the server. */
   main?(loaded: LoadedSettings, host: Host): Promise<MainStart>;
 }
 
@@ -47,17 +47,17 @@ export interface MainPart extends ShutdownHooks {
   readonly recoverable?: RecoverableRequests;
   readonly tasks?: readonly PeriodicTask[];
   readonly dataKeeper?: DataKeeper;
-  /** The ports are open; no worker has started. */
+  /** Called when the ports are open and no worker has started. */
   beforeLoad?(): Promise<void>;
-  /** The data is loaded, and clients still get LOADING. */
+  /** Called when the data is loaded, while clients still get LOADING. */
   afterLoad?(): Promise<void>;
-  /** Is called under all latches, just before commands may run. */
+  /** Called under all latches, just before commands may run. */
   endLoading?(): void;
-  /** Commands may run, but new connections may still wait. */
+  /** Called when commands may run, but new connections may still be waiting. */
   beforeAccept?(): Promise<void>;
-  /** The last step of the start. */
+  /** Called as the last step of the start. */
   afterStart?(): Promise<void>;
-  /** CONFIG SET has changed ports or addresses. */
+  /** Called after CONFIG SET has changed ports or addresses. */
   afterListen?(): Promise<void>;
   /** Returns false while no worker may end. */
   mayEndWorkers?(): boolean;

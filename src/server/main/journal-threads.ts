@@ -23,7 +23,7 @@ export interface JournalThreadsParts {
   settings: SettingsStore;
   log: Log;
   renewal: JournalRenewal;
-  /** How many threads the journal thread may ring. */
+  /** The number of threads that the journal thread may wake. */
   threads: number;
 }
 
@@ -70,7 +70,7 @@ export class JournalThreads {
 
   private startThread(file: string, workerData: object, name: string, title: string): Worker {
     const url = threadUrl(file);
-    // other threads may close the files that this one has opened
+    // Other threads may close the files that this one has opened.
     const thread = new Worker(url, { workerData, name, trackUnmanagedFds: false });
     this.parts.supervisor.watchJournal(thread, title);
     this.parts.host.atExit(() => void thread.terminate());

@@ -13,9 +13,9 @@ import type { ConnectionLoad, LoadReport, MoveOrder } from '../threads/routing-m
 /** A worker is relieved if its busy share is above BUSY, and GAP above that of another one. */
 const BUSY = 0.7;
 const GAP = 0.3;
-/** Or if it has this many times its fair share of connections. */
+/** A worker is also relieved if it has this many times its fair share of connections. */
 const CROWDED = 1.5;
-/** A move costs three threads some 50 µs each. */
+/** The maximum number of moves per round. A move costs three threads some 50 µs each. */
 const MAX_MOVES = 128;
 
 export interface Move extends MoveOrder {
@@ -32,7 +32,10 @@ interface Place {
   readonly movable: Set<ConnectionLoad>;
 }
 
-/** `reports`: by worker; null: it is stuck, and takes no part. Workers 0 to `serving` - 1 get connections. */
+/**
+ * Returns the moves of one round. `reports` is indexed by worker, with null for a stuck worker, which takes no part. Only workers 0 to
+ * `serving` - 1 get connections.
+ */
 export function planMoves(reports: readonly (LoadReport | null)[], serving: number): Move[] {
   const places = reports.flatMap((report, worker) =>
     report === null ? [] : { ...report, worker, movable: new Set(report.movable.toSorted((a, b) => b.load - a.load)) },
@@ -71,13 +74,13 @@ class MovePlan {
     for (const connection of [...from.movable].sort((a, b) => isAtHome(a) - isAtHome(b))) {
       const open = this.targets.filter((place) => place.active < this.fairShare || place.movable.size > 0);
       const to = this.leastBy('busy', open);
-      // the gap must shrink clearly, and an exchange of equals changes nothing
+      // The gap must shrink clearly, and an exchange of equals changes nothing.
       const helps = (shift: number): boolean => shift > connection.load / 2 && shift < (from.busy - to.busy) * 0.75;
       this.tryMove(connection, from, to, helps);
     }
   }
 
-  /** Saturated workers all look the same, but the clients of a crowded one wait longer. */
+  /** Moves connections away from a crowded worker. Saturated workers all look equally busy, but the clients of a crowded one wait longer. */
   thinOut(from: Place): void {
     for (const connection of [...from.movable].reverse())
       if (from.active > this.fairShare * CROWDED + 1)
@@ -99,13 +102,16 @@ class MovePlan {
     return among.reduce((min, place) => (place[measure] < min[measure] ? place : min));
   }
 
-  /** If the owner does not serve, all connections that use its shards still meet at one worker. */
+  /**
+   * Returns the worker where a connection belongs, or null. If the owner of its shards does not serve, all connections that use those
+   * shards still meet at one worker.
+   */
   private homeOf({ home }: ConnectionLoad): Place | null {
     if (home < 0) return null;
     return this.targets.find(({ worker }) => worker === home) ?? this.targets[home % this.targets.length];
   }
 
-  /** `accepts` gets the load that would go from `from` to `to`. */
+  /** Plans a move, or an exchange if `to` is full, provided that `accepts` agrees to the load that would go from `from` to `to`. */
   private tryMove(connection: ConnectionLoad, from: Place, to: Place, accepts: (shift: number) => boolean): void {
     if (this.moves.length >= MAX_MOVES) return;
     if (to.active < this.fairShare) {

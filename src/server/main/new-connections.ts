@@ -17,8 +17,8 @@ const DENIED =
 /** A worker whose event loop has not turned for this long gets no new connections (rule "stuck workers"). */
 const STUCK_MS = 500;
 /**
- * Further connections begin on all workers, because they may become subscribers or track keys, and then cannot move. The others move to
- * the serving workers when they run commands.
+ * Connections beyond this number begin on all workers, because they may become subscribers or track keys, and then cannot move. The others
+ * move to the serving workers when they run commands.
  */
 const FEW_CONNECTIONS = 16;
 
@@ -26,16 +26,16 @@ export interface NewConnectionsParts {
   settings: SettingsStore;
   clock: Clock;
   access: Pick<ShardAccess, 'process' | 'heartbeats' | 'owners'>;
-  /** May clients run commands without a password? */
+  /** Returns true if clients may run commands without a password. */
   isOpen: () => boolean;
-  /** The most that can run. */
+  /** The maximum number of workers. */
   workers: number;
   /** See ConnectionRouter.serving. */
   serving: () => number;
-  /** The acceptor's own. */
+  /** The acceptor's own counters. */
   counters: Float64Array;
   send: (worker: number, socket: net.Socket, port: PortKind, nodePort: number) => void;
-  /** The worker that serves the port of a node (cluster-ports). */
+  /** Returns the worker that serves the port of a node (cluster-ports). */
   workerOfNode: (node: number) => number;
   /** Has a worker make the TLS handshake, send the text and disconnect. */
   denyTls: (worker: number, socket: net.Socket, text: string) => void;
@@ -43,7 +43,7 @@ export interface NewConnectionsParts {
 
 export class NewConnections {
   private readonly parts: NewConnectionsParts;
-  /** By worker: connections that it ever got, without those that have moved on. */
+  /** The number of connections that each worker has ever got, without those that have moved on. */
   private readonly handed: Float64Array;
   private accepting = false;
   /** Connections that arrived before `acceptAll`. */
@@ -64,7 +64,7 @@ export class NewConnections {
     for (const early of this.early.splice(0)) this.accept(...early);
   }
 
-  /** For a server that ends before it serves clients. */
+  /** Closes the waiting connections of a server that ends before it serves clients. */
   dropWaiting(): void {
     for (const [socket] of this.early.splice(0)) socket.destroy();
   }
@@ -81,7 +81,7 @@ export class NewConnections {
     }
   }
 
-  /** An open connection has left worker `from`. Returns the worker that gets it: `to`, if that one can take it. */
+  /** Notes that an open connection has left worker `from`. Returns the worker that gets it, which is `to` if that one can take it. */
   pass(from: number, to: number): number {
     this.handed[from]--;
     const takesIt = to !== ANY_WORKER && to < this.parts.access.owners.inService && !this.isStuck(to);
@@ -90,7 +90,7 @@ export class NewConnections {
     return worker;
   }
 
-  /** Open connections of all workers. */
+  /** The number of open connections of all workers. */
   get open(): number {
     return this.handed.reduce((sum, _, worker) => sum + this.openOf(worker), 0);
   }
@@ -104,12 +104,12 @@ export class NewConnections {
     this.parts.counters[COUNTER.connectionsRejected]++;
     if (port === 'tcp') closeWith(socket, text);
     else if (port === 'http') closeWith(socket, refusalOverHttp(text));
-    // no handshake for too many clients: that would be more work than serving them
+    // Excess clients get no TLS handshake, which would be more work than serving them.
     else if (text === TOO_MANY) socket.destroy();
     else this.parts.denyTls(this.choose(port), socket, text);
   }
 
-  /** Open connections of a worker. It counts those that have ended in 32 bits, which wrap. */
+  /** Returns the number of a worker's open connections. The worker counts the ended ones in 32 bits, which wrap. */
   openOf(worker: number): number {
     return (
       (this.handed[worker] - Atomics.load(this.parts.access.process, PROCESS.finished + FIRST_WORKER + worker)) | 0
@@ -117,8 +117,8 @@ export class NewConnections {
   }
 
   /**
-   * The worker with the fewest open connections among the first that are not stuck, or among all if all are. Only plain connections can move
-   * when the load grows, so the others go to all workers.
+   * Returns the worker with the fewest open connections among the first that are not stuck, or among all if all are stuck. Only plain
+   * connections can move when the load grows, so the others go to all workers.
    */
   private choose(port: PortKind): number {
     const all = Array.from({ length: this.parts.access.owners.inService }, (_, worker) => worker);
@@ -131,7 +131,7 @@ export class NewConnections {
   }
 }
 
-/** `reply`: the error for Redis clients, with its minus sign and line end. */
+/** Returns a 503 response for `reply`, which is the error for Redis clients with its minus sign and line end. */
 function refusalOverHttp(reply: string): string {
   const body = JSON.stringify({ error: reply.slice(1, -2) });
   const head = ['HTTP/1.1 503 Service Unavailable', 'Content-Type: application/json', 'Connection: close'];

@@ -15,12 +15,13 @@ import { underAllLatchesSoon } from '../threads/all-latches.ts';
 const MAX_TIMER_MS = 2 ** 31 - 1;
 const POLL_MS = 1;
 
+/** Begins and ends the pauses of clients: those of CLIENT PAUSE, and those that a failover or a shutdown holds. */
 export class ClientPause {
   private readonly access: ShardAccess;
   private readonly wakeWorkers: () => void;
   private readonly host: Pick<Host, 'clock' | 'after'>;
   private queue: Promise<void> = Promise.resolve();
-  /** A failover and a shutdown pause writes. CLIENT UNPAUSE does not end that. */
+  /** Those that hold a pause of writes: a failover or a shutdown. CLIENT UNPAUSE does not end such a pause. */
   private readonly holders = new Set<object>();
   private timer: Timer | undefined;
 
@@ -37,7 +38,7 @@ export class ClientPause {
     return this.queue;
   }
 
-  /** A MIGRATE is under way. It deletes its keys also while writes are held (rule "a move ends before its master"). */
+  /** True while a MIGRATE is under way. It deletes its keys even while writes are held (rule "a move ends before its master"). */
   get isMovingKeys(): boolean {
     return this.access.headers.some(({ i32 }) => (Atomics.load(i32, SHARD.interest) & INTEREST.locks) !== 0);
   }
@@ -52,7 +53,7 @@ export class ClientPause {
     this.holders.add(holder);
     this.queue = this.queue.then(() =>
       underAllLatchesSoon(this.access, () => {
-        // released before all latches were free
+        // The hold may have been released before all latches were free.
         if (this.holders.size > 0) this.access.setState(STATE.pausedWrites, true);
       }),
     );
@@ -61,7 +62,7 @@ export class ClientPause {
 
   release(holder: object): void {
     this.holders.delete(holder);
-    // a pause that a client has requested goes on
+    // A pause that a client has requested goes on.
     if (this.access.pauseEnd[0] === 0) this.end();
   }
 

@@ -16,7 +16,7 @@ const ROUNDS_TO_GROW = 2;
 const ROUNDS_TO_SHRINK = 10;
 
 export interface Demand {
-  /** Sum of the busy shares of all workers. */
+  /** The sum of the busy shares of all workers. */
   readonly busy: number;
   /** Cores that the workers can use without taking them from their own clients; may be Infinity. */
   readonly cores: number;
@@ -27,7 +27,7 @@ export class ServingWorkers {
   /** The counts that the last rounds have asked for, oldest first. */
   private wishes: number[] = [];
 
-  /** Called once a round. `max`: the workers in service. */
+  /** Updates `count`, once per round. `max` is the number of workers in service. */
   update(demand: Demand, max: number): void {
     this.count = Math.min(this.count, max);
     const wishes = [...this.wishes, Math.min(this.request(demand), max)].slice(-ROUNDS_TO_SHRINK);

@@ -1,4 +1,4 @@
-/** Gives shards to other workers: by their load, when workers come or go, and for DEBUG MOVE-SHARD. On the acceptor. */
+/** Gives shards to other workers: by their load, when workers come or go, and for DEBUG MOVE-SHARD. It runs on the acceptor. */
 import { ShardLoads } from '../../engine/stats/shard-loads.ts';
 import { BalancePolicy } from '../../storage/shard/balance-policy.ts';
 import type { Acceptor } from './acceptor.ts';
@@ -22,7 +22,7 @@ export class ShardBalancer {
     return Array.from(this.acceptor.access.owners.ofShard);
   }
 
-  /** Called once a second. */
+  /** Measures the load of the shards, and moves some if that helps. Called once a second. */
   tick(): void {
     const { settings, access, log } = this.acceptor;
     const { inService } = access.owners;
@@ -38,7 +38,7 @@ export class ShardBalancer {
     this.change(this.policy.resize(this.owners, workers), workers);
   }
 
-  /** DEBUG MOVE-SHARD. Returns the reply. */
+  /** Runs DEBUG MOVE-SHARD. Returns the reply. */
   move(shard: number, worker: number): string {
     const { inService, ofShard } = this.acceptor.access.owners;
     if (shard < 0 || shard >= ofShard.length) return `-ERR there is no shard ${shard}\r\n`;
@@ -58,7 +58,7 @@ export class ShardBalancer {
     const { access, host, listeners } = this.acceptor;
     access.owners.change(owners, inService);
     host.watch(listeners.followOwners());
-    // a worker that rests has planned its sleep by the deadlines in its old shards
+    // A worker in idle mode has planned its sleep by the expiry times in its old shards.
     access.wakeWorkers();
   }
 }

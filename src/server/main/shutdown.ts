@@ -44,11 +44,11 @@ export interface ShutdownHooks {
   interruptDrain?(how: 'hurried' | 'aborted'): boolean;
   /** Gives this node's duties to others. Commands still run meanwhile. */
   handOver?(): Promise<void>;
-  /** The shutdown has failed or was aborted, and the server goes on. */
+  /** Called if the shutdown has failed or was aborted, and the server goes on. */
   cancelStop?(): void;
-  /** No command changes data any more, and the ports are closed. */
+  /** Called when no command changes data any more, and the ports are closed. */
   beforeStop?(): Promise<void>;
-  /** The journals have all changes, and are closed. */
+  /** Called when the journals have all changes, and are closed. */
   afterStop?(): void;
 }
 
@@ -61,9 +61,9 @@ export interface ShutdownParts {
   supervisor: Supervisor;
   manager: ServiceManager;
   hooks: readonly ShutdownHooks[];
-  /** True if a slow script runs. */
+  /** Returns true if a slow script is running. */
   isBusy: () => boolean;
-  /** Starts the journal thread if there is a journal since a moment ago. False: there never was one. */
+  /** Starts the journal thread if the journal has just been turned on. Returns false if there never was a journal. */
   hasJournalThread: () => boolean;
   /** Takes a snapshot. Returns null, or why it failed. */
   save: () => Promise<string | null>;
@@ -72,18 +72,18 @@ export interface ShutdownParts {
 }
 
 export class Shutdown {
-  /** The shutdown has begun, but still waits for ShutdownHooks.handOver. */
+  /** True while the shutdown has begun, but still waits for ShutdownHooks.handOver. */
   isHandingOver = false;
   private readonly parts: ShutdownParts;
   private readonly control: JournalControl;
-  /** Steady ms of the last signal, unless its shutdown failed with the snapshot. */
+  /** The uptime at the last signal. It is reset if that signal's shutdown fails. */
   private signalledMs = Number.NEGATIVE_INFINITY;
   private begun = false;
-  /** Of all clients that have requested the running shutdown. */
+  /** The `refuse` callbacks of all clients that have requested the running shutdown. */
   private readonly refusals: ((reply: string) => void)[] = [];
-  /** SHUTDOWN FORCE: errors are ignored. */
+  /** True after SHUTDOWN FORCE, which ignores errors. */
   private forced = false;
-  /** The journal thread can run the last sync. */
+  /** True once the server has served, so that the journal thread can run the last sync. */
   private served = false;
 
   constructor(parts: ShutdownParts) {
@@ -100,7 +100,7 @@ export class Shutdown {
     });
   }
 
-  /** The data is loaded. */
+  /** Notes that the data is loaded. */
   noteServing(): void {
     this.served = true;
   }
@@ -135,12 +135,12 @@ export class Shutdown {
     host.watch(this.request({ save, now: has('now'), force: has('force') }, () => {}));
   }
 
-  /** Clean shutdown. `refuse` gets an error reply if it is not possible; otherwise the client sees its connection close. */
+  /** Runs a clean shutdown. `refuse` gets an error reply if that is not possible; otherwise the client sees its connection close. */
   async request(request: ShutdownRequest, refuse: (reply: string) => void): Promise<void> {
     const { log, access, supervisor, hooks } = this.parts;
     if (this.isLoading) return this.leaveWhileLoading();
     if (this.parts.isBusy()) {
-      // the script may never end; its changes are not published. Clients come here only by SHUTDOWN NOSAVE
+      // The script may never end, and its changes are not published. Clients get here only with SHUTDOWN NOSAVE.
       log.line('warning', 'A script is busy: exiting now, without waiting for its end');
       this.leave(0);
     }
@@ -178,7 +178,7 @@ export class Shutdown {
     await this.finish();
   }
 
-  /** SHUTDOWN ABORT. False: no shutdown waits for replicas; its later steps cannot be aborted. */
+  /** Runs SHUTDOWN ABORT. Returns false if no shutdown is waiting for replicas. Its later steps cannot be aborted. */
   abort(): boolean {
     const isAborted = this.interruptDrain('aborted');
     if (isAborted) this.parts.log.line('notice', 'Shutdown manually aborted.');
@@ -189,7 +189,7 @@ export class Shutdown {
     return this.parts.hooks.some((hook) => hook.interruptDrain?.(how) === true);
   }
 
-  /** The shutdown has failed or was aborted. */
+  /** Returns to serving after the shutdown has failed or was aborted. */
   private goOn(): void {
     this.begun = this.forced = false;
     this.signalledMs = Number.NEGATIVE_INFINITY;
@@ -205,7 +205,9 @@ export class Shutdown {
     await quiet;
   }
 
-  /** Takes the snapshot if it was asked for, or if there are save points and no journal. False: it failed, and the server continues. */
+  /**
+   * Takes the final snapshot if it was asked for, or if there are save points and no journal. Returns false if it failed and the server must go on.
+   */
   private async saved(request: ShutdownRequest): Promise<boolean> {
     const { settings, access, log, save } = this.parts;
     const wanted = request.save ?? (settings.text('save') !== '' && this.control.policy(0) === POLICY.none);
@@ -220,7 +222,7 @@ export class Shutdown {
     return false;
   }
 
-  /** All workers have stopped: syncs the journals and exits. */
+  /** Syncs the journals and exits. All workers must have stopped. */
   private async finish(): Promise<never> {
     const clean = await this.stopJournal();
     if (clean) for (const hook of this.parts.hooks) hook.afterStop?.();
@@ -233,7 +235,7 @@ export class Shutdown {
     this.parts.host.exit(1, 'The journal could not be written to its end');
   }
 
-  /** The journal thread writes, syncs and seals all files. False: it could not. */
+  /** Has the journal thread write, sync and seal all files. Returns false if it could not. */
   private async stopJournal(): Promise<boolean> {
     const { control } = this;
     const { host, hasJournalThread, supervisor } = this.parts;
@@ -245,7 +247,7 @@ export class Shutdown {
     return control.stopped() && control.state === 0;
   }
 
-  /** At the start there is nothing to write. Before DEBUG RELOAD everything was written, but perhaps not synced. */
+  /** Exits during a load. At the start there is nothing to write. Before DEBUG RELOAD everything was written, but perhaps not synced. */
   private async leaveWhileLoading(): Promise<void> {
     if (this.begun) return;
     this.begun = true;
@@ -255,7 +257,7 @@ export class Shutdown {
   }
 
   private leave(code: number): never {
-    // first: clients that see their connection close cannot connect again
+    // This comes first, so that clients that see their connection close cannot connect again.
     this.parts.stopListening();
     writeOutJournals(this.parts.journal);
     this.removeFiles();
@@ -269,7 +271,7 @@ export class Shutdown {
       try {
         if (path !== '') rmSync(path, { force: true });
       } catch {
-        // for instance a directory
+        // The path may be a directory, for instance.
       }
     }
   }
@@ -303,7 +305,7 @@ export class Shutdown {
     );
   }
 
-  /** SIGABRT: reports, writes the journals, then aborts, so that the system can write a core dump. */
+  /** Handles SIGABRT: reports and writes the journals. The process then aborts, so that the system can write a core dump. */
   private onAbort(): void {
     this.report(stackOf(new Error('Skein crashed by signal: SIGABRT')));
     writeOutJournals(this.parts.journal);

@@ -16,17 +16,18 @@ import { logSink } from '../threads/log-sink.ts';
 
 export const CANNOT_LOAD = 'The data cannot be loaded';
 
+/** Enters the data directory, opens the log, and ends the server with a clear message if a step of the start fails. */
 export class Startup {
   readonly log: Log;
   private readonly settings: SettingsStore;
   private readonly host: Host;
   private announced = false;
 
-  /** `createsDirectory`: the directory is the default one, which may not exist yet. */
+  /** `createsDirectory` is true for the default directory, which may not exist yet. */
   constructor(settings: SettingsStore, host: Host, createsDirectory: boolean) {
     this.settings = settings;
     this.host = host;
-    // first, because a relative log file is in the directory
+    // This comes first, because a relative log file is in the directory.
     const errorText = this.enterDirectory(createsDirectory);
     this.log = new Log(process.pid, host.clock.wallMs, this.openLog());
     this.log.setLevel(enumWord('loglevel', settings.number('loglevel')));
@@ -48,7 +49,7 @@ export class Startup {
     return logSink(path, host);
   }
 
-  /** Returns the problem, or null. */
+  /** Returns the error, or null. */
   private enterDirectory(creates: boolean): string | null {
     const dir = this.settings.path('dir');
     try {
@@ -59,7 +60,7 @@ export class Startup {
     }
   }
 
-  /** Without Raft, the server would ignore the data of the group. */
+  /** Ends the server if the directory has the data of a Raft group, which it would ignore without Raft. */
   refuseRaftDirectory(): void {
     const directory = raftDirectory(this.settings.path('dir'));
     if (!existsSync(`${directory}/identity`)) return;
@@ -117,7 +118,7 @@ export class Startup {
     this.end(text);
   }
 
-  /** The same if the port is taken: the first line of a start would look as if the server were there. */
+  /** Ends the server because a port is taken. It omits the first line of a start, which would look as if the server were up. */
   fatalPort(text: string): never {
     this.end(text);
   }

@@ -1,5 +1,5 @@
 /**
- * Starts and ends worker threads as the setting `workers` says. On the acceptor. See README.md.
+ * Starts and ends worker threads as the setting `workers` says. It runs on the acceptor. See docs/internals/worker-pool.md.
  *
  * Invariant 1: one change runs at a time, so a thread that is about to end does not return to service.
  * Invariant 2: all workers have their rings to a new worker before it starts.
@@ -22,7 +22,7 @@ export class WorkerPool {
   private readonly sockets: SocketPassage;
   private readonly connectionsOf: (worker: number) => number;
   private common: CommonStart | null = null;
-  /** Between all workers that ever ran. A thread that gets the number of an ended one continues its rings. */
+  /** The rings between all workers that ever ran. A thread that gets the number of an ended one takes over its rings. */
   private rings: Rings = [];
   private lastChange: Promise<unknown> = Promise.resolve();
   private changes = 0;
@@ -50,7 +50,10 @@ export class WorkerPool {
     return this.inTurn(() => this.resize(wanted));
   }
 
-  /** Called ten times a second. It also follows a CONFIG SET inside EXEC, which cannot wait for the acceptor. */
+  /**
+   * Follows the setting, and ends surplus threads. Called ten times a second. This also covers a CONFIG SET inside EXEC, which cannot wait
+   * for the acceptor.
+   */
   tick(): void {
     const { host, access, shutdown } = this.acceptor;
     if (this.changes > 0 || shutdown.hasBegun) return;
@@ -87,7 +90,7 @@ export class WorkerPool {
   /** Returns null, or why a thread did not start. */
   private async startMissing(workers: number): Promise<string | null> {
     const { access, supervisor, memory } = this.acceptor;
-    // inside EXEC, CONFIG SET cannot refuse it
+    // Inside EXEC, CONFIG SET cannot refuse such a number.
     if (workers > memory.shared.maxWorkers) return `max-workers is ${memory.shared.maxWorkers}`;
     if (workers > this.rings.length) {
       this.growRings(workers);
@@ -112,7 +115,7 @@ export class WorkerPool {
     const { supervisor, access } = this.acceptor;
     const place = { thread: FIRST_WORKER + worker, worker, sockets, rings: this.rings };
     await supervisor.start(link, { ...this.common!, ...place });
-    // a thread that runs but can get no connections must not stay in the process
+    // A thread that runs but can get no connections must not stay in the process.
     await this.sockets.open(worker).catch((error) => this.acceptor.shutdown.die(`worker ${worker}: ${error}`));
     access.owners.setRunning(worker, true);
   }
@@ -128,7 +131,7 @@ export class WorkerPool {
   /** Ends the thread, unless it has work left: then a later tick tries again. */
   private async end(worker: number): Promise<void> {
     const { supervisor, access, log } = this.acceptor;
-    // a worker that answers has seen the new owners, and forwards no more commands to this one
+    // A worker that answers has seen the new owners, and forwards no more commands to this one.
     supervisor.broadcast({ kind: 'check-ring', to: worker });
     const answers = await supervisor.nextOfAll('ring-checked');
     if (!answers.every(({ isEmpty }) => isEmpty) || !this.mayEnd(worker)) return;

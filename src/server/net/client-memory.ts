@@ -1,22 +1,23 @@
 /** The setting maxmemory-clients: closes the largest connections while all connections together use more memory. */
 import type { ClientRecords } from '../../engine/stats/client-records.ts';
 
-/** If no connection can be closed, the next attempt waits this long: it reads all records. */
+/** The delay before the next attempt if no connection could be closed. An attempt reads all client records. */
 const RETRY_MS = 100;
 
+/** Enforces maxmemory-clients over the connections of all workers. Each worker has one. */
 export class ClientMemory {
   private maxBytes = 0;
   private readonly records: ClientRecords;
   private readonly close: (record: number, id: number) => void;
   private nextMs = 0;
 
-  /** `close`: ends a connection of any worker, which is marked already. */
+  /** `close` ends a connection of any worker. The connection's record is already marked as killed. */
   constructor(records: ClientRecords, close: (record: number, id: number) => void) {
     this.records = records;
     this.close = close;
   }
 
-  /** 0 = no limit. */
+  /** Sets the limit and enforces it at once. A limit of 0 means none. */
   setLimit(bytes: number, nowMs: number): void {
     if (bytes === this.maxBytes) return;
     this.maxBytes = bytes;
@@ -24,7 +25,7 @@ export class ClientMemory {
     this.enforce(nowMs);
   }
 
-  /** Call it after the memory of connections has grown. */
+  /** Closes the largest connections if the total is over the limit. Call it after the memory of a connection has grown. */
   enforce(nowMs: number): void {
     if (this.maxBytes === 0) return;
     if (nowMs < this.nextMs || this.records.totalBytes() <= this.maxBytes) return;

@@ -1,23 +1,23 @@
 /**
- * Says when a held output may leave. An output waits for *stamps*: pairs of a shard and a position in its journal. An implementation may
- * add pairs of its own, with a negative number in place of the shard.
+ * Decides when a held output may be sent. An output waits for *positions*: pairs of a shard and a position in its journal. An
+ * implementation may add pairs of its own (*tickets*), with a negative number instead of the shard.
  */
 
 import type { Journal } from '../../storage/journal/journal.ts';
 import type { HeldOutput } from './outbox.ts';
 
 export interface CommitWait {
-  /** Is called at the end of a batch. Returns `positions`, or a copy with what else the batch's replies wait for. */
+  /** Called at the end of a batch. Returns `positions`, or a copy extended by whatever else the batch's replies wait for. */
   withTickets(positions: number[]): number[];
-  /** Is called once for all batches of an event loop iteration, before the journals are written. */
+  /** Called once for all batches of an event loop iteration, before the journals are written. */
   announceTickets(): void;
-  /** Returns true if an output with these stamps may leave. */
+  /** Returns true if an output with these positions may be sent. */
   areMet(positions: readonly number[]): boolean;
-  /** If this is false, so is `areLost` for all stamps. */
+  /** False if `areLost` is false for all positions. */
   readonly mayLose: boolean;
-  /** Returns true if one of the stamps will never be met. */
+  /** Returns true if one of the positions will never be committed. */
   areLost(positions: readonly number[]): boolean;
-  /** Replaces the uncommitted replies of an output whose stamps are lost with errors. */
+  /** Returns the bytes of an output whose positions are lost, with its uncommitted replies replaced by errors. */
   withoutLost(output: HeldOutput): Buffer;
 }
 

@@ -1,4 +1,4 @@
-/** The settings that limit connections, as plain numbers for hot code. Read again when settings change. */
+/** The settings that limit connections, as plain numbers for hot code. They are read again when settings change. */
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
 import { OUTPUT_LIMIT_NUMBERS } from '../../config/settings-codec-lists.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
@@ -12,9 +12,9 @@ export interface OutputLimit {
   softMs: number;
 }
 
-/** One object per worker. */
+/** The current limits. Each worker has one such object. */
 export interface ConnectionLimits {
-  /** client-query-buffer-limit and proto-max-bulk-len. */
+  /** The settings client-query-buffer-limit and proto-max-bulk-len. */
   queryBytes: number;
   bulkBytes: number;
   /** The limit for one reply, and for all unsent output of a client that has no hard limit. */
@@ -22,20 +22,21 @@ export interface ConnectionLimits {
   /** COMMANDLOG records requests and replies from these sizes on. */
   loggedRequestBytes: number;
   loggedReplyBytes: number;
-  /** By OUTPUT_CLASS. */
+  /** The output limits, indexed by OUTPUT_CLASS. */
   readonly output: readonly OutputLimit[];
 }
 
-/** In the order of the setting client-output-buffer-limit. */
+/** The classes of connections, in the order of the setting client-output-buffer-limit. */
 export const OUTPUT_CLASS = { normal: 0, replica: 1, pubsub: 2 } as const;
 
-/** These limits apply until a client has logged in. The input has room for the longest frame and one read. */
+/** These limits apply until a client has logged in. The input limit fits the longest frame and one read. */
 export const MAX_ANONYMOUS_INPUT_BYTES = 1 << 20;
 export const MAX_ANONYMOUS_OUTPUT_BYTES = 64 * 1024;
 /** Some data commands need a few words of the heap for each argument. */
 export const MAX_CLIENT_ARGUMENTS = Math.floor(HEAP_SHARE.request / 64);
 const MIN_REPLY_LIMIT = 2 ** 30;
 
+/** Returns placeholder limits, which `readConnectionLimits` must fill in before use. */
 export function newConnectionLimits(): ConnectionLimits {
   const output = Object.values(OUTPUT_CLASS).map(() => ({ hardBytes: 0, softBytes: 0, softMs: 0 }));
   const loggedRequestBytes = Number.POSITIVE_INFINITY;
@@ -43,6 +44,7 @@ export function newConnectionLimits(): ConnectionLimits {
   return { queryBytes: 0, bulkBytes: 0, replyBytes: MIN_REPLY_LIMIT, loggedRequestBytes, loggedReplyBytes, output };
 }
 
+/** Overwrites `into` with the current settings. */
 export function readConnectionLimits(settings: SettingsStore, into: ConnectionLimits): void {
   into.queryBytes = settings.number('client-query-buffer-limit');
   into.bulkBytes = settings.number('proto-max-bulk-len');

@@ -20,9 +20,9 @@ const NO_LIMIT: OutputLimit = { hardBytes: Number.POSITIVE_INFINITY, softBytes: 
 
 export interface OutputOwner {
   readonly session: Session;
-  /** The client has never been allowed to run commands. */
+  /** True if the client has never been allowed to run commands. */
   readonly isAnonymous: boolean;
-  /** Output has left the outbox or the kernel's queue. Must not write into the reply buffer. */
+  /** Called when output has left the outbox or the kernel's queue. Must not write into the reply buffer. */
   onOutputSent(): void;
   close(): void;
 }
@@ -42,7 +42,7 @@ export class ConnectionOutput implements OutputSink {
   private readonly writer: OutputWriter;
   private readonly counters: Float64Array;
   private readonly limits: ConnectionLimits;
-  /** Monotonic ms; 0: the output is within the soft limit. */
+  /** The monotonic time at which the output went over the soft limit, or 0 while it is within the limit. */
   private overSoftSinceMs = 0;
   private lastUnsentBytes = 0;
 
@@ -57,24 +57,24 @@ export class ConnectionOutput implements OutputSink {
     this.limits = limits;
   }
 
-  /** All output that the kernel has not taken. */
+  /** The size of all output that the kernel has not taken. */
   get bytes(): number {
     return this.writer.pendingBytes + this.owedBytes + this.pushes.bytes;
   }
 
-  /** Written to the socket, but not taken by the kernel: the client does not read. */
+  /** The bytes that were written to the socket but not taken by the kernel, because the client does not read. */
   get pendingBytes(): number {
     return this.writer.pendingBytes;
   }
 
   private get limit(): OutputLimit {
     const { isSubscriber, isReplica } = this.owner.session;
-    // the output of a replica waits in the stream, where its feed checks the limit
+    // The output of a replica waits in the stream, where its feed checks the limit.
     if (isReplica) return NO_LIMIT;
     return this.limits.output[isSubscriber ? OUTPUT_CLASS.pubsub : OUTPUT_CLASS.normal];
   }
 
-  /** Output that may be added before the hard limit closes the client; may be negative. */
+  /** Returns how many bytes may be added before the hard limit closes the client. The result may be negative. */
   hardCapacity(): number {
     const { hardBytes } = this.limit;
     const { replyBytes } = this.limits;
@@ -83,7 +83,7 @@ export class ConnectionOutput implements OutputSink {
     return Math.min(hardBytes - this.bytes, replyBytes);
   }
 
-  /** True if the output has been over the soft limit for too long. */
+  /** Returns true if the output has been over the soft limit for too long. */
   exceedsSoftLimit(nowMs: number): boolean {
     const { softBytes, softMs } = this.limit;
     if (this.bytes <= softBytes) this.overSoftSinceMs = 0;
@@ -92,7 +92,7 @@ export class ConnectionOutput implements OutputSink {
     return false;
   }
 
-  /** True if the kernel's queue has changed since the last call. */
+  /** Returns true if the kernel's queue has changed since the last call. */
   hasMoved(): boolean {
     const last = this.lastUnsentBytes;
     return last !== (this.lastUnsentBytes = this.writer.unsentBytes);
@@ -120,18 +120,18 @@ export class ConnectionOutput implements OutputSink {
     this.owner.close();
   }
 
-  /** Called every second. */
+  /** Lets the writer check for a lost write. Called every second. */
   sweep(): void {
     this.writer.sweep();
   }
 
-  /** Closes the socket, which has sent all output. */
+  /** Closes the socket. All output must have been sent. */
   end(): void {
     this.writer.end();
   }
 }
 
-/** `onDrain` is called when the other side has taken all pending bytes. */
+/** Returns the right writer for the socket. `onDrain` is called when the other side has taken all pending bytes. */
 function writerFor(socket: Socket | LocalSocket, onDrain: () => void): OutputWriter {
   if (!(socket instanceof LocalSocket)) return new (isEncrypted(socket) ? TlsWriter : SocketWriter)(socket, onDrain);
   socket.onDrain = onDrain;

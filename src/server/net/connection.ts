@@ -46,7 +46,7 @@ import type { Outbox } from './outbox.ts';
 import { readNow } from './socket-adoption.ts';
 import { UnparsedInput } from './unparsed-input.ts';
 
-/** Commands between two readings of the clock within a batch (rule "time per shard"). */
+/** The number of commands between two readings of the clock within a batch (rule "time per shard"). */
 const COMMANDS_PER_CLOCK = 64;
 const OUTPUT_PAUSE_BYTES = 1 << 20;
 const BATCH_OUTPUT_BYTES = 1 << 20;
@@ -75,7 +75,7 @@ export interface ConnectionThread {
   readonly loadMeter: { noteBatch(connection: Connection, ms: number): void };
   /** Sends a connection to worker `to`, with its unparsed input. Called instead of `forget`. */
   sendAway(session: Session, socket: Socket, input: Uint8Array, to: number): void;
-  /** Starts a batch: returns monotonic ms, and brings `limits` up to date. */
+  /** Starts a batch: returns the monotonic time in ms, and brings `limits` up to date. */
   readClock(): number;
   /** Called once when the connection has closed. */
   forget(session: Session): void;
@@ -83,6 +83,7 @@ export interface ConnectionThread {
   logClosing(session: Session, before: string, after: string): void;
 }
 
+/** Serves one client on a worker: runs the commands from its socket in order, and enforces its input and output limits. */
 export class Connection implements Peer, OutputOwner {
   readonly session: Session;
   private readonly socket: Socket | LocalSocket;
@@ -90,27 +91,27 @@ export class Connection implements Peer, OutputOwner {
   private readonly reader = new RequestReader(MAX_CLIENT_ARGUMENTS);
   private readonly input: UnparsedInput;
   readonly output: ConnectionOutput;
-  /** The connection closes when its output has left. */
+  /** True if the connection closes as soon as its output has been sent. */
   private ending = false;
-  /** The client will send nothing more. */
+  /** True if the client will send nothing more. */
   private inputEnded = false;
   private resuming = false;
   private resumeScheduled = false;
-  /** More than OUTPUT_PAUSE_BYTES of output are not sent yet. */
+  /** True while more than OUTPUT_PAUSE_BYTES of output are unsent. */
   private draining = false;
-  /** The unparsed input may begin with a whole command. */
+  /** True if the unparsed input may begin with a whole command. */
   private hasBacklog = false;
-  /** Size of the parked command's arguments. */
+  /** The size of the parked command's arguments. */
   private parkedBytes = 0;
-  /** CLIENT LIST shows buffers that are not empty. */
+  /** True while CLIENT LIST shows buffer sizes other than 0 for this client. */
   private showsSizes = false;
-  /** Steady ms. */
+  /** The uptime at which the current batch began. */
   private batchBeganMs = 0;
-  /** The last command; its arguments are valid until the batch ends. */
+  /** The arguments of the last command. They are valid until the batch ends. */
   private lastArgs = NO_ARGS;
-  /** Its kind of socket cannot move to another thread. */
+  /** True if this kind of socket cannot move to another thread. */
   readonly isFixed: boolean;
-  /** The worker that it is to move to. */
+  /** The worker that the connection is to move to, or STAYS. */
   private destination = STAYS;
   private hasLoggedIn = false;
 
@@ -131,7 +132,7 @@ export class Connection implements Peer, OutputOwner {
 
   // ---- input
 
-  /** Takes bytes of the read buffer. False: the socket must not be read until it is resumed. */
+  /** Handles newly read bytes. Returns false if the socket must not be read until it is resumed. */
   onBytes(buf: Buffer, start: number, end: number): boolean {
     const { counters } = this.thread;
     counters[COUNTER.netInputBytes] += end - start;
@@ -141,7 +142,7 @@ export class Connection implements Peer, OutputOwner {
     if (this.isPaused) {
       this.append(buf, start, end);
       this.hasBacklog = true;
-      // a client that sends is not idle
+      // A client that sends is not idle.
       this.session.nowMs = this.thread.readClock();
       this.noteSizes();
       if (!this.isPaused) this.runInput();
@@ -156,19 +157,19 @@ export class Connection implements Peer, OutputOwner {
     return this.acceptsInput;
   }
 
-  /** True if buf[start, end) may complete the partial frame, and the start of the frame fits before them. */
+  /** Returns true if the bytes [start, end) of the read buffer may complete the partial frame, and the frame's start fits before them. */
   private completesFrame(start: number, end: number): boolean {
     const { bytes } = this.input;
     return bytes <= start && bytes + end - start >= this.reader.needBytes;
   }
 
-  /** No command may run now. */
+  /** True while no command may run. */
   private get isPaused(): boolean {
     return this.session.parked || this.isThrottled || this.ending || this.closed || this.isLeaving;
   }
 
   /**
-   * Commands wait because much output is not sent yet. They run nevertheless if the client does not read and has sent more than this
+   * True while commands wait because much output is unsent. They run nevertheless if the client does not read and has sent more than this
    * output: then their replies take no more memory than their input would. The input may use half of client-query-buffer-limit for this;
    * the other half is for a frame that is not complete.
    */
@@ -179,10 +180,10 @@ export class Connection implements Peer, OutputOwner {
   }
 
   /**
-   * The socket is read, even if no command can run. That is necessary where the client may have to send more before anything else happens:
-   * while it does not read its output, and while its command blocks, for another connection of the same program may have to unblock it.
-   * Also, a blocked client that disconnects must be noticed, or it would be served an element that is then lost. All other pauses end by
-   * themselves.
+   * True if the socket should be read, even if no command can run. That is necessary where the client may have to send more before anything
+   * else happens: while it does not read its output, and while its command blocks, because another connection of the same program may have
+   * to unblock it. Also, a blocked client that disconnects must be noticed, or it would be served an element that is then lost. All other
+   * pauses end by themselves.
    */
   private get acceptsInput(): boolean {
     if (this.ending || this.closed) return false;
@@ -204,7 +205,7 @@ export class Connection implements Peer, OutputOwner {
     if (!this.closed) this.input.append(buf, start, end, this.frameBytes);
   }
 
-  /** Length of the partial frame, as far as it is known and allowed. */
+  /** The length of the partial frame, as far as it is known and allowed. */
   private get frameBytes(): number {
     return Math.min(this.reader.needBytes, this.thread.limits.queryBytes);
   }
@@ -225,7 +226,7 @@ export class Connection implements Peer, OutputOwner {
   /** Runs a batch: the commands of buf[pos, end). Keeps what is left over. */
   private run(buf: Buffer, pos: number, end: number): void {
     const { thread, session } = this;
-    // earlier pushes leave before the replies of these commands
+    // Earlier pushes leave before the replies of these commands.
     if (session.isSubscriber || session.tracking !== null) thread.pushes.catchUp();
     if (this.closed) return;
     const start = thread.reply.pos;
@@ -240,7 +241,7 @@ export class Connection implements Peer, OutputOwner {
     thread.clientRecords.touch(session.record, session.nowMs, session.lastCommand, session.db);
     if (next < end) this.keep(buf, next, end);
     else if (buf === this.input.buf) this.input.drop();
-    // commands queued by MULTI count as input
+    // Commands queued by MULTI count as input.
     if (session.multi !== null && session.multi.bytes + this.input.bytes > thread.limits.queryBytes)
       this.closeOverInput();
     this.endBatch(start);
@@ -255,7 +256,7 @@ export class Connection implements Peer, OutputOwner {
     const { isAnonymous } = this;
     const capacity = this.output.hardCapacity();
     let endsAt = reply.pos + Math.min(BATCH_OUTPUT_BYTES, capacity);
-    // only beyond this output can a reply be large enough for COMMANDLOG
+    // Only beyond this output can a reply be large enough for COMMANDLOG.
     let stopAt = Math.min(endsAt, reply.pos + limits.loggedReplyBytes - 1);
     reply.max = reply.pos + capacity;
     let untilClock = COMMANDS_PER_CLOCK;
@@ -310,7 +311,7 @@ export class Connection implements Peer, OutputOwner {
     return pos;
   }
 
-  /** Reads the clock within a batch. True: the batch has run for BATCH_MS. */
+  /** Reads the clock within a batch. Returns true if the batch has run for longer than BATCH_MS. */
   private nextSegment(): boolean {
     const { thread } = this;
     this.session.nowMs = thread.readClock();
@@ -318,7 +319,7 @@ export class Connection implements Peer, OutputOwner {
     return thread.timing.openSegment(thread.counters[COUNTER.commandsProcessed]) - this.batchBeganMs > BATCH_MS;
   }
 
-  /** See CommandTiming. `hasArgs`: the arguments of the last command are still valid. */
+  /** Ends a timed segment (see CommandTiming). `hasArgs` says whether the arguments of the last command are still valid. */
   private closeSegment(hasArgs: boolean): number {
     const { thread, session } = this;
     const command = hasArgs ? session.lastCommand : -1;
@@ -341,7 +342,7 @@ export class Connection implements Peer, OutputOwner {
   serveInScript(buf: Buffer, args: Args): void {
     const { session, thread, output, socket } = this;
     if (socket instanceof LocalSocket) return;
-    // it cannot leave before the script ends, and may bring SCRIPT KILL
+    // The connection cannot move before the script ends, and it may bring SCRIPT KILL.
     if (this.isLeaving) this.moveTo(STAYS);
     const isIdle = !this.isPaused && !this.hasBacklog && this.input.buf === null && output.bytes === 0;
     if (!isIdle || session.isExecuting || this.inputEnded || session.busyState !== undefined) return;
@@ -382,7 +383,7 @@ export class Connection implements Peer, OutputOwner {
 
   // ---- output
 
-  /** Ends a batch whose output begins at `start` of the reply buffer. `isLate`: see Outbox.endBatch. */
+  /** Ends a batch whose output begins at `start` of the reply buffer. See Outbox.endBatch for `isLate`. */
   private endBatch(start: number, isLate = false): void {
     const { reply, outbox, pushes } = this.thread;
     const made = reply.pos - start;
@@ -390,11 +391,11 @@ export class Connection implements Peer, OutputOwner {
       reply.rewind(start);
       this.closeOverOutput();
     }
-    // other clients may cache the same keys: their invalidations leave before this reply
+    // Other clients may cache the same keys: their invalidations leave before this reply.
     const pushesFirst = this.session.tracking !== null && pushes.isGathered;
     outbox.endBatch(this.output, start, isLate, pushesFirst ? pushes : null);
     this.noteOutput();
-    // MULTI, WATCH and subscriptions use memory, too
+    // MULTI, WATCH and subscriptions use memory, too.
     this.thread.clientMemory.enforce(this.session.nowMs);
     if (this.hasBacklog || this.isLeaving) this.scheduleResume();
   }
@@ -452,7 +453,7 @@ export class Connection implements Peer, OutputOwner {
 
   waits(): void {
     this.endIfDone();
-    // pushes waited for the command's reply, which may now take long
+    // Pushes waited for the command's reply, which may now take long.
     this.flushPushes();
     if (this.acceptsInput) this.socket.resume();
   }
@@ -471,7 +472,7 @@ export class Connection implements Peer, OutputOwner {
 
   flushPushes(): void {
     const { pushes } = this.output;
-    // the pending reply may contain the old value of an invalidated key, so it leaves first (rule "durable before visible")
+    // The pending reply may contain the old value of an invalidated key, so it leaves first (rule "durable before visible").
     if (this.session.parked && !this.session.waitsUnserved) return pushes.copyShared();
     const { shared, sharedStart, bytes } = pushes;
     if (this.closed || bytes === 0) return;
@@ -533,10 +534,10 @@ export class Connection implements Peer, OutputOwner {
     if (this.ending) return this.endAfterOutput();
     if (this.destination !== STAYS) this.scheduleResume();
     if (this.closed || !this.draining) return;
-    // a client that reads is not idle
+    // A client that reads is not idle.
     this.session.nowMs = this.thread.readClock();
     if (this.output.bytes <= OUTPUT_PAUSE_BYTES) this.draining = false;
-    // not now: the caller has output of other connections to send
+    // Resume later, because the caller still has output of other connections to send.
     this.scheduleResume();
   }
 
@@ -559,7 +560,7 @@ export class Connection implements Peer, OutputOwner {
 
   // ---- moving to another worker
 
-  /** It can move now, or when its command or transaction has ended. */
+  /** True if the connection can move now, or when its command or transaction has ended. */
   get canMove(): boolean {
     const { session } = this;
     return (
@@ -567,14 +568,17 @@ export class Connection implements Peer, OutputOwner {
     );
   }
 
-  /** Moves as soon as it is neutral. */
+  /** Has the connection move to `worker` as soon as its session is neutral. */
   moveTo(worker: number): void {
     if (!this.canMove) return;
     this.destination = worker;
     this.scheduleResume();
   }
 
-  /** It waits only for its replies to leave the outbox. A client that does not read them may have to send more first, so it does not pause. */
+  /**
+   * True if the move waits only for replies to leave the outbox. A client that does not read them may have to send more first, so its
+   * connection does not pause.
+   */
   private get isLeaving(): boolean {
     if (this.destination === STAYS || !this.session.isNeutral) return false;
     const hasPartialFrame = this.input.buf !== null && !this.hasBacklog;
@@ -603,14 +607,14 @@ export class Connection implements Peer, OutputOwner {
 
   // ---- end
 
-  /** The client has closed its side; its commands are still answered. */
+  /** Called when the client has closed its side. Its commands are still answered. */
   onEnd(): void {
     this.inputEnded = true;
     this.endIfDone();
   }
 
   private endIfDone(): void {
-    // as in Redis, a blocked client that disconnects is not served
+    // As in Redis, a blocked client that disconnects is not served.
     if (this.inputEnded && this.session.isBlocked) return this.close();
     if (this.ending || (this.inputEnded && !this.session.parked && !this.hasBacklog)) this.endAfterOutput();
   }
@@ -625,12 +629,12 @@ export class Connection implements Peer, OutputOwner {
 
   /** Closes now, without sending the rest of the output. */
   close(): void {
-    // first: when the client sees the end, CLIENT LIST does not show it
+    // This comes first, so that CLIENT LIST no longer shows the client when it sees the end.
     this.onClose();
     this.socket.destroy();
   }
 
-  /** See WorkerClients.dropAll. */
+  /** Destroys the socket without updating the server's state. See WorkerClients.dropAll. */
   drop(): void {
     this.socket.destroy();
   }
@@ -643,7 +647,7 @@ export class Connection implements Peer, OutputOwner {
     this.thread.forget(this.session);
   }
 
-  /** It has no socket of its own, so the acceptor does not count it. */
+  /** True if the connection has no socket of its own, so that the acceptor does not count it. */
   get isLocal(): boolean {
     return this.socket instanceof LocalSocket;
   }
@@ -652,7 +656,7 @@ export class Connection implements Peer, OutputOwner {
     return this.output.closed;
   }
 
-  /** Output waits in the outbox, or will come from another node. */
+  /** True if output waits in the outbox, or will come from another node. */
   get owesOutput(): boolean {
     return this.output.owedBytes > 0 || this.session.busyState !== undefined;
   }
@@ -675,14 +679,14 @@ export class Connection implements Peer, OutputOwner {
     this.close();
   }
 
-  /** Periodic: closes an idle or slow client, and updates CLIENT LIST. `timeoutSeconds`: the setting `timeout`. */
+  /** Closes an idle or slow client, and updates CLIENT LIST. Called periodically. `timeoutSeconds` is the setting `timeout`. */
   sweep(nowMs: number, timeoutSeconds: number): void {
     const { session, output } = this;
     output.sweep();
-    // a client that takes its output is not idle, however slow it is
+    // A client that takes its output is not idle, however slow it is.
     if (output.hasMoved()) session.nowMs = Math.max(session.nowMs, nowMs);
     if (timeoutSeconds > 0 && session.mayTimeOut && nowMs - session.nowMs > timeoutSeconds * 1000) return this.close();
-    // the settings may have changed
+    // The settings may have changed.
     if (output.hardCapacity() < 0 || output.exceedsSoftLimit(nowMs)) this.closeOverOutput();
     this.noteSizes();
   }

@@ -26,7 +26,7 @@ export interface DescriptorLine {
   readonly socket: net.Socket;
   /** Sends a text with a socket, which stays open here. */
   send(text: string, socket: net.Socket): void;
-  /** The handle that came with the last text. */
+  /** Returns the handle that came with the last text, and forgets it. */
   takeHandle(): object | null;
 }
 
@@ -43,7 +43,7 @@ export function descriptorLine(local: net.Socket): DescriptorLine {
   return {
     socket,
     send(text, sent) {
-      // the stream makes the request of the write, whose class is not public
+      // The stream creates the write request, because the request's class is not public.
       handle.writeUtf8String = (request, bytes) => write.call(handle, request, bytes, handleOf(sent) ?? undefined);
       socket.write(text);
     },

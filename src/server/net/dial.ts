@@ -6,10 +6,10 @@ import { tlsLibrary } from './tls-library.ts';
 import { readClientMaterial } from './tls-material.ts';
 
 export interface DialOptions {
-  /** True reads the certificates now. A context saves that for many connections. */
+  /** With `true`, the certificates are read now. A context avoids reading them for each of many connections. */
   readonly tls: boolean | SecureContext;
   readonly onread?: net.OnReadOpts;
-  /** Is called when the connection is open, and with TLS after the handshake. */
+  /** Called when the connection is open, and with TLS after the handshake. */
   readonly onConnect?: () => void;
 }
 

@@ -3,17 +3,18 @@
  * leaves something over with every read.
  */
 
-/** Fits the rest of a usual frame. */
+/** The size of the short buffer, which fits the rest of a usual frame. */
 const SHORT_BYTES = 512;
-/** Fits everything that a batch can leave over. */
+/** The size of the long buffer, which fits everything that a batch can leave over. */
 const LONG_BYTES = 512 * 1024;
 const LONG_FROM_BYTES = 8 * 1024;
 
+/** Lends out buffers with `take`, and keeps one short and one long buffer that come back through `give`. */
 export class InputBuffers {
   private short: Buffer | null = null;
   private long: Buffer | null = null;
 
-  /** A buffer for `bytes` bytes. `isBrief`: it will be released soon, so it may be longer than necessary. */
+  /** Returns a buffer of at least `bytes` bytes. `isBrief` means that it will be released soon, so it may be much longer than necessary. */
   take(bytes: number, isBrief: boolean): Buffer {
     if (bytes <= SHORT_BYTES) {
       const { short } = this;

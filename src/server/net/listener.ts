@@ -11,14 +11,14 @@ type Warn = (text: string) => void;
 export interface ListenOptions {
   /** The setting `bind`: an address that begins with '-' may fail. */
   bind: readonly string[];
-  /** 0: a free one, the same for all addresses. */
+  /** The port, or 0 for a free one, which is then the same for all addresses. */
   port: number;
   backlog: number;
-  /** 0: off. */
+  /** The delay of TCP keepalive, or 0 to turn it off. */
   keepAliveSeconds: number;
 }
 
-/** Throws the first failure. */
+/** Listens on every address of `bind`. If one fails, closes the others and throws its error. */
 export async function listenTcp(options: ListenOptions, accept: Accept, warn: Warn): Promise<net.Server[]> {
   const { backlog, keepAliveSeconds } = options;
   let { port } = options;
@@ -38,7 +38,7 @@ export async function listenTcp(options: ListenOptions, accept: Accept, warn: Wa
       accept,
     );
     try {
-      // `*` and `::*` listen side by side
+      // `*` and `::*` listen side by side.
       await listen(server, () => server.listen({ host, port, backlog, ipv6Only: host.includes(':') }), warn);
       servers.push(server);
       ({ port } = server.address() as net.AddressInfo);
@@ -52,7 +52,10 @@ export async function listenTcp(options: ListenOptions, accept: Accept, warn: Wa
   return servers;
 }
 
-/** For workers: connections of Unix sockets cannot be transferred to another thread. `mode` 0: that of the umask. */
+/**
+ * Listens on a Unix socket. A worker does this, because such connections cannot be transferred to another thread. With `mode` 0 the umask
+ * decides the file's mode.
+ */
 export async function listenUnix(path: string, mode: number, accept: Accept, warn: Warn): Promise<net.Server> {
   const server = net.createServer({ pauseOnConnect: true, allowHalfOpen: true }, accept);
   await listen(server, () => (mode === 0 ? server.listen({ path }) : listenWithMode(server, path, mode)), warn);

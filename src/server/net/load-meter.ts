@@ -6,7 +6,7 @@ import type { Connection } from './connection.ts';
 
 /** How often a worker reports, and the acceptor decides. */
 export const ROUND_MS = 100;
-/** The system calls of a batch, which its measured time does not include. */
+/** The estimated time of a batch's system calls, which its measured time does not include. */
 const SOCKET_MS = 0.005;
 /** A report names at most this many connections. */
 const MAX_REPORTED = 256;
@@ -14,8 +14,9 @@ const MAX_REPORTED = 256;
 const CONTENDED_SHARE = 0.0002;
 const LOOPBACK = /^(127\.|\[::1\]|\[::ffff:127\.)/;
 
+/** Adds up the time that each connection of a worker spends in batches, and turns it into load reports. */
 export class LoadMeter {
-  /** Off, it costs nothing. */
+  /** While this is false, the meter costs nothing. */
   isOn = false;
   private readonly counters: Float64Array;
   /** Connections with batches since the last report. */
@@ -33,7 +34,7 @@ export class LoadMeter {
     traffic.busyMs += ms + SOCKET_MS;
   }
 
-  /** The load since the last report. Null: no connection has run a command. */
+  /** Returns the load since the last report, or null if no connection has run a command. */
   report(): LoadReport | null {
     const { active, last } = this;
     if (active.length === 0) return null;

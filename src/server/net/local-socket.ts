@@ -1,10 +1,10 @@
-/** Stands in the place of a client's socket where the client is this process itself: the HTTP port runs commands through it. */
+/** A stand-in for a client's socket where the client is this process itself. The HTTP port runs commands through it. */
 import type { Session } from '../../engine/api/session.ts';
 
 export interface ReplySink {
-  /** Takes buf[start, end), which are whole replies. True: it does not need the bytes any more. False: it keeps them until `taken`. */
+  /** Receives buf[start, end), which are whole replies. Returns true if it is done with the bytes, or false if it keeps them until `taken`. */
   onReplies(buf: Buffer, start: number, end: number): boolean;
-  /** The server has closed the connection: no reply comes any more. */
+  /** Called when the server has closed the connection. No more replies will come. */
   onClosed(): void;
 }
 
@@ -12,7 +12,7 @@ export interface CommandConnection {
   readonly session: Session;
   /** Runs the commands of buf[start, end), which are whole frames. Their replies may come at once, or later. */
   run(buf: Buffer, start: number, end: number): void;
-  /** The sink has used `bytes` of the bytes that it kept. */
+  /** Reports that the sink has used `bytes` of the bytes that it kept. */
   taken(bytes: number): void;
   close(): void;
 }
@@ -21,9 +21,9 @@ export interface CommandConnection {
 export interface OutputWriter {
   /** Bytes that the other side has not taken yet. */
   readonly pendingBytes: number;
-  /** As pendingBytes, as exactly as possible. */
+  /** The same as `pendingBytes`, but as exact as possible. */
   readonly unsentBytes: number;
-  /** Writes buf[start, end). True: the buffer may be reused. */
+  /** Writes buf[start, end). Returns true if the buffer may be reused. */
   write(buf: Buffer, start: number, end: number): boolean;
   /** Called every second. */
   sweep(): void;
@@ -31,6 +31,7 @@ export interface OutputWriter {
   end(): void;
 }
 
+/** Passes the output of a connection to a ReplySink instead of the network. */
 export class LocalSocket implements OutputWriter {
   pendingBytes = 0;
   /** Called when no bytes are pending any more. */
@@ -58,7 +59,7 @@ export class LocalSocket implements OutputWriter {
     if (this.pendingBytes === 0 && this.isOpen) this.onDrain();
   }
 
-  /** Commands can always be sent: the connection keeps those that cannot run yet. */
+  /** Does nothing. Commands can always be sent, because the connection keeps those that cannot run yet. */
   resume(): void {}
 
   sweep(): void {}

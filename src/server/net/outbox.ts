@@ -1,5 +1,5 @@
 /**
- * Decides when replies leave. All connections of a worker write into one reply buffer.
+ * Decides when replies are sent. All connections of a worker write into one reply buffer.
  *
  *   reply buffer:  | batch of connection a | batch of connection b | … | pos
  *
@@ -8,13 +8,14 @@
  *                                              ▼              │
  *                                   held copy, until its journal positions are durable ──► release
  *
- * A range stays staged until the event loop has served all clients that sent something, and until the journal bytes that the batch made or
- * saw are in their files (rule "written before the reply"). Sending all ranges together wakes a process with many clients once; one by one,
- * each write would wake it.
+ * An *output* is the bytes of one batch of one connection. It is *staged* while it waits as a range of the reply buffer, and *held* once it
+ * has been copied out to wait for a commit. To *drain* a journal is to write its published bytes to its file. A range stays staged until
+ * the event loop has served all clients that sent something, and until the journal bytes that the batch made or saw are in their files
+ * (rule "written before the reply"). Sending all ranges together wakes a client process with many connections once, not once per write.
  *
  * Replies do not wait for a broken disk: see `mayLeave` and `answerUnsaved`.
  *
- * Invariant 1: the outputs of one connection leave in the order in which they were made.
+ * Invariant 1: the outputs of one connection are sent in the order in which they were made.
  * Invariant 2: while ranges are staged, the reply buffer is neither rewound below them nor given away.
  */
 
@@ -29,46 +30,46 @@ import type { SyncPacing } from './sync-pacing.ts';
 
 /** Where the outbox sends the output of a connection. */
 export interface OutputSink {
-  /** Writes buf[start, end) to the socket. True: the buffer may be reused. */
+  /** Writes buf[start, end) to the socket. Returns true if the buffer may be reused. */
   send(buf: Buffer, start: number, end: number): boolean;
-  /** Bytes of staged and held outputs. */
+  /** The total size of the connection's staged and held outputs. */
   owedBytes: number;
-  /** Oldest first. */
+  /** The outputs that wait for a commit, oldest first. */
   readonly heldOutputs: HeldOutput[];
   readonly closed: boolean;
   /** Closes the connection now, without sending the rest of its output. */
   close(): void;
-  /** Called after staged or held outputs have left, or staged ones are held. Must not write into the reply buffer. */
+  /** Called after staged or held outputs have been sent, or staged ones have become held. Must not write into the reply buffer. */
   released(): void;
 }
 
 export interface HeldOutput {
   bytes: Buffer;
-  /** Pairs of shard and journal position that must be durable before the bytes leave. */
+  /** Pairs of shard and journal position that must be durable before the bytes are sent. */
   positions: number[];
-  /** The batch changed data. */
+  /** True if the batch changed data. */
   wrote: boolean;
-  /** Where the bytes began in the reply buffer, and which replies acknowledge a change (WrittenReplies). */
+  /** The offset at which the bytes began in the reply buffer. `written` says which replies acknowledge a change (see WrittenReplies). */
   start: number;
   written: Int32Array;
-  /** The notes of the ReplyLedger, if there is one. */
+  /** The batch's entries in the ReplyLedger, or none if there is no ledger. */
   places: readonly number[];
 }
 
 /** Pushes to other connections that have not been staged. */
 export interface WaitingPushes {
-  /** Ends a batch with them for each of these connections. */
+  /** Stages the pushes by ending a batch on each of these connections. */
   flush(): void;
 }
 
-/** The journals, as far as replies depend on them. */
+/** What the outbox needs to know about the journals, and to ask of them. */
 export interface Durability {
   diskBroken(): boolean;
-  /** A sync has failed: durable positions never move again (rule "a failed fsync is final"). */
+  /** Returns true if a sync has failed. Durable positions then never move again (rule "a failed fsync is final"). */
   syncFailed(): boolean;
-  /** The shard has `appendfsync always`. */
+  /** Returns true if the shard has `appendfsync always`. */
   isAlways(shard: number): boolean;
-  /** Rings this worker once when durable positions of these shards have moved (rule "register, then check again"). */
+  /** Has this worker woken once when the durable positions of these shards have moved (rule "register, then check again"). */
   awaitDurable(positions: readonly number[]): void;
   /** Syncs on this thread, if that is fast and no other thread does it. */
   syncHere(): void;
@@ -77,7 +78,7 @@ export interface Durability {
 export interface OutboxParts {
   reply: ReplyWriter;
   batch: BatchEffects;
-  /** Has the durability rules in force. */
+  /** The source of the durability rules that are in force. */
   ctx: Pick<CommandContext, 'rules' | 'refreshRules'>;
   journals: readonly Journal[];
   durability: Durability;
@@ -94,7 +95,7 @@ interface Staged {
   end: number;
   positions: number[];
   wrote: boolean;
-  /** Range of the batch in WrittenReplies. */
+  /** The batch's entries in WrittenReplies are [writtenFrom, writtenTo). */
   writtenFrom: number;
   writtenTo: number;
   places: readonly number[];
@@ -102,42 +103,43 @@ interface Staged {
 
 const NO_POSITIONS: number[] = [];
 const NO_PLACES: readonly number[] = [];
-/** Longer outputs leave at once: copying costs more than a wake-up. */
+/** Outputs of this size or more are sent at once if nothing holds them back, because copying costs more than a wake-up. */
 const LONG_OUTPUT_BYTES = 32 * 1024;
-/** More staged bytes would not fit into the processor's caches. */
+/** Staged outputs are sent early beyond this size, because more would not fit into the processor's caches. */
 const MAX_STAGED_BYTES = 128 * 1024;
 
+/** Collects the output of a worker's connections, and sends it once the changes that it shows are written or durable, as the policies require. */
 export class Outbox {
   private readonly parts: OutboxParts;
   private readonly reply: ReplyWriter;
   private readonly batch: BatchEffects;
   private readonly journals: readonly Journal[];
   private readonly durability: Durability;
-  /** A feature may replace it before the first command. */
+  /** Decides when an output counts as committed. A feature may replace it before the first command. */
   commitWait: CommitWait;
   private readonly staged: Staged[] = [];
   private stagedCount = 0;
-  /** Staged ranges that are sent before the others: their connections have no other staged output. */
+  /** Staged ranges that are sent before the others. Their connections had no other output in the outbox. */
   private readonly firsts: Staged[] = [];
   private firstCount = 0;
   private scheduled = false;
-  /** The shared bytes in the reply buffer, and where they begin. */
+  /** The shared pushes that were last copied into the reply buffer, their version, and the offset of the copy. */
   private shared: SharedPushes | null = null;
   private sharedVersion = 0;
   private sharedAt = 0;
-  /** By shard: 1 if its journal must be drained before the staged ranges leave. */
+  /** A flag per shard: 1 if its journal must be drained before the staged ranges are sent. */
   private readonly drainNeeded: Uint8Array;
   private drainsNeeded = 0;
-  /** A staged range must be durable before it leaves. */
+  /** True if some staged range must be durable before it is sent. */
   private waitingStaged = false;
-  /** By shard, while another thread writes the journal: the position that must be in the file; -1: not read yet. */
+  /** The position per shard that must be in the file while another thread writes the journal, or -1 if it has not been read yet. */
   private readonly drainTo: Float64Array;
   /** Connections with held outputs. */
   private readonly holders = new Set<OutputSink>();
   private releaseScheduled = false;
-  /** Pushes are being staged that will leave before the last staged range, so that one cannot be sent yet. */
+  /** True while pushes are being staged that must overtake the last staged range, which therefore cannot be sent yet. */
   private isOvertaken = false;
-  /** Times the drains of `flush`, for LATENCY. */
+  /** An optional wrapper that times the drains of `flush`, for LATENCY. */
   watchDrain: ((drain: () => number) => number) | null = null;
 
   constructor(parts: OutboxParts) {
@@ -156,8 +158,8 @@ export class Outbox {
   /**
    * Ends a connection's batch, whose output begins at `start` of the reply buffer.
    *
-   * `isLate`: the client has waited since an earlier event loop iteration, so its output leaves before the others. Else a BLPOP would
-   * get its element after the reply of the push. `pushes`: they leave before this output.
+   * `isLate` means that the client has waited since an earlier event loop iteration, so its output is sent before the others. Otherwise a
+   * BLPOP would get its element after the reply to the push. Any `pushes` are sent before this output.
    */
   endBatch(sink: OutputSink, start: number, isLate = false, pushes: WaitingPushes | null = null): void {
     const { batch } = this;
@@ -194,8 +196,8 @@ export class Outbox {
   }
 
   /**
-   * Stages a range of bytes that other connections get too; they are copied into the reply buffer once. They show no effect of a command.
-   * The last batch must have ended.
+   * Stages a range of pushes that other connections get too. The shared bytes are copied into the reply buffer only once. They show no
+   * effect of a command, so they wait for no journal. The last batch must have ended.
    */
   endShared(sink: OutputSink, pushes: SharedPushes, start: number, end: number): void {
     const { reply } = this;
@@ -208,7 +210,7 @@ export class Outbox {
     this.stage(sink, this.sharedAt + start, this.sharedAt + end, NO_POSITIONS, false, 0, false, NO_PLACES);
   }
 
-  /** Notes which journals must be drained for the batch, and clears it. Returns the stamps that must be durable. */
+  /** Notes which journals must be drained for the batch, and clears the batch. Returns the positions that must be durable. */
   private checkTouched(sink: OutputSink): number[] {
     const { batch } = this;
     this.parts.ctx.refreshRules();
@@ -232,13 +234,13 @@ export class Outbox {
     if (positions !== NO_POSITIONS) this.parts.pacing.noteWaiter(sink);
     else if (mayWait && !batch.wrote) this.parts.pacing.noteReader(sink);
     batch.clear();
-    // recovery cuts a transaction that is not in all files, and with it all records after its parts
+    // Recovery cuts off a transaction that is not in all files, and with it all records after its parts.
     if (enabled && this.journals[0].partsUndrained()) this.needAllDrained();
     if (this.drainsNeeded > 0) this.scheduleFlush();
     return positions;
   }
 
-  /** True if what the batch touched in this shard must be durable first. */
+  /** Returns true if what the batch touched in this shard must be durable before the replies are sent. */
   private mustWait(shard: number): boolean {
     const { rules } = this.parts.ctx;
     if (rules === null) return this.durability.isAlways(shard);
@@ -311,7 +313,7 @@ export class Outbox {
     else this.sendStaged();
   };
 
-  /** As `flush`, without a delay for more outputs. */
+  /** Flushes without waiting for more outputs to share a sync. */
   flushNow(): void {
     this.waitingStaged = false;
     this.flush();
@@ -324,7 +326,7 @@ export class Outbox {
     for (let i = 0; i < this.stagedCount; i++) if (!this.sendCopy(this.staged[i])) return;
   }
 
-  /** False: this output has to wait, and so have the later ones. */
+  /** Sends a copy of a staged output and empties its range. Returns false if it has to wait, in which case the later ones must wait too. */
   private sendCopy(one: Staged): boolean {
     const { sink, start, end, positions, wrote } = one;
     if (start === end) return true;
@@ -335,7 +337,7 @@ export class Outbox {
     return true;
   }
 
-  /** Sends or holds the staged outputs. Their journals are drained. */
+  /** Sends or holds the staged outputs. Their journals must have been drained. */
   private sendStaged(): void {
     const firsts = this.firstCount;
     const count = this.stagedCount;
@@ -350,13 +352,13 @@ export class Outbox {
     for (let i = 0; i < count; i++) this.staged[i].sink.released();
   }
 
-  /** False: a socket still needs the reply buffer. */
+  /** Sends or holds the first `count` outputs of `list`. Returns false if a socket still needs the reply buffer. */
   private sendAll(list: readonly Staged[], count: number): boolean {
     const reply = this.reply;
     let reusable = true;
     for (let i = 0; i < count; i++) {
       const { sink, start, end, positions, wrote } = list[i];
-      // sent by sendInScript
+      // An empty range has already been sent by `sendInScript`.
       if (start === end) continue;
       sink.owedBytes -= end - start;
       if (sink.closed) continue;
@@ -367,8 +369,8 @@ export class Outbox {
   }
 
   /**
-   * Drains the journals that the staged outputs need. Returns a shard whose journal another thread is writing, or -1: all are written, or
-   * the disk is broken, which `mayLeave` takes into account.
+   * Drains the journals that the staged outputs need. Returns a shard whose journal another thread is writing. Returns -1 if all are
+   * written, or if the disk is broken, which `mayLeave` takes into account.
    */
   private readonly drain = (): number => {
     let busy = -1;
@@ -384,7 +386,7 @@ export class Outbox {
     return busy;
   };
 
-  /** True if another thread has written what was in the journal at the first call. The journal may never be empty. */
+  /** Returns true if another thread has written all that the journal held at the first call. A busy journal might never become empty. */
   private isWritten(journal: Journal, shard: number): boolean {
     if (this.drainTo[shard] < 0) this.drainTo[shard] = journal.head();
     return journal.written() >= this.drainTo[shard];
@@ -401,15 +403,15 @@ export class Outbox {
   // ---- durability
 
   /**
-   * True if an output may leave unchanged. While the disk is broken, replies of reads leave under every policy; replies of writes leave if
-   * the files have all records of all shards (rule "written before the reply").
+   * Returns true if an output may be sent unchanged. While the disk is broken, replies to reads are sent under every policy, and replies to
+   * writes only if the files have all records of all shards (rule "written before the reply").
    */
   private mayLeave(wrote: boolean, positions: number[]): boolean {
     if (!this.durability.diskBroken()) return this.commitWait.areMet(positions);
     return !wrote || (this.commitWait.areMet(positions) && !this.journals.some((journal) => journal.isRefused()));
   }
 
-  /** Durability rules demand `always` for some keys, also in shards with another policy. */
+  /** True if durability rules demand `always` for some keys, even in shards with another policy. */
   private get isRuled(): boolean {
     return this.parts.ctx.rules?.hasAlways === true;
   }
@@ -423,7 +425,7 @@ export class Outbox {
     sink.owedBytes += end - start;
     this.holders.add(sink);
     this.durability.awaitDurable(this.isRuled ? positions : NO_POSITIONS);
-    // the positions may have moved before the registration (rule "register, then check again")
+    // The positions may have moved before the registration (rule "register, then check again").
     if (this.commitWait.areMet(positions) || this.durability.diskBroken()) this.scheduleRelease();
     else if (this.commitWait.areLost(positions)) this.scheduleRelease();
   }
@@ -434,7 +436,7 @@ export class Outbox {
     this.parts.schedule(this.release);
   }
 
-  /** Sends held outputs that are durable now. Called when the journal thread rings. */
+  /** Sends the held outputs that are durable now. Called when the journal thread wakes this worker. */
   readonly release = (): void => {
     this.releaseScheduled = false;
     if (this.holders.size === 0) return;
@@ -468,8 +470,8 @@ export class Outbox {
   }
 
   /**
-   * On a broken disk: replaces each reply that acknowledges a change by an error, for its record is in memory only. After a failed sync it
-   * is unknown whether the records are on disk, and stays so: then the connection is closed.
+   * Handles a broken disk: replaces each reply that acknowledges a change with an error, because its record is only in memory. After a
+   * failed sync nobody can ever know whether the records are on disk, so the connection is closed instead.
    */
   private answerUnsaved(): void {
     for (const sink of this.holders) {

@@ -17,7 +17,7 @@ export const PLAIN_TRANSPORT: Transport = {
   accept: (socket) => socket,
 };
 
-/** Reads the certificates now. Throws TlsSettingsError. */
+/** Returns the transport that the settings ask for, reading the certificates now. Throws TlsSettingsError. */
 export function transportOf(settings: SettingsStore): Transport {
   if (!settings.flag('tls-cluster'))
     return { ...PLAIN_TRANSPORT, connect: (host, port) => dial(settings, host, port, { tls: false }) };
@@ -33,7 +33,7 @@ export function transportOf(settings: SettingsStore): Transport {
         requestCert: true,
         rejectUnauthorized: true,
       });
-      // after the handshake, Node.js reports errors only by this event
+      // After the handshake, Node.js reports errors only by this event.
       socket.on('_tlsError', () => socket.destroy());
       return socket.once('secure', () => certificateError(socket) && socket.destroy());
     },

@@ -7,14 +7,14 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
 export class PendingPushes {
   bytes = 0;
-  /** Not null: the pushes are `bytes` bytes of this buffer from `sharedStart` on. */
+  /** If this is not null, the pushes are `bytes` bytes of its buffer from `sharedStart` on. */
   shared: SharedPushes | null = null;
   sharedStart = 0;
   private own: Buffer | null = null;
   /** Shards whose effects the pushes show. */
   private readonly shards = new Set<number>();
 
-  /** Adds from[start, end). `shard`: see PushPeer.push. */
+  /** Adds from[start, end). See PushPeer.push for `shard`. */
   add(from: Buffer, start: number, end: number, shard: number): void {
     if (shard !== -1) this.shards.add(shard);
     this.copyShared();
@@ -60,7 +60,7 @@ export class PendingPushes {
     shards.clear();
   }
 
-  /** Drops the pushes if one shows a change of such a shard. */
+  /** Drops all pushes if one of them shows a change in a shard for which `isLost` is true. */
   dropIfOf(isLost: (shard: number) => boolean): void {
     if (!this.shards.has(ALL_SHARDS) && ![...this.shards].some(isLost)) return;
     this.shards.clear();

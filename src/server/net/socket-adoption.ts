@@ -11,7 +11,7 @@ import type { Host } from '../../env/host.ts';
 import { decryptInto, decryptNow } from './tls-reading.ts';
 
 export interface ByteSink {
-  /** Takes buf[start, end), and may write before `start`. False: stop reading until `resume`. */
+  /** Handles buf[start, end), and may write before `start`. Returns false to stop reading until `resume`. */
   onBytes(buf: Buffer, start: number, end: number): boolean;
   onEnd(): void;
   onClose(): void;
@@ -22,12 +22,12 @@ interface HandleOwner {
   _handle: object | null;
 }
 
-/** The most that one read brings. */
+/** The maximum size of one read. */
 const READ_BYTES = 512 * 1024;
-/** Room at the start of the buffer, for a partial frame from an earlier read. */
+/** The free space at the start of the buffer, for a partial frame from an earlier read. */
 const LEAD_BYTES = 64 * 1024;
 
-/** All connections of a thread read into it. */
+/** The buffer that all connections of a thread read into. */
 export class ReadBuffer {
   private static ofThread: ReadBuffer | null = null;
   readonly whole = Buffer.allocUnsafeSlow(LEAD_BYTES + READ_BYTES);
@@ -48,30 +48,30 @@ export function takeHandle(socket: net.Socket): object {
   return handle;
 }
 
-/** As `takeHandle`, for a socket that is being read. The handle can then be posted to another thread. */
+/** Takes the handle out of a socket that is being read, and stops reading. The handle can then be posted to another thread. */
 export function releaseHandle(socket: net.Socket): object {
   const handle = takeHandle(socket) as { readStop(): void };
   handle.readStop();
   return handle;
 }
 
-/** A paused socket for a handle that another thread has released. */
+/** Returns a paused socket for a handle that another thread has released. */
 export function socketOf(handle: object): net.Socket {
   return new net.Socket({ handle, pauseOnCreate: true } as unknown as net.SocketConstructorOpts);
 }
 
-/** True for TLS. */
+/** Returns true for a TLS socket. */
 export function isEncrypted(socket: net.Socket): boolean {
   return (socket as { encrypted?: boolean }).encrypted === true;
 }
 
-/** 'address:port', IPv6 in brackets, as CLIENT LIST shows it. */
+/** Returns 'address:port' as CLIENT LIST shows it, with an IPv6 address in brackets. */
 export function addressText(address: string | undefined, port: number | undefined): string {
   if (address === undefined) return '?:0';
   return address.includes(':') ? `[${address}]:${port}` : `${address}:${port}`;
 }
 
-/** The file descriptor of a socket, -1 if it is closed. */
+/** Returns the file descriptor of a socket, or -1 if it is closed. */
 export function socketFd(socket: net.Socket): number {
   const handle = (socket as unknown as HandleOwner)._handle as { readonly fd?: number } | null;
   return handle?.fd ?? -1;
@@ -88,7 +88,7 @@ export function readNow(socket: net.Socket, buf: Buffer): number {
   try {
     return readSync(fd, buf, 0, buf.length, null);
   } catch {
-    // EAGAIN
+    // The usual error is EAGAIN: nothing has arrived.
     return 0;
   }
 }
@@ -99,8 +99,8 @@ function wrap(handle: object, buffer: Buffer, onBytes: (bytes: number, buf: Uint
 }
 
 /**
- * Starts to read a new, paused socket. `makeSink` gets the socket to write to, and returns the receiver of the bytes. `readBuffer`: null
- * for plain `data` events.
+ * Starts to read a new, paused socket. `makeSink` gets the socket to write to, and returns the receiver of the bytes. If `readBuffer` is
+ * null, plain `data` events are used.
  */
 export function adoptSocket(
   host: Pick<Host, 'guard'>,
@@ -129,7 +129,7 @@ export function adoptSocket(
     'close',
     host.guard(() => target.onClose(), undefined),
   );
-  // resets and broken pipes: 'close' follows
+  // These are resets and broken pipes. A 'close' event follows.
   adopted.on('error', () => adopted.destroy());
   adopted.resume();
 }

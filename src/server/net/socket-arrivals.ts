@@ -14,13 +14,13 @@ interface Address {
 
 const RECEIVED = 'k';
 
-/** Returns when sockets can come. */
+/** Passes each arriving socket to `take`. Resolves as soon as the acceptor can connect. */
 export async function receiveSockets({ way, path }: SocketSource, take: Take): Promise<void> {
   if (way === 'transfer') return;
   const server = net.createServer({ pauseOnConnect: true, allowHalfOpen: true });
   server.on('connection', (local) => {
     if (way === 'relay') return void receiveRelayed(local, take);
-    // the acceptor needs one connection, and nobody else may have one
+    // The acceptor needs one connection, and nobody else may have one.
     server.close();
     receiveDescriptors(local, take);
   });
@@ -32,12 +32,12 @@ function receiveDescriptors(local: net.Socket, take: Take): void {
   line.socket.on('data', (text) => {
     const handle = line.takeHandle();
     line.socket.write(RECEIVED);
-    // the client may have been disconnected before
+    // The client may have been disconnected before.
     if (handle !== null) take({ ...JSON.parse(String(text)), socket: unreadSocket(handle) });
   });
 }
 
-/** The client's bytes follow after the answer. */
+/** Receives the message of a relayed connection and acknowledges it. The client's bytes follow after that. */
 async function receiveRelayed(local: net.Socket, take: Take): Promise<void> {
   local.on('error', () => local.destroy());
   local.resume();
@@ -49,7 +49,7 @@ async function receiveRelayed(local: net.Socket, take: Take): Promise<void> {
   take({ ...message, socket: unreadSocket(Object.assign(takeHandle(local), answers)) });
 }
 
-/** As the handle of a TCP socket has it. */
+/** Returns a function that reports `address` like `getpeername` or `getsockname` of a TCP handle. */
 function addressOf(address: Address): (out: object) => number {
   return (out) => {
     Object.assign(out, address);
@@ -57,7 +57,7 @@ function addressOf(address: Address): (out: object) => number {
   };
 }
 
-/** Paused, as an accepted socket that was transferred. */
+/** Wraps a handle in a paused socket, like an accepted socket that was transferred. */
 function unreadSocket(handle: object): net.Socket {
   const options = { handle, allowHalfOpen: true, pauseOnCreate: true, readable: true, writable: true };
   return new net.Socket(options as unknown as net.SocketConstructorOpts);

@@ -19,7 +19,7 @@ import type { WorkerLink } from '../threads/supervisor.ts';
 import type { SocketMessage, SocketSource, SocketWay } from '../threads/thread-messages.ts';
 import { type DescriptorLine, descriptorLine } from './descriptor-line.ts';
 
-/** The best way that this system and this version of Node.js have. `SKEIN_SOCKETS` names another one, for tests. */
+/** Returns the best way that this system and this version of Node.js offer. Tests can name another one in `SKEIN_SOCKETS`. */
 export function socketWay(): SocketWay {
   const wanted = process.env['SKEIN_SOCKETS'];
   if (wanted === 'transfer' || wanted === 'descriptor' || wanted === 'relay') return wanted;
@@ -27,14 +27,14 @@ export function socketWay(): SocketWay {
   return process.platform === 'win32' ? 'relay' : 'descriptor';
 }
 
-/** For the log. */
+/** The log line for each way. */
 export const NOTICES: Readonly<Record<SocketWay, string>> = {
   transfer: '',
   descriptor: 'Connections reach the workers as file descriptors (Node.js 24.21 and later move them faster)',
   relay: 'The main thread copies the bytes of all connections: Node.js 24.21 or later would make the server faster',
 };
 
-/** Tries it with a socket that has no connection: versions that can transfer others refuse it with an error of its own. */
+/** Tries to transfer a socket that has no connection. Versions that can transfer connected ones refuse it with a specific error. */
 function canTransfer(): boolean {
   const socket = new net.Socket();
   try {
@@ -45,19 +45,20 @@ function canTransfer(): boolean {
   }
 }
 
-/** Nobody else may connect to the workers. */
+/** Creates a private directory, because nobody else may connect to the workers. */
 function ownDirectory(): string {
   return mkdtempSync(join(tmpdir(), 'skein-')) + sep;
 }
 
-/** Needs no file: a named pipe, or what Linux has instead, for tests. */
+/** Returns the prefix of an address that needs no file: a named pipe or, for tests on Linux, an abstract socket. */
 function uniqueName(): string {
   return `${process.platform === 'win32' ? '\\\\.\\pipe\\' : '\0'}skein-${randomHex(8)}-`;
 }
 
+/** Sends accepted sockets to the workers in one of the three ways. It runs on the acceptor. */
 export class SocketPassage {
   readonly way: SocketWay;
-  /** By worker. */
+  /** The source of each worker, indexed by worker. */
   private readonly sources: SocketSource[] = [];
   private readonly lines: DescriptorQueue[] = [];
 
@@ -66,8 +67,8 @@ export class SocketPassage {
   }
 
   /**
-   * Two handles of a worker share the descriptor of its line (descriptor-line.ts). The end of the thread would close it twice, and another
-   * thread may open a file with that number in between.
+   * False if worker threads must not end. Two handles of a worker share the descriptor of its line (descriptor-line.ts). The end of the
+   * thread would close it twice, and another thread may open a file with that number in between.
    */
   get letsThreadsEnd(): boolean {
     return this.way !== 'descriptor';
@@ -80,7 +81,7 @@ export class SocketPassage {
     return (this.sources[worker] = { way, path: `${beginning}${worker}` });
   }
 
-  /** Called when the worker listens to its source, before the first `send`. */
+  /** Connects to a worker's source if the way needs that. Call it once the worker listens, before the first `send`. */
   async open(worker: number): Promise<void> {
     if (this.way !== 'descriptor') return;
     const { path } = this.sources[worker];
@@ -93,7 +94,7 @@ export class SocketPassage {
   send(thread: WorkerLink, worker: number, message: SocketMessage): void {
     if (this.way === 'descriptor') this.lines[worker].add(message);
     else if (this.way === 'relay') relay(message, this.sources[worker].path);
-    // sockets can be transferred, but @types/node does not allow it
+    // Sockets can be transferred, but @types/node does not allow it.
     else thread.postMessage(message, [message.socket as unknown as ArrayBuffer]);
   }
 }
@@ -132,7 +133,7 @@ function relay({ socket: client, ...message }: SocketMessage, path: string): voi
     client.pipe(local);
     local.pipe(client, { end: false });
   });
-  // the worker never closes only its side
+  // The worker never closes only its side.
   local.on('end', () => client.end(() => client.destroy()));
   local.on('error', () => client.destroy());
   client.on('error', () => local.destroy());

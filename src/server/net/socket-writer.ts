@@ -16,12 +16,12 @@ const MAX_UNFINISHED_WRITES = 16;
 const QUEUED_WRITE_BYTES = 256 * 1024;
 
 let cachedBuf: Buffer | null = null;
-/** By start of the range, in steps of 16 bytes. */
+/** The cached views, indexed by the start of the range in steps of 16 bytes. */
 const cached: (Buffer | null)[] = new Array(CACHED_VIEWS).fill(null);
 const cachedStarts = new Int32Array(CACHED_VIEWS);
 const cachedEnds = new Int32Array(CACHED_VIEWS);
 
-/** A view of buf[start, end), if possible a cached one: the replies of many clients have the same lengths and places in every batch. */
+/** Returns a view of buf[start, end), cached if possible: the replies of many clients have the same lengths and offsets in every batch. */
 export function viewOf(buf: Buffer, start: number, end: number): Buffer {
   if (end - start > CACHED_BYTES) return buf.subarray(start, end);
   if (buf !== cachedBuf) {
@@ -53,13 +53,13 @@ export class SocketWriter {
     this.handle = handleOf(socket);
   }
 
-  /** As pendingBytes, without what the kernel has taken of an unfinished write. Slower: calls into the library. */
+  /** The same as `pendingBytes`, without what the kernel has taken of an unfinished write. It is slower, because it calls native code. */
   get unsentBytes(): number {
     if (this.pendingBytes === 0 || this.handle === null) return this.pendingBytes;
     return this.handle.writeQueueSize + this.waiting.bytes;
   }
 
-  /** Writes buf[start, end). True: the buffer may be reused. */
+  /** Writes buf[start, end). Returns true if the buffer may be reused. */
   write(buf: Buffer, start: number, end: number): boolean {
     const mustWait = this.unfinishedWrites === MAX_UNFINISHED_WRITES || this.waiting.bytes > 0;
     return mustWait ? this.wait(buf, start, end) : this.writeNow(buf, start, end);

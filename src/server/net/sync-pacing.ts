@@ -3,11 +3,11 @@
  * writers, but the worker serves no client meanwhile. Nothing here decides whether a reply may leave.
  */
 
-/** Enough outputs for one sync. */
+/** This many outputs are enough for one sync. */
 const MAX_GATHERED = 64;
 /**
- * Event loop iterations for which a worker collects outputs before it syncs, measured. Several workers that sync collect for each other, so
- * each needs fewer.
+ * The number of event loop iterations for which a worker collects outputs before it syncs, found by measurement. Several workers that sync
+ * collect for each other, so each needs fewer.
  */
 const GATHER_TURNS_ALONE = 8;
 const GATHER_TURNS = 2;
@@ -15,15 +15,16 @@ const GATHER_TURNS = 2;
 export const SYNCS_AFTER_READ = 8;
 
 export interface SyncPacingParts {
-  /** Number of this worker's connections. */
+  /** Returns the number of this worker's connections. */
   connections: () => number;
-  /** No other thread has run a group commit since this worker's last one. */
+  /** Returns true if no other thread has run a group commit since this worker's last one. */
   syncsAlone: () => boolean;
 }
 
+/** Tells a worker's outbox whether to sync now, to gather more outputs first, or to leave the sync to the journal thread. */
 export class SyncPacing {
   private readonly parts: SyncPacingParts;
-  /** Staged outputs when the sync was delayed last, and how often it was delayed. */
+  /** The number of staged outputs when the sync was last delayed, and how often it has been delayed. */
   private gathered = 0;
   private turns = 0;
   private lastReader: object | null = null;
@@ -33,23 +34,23 @@ export class SyncPacing {
     this.parts = parts;
   }
 
-  /** A sync on this thread would delay clients whose replies need none. */
+  /** True if a sync on this thread would delay clients whose replies need none. */
   get hasReaders(): boolean {
     return this.syncsToLeave > 0;
   }
 
-  /** The client has read keys whose changes are durable. */
+  /** Notes that the client has read keys whose changes are durable. */
   noteReader(client: object): void {
     this.lastReader = client;
     this.syncsToLeave = SYNCS_AFTER_READ;
   }
 
-  /** The client's reply waits for a sync. A single client that reads and writes in turn gains nothing from the journal thread. */
+  /** Notes that the client's reply waits for a sync. A single client that reads and writes in turn gains nothing from the journal thread. */
   noteWaiter(client: object): void {
     if (client === this.lastReader) this.syncsToLeave = 0;
   }
 
-  /** Outputs wait for a sync. True: the journal thread must run it. */
+  /** Returns true if the journal thread must run the sync that outputs are waiting for. Each call counts as one sync. */
   leavesSync(): boolean {
     if (this.syncsToLeave === 0) return false;
     this.syncsToLeave--;
@@ -58,8 +59,8 @@ export class SyncPacing {
   }
 
   /**
-   * True: the sync waits for another event loop iteration, because the last one has added outputs: a sync costs as much as a dozen commands.
-   * Without the delay, half of the clients would always wait for the sync of the other half.
+   * Returns true if the sync should wait for another event loop iteration, because the last one has added outputs. A sync costs as much as
+   * a dozen commands. Without the delay, half of the clients would always wait for the sync of the other half.
    */
   gathersMore(outputs: number): boolean {
     const { connections, syncsAlone } = this.parts;

@@ -16,11 +16,11 @@ const KINDS = [
   { name: 'http', setting: 'http-port', bindSetting: 'http-bind' },
 ] as const;
 
-/** The ports behind a free port may be taken. */
+/** The ports after a free port may be taken, so several free ports are tried. */
 const FREE_PORT_ATTEMPTS = 20;
 
 interface Place {
-  /** 0: none. */
+  /** The port, or 0 for none. */
   port: number;
   bind: string;
 }
@@ -30,16 +30,16 @@ interface Listening {
   servers: net.Server[];
 }
 
-/** What could not be obeyed. */
+/** A setting that could not be applied. */
 export interface ListenFailure {
   setting: (typeof KINDS)[number]['setting' | 'bindSetting'];
-  /** As CONFIG SET says it. */
+  /** The reason as CONFIG SET reports it. */
   reason: string;
-  /** Ends a start. */
+  /** The message with which a start is aborted. */
   fatal: string;
 }
 
-/** The ports of the nodes follow the main port. */
+/** Returns the port of a node. The ports of the nodes follow the main port. */
 export function portOfNode(mainPort: number, node: number): number {
   return mainPort + 1 + node;
 }
@@ -50,7 +50,7 @@ export interface NodePorts {
   readonly wanted: number;
   /** Returns the worker that serves the connections of a node. */
   workerOf(node: number): number;
-  /** `count` nodes listen behind these main ports; 0 means that there is no such port. */
+  /** Announces that `count` nodes listen on the ports after these main ports. A port of 0 means that there is none. */
   publish(count: number, port: number, tlsPort: number): void;
 }
 
@@ -61,20 +61,21 @@ export interface TcpListenersParts {
   warn: (text: string) => void;
 }
 
+/** Keeps the acceptor's listening sockets in line with the settings, and passes each new connection to `accept`. */
 export class TcpListeners {
   private readonly parts: TcpListenersParts;
   private readonly open: Listening[] = KINDS.map(() => ({ place: { port: 0, bind: '' }, servers: [] }));
-  /** Nodes that have ports. The number never falls (rule "every map stays correct"). */
+  /** The number of nodes that have ports. It never falls (rule "every map stays correct"). */
   private nodes = 0;
   private ports: NodePorts | null = null;
-  /** Changes run one after the other. */
+  /** The last change that was queued. Changes run one after the other. */
   private last: Promise<unknown> = Promise.resolve();
 
   constructor(parts: TcpListenersParts) {
     this.parts = parts;
   }
 
-  /** It is null if the nodes have no ports. */
+  /** The ports of the nodes, or null if they have none. */
   get nodePorts(): NodePorts | null {
     return this.ports;
   }
@@ -86,8 +87,8 @@ export class TcpListeners {
   }
 
   /**
-   * Opens and closes sockets as the settings want it. If a socket cannot be opened, the settings and the sockets become what they were
-   * before. Returns null, or why.
+   * Opens and closes sockets to match the settings. If a socket cannot be opened, restores the previous settings and sockets. Returns null,
+   * or the failure.
    */
   follow(): Promise<ListenFailure | null> {
     const result = this.last.then(() => this.followNow());
@@ -95,7 +96,7 @@ export class TcpListeners {
     return result;
   }
 
-  /** The owners of shards have changed. Unlike `follow` it leaves the settings alone: their failure belongs to a CONFIG SET. */
+  /** Publishes the topology after shards have changed owners. Unlike `follow` it ignores the settings, whose failure belongs to a CONFIG SET. */
   followOwners(): Promise<unknown> {
     return (this.last = this.last.then(() => this.publishNodes()));
   }
@@ -138,7 +139,7 @@ export class TcpListeners {
     const old = new Map<SettingName, SettingValue>();
     for (const [i, { port, bind }] of before.entries()) {
       old.set(KINDS[i].setting, port);
-      // a socket that was not open says nothing about the address
+      // A socket that was not open says nothing about the address.
       if (port !== 0) old.set(KINDS[i].bindSetting, bind);
     }
     settings.change(() => old);
@@ -197,7 +198,7 @@ export class TcpListeners {
     return null;
   }
 
-  /** Returns null, or why the sockets of a kind stay as they are. */
+  /** Moves the sockets of a kind to `place`. Returns null, or the reason why that failed. */
   private async replace(kind: number, place: Place): Promise<string | null> {
     const { settings, tls, warn } = this.parts;
     const old = this.open[kind];
@@ -208,7 +209,7 @@ export class TcpListeners {
       return TLS_REFUSED;
     }
     const isSamePort = old.place.port === place.port;
-    // the addresses may overlap, and so may the ports of the nodes
+    // The addresses may overlap, and so may the ports of the nodes.
     if (isSamePort || Math.abs(old.place.port - place.port) <= this.nodes) this.shut(old);
     try {
       const servers = place.port === 0 ? [] : await this.listenWithNodes(place, KINDS[kind].name);
@@ -243,7 +244,7 @@ export class TcpListeners {
     }
   }
 
-  /** `node` -1: the main port itself. */
+  /** Listens on the port of a node, or on the main port itself if `node` is -1. */
   private listen({ port, bind }: Place, kind: PortKind, node: number): Promise<net.Server[]> {
     const { settings, accept, warn } = this.parts;
     const options = {

@@ -28,15 +28,16 @@ export interface TlsHandshakesParts {
   log: (text: string) => void;
 }
 
-/** The one that wants a connection. One of its functions is called, once. */
+/** The receiver of a handshake's outcome. Exactly one of its functions is called, once. */
 export interface TlsSink {
   onSecure(socket: TLSSocket): void;
   onFailure(): void;
 }
 
+/** Runs the server side of the TLS handshakes of one worker, a few per event loop iteration. */
 export class TlsHandshakes {
   private readonly parts: TlsHandshakesParts;
-  /** Each starts one handshake. */
+  /** The waiting handshakes. Each function starts one. */
   private readonly queue = new Denque<() => void>();
   /** Sockets whose handshakes have not ended. */
   private readonly open = new Set<Socket>();
@@ -51,7 +52,7 @@ export class TlsHandshakes {
     });
   }
 
-  /** Takes a new, paused socket. */
+  /** Starts TLS on a new, paused socket, and reports the outcome to `sink`. */
   begin(raw: Socket, sink: TlsSink): void {
     const { host, settings, log } = this.parts;
     const addr = addressText(raw.remoteAddress, raw.remotePort);
@@ -75,7 +76,7 @@ export class TlsHandshakes {
     raw.on('error', () => raw.destroy());
     const disconnected = (): void => fail('the client has disconnected during the TLS handshake');
     raw.on('close', disconnected);
-    // the client has closed its side before its handshake began
+    // The client has closed its side before its handshake began.
     raw.once('end', disconnected);
     const shake = (): void => {
       if (isDone || raw.destroyed) return;
@@ -89,14 +90,14 @@ export class TlsHandshakes {
       socket.once('secure', host.guard(onSecure, undefined));
     };
     const onReadable = (): void => {
-      // without bytes it is the end
+      // A 'readable' event without bytes means that the client has closed its side.
       if (raw.readableLength === 0) raw.destroy();
       else if (this.queue.push(shake) === 1) host.soon(this.startSome);
     };
     raw.once('readable', host.guard(onReadable, undefined));
   }
 
-  /** Node.js makes the first step of a handshake in the next tick, so this continues in the one after it. */
+  /** Starts queued handshakes for STARTS_MS. Node.js makes a handshake's first step in the next tick, so this continues in the one after it. */
   private readonly startSome = (): void => {
     const { queue } = this;
     const beganMs = this.parts.host.clock.uptimeMs();
@@ -119,15 +120,15 @@ export class TlsHandshakes {
       requestCert: mode !== 'no',
       rejectUnauthorized: mode === 'yes',
     });
-    // after the handshake, Node.js reports errors only by this event
+    // After the handshake, Node.js reports errors only by this event.
     socket.on('_tlsError', () => socket.destroy());
     socket.on('error', (error) => fail(reasonOf(error)));
     return socket;
   }
 
   /**
-   * What all connections share until the settings change. A session that began without a certificate must not be resumed where one is
-   * needed, so each mode of tls-auth-clients has sessions of its own.
+   * Returns the context that all connections share until the settings change. A session that began without a certificate must not be
+   * resumed where one is needed, so each mode of tls-auth-clients has sessions of its own.
    */
   private contextFor(mode: string): SecureContext {
     const { store } = this.parts;
@@ -145,7 +146,7 @@ export class TlsHandshakes {
     return this.context;
   }
 
-  /** Node.js also finishes handshakes with invalid certificates. So they are refused here. */
+  /** Returns why the client's certificate is refused, or null. Node.js finishes handshakes even with invalid certificates. */
   private refusalOf(socket: TLSSocket): string | null {
     const mode = this.parts.settings.text('tls-auth-clients');
     if (mode === 'no') return null;
@@ -156,7 +157,7 @@ export class TlsHandshakes {
   }
 }
 
-/** As Redis logs it: the error of the TLS library without places in its source. */
+/** Returns the error of the TLS library as Redis logs it, without source locations. */
 function reasonOf(error: Error): string {
   const found = /error:([0-9A-F]+):([^:]*):[^:]*:([^:\n]*)/.exec(error.message);
   return found === null ? error.message : `error:${found[1]}:${found[2]}::${found[3]}`;

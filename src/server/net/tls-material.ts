@@ -11,7 +11,7 @@ import type { SettingsStore } from '../../config/settings-store.ts';
 import type { SettingName } from '../../config/settings-table.ts';
 import { tlsLibrary } from './tls-library.ts';
 
-/** The texts among the options of `tls.createSecureContext`, and numbers. */
+/** The options of `tls.createSecureContext` that are plain values. */
 export interface TlsMaterial {
   cert?: string;
   key?: string;
@@ -26,7 +26,7 @@ export interface TlsMaterial {
   sessionTimeout?: number;
 }
 
-/** The settings cannot be obeyed. The message is a line for the log. */
+/** Thrown if the settings cannot be applied. The message is a line for the log. */
 export class TlsSettingsError extends Error {}
 
 /** The settings that `readTlsMaterial` reads, without tls-auth-clients, which each new connection reads. */
@@ -37,7 +37,7 @@ export const TLS_MATERIAL = [
   ...(['tls-session-caching', 'tls-session-cache-timeout'] as const),
 ];
 
-/** Ascending, with the bit that switches each off. */
+/** The TLS versions in ascending order, each with the bit that switches it off. */
 const VERSIONS: readonly [SecureVersion, number][] = [
   ['TLSv1', constants.SSL_OP_NO_TLSv1],
   ['TLSv1.1', constants.SSL_OP_NO_TLSv1_1],
@@ -48,7 +48,7 @@ const DEFAULT_VERSIONS = 'TLSv1.2 TLSv1.3';
 const DEFAULT_CIPHERS = 'DEFAULT';
 const DEFAULT_SUITES = 'TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256:TLS_AES_128_GCM_SHA256';
 
-/** Throws TlsSettingsError. */
+/** Reads and checks the material for connections that this server accepts. Throws TlsSettingsError. */
 export function readTlsMaterial(settings: SettingsStore): TlsMaterial {
   for (const name of ['tls-cert-file', 'tls-key-file'] as const)
     if (settings.text(name) === '') throw new TlsSettingsError(`No ${name} configured!`);
@@ -57,7 +57,7 @@ export function readTlsMaterial(settings: SettingsStore): TlsMaterial {
     throw new TlsSettingsError(
       'Either tls-ca-cert-file or tls-ca-cert-dir must be specified when tls-auth-clients is enabled!',
     );
-  // without a list, Node.js would trust all public authorities
+  // Without a list, Node.js would trust all public authorities.
   const shared: TlsMaterial = { ca: ca ?? [], dhparam: 'auto', ...versions(settings.text('tls-protocols')) };
   const server = withKeyPair(settings, shared, 'tls-cert-file', 'tls-key-file', 'tls-key-file-pass');
   if (settings.text('tls-client-cert-file') !== '' && settings.text('tls-client-key-file') !== '')
@@ -72,7 +72,7 @@ export function readTlsMaterial(settings: SettingsStore): TlsMaterial {
   };
 }
 
-/** For connections that this server opens. Throws TlsSettingsError. */
+/** Reads and checks the material for connections that this server opens. Throws TlsSettingsError. */
 export function readClientMaterial(settings: SettingsStore): TlsMaterial {
   const shared = { ca: readAuthorities(settings) ?? [], dhparam: 'auto', ...versions(settings.text('tls-protocols')) };
   const hasOwn = settings.text('tls-client-cert-file') !== '' && settings.text('tls-client-key-file') !== '';
@@ -83,7 +83,7 @@ export function readClientMaterial(settings: SettingsStore): TlsMaterial {
   return withCiphers(settings, pair);
 }
 
-/** Returns the material if the TLS library takes it. `title`: what has failed if not. */
+/** Returns the material if the TLS library accepts it. Otherwise throws an error that begins with `title`. */
 function accepted(material: TlsMaterial, title: string): TlsMaterial {
   try {
     tlsLibrary().createSecureContext(material);
@@ -93,14 +93,14 @@ function accepted(material: TlsMaterial, title: string): TlsMaterial {
   }
 }
 
-/** Null: the settings name no authorities. */
+/** Returns the certificates of the authorities, or null if the settings name none. */
 function readAuthorities(settings: SettingsStore): string[] | null {
   const file = settings.path('tls-ca-cert-file');
   const directory = settings.path('tls-ca-cert-dir');
   if (file === '' && directory === '') return null;
   try {
     const paths = file === '' ? [] : [file];
-    // the TLS library finds a certificate by the hash of its subject, which is its name here
+    // The TLS library finds a certificate by the hash of its subject, which is its name here.
     if (directory !== '')
       paths.push(
         ...readdirSync(directory).flatMap((name) => (/^[0-9a-f]{8}\.\d+$/.test(name) ? join(directory, name) : [])),
@@ -115,7 +115,7 @@ function readAuthorities(settings: SettingsStore): string[] | null {
   }
 }
 
-/** The text of a file that a setting names. */
+/** Returns the text of the file that a setting names. */
 function readNamed(settings: SettingsStore, name: SettingName, title: string): string {
   const path = settings.path(name);
   try {
@@ -139,7 +139,7 @@ function withKeyPair(
   const key = readNamed(settings, keyName, keyTitle);
   const passphrase = settings.text(passName);
   const both = accepted({ ...withCert, key, passphrase }, `${keyTitle} ${settings.path(keyName)}`);
-  // the TLS library takes keys of different kinds side by side, and then finds none for the certificate
+  // The TLS library takes keys of different kinds side by side, and then finds none for the certificate.
   if (!new X509Certificate(cert).checkPrivateKey(createPrivateKey({ key, passphrase })))
     throw new TlsSettingsError(`${keyTitle} ${settings.path(keyName)}: it does not belong to the certificate`);
   return both;
@@ -161,7 +161,7 @@ function withCiphers(settings: SettingsStore, material: TlsMaterial): TlsMateria
   const ciphers = settings.text('tls-ciphers') || DEFAULT_CIPHERS;
   const suites = settings.text('tls-ciphersuites') || DEFAULT_SUITES;
   const withOld = accepted({ ...material, ciphers: `${DEFAULT_SUITES}:${ciphers}` }, 'Failed to configure ciphers');
-  // Node.js takes both lists as one, and tells them apart by this beginning
+  // Node.js takes both lists as one, and tells them apart by this beginning.
   if (!suites.split(':').every((suite) => suite.startsWith('TLS_')))
     throw new TlsSettingsError(`Failed to configure ciphersuites: ${suites}`);
   return accepted({ ...withOld, ciphers: `${suites}:${ciphers}` }, 'Failed to configure ciphersuites');
@@ -171,7 +171,7 @@ function withDhParams(settings: SettingsStore, material: TlsMaterial): TlsMateri
   if (settings.text('tls-dh-params-file') === '') return material;
   const dhparam = readNamed(settings, 'tls-dh-params-file', 'Failed to load');
   const title = `${settings.path('tls-dh-params-file')}: failed to read DH params.`;
-  // Node.js ignores a file without them
+  // Node.js ignores a file without DH parameters.
   if (!/^-----BEGIN (X9\.42 )?DH PARAMETERS-----/m.test(dhparam)) throw new TlsSettingsError(title);
   return accepted({ ...material, dhparam }, title);
 }

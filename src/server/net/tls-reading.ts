@@ -18,7 +18,7 @@ const [BUFFER, CALLBACK] = ['kBuffer', 'kBufferCb'].map((name) =>
 
 /** What `decryptNow` has read so far. */
 let taken: { buf: Buffer; end: number } | null = null;
-/** Most bytes of a TLS record. */
+/** The maximum size of a TLS record. */
 const RECORD_BYTES = 16 * 1024;
 let record: Buffer | null = null;
 let cipherBytes: Buffer | null = null;
@@ -27,7 +27,7 @@ function fieldsOf(socket: net.Socket): Record<symbol, unknown> & { _handle: TlsH
   return socket as unknown as Record<symbol, unknown> & { _handle: TlsHandle | null };
 }
 
-/** False: this version of Node.js does not allow it. */
+/** Makes the socket decrypt into `buffer` and call `onBytes`. Returns false if this version of Node.js does not allow it. */
 export function decryptInto(socket: net.Socket, buffer: Buffer, onBytes: (bytes: number) => boolean): boolean {
   const fields = fieldsOf(socket);
   const handle = fields._handle;
@@ -55,7 +55,7 @@ export function decryptNow(socket: net.Socket, buf: Buffer): number {
   try {
     bytes = readSync(handle.fd, cipherBytes, 0, Math.min(buf.length, cipherBytes.length), null);
   } catch {
-    // EAGAIN
+    // The usual error is EAGAIN: nothing has arrived.
     return 0;
   }
   if (bytes === 0) return 0;

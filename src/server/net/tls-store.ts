@@ -15,10 +15,11 @@ const BYTES = 4 << 20;
 const TICKET_KEY_BYTES = 48;
 
 export interface SharedTls extends TlsMaterial {
-  /** In base64. */
+  /** The keys of session tickets, in base64. */
   ticketKeys: string;
 }
 
+/** A thread's view of the current TLS material in shared memory. */
 export class TlsStore {
   private readonly shared: SharedJson<SharedTls>;
 
@@ -30,12 +31,12 @@ export class TlsStore {
     this.shared = new SharedJson(memory);
   }
 
-  /** Changes with each configuration. 0: TLS is not configured. */
+  /** A number that changes with each configuration, or 0 if TLS is not configured. */
   get version(): number {
     return this.shared.version;
   }
 
-  /** New connections use this material from now on. */
+  /** Stores the material that new connections use from now on, with new ticket keys. */
   put(material: TlsMaterial): void {
     const shared: SharedTls = { ...material, ticketKeys: randomBytes(TICKET_KEY_BYTES).toString('base64') };
     if (!this.shared.write(shared))
@@ -47,10 +48,10 @@ export class TlsStore {
   }
 }
 
-/** What CONFIG SET answers when the settings `tls-*` cannot be obeyed. The log says why. */
+/** What CONFIG SET answers when the settings `tls-*` cannot be applied. The log says why. */
 export const TLS_REFUSED = 'Unable to update TLS configuration. Check server logs.';
 
-/** New connections use what the settings `tls-*` say now. Returns null, or a line for the log: then all stays as it was. */
+/** Applies the settings `tls-*` to new connections. Returns null, or a line for the log, in which case nothing has changed. */
 export function updateTls(settings: SettingsStore, store: TlsStore): string | null {
   try {
     store.put(readTlsMaterial(settings));

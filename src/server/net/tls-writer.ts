@@ -12,12 +12,12 @@ import { handleOf, type WriteHandle } from './write-requests.ts';
 const PASS_BYTES = 128 * 1024;
 
 export class TlsWriter extends SocketWriter {
-  /** The socket below, whose queue shows what the kernel has not taken. */
+  /** The handle of the underlying TCP socket, whose queue shows what the kernel has not taken. */
   private readonly below: WriteHandle | null;
   private isWriting = false;
   private writes = 0;
   private writesAtSweep = 0;
-  /** Of the write in progress: bytes that count as pending. */
+  /** The bytes of the write in progress that count as pending. */
   private writingBytes = 0;
   private isEnding = false;
 
@@ -48,7 +48,7 @@ export class TlsWriter extends SocketWriter {
     this.pendingBytes += bytes.length;
   }
 
-  /** After a failure the stream destroys the socket. */
+  /** Called when a write has ended. If it has failed, the stream destroys the socket. */
   private readonly completed = (): void => {
     const before = this.pendingBytes;
     this.isWriting = false;
@@ -65,8 +65,8 @@ export class TlsWriter extends SocketWriter {
   };
 
   /**
-   * Where a client has closed its side and then resets the connection, Node.js may never end a write. One that the kernel has taken ends in
-   * the next event loop iteration, so one that lasts for a second is lost.
+   * Destroys the socket if a write is lost. If a client has closed its side and then resets the connection, Node.js may never end a write.
+   * A write that the kernel has taken ends in the next event loop iteration, so one that lasts for a second is lost.
    */
   override sweep(): void {
     const isLost = this.isWriting && this.writes === this.writesAtSweep && this.below?.writeQueueSize === 0;

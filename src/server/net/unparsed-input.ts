@@ -10,7 +10,7 @@ import type { InputBuffers } from './input-buffers.ts';
 
 /** A longer buffer is replaced by a shorter one when half of it is used. */
 const LONG_BYTES = 64 * 1024;
-/** A copy of a longer frame would delay other clients. So it gets a lasting buffer, with room for the read that ends it. */
+/** Copying a longer frame would delay other clients. So it gets a lasting buffer, with space for the read that ends it. */
 const HUGE_FRAME_BYTES = 4 * 2 ** 20;
 const LAST_READ_BYTES = 512 * 1024;
 
@@ -19,8 +19,9 @@ function newBuffer(minBytes: number, frameBytes: number): Buffer {
   return Buffer.allocUnsafeSlow(Math.max(minBytes, frameBytes));
 }
 
+/** Holds the bytes that a connection has received but not run, as buf[start, end). */
 export class UnparsedInput {
-  /** Null: there is no input. */
+  /** The buffer, or null if there is no input. */
   buf: Buffer | null = null;
   start = 0;
   end = 0;
@@ -38,25 +39,25 @@ export class UnparsedInput {
     return this.buf === null ? 0 : this.buf.length - this.bytes;
   }
 
-  /** All input is used: the buffer can be reused. */
+  /** Discards all input, and gives the buffer back for reuse. */
   drop(): void {
     if (this.buf !== null) this.buffers.give(this.buf);
     this.forget();
   }
 
-  /** All input is used. The buffer stays for the next input, unless it is lasting or longer than `keptBytes`. */
+  /** Discards all input. The buffer stays for the next input, unless it is lasting or longer than `keptBytes`. */
   rewind(keptBytes: number): void {
     if (this.buf !== null && (this.buf.length > keptBytes || isLasting(this.buf))) this.drop();
     else this.start = this.end = 0;
   }
 
-  /** As `drop`, while the buffer may still be in use. */
+  /** Discards all input without giving the buffer back, because it may still be in use. */
   forget(): void {
     this.buf = null;
     this.start = this.end = 0;
   }
 
-  /** Moves the input to the bytes before buf[at], where there must be room. Returns where it begins. */
+  /** Moves the input to the bytes just before buf[at], which must be free. Returns the offset at which it now begins. */
   moveInFrontOf(buf: Buffer, at: number): number {
     const begin = at - this.bytes;
     this.buf?.copy(buf, begin, this.start, this.end);
@@ -65,14 +66,14 @@ export class UnparsedInput {
   }
 
   /**
-   * Replaces the input by buf[start, end), which was parsed last. `frameBytes`: length of the frame that it begins with, 0 if unknown.
-   * `isBrief`: it will run in a moment.
+   * Replaces the input with buf[start, end), which was parsed last. `frameBytes` is the length of the frame that it begins with, or 0 if
+   * that is unknown. `isBrief` means that it will run in a moment.
    */
   keep(buf: Buffer, start: number, end: number, frameBytes: number, isBrief: boolean): void {
     const length = end - start;
     if (buf === this.buf) {
       this.start = start;
-      // a short rest must not hold on to a long buffer
+      // A short remainder must not hold on to a long buffer.
       if (frameBytes > 0 || buf.length <= LONG_BYTES || length > buf.length >>> 1) return;
     }
     const into =
@@ -86,7 +87,7 @@ export class UnparsedInput {
     this.end = length;
   }
 
-  /** Adds buf[start, end). `frameBytes`: as in `keep`. */
+  /** Adds buf[start, end). See `keep` for `frameBytes`. */
   append(buf: Buffer, start: number, end: number, frameBytes: number): void {
     const length = end - start;
     if (this.buf === null || this.end + length > this.buf.length) this.ensureCapacity(length, frameBytes);

@@ -11,12 +11,12 @@ import type { Socket } from 'node:net';
 export interface WriteRequest {
   oncomplete: ((this: WriteRequest, status: number) => void) | null;
   buffer: Uint8Array | null;
-  /** Newer versions: the result of a write that ended before `oncomplete` was set. */
+  /** The result of a write that ended before `oncomplete` was set. Only newer versions of Node.js have it. */
   writeStatus?: number | null;
 }
 
 interface CallerMadeRequest extends WriteRequest {
-  /** -1 until the handle uses the request, for a write that the kernel did not finish at once. */
+  /** Returns -1 until the handle uses the request, which it does for a write that the kernel did not finish at once. */
   getAsyncId(): number;
 }
 
@@ -30,7 +30,7 @@ export interface WriteHandle {
 /** Returns 0 if the kernel took all bytes, an error number below 0, or the request of a write in progress. */
 type Write = (handle: WriteHandle, bytes: Uint8Array) => number | WriteRequest;
 
-/** Null until the first write has shown how this version of Node.js does it. */
+/** The function that writes to a handle, or null until the first write has shown how this version of Node.js does it. */
 export let writeDirectly: Write | null = null;
 
 export function handleOf(socket: Socket): WriteHandle | null {

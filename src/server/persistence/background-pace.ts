@@ -6,12 +6,12 @@ import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
 import type { SaveTask } from '../threads/background-tasks.ts';
 
-/** Sleep while a latch is busy. */
+/** How long the thread sleeps while a latch is busy. */
 const NAP_MS = 0.2;
 /**
- * The thread sleeps for IDLE_INTERVAL_MS after this much work. Otherwise the system gives it the core for up to 3 ms while a worker waits for one;
- * a lower thread priority does not help. WORK_MS applies if a worker has run a batch within SERVED_MS: under light load p99 is then
- * 1.2 ms during the first snapshot of a process, not 1.6 ms, and the snapshot takes up to two thirds longer.
+ * The thread sleeps for IDLE_INTERVAL_MS after this much work. Otherwise the system gives it the core for up to 3 ms while a worker waits
+ * for one; a lower thread priority does not help. WORK_MS applies if a worker has run a batch within SERVED_MS: under light load p99 is
+ * then 1.2 ms during the first snapshot of a process, not 1.6 ms, and the snapshot takes up to two thirds longer.
  */
 const WORK_MS = 0.1;
 const LONG_WORK_MS = 0.25;
@@ -19,12 +19,12 @@ const LONG_WORK_MS = 0.25;
 const HURRIED_WORK_MS = 1;
 const SERVED_MS = 5;
 const IDLE_INTERVAL_MS = 0.05;
-/** Longest sleep for rdb-key-save-delay before the setting and the request to stop are read again. */
+/** The longest sleep for rdb-key-save-delay before the setting and the request to stop are read again. */
 const DELAY_STEP_MS = 10;
 const MICROS_PER_MS = 1000;
 
 export class BackgroundPace implements SnapshotPace {
-  /** Keys in the files that are complete. */
+  /** The number of keys in the files that are complete. */
   keysBefore = 0;
   isHurried = false;
   private readonly access: ShardAccess;
@@ -34,7 +34,7 @@ export class BackgroundPace implements SnapshotPace {
   private readonly sleepWord = new Int32Array(new SharedArrayBuffer(4));
   /** When the thread slept last. */
   private restedMs = 0;
-  /** Sum of the workers' heartbeats at the last check, and when it last changed. */
+  /** The sum of the workers' heartbeats at the last check, and when it last changed. */
   private beats = 0;
   private servedMs = 0;
 
@@ -86,7 +86,7 @@ export class BackgroundPace implements SnapshotPace {
     }
   }
 
-  /** Has a worker run a batch within SERVED_MS? Each batch is a heartbeat. */
+  /** Returns true if a worker has run a batch within SERVED_MS. Each batch is a heartbeat. */
   private areClientsServed(nowMs: number): boolean {
     const { heartbeats } = this.access;
     let beats = 0;

@@ -29,7 +29,7 @@ export function runSave(task: SaveTask): SaveResult {
   return saveInto(systemFiles, task);
 }
 
-/** Like runSave, with other files. */
+/** Works like runSave, but through the given file system. */
 export function saveInto(files: Files, task: SaveTask): SaveResult {
   const access = new ShardAccess(task.shared, task.thread, task.thread);
   const result = new SaveRun(files, task, access).run();

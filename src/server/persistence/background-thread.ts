@@ -9,9 +9,9 @@ export class BackgroundThread {
   private readonly host: Host;
   private pool: Piscina | null = null;
   private starting: Promise<Piscina> | null = null;
-  /** Has it had a task? */
+  /** True once the thread has had a task. */
   private isWarm = false;
-  /** 1: there is a real task, so the warm-up ends. */
+  /** Set to 1 when there is a real task, which ends the warm-up. */
   private readonly warmUpEnded = new Int32Array(new SharedArrayBuffer(4));
 
   constructor(host: Host) {
@@ -53,10 +53,13 @@ export class BackgroundThread {
   }
 }
 
-/** Node.js starts no thread in a directory that was removed. Paths do not depend on it: they begin with the setting `dir`. */
+/**
+ * Changes to / if the working directory was removed, because Node.js starts no thread there. Paths do not depend on it: they begin with the
+ * setting `dir`.
+ */
 function leaveMissingDirectory(host: Host): void {
   try {
-    // cwd() returns a cached path; chdir() asks the system
+    // cwd() returns a cached path; chdir() asks the system.
     host.enterDirectory(process.cwd());
   } catch {
     host.enterDirectory('/');
@@ -79,17 +82,17 @@ async function startThread(host: Host): Promise<Piscina> {
       workerData: { needsFeatures: hasFeatureTypes() },
       trackUnmanagedFds: false,
     });
-    // the pool replaces a thread that has failed, so several errors can come, also after destroy()
+    // The pool replaces a thread that has failed, so several errors can come, also after destroy().
     pool.on('error', fail);
     host.atExit(() => void pool?.destroy());
-    // an empty task shows that the thread runs
+    // An empty task shows that the thread runs.
     await Promise.race([pool.run({ fds: [], directories: [] } satisfies SyncTask, { name: 'runSync' }), failure]);
   } catch (error) {
     void pool?.destroy();
     const message = `the background thread cannot start: ${(error as Error).message}`;
     throw Object.assign(new Error(message), { syscall: 'thread' });
   }
-  // from now on an error ends the process
+  // From now on an error ends the process.
   pool.off('error', fail);
   return pool;
 }

@@ -39,18 +39,19 @@ import { type LoadTotals, loadRedisData } from './redis-takeover.ts';
 import { takeSavedPosition } from './saved-position.ts';
 import type { Snapshots } from './snapshots.ts';
 
-/** The place of the data set by the current settings. */
+/** Returns the location of the data set according to the current settings. */
 export function placeOf(settings: SettingsStore): Place {
   const parent = resolve(settings.path('dir'));
   const directory = resolve(parent, settings.path('appenddirname'));
   return { files: systemFiles, parent, directory, prefix: settings.path('appendfilename') };
 }
 
+/** Brings the data on disk into memory at the start. Call `open`, `recover`, `load` and `takeOver`, in this order. */
 export class DataDirectory {
   readonly place: Place;
   /** Where the loaded data is in a replication history, if the files tell. */
   streamPosition: StreamPosition | null = null;
-  /** The data is in the directory of a Raft group. Older files are not read. */
+  /** True if the data is in the directory of a Raft group. Older files are then not read. */
   skipsFiles = false;
   private readonly settings: SettingsStore;
   private readonly log: Log;
@@ -68,12 +69,12 @@ export class DataDirectory {
   }
 
   /**
-   * Returns the number of shards: that of the data set, or `wished` if there is none. `insists`: refuses a data set with another
-   * number. Throws if the data set cannot be read.
+   * Finds or creates the data set. Returns its number of shards, or `wished` if there is none. With `insists`, refuses a data set that has
+   * another number. Throws if the data set cannot be read.
    */
   open(wished: number, insists: boolean): number {
     if (this.skipsFiles) return wished;
-    // a new Raft group takes over what it finds, and makes no data set
+    // A new Raft group takes over what it finds, and makes no data set.
     const hasRaft = this.settings.flag('raft');
     if (!hasRaft && !this.settings.flag('appendonly')) return wished;
     const inUse = hasRaft && !systemFiles.exists(this.place.directory) ? null : claimDirectory(this.place, this.host);
@@ -103,12 +104,12 @@ export class DataDirectory {
     return this.dataSet.shards;
   }
 
-  /** After `open`: the map of slots to shards (createSlotMap). A data set keeps the one that it was made with. */
+  /** True if slots go to the shards in turn (see createSlotMap). A data set keeps the map that it was made with. Valid after `open`. */
   get isStriped(): boolean {
     return this.dataSet === null ? this.settings.flag('cluster-enabled') : this.dataSet.isStriped === true;
   }
 
-  /** A new Raft group reads the old files once, so it must not guess which ones are current. */
+  /** Throws if there are both append-only files and a snapshot. A new Raft group reads them once, so it must not guess which are current. */
   private refuseTwoSources(): void {
     const { place, snapshotPath } = this;
     if (!systemFiles.exists(snapshotPath) || (this.dataSet === null && findRedisJournal(place) === null)) return;
@@ -118,7 +119,7 @@ export class DataDirectory {
     );
   }
 
-  /** The Redis files to load in place of the data set, if any. Throws if the settings do not decide between them. */
+  /** Returns the Redis files to load instead of the data set, or null. Throws if the settings do not decide between them. */
   private findRedisData(): RedisData | null {
     const { place, settings } = this;
     if (this.dataSet === null) return findRedisJournal(place) ?? findRedisSnapshot(place.files, this.snapshotPath);
@@ -173,7 +174,7 @@ export class DataDirectory {
     const path = this.snapshotPath;
     if (this.skipsFiles || !systemFiles.exists(path)) return null;
     this.streamPosition = placeOfFields(readAuxFields(systemFiles, path), settings.number('databases'));
-    // in a history, only a DEL of the master removes a key
+    // In a replication history, only a DEL from the master removes a key.
     return loadRdbFile(path, { checksSums, keepsExpired: this.streamPosition !== null }, loaders);
   }
 

@@ -6,20 +6,21 @@
  */
 import { PROCESS } from '../../storage/shard/shared-memory.ts';
 
-/** What the lock is held for; 0: it is free. */
+/** What the lock is held for. 0 means that it is free. */
 export const WORK = { rewrite: 1, journalSwitch: 2, reload: 3, renewal: 4 } as const;
 export type Work = (typeof WORK)[keyof typeof WORK];
 
-/** Returns 0 if this thread has the lock now, else the work of its holder. */
+/** Tries to take the lock. Returns 0 if this thread has it now, otherwise the work of its holder. */
 export function lockDataSet(process: Int32Array, work: Work): number {
   return Atomics.compareExchange(process, PROCESS.dataSetTurn, 0, work);
 }
 
-/** The work of the lock's holder; 0: the lock is free. */
+/** Returns the work of the lock's holder, or 0 if the lock is free. */
 export function workUnderWay(process: Int32Array): number {
   return Atomics.load(process, PROCESS.dataSetTurn);
 }
 
+/** Releases the lock, which the caller must hold. */
 export function unlockDataSet(process: Int32Array): void {
   Atomics.store(process, PROCESS.dataSetTurn, 0);
 }

@@ -5,15 +5,15 @@ import { type HiddenData, type Snapshots, WORKING_NAME } from './snapshots.ts';
 
 export interface WrittenDataSet {
   dataSet: DataSet;
-  /** Where the previous data set is now; null: there was none. */
+  /** Where the previous data set is now, or null if there was none. */
   aside: string | null;
   keys: number;
   fileBytes: number;
 }
 
 /**
- * Writes the data set and moves it to its place. Calls `started` after the cut. No journal may be open. Returns a text if it failed;
- * throws system errors.
+ * Writes the data set and moves it to its final path. Calls `started` after the cut. No journal may be open. Returns an error text if it
+ * failed, and throws system errors.
  */
 export async function writeDataSet(
   place: Place,

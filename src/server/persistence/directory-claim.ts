@@ -14,17 +14,17 @@ import { CLAIMS, PROCESS } from '../../storage/shard/shared-memory.ts';
 /** Why the journal files cannot be used where `isClaimed` is false. */
 export const ELSEWHERE = 'the journal is in another folder, because the setting dir has changed since';
 
-/** They stay open until their servers end. */
+/** The sockets of the claims. They stay open until their servers end. */
 const held = new Set<net.Server>();
 
-/** Two paths to the same directory give the same name. */
+/** Returns the name of the socket. Two paths to the same directory give the same name. */
 function nameOf({ parent, directory }: Pick<Place, 'parent' | 'directory'>): string {
   mkdirSync(parent, { recursive: true });
   const { dev, ino } = statSync(parent, { bigint: true });
   return `skein:${dev}:${ino}:${basename(directory)}`;
 }
 
-/** Claims a place unless this process has it already. Returns null, or why it cannot. `process`: the process words. */
+/** Claims a directory unless this process has it already. Returns null, or why it cannot. `process` holds the shared PROCESS words. */
 export function claimOnce(process: Int32Array, place: Place, host: Host): string | null {
   const number = claimNumber(place);
   if (!process.subarray(PROCESS.claims, PROCESS.claims + CLAIMS).includes(number)) {
@@ -35,7 +35,7 @@ export function claimOnce(process: Int32Array, place: Place, host: Host): string
   return null;
 }
 
-/** Notes for all threads that this process has claimed a place, and now uses it. After CLAIMS places it is only noted as used. */
+/** Notes for all threads that this process has claimed a directory, and now uses it. Beyond CLAIMS directories it is only noted as used. */
 export function noteClaim(process: Int32Array, number: number): void {
   for (let at = PROCESS.claims; at < PROCESS.claims + CLAIMS; at++) {
     const there = Atomics.compareExchange(process, at, 0, number);
@@ -44,22 +44,22 @@ export function noteClaim(process: Int32Array, number: number): void {
   process[PROCESS.claimedPlace] = number;
 }
 
-/** Is this the place that the process uses now? Its journal, if any, is there. */
+/** Returns true if this is the directory that the process uses now. Its journal, if any, is there. */
 export function isClaimed(process: Int32Array, place: Place): boolean {
   return process[PROCESS.claimedPlace] === claimNumber(place);
 }
 
-/** Identifies a place in shared memory. Never 0. */
+/** Returns the number that identifies a directory in shared memory. It is never 0. */
 export function claimNumber(place: Place): number {
   return crc32(nameOf(place)) | 1;
 }
 
-/** Claims a place until the server ends. Returns null, or why it cannot. */
+/** Claims a directory until the server ends. Returns null, or why it cannot. */
 export function claimDirectory(place: Pick<Place, 'parent' | 'directory'>, host: Pick<Host, 'atExit'>): string | null {
   if (process.platform !== 'linux') return null;
   const server = net.createServer((socket) => socket.destroy());
   server.unref();
-  // `listen` takes the name before it returns; its error event comes later
+  // `listen` takes the name before it returns; its error event comes later.
   server.on('error', () => {});
   server.listen(`\0${nameOf(place)}`);
   if (!server.listening)

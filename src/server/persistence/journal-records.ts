@@ -18,6 +18,7 @@ import { BadRecordError } from '../../storage/files/damage.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { PROCESS_BITS } from '../../storage/shard/shared-memory.ts';
 
+/** Applies the journal records of one shard, and throws BadRecordError for one that fails. */
 export class JournalRecords {
   private readonly executor: Executor;
   private readonly applier: RecordApplier;
@@ -25,7 +26,7 @@ export class JournalRecords {
   private readonly shard: number;
   private readonly reply = new ReplyWriter();
 
-  /** `executor` does not journal, and its clock is at 0. */
+  /** `executor` must not journal, and its clock must be at 0. */
   constructor(executor: Executor, access: ShardAccess, shard: number) {
     this.executor = executor;
     this.applier = new RecordApplier(executor, FROM_FILE);

@@ -26,13 +26,13 @@ export interface ReloadParts extends Loaders {
   settings: SettingsStore;
   memory: JournalMemory;
   snapshots: Snapshots;
-  /** DEBUG LOADAOF. */
+  /** True for DEBUG LOADAOF. */
   loadsAof: boolean;
 }
 
 /**
- * Returns null, or why it was not possible. With the journal off, DEBUG RELOAD writes one into a directory of its own and removes it
- * afterwards; DEBUG LOADAOF loads what BGREWRITEAOF has written, if anything.
+ * Reloads the data. Returns null, or why it was not possible. With the journal off, DEBUG RELOAD writes one into a directory of its own and
+ * removes it afterwards; DEBUG LOADAOF loads what BGREWRITEAOF has written, if anything.
  */
 export async function reloadJournals(parts: ReloadParts): Promise<string | null> {
   const { access, snapshots } = parts;
@@ -54,7 +54,7 @@ export async function reloadJournals(parts: ReloadParts): Promise<string | null>
 async function reloadLocked(parts: ReloadParts): Promise<string | null> {
   const { settings, access, memory, loadsAof } = parts;
   const isOn = new JournalControl(memory).policy(0) !== POLICY.none;
-  // not the place of the start: `dir` may have changed since
+  // The directory of the start may be out of date, because `dir` may have changed since.
   const home = placeOf(settings);
   const written = !isOn && loadsAof ? readDataSet(home) : null;
   if (isOn && !isClaimed(access.process, home)) return ELSEWHERE;
@@ -66,7 +66,7 @@ async function reloadLocked(parts: ReloadParts): Promise<string | null> {
   let errorText: string | null = null;
   if (isTemporary)
     errorText = await turnJournalOnSoon(place, access, memory, new Array<Policy>(memory.shards).fill(POLICY.no));
-  // memory is emptied next: everything must be in the files
+  // Memory is emptied next, so everything must be in the files.
   if (errorText === null && !writeOutJournals(memory)) errorText = CANNOT_WRITE;
   if (errorText === null) {
     const files = currentFiles(place, memory, written === null);
@@ -97,12 +97,12 @@ async function empty(access: ShardAccess): Promise<void> {
   await underAllLatchesSoon(access, () => {
     for (const versions of access.versions) versions.reset();
     for (const space of access.spaces) for (let db = 0; db < space.rootCount; db++) space.flush(db);
-    // records are replayed at time 0, and the time of a shard never runs backwards
+    // Records are replayed at time 0, and the time of a shard never runs backwards.
     for (const header of access.headers) header.f64[SHARD_F64.newestMs] = 0;
   });
 }
 
-/** The files that each shard's manifest names. `areOpen`: the last one is read up to what the journal has written. */
+/** Returns the files that each shard's manifest names. With `areOpen`, the last one is read only up to what the journal has written. */
 function currentFiles(place: Place, memory: JournalMemory, areOpen: boolean): ReplayRequest[] {
   return Array.from({ length: memory.shards }, (_, shard) => {
     const files = shardFiles(place, shard, readShardManifest(place, shard)).map(({ path }) => ({

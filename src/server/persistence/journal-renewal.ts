@@ -43,11 +43,12 @@ export interface RenewalParts {
   log: Log;
 }
 
+/** Replaces the journal files from memory after a failed sync. It runs on the acceptor. */
 export class JournalRenewal {
   private readonly parts: RenewalParts;
   private readonly control: JournalControl;
   private running = false;
-  /** The last problem in the log. */
+  /** The last error that was logged. */
   private lastProblem = '';
 
   constructor(parts: RenewalParts) {
@@ -73,7 +74,7 @@ export class JournalRenewal {
       this.lastProblem = errorText;
       this.parts.log.line('warning', `The journal cannot be written to new files: ${errorText}`);
     }
-    // also after success: another sync may have failed meanwhile
+    // Check again even after success, because another sync may have failed meanwhile.
     this.parts.host.after(RETRY_MS, () => this.parts.host.watch(this.retry())).unref();
   };
 
@@ -115,14 +116,14 @@ export class JournalRenewal {
       try {
         this.switchFiles({ ...place, files: systemFiles }, written.bases);
       } catch (error) {
-        failure = error; // the latches must be released first
+        failure = error; // The latches must be released first.
       }
     });
     if (failure !== null) throw failure;
     return null;
   }
 
-  /** Called under all latches. */
+  /** Puts the new files into use, and clears the journal's errors. Called under all latches. */
   private switchFiles(place: Place, bases: readonly ManifestFile[]): void {
     const { settings, memory } = this.parts;
     const words = Array.from({ length: memory.shards }, (_, shard) => new JournalWords(memory, shard));

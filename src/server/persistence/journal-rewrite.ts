@@ -56,7 +56,7 @@ export interface RewriteParts {
   access: ShardAccess;
   memory: JournalMemory;
   snapshots: Snapshots;
-  /** Words of SAVE. */
+  /** The shared state of saving, indexed by SAVE. */
   saves: Float64Array;
   log: Log;
 }
@@ -69,7 +69,7 @@ interface ShardPlan {
   old: ShardManifest;
   base: ManifestFile;
   increment: ManifestFile;
-  /** The new increment; -1: not created yet. */
+  /** The file descriptor of the new increment, or -1 before it is created. */
   fd: number;
 }
 
@@ -101,7 +101,7 @@ export async function trackRewrite(
   return errorText;
 }
 
-/** BGREWRITEAOF with the journal off: writes a data set that a start with `appendonly yes` would load, as in Redis. */
+/** Runs BGREWRITEAOF with the journal off: writes a data set that a start with `appendonly yes` would load, as in Redis. */
 export function writeUnused(parts: RewriteParts, started: () => void): Promise<string | null> {
   const { host, settings, access, memory, snapshots } = parts;
   return trackRewrite(parts, async () => {
@@ -119,7 +119,7 @@ export function writeUnused(parts: RewriteParts, started: () => void): Promise<s
   });
 }
 
-/** Size of all base files of a data set. */
+/** Returns the total size of the base files of a data set. */
 export function baseBytes(place: Place, shards: number): number {
   let bytes = 0;
   for (let shard = 0; shard < shards; shard++) {
@@ -186,8 +186,9 @@ class Rewrite {
   }
 
   /**
-   * The cut: the journals go on in their new increments. Returns null if the disk refused and all of them go on in the old ones. Not
-   * `isWhole`: the disk refused later. Some journals go on in the old ones, or the sync failed and writes are refused from now on.
+   * Makes the cut, after which the journals go on in their new increments. Returns null if the disk refused and all of them go on in the
+   * old ones. `isWhole` is false if the disk refused later: then some journals go on in the old ones, or the sync failed and writes are
+   * refused from now on.
    */
   private async rotate(): Promise<{ cut: Cut; isWhole: boolean } | null> {
     const { memory, snapshots } = this.parts;

@@ -25,7 +25,7 @@ import { dumpKeyspace, dumpLibraries } from './keyspace-dump.ts';
 
 export const CANNOT_WRITE = 'the journal cannot be written';
 
-/** The policies of the settings, as if `appendonly` were yes. */
+/** Returns the policy of each shard according to the settings, as if `appendonly` were yes. */
 export function wantedPolicies(settings: SettingsStore, shards: number): Policy[] {
   return journalPolicies({
     appendonly: true,
@@ -55,8 +55,8 @@ export function turnJournalOn(
 }
 
 /**
- * The same for a reload by the acceptor, whose event loop keeps running meanwhile. Includes keys whose durability rule is `none`, and no
- * function libraries, because a reload keeps them in memory.
+ * Turns the journal on for a reload by the acceptor, whose event loop runs while it waits for the latches. Includes keys whose durability
+ * rule is `none`, but no function libraries, because a reload keeps them in memory.
  */
 export async function turnJournalOnSoon(
   place: Place,
@@ -88,7 +88,7 @@ function writeAndOpen(
 ): void {
   const place = { ...where, files: systemFiles };
   const journals = allJournals(memory);
-  // positions never restart, because replies may wait for them
+  // Positions never restart, because replies may wait for them.
   const starts = journals.map((journal) => journal.head());
   const dataSet = replaceDataSet(
     place,
@@ -127,7 +127,7 @@ export function turnJournalOff(access: ShardAccess, memory: JournalMemory): stri
   return closed ? null : CANNOT_WRITE;
 }
 
-/** The same for the acceptor, if the files are not needed any more. */
+/** Turns the journal off from the acceptor, even if the disk refuses. Use it only if the files are not needed any more. */
 export async function turnJournalOffSoon(access: ShardAccess, memory: JournalMemory): Promise<void> {
   await underAllLatchesSoon(access, () => {
     if (!close(memory)) closeUnwritten(memory);
@@ -138,7 +138,7 @@ function close(memory: JournalMemory): boolean {
   return new JournalControl(memory).closeJournals(allJournals(memory), systemFiles);
 }
 
-/** Has any shard or rule the policy `always`? */
+/** Returns true if any shard or rule has the policy `always`. */
 export function promisesAlways(access: ShardAccess, memory: JournalMemory): boolean {
   const control = new JournalControl(memory);
   for (let shard = 0; shard < memory.shards; shard++) if (control.policy(shard) === POLICY.always) return true;

@@ -5,7 +5,7 @@ import { TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { payloadOf } from '../../storage/keyspace/rdb-payload.ts';
 
-/** Takes the records: a base file, or a journal in use. */
+/** The receiver of the records: a base file, or a journal in use. */
 export type RecordSink = Pick<BaseWriter, 'journal' | 'next'>;
 
 /**

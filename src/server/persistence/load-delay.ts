@@ -3,18 +3,18 @@
  * event loop keeps running. A lower setting also reduces the delay that is still due.
  */
 const MICROS_PER_MS = 1000;
-/** Longest single wait, because the setting may change. */
+/** The longest single wait. It is short because the setting may change. */
 const MAX_WAIT_MS = 20;
 
 export class LoadDelay {
   private readonly setting: () => number;
-  /** Microseconds per key. */
+  /** The delay per key, in microseconds. */
   private perKey = 0;
   private owedMs = 0;
-  /** When the current wait began; -1: there is none. */
+  /** When the current wait began, or -1 if there is none. */
   private waitBeganMs = -1;
 
-  /** `setting`: microseconds per key; -n: one microsecond per n keys. */
+  /** `setting` returns the microseconds per key. A value of -n means one microsecond per n keys. */
   constructor(setting: () => number) {
     this.setting = setting;
   }
@@ -37,7 +37,7 @@ export class LoadDelay {
     return this.perKey > 0;
   }
 
-  /** Is the delay long enough for a timer? */
+  /** True if the delay that is owed is long enough for a timer. */
   get isDue(): boolean {
     return this.owedMs >= 1;
   }

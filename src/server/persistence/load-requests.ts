@@ -61,11 +61,11 @@ function bytesToReplay(files: ReplayRequest['files']): number {
 
 /** Which keys and checksums of an RDB file are accepted. */
 export interface RdbRules {
-  /** Loads keys whose deadline has passed: records that follow may prolong it. */
+  /** If true, keys whose expiry time has passed are loaded, because records that follow may extend it. */
   keepsExpired: boolean;
-  /** Setting rdbchecksum: refuses a file with a wrong checksum. */
+  /** The setting rdbchecksum. If true, a file with a wrong checksum is refused. */
   checksSums: boolean;
-  /** Keys of other shards are skipped. */
+  /** The shards to load. Keys of other shards are skipped. */
   shards?: ShardRange;
 }
 

@@ -5,7 +5,7 @@
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import type { LoadShare } from '../threads/thread-messages.ts';
 
-/** The number of workers for a load that begins now. */
+/** Returns the number of workers for a load that begins now. */
 export function loadingWorkers({ owners }: ShardAccess): number {
   return Math.min(owners.inService, owners.ofShard.length);
 }
@@ -14,6 +14,7 @@ export function loaderOf(shard: number, loaders: number): number {
   return shard % loaders;
 }
 
+/** Returns a function that tells whether a shard belongs to this share of the load. */
 export function shardsOf({ part, of }: LoadShare): (shard: number) => boolean {
   return (shard) => loaderOf(shard, of) === part;
 }

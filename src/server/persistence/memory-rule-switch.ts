@@ -13,19 +13,19 @@ export function switchMemoryRules(access: Shards, text: string): void {
   });
 }
 
-/** The same under all latches. */
+/** Puts new rules in force and recounts all keys. The caller must hold all latches. */
 export function countByRules({ spaces, process }: Pick<Shards, 'spaces' | 'process'>, text: string): void {
   const rules = text === '' ? null : new MemoryRules(text);
   for (const ks of spaces) {
     ks.accounts.follow(rules);
     ks.recount();
-    // this thread changes no keys by itself
+    // This thread changes no keys by itself.
     ks.accounts.follow(null);
   }
   setRulesText(process, MEMORY_RULES, text);
 }
 
-/** Under all latches, after keys were loaded: a load charges no accounts. */
+/** Recounts all keys after a load, which charges no accounts. The caller must hold all latches. */
 export function recountByRules(access: Pick<Shards, 'spaces' | 'process'>): void {
   const text = rulesText(access.process, MEMORY_RULES);
   if (text !== '') countByRules(access, text);

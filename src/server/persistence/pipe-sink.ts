@@ -11,7 +11,7 @@ import type { BackgroundPace } from './background-pace.ts';
 const POLL_MS = 2;
 
 export class PipeSink implements RdbSink {
-  /** Bytes written so far. */
+  /** The number of bytes written so far. */
   bytes = 0;
   private readonly target: SavePipe;
   private readonly pipe: BroadcastPipe;

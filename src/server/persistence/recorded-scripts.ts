@@ -25,7 +25,7 @@ const SORTED: ReadonlySet<string> = new Set(['sinter', 'sunion', 'sdiff', 'smemb
 
 const STAR = 42;
 
-/** The gate lets every write pass while data is loaded. */
+/** Facts with which the gate lets every write pass, for use while data is loaded. */
 const OPEN_GATE: GateFacts = {
   stateBits: () => 0,
   overMemory: () => false,
@@ -35,14 +35,15 @@ const OPEN_GATE: GateFacts = {
 
 export interface RecordedScriptsParts {
   server: ServerContext;
-  /** Does not journal; its clock is at 0. */
+  /** An executor that does not journal, and whose clock is at 0. */
   executor: Executor;
   engineParts: Omit<EngineParts, 'host'>;
   timing: ConstructorParameters<typeof Scripts>[0]['timing'];
-  /** Unix ms. */
+  /** Returns the Unix time in ms. */
   nowMs: () => number;
 }
 
+/** Runs the script records of a Redis append-only file during a load, with a script engine and a session of its own. */
 export class RecordedScripts implements ScriptHost {
   private readonly executor: Executor;
   private readonly atomicBatch: AtomicBatch;
@@ -97,7 +98,7 @@ export class RecordedScripts implements ScriptHost {
     return true;
   }
 
-  /** No replica gets what is loaded. */
+  /** Does nothing, because no replica gets what is loaded. */
   setReplicated(): void {}
 
   runsOn(): boolean {

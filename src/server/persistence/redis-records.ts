@@ -53,11 +53,11 @@ const ADVICE_FOR_UNKNOWN_COMMANDS =
 export interface RecordLoadParts {
   commands: CommandTable;
   access: ShardAccess;
-  /** Does not journal; its clock is at 0. */
+  /** An executor that does not journal, and whose clock is at 0. */
   executor: Executor;
-  /** Called with the first record that needs a script. */
+  /** Creates the runner of scripts. Called at the first record that needs it. */
   makeScripts: (executor: Executor) => RecordedScripts;
-  /** Unix ms. */
+  /** Returns the Unix time in ms. */
   nowMs: () => number;
   /** Called after each record. */
   applied: () => void;
@@ -89,7 +89,7 @@ export function* loadRecords(request: RecordsRequest, parts: RecordLoadParts): G
 }
 
 class RecordLoad {
-  /** Number of failed records. */
+  /** The number of failed records. */
   failed = 0;
   /** Commands that were skipped because they do not concern data. */
   readonly leftOut = new Set<string>();
@@ -98,7 +98,7 @@ class RecordLoad {
   private readonly applier: RecordApplier;
   private readonly failureStops: boolean;
   private readonly reply = new ReplyWriter();
-  /** Between MULTI and EXEC? */
+  /** True between MULTI and EXEC. */
   private isInside = false;
   private scripts: RecordedScripts | null = null;
 
@@ -109,7 +109,7 @@ class RecordLoad {
     this.applier = new RecordApplier(parts.executor, FROM_FILE);
   }
 
-  /** Returns false if a latch is busy; then it must be called again. */
+  /** Runs one record. Returns false if a latch is busy, in which case it must be called again. */
   apply(db: number, args: Args, offset: number): boolean {
     const { commands, executor, access } = this.parts;
     const { reply } = this;
@@ -151,7 +151,7 @@ class RecordLoad {
     return (this.scripts ??= this.parts.makeScripts(this.parts.executor));
   }
 
-  /** MULTI (`opens`) or EXEC. Needs no atomicity, because no client is served. */
+  /** Handles MULTI (if `opens`) or EXEC. No atomicity is needed, because no client is served. */
   bracket(opens: boolean, offset: number): void {
     if (opens === this.isInside)
       this.fail(
@@ -163,8 +163,8 @@ class RecordLoad {
   }
 
   /**
-   * Redis skips a record that fails, because it failed in the same way when it was written. An error that only Skein has must stop the
-   * load: in Redis the record did change data.
+   * Logs a failed record, or throws. Redis skips a record that fails, because it failed in the same way when it was written. An error that
+   * only Skein has must stop the load, because in Redis the record did change data.
    */
   private fail(offset: number, name: string, error: string, isScript = false): void {
     const { path } = this;
@@ -182,7 +182,7 @@ class RecordLoad {
 
 /** Returns the command of a record. Throws UnknownDataError if it cannot be loaded. */
 export function loadableCommand(path: string, offset: number, args: Args, commands: CommandTable): Command {
-  // records have the names that clients sent: those of rename-command, or the original ones
+  // Records have the names that clients sent: those of rename-command, or the original ones.
   const command = commands.lookup(args) ?? commands.lookupOwn(args);
   if (command === null || command.isContainer)
     throw new UnknownDataError(
@@ -196,7 +196,7 @@ export function loadableCommand(path: string, offset: number, args: Args, comman
   return command;
 }
 
-/** Has the record a relative time to live? */
+/** Returns true if the record has a relative time to live. */
 export function countsFromNow(name: string, args: Args): boolean {
   switch (name) {
     case 'expire':

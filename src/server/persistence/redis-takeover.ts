@@ -19,10 +19,10 @@ import { type Loaders, loadRdbFile, loadRecordsFile } from './load-requests.ts';
 /** Settings for the load; see RdbRules and RecordsRequest. */
 export type TakeoverRules = Pick<RecordsRequest, 'loadTruncated' | 'failureStops'> & { checksSums: boolean };
 
-/** Number of keys loaded from RDB data, and of keys left out because their deadline had passed. */
+/** The number of keys loaded from RDB data, and of keys left out because they had expired. */
 export type LoadTotals = Pick<RdbLoaded, 'keys' | 'expired'>;
 
-/** Step 1. */
+/** Loads the files of a Redis server into memory (step 1). */
 export async function loadRedisData(data: RedisData, rules: TakeoverRules, loaders: Loaders): Promise<LoadTotals> {
   loaders.log.line('notice', `Taking over the data of a Redis server: ${data.what}`);
   const { loadTruncated, failureStops, checksSums } = rules;

@@ -40,10 +40,10 @@ export function switchRules(targets: RuleTargets, text: string): string | null {
   return errorText;
 }
 
-/** Returns false if the disk refused. */
+/** Journals what the change of rules requires. Returns false if the disk refused. */
 function journalChanges({ access, memory }: RuleTargets, before: DurabilityRules, after: DurabilityRules): boolean {
   if (!before.hasNone && !after.hasNone) return true;
-  // with Raft the rules are set once, before the regions load
+  // With Raft the rules are set once, before the regions load.
   if (memory.feedsRounds) return true;
   const control = new JournalControl(memory);
   const journals = Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, systemFiles));

@@ -1,5 +1,5 @@
 /**
- * Keeps the place in the replication history beside the journal, from a clean shutdown to the next start. After a crash there is no such
+ * Keeps the position in the replication history beside the journal, from a clean shutdown to the next start. After a crash there is no such
  * file, because the journal may have more or fewer changes than the replicas.
  *
  * Invariant: the file counts only for the data set and the journal positions that it names, and a start removes it before any change.
@@ -19,12 +19,12 @@ function format(home: Place, memory: JournalMemory, place: StreamPosition): stri
   return `${text}crc32 ${crc32(text).toString(16).padStart(8, '0')}\n`;
 }
 
-/** The journals are sealed. Throws DamageError and system errors. */
+/** Writes the file. The journals must be sealed. Throws DamageError and system errors. */
 export function savePosition(home: Place, memory: JournalMemory, place: StreamPosition): void {
   replaceFile(home.files, home.directory, NAME, Buffer.from(format(home, memory, place), 'latin1'));
 }
 
-/** The journals are recovered. Null: there is no valid file. */
+/** Reads and removes the file. The journals must have been recovered. Returns null if there is no valid file. */
 export function takeSavedPosition(home: Place, memory: JournalMemory, databases: number): StreamPosition | null {
   const { files, directory } = home;
   const path = `${directory}/${NAME}`;

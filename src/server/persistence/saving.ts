@@ -18,7 +18,7 @@ import type { Snapshots } from './snapshots.ts';
 
 /** Save points are ignored for this long after a failed snapshot, as in Redis. */
 const SAVE_RETRY_MS = 5000;
-/** Delay of automatic rewrites after a failed one. It doubles with each failure. */
+/** The delay of automatic rewrites after a failed one. It doubles with each failure. */
 const FIRST_REWRITE_DELAY_MS = 60_000;
 const MAX_REWRITE_DELAY_MS = 3_600_000;
 const REWRITE_STARTED = '+Background append only file rewriting started\r\n';
@@ -28,7 +28,7 @@ export interface SavingParts {
   settings: SettingsStore;
   log: Log;
   access: ShardAccess;
-  /** Words of SAVE. */
+  /** The shared state of saving, indexed by SAVE. */
   saves: Float64Array;
   journal: JournalMemory;
   snapshots: Snapshots;
@@ -36,9 +36,10 @@ export interface SavingParts {
   dataKeeper: () => { compact(): Promise<string | null> } | undefined;
 }
 
+/** Starts snapshots and journal rewrites on the acceptor, one at a time, for commands and from its periodic `tick`. */
 export class Saving {
   private readonly parts: SavingParts;
-  /** BGSAVE SCHEDULE: take a snapshot when the current one has ended. */
+  /** True if BGSAVE SCHEDULE has asked for a snapshot after the current one. */
   private scheduled = false;
   private rewriteDelayMs = 0;
   private noRewriteBeforeMs = 0;
@@ -47,11 +48,11 @@ export class Saving {
     this.parts = parts;
   }
 
-  /** SAVE, BGSAVE and BGREWRITEAOF. Answers SAVE at the end, the others once they have begun. */
+  /** Runs SAVE, BGSAVE or BGREWRITEAOF. Answers SAVE at the end, and the others once they have begun. */
   async save(how: SaveHow, answer: (reply: string) => void): Promise<void> {
     const { access, snapshots } = this.parts;
     if ((access.stateBits() & LOADING_BITS) !== 0) return answer('-LOADING the data set is being loaded\r\n');
-    // the shutdown takes the last snapshot itself
+    // The shutdown takes the last snapshot itself.
     if ((access.stateBits() & STATE.shuttingDown) !== 0) return answer('-ERR The server is shutting down\r\n');
     if (how === 'rewrite') return this.rewrite(answer);
     if (snapshots.running) {
@@ -73,7 +74,7 @@ export class Saving {
     if (!begun) answer(`-ERR Can't save in background: ${errorText}\r\n`);
   }
 
-  /** `answer`: null if no client asked. */
+  /** Rewrites the journal, or schedules that if other work is under way. `answer` is null if no client asked. */
   private async rewrite(answer: ((reply: string) => void) | null): Promise<void> {
     const { saves, snapshots, access } = this.parts;
     const keeper = this.parts.dataKeeper();
@@ -120,7 +121,7 @@ export class Saving {
     return new JournalControl(this.parts.journal).policy(0) !== POLICY.none;
   }
 
-  /** Has the journal reached auto-aof-rewrite-percentage and auto-aof-rewrite-min-size? */
+  /** Returns true if the journal has reached auto-aof-rewrite-percentage and auto-aof-rewrite-min-size. */
   private isRewriteDue(): boolean {
     const { host, settings, saves, journal } = this.parts;
     const percentage = settings.number('auto-aof-rewrite-percentage');
@@ -133,7 +134,7 @@ export class Saving {
     return ((bytes - base) * 100) / Math.max(base, 1) >= percentage;
   }
 
-  /** Called ten times a second. */
+  /** Starts a snapshot or rewrite that is scheduled or due. Called ten times a second. */
   tick(): void {
     const { host, access, snapshots, saves } = this.parts;
     snapshots.readDelay();

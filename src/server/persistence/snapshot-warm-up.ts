@@ -16,15 +16,15 @@ const ROUNDS = 10;
 const KEYS = 10_000;
 const MEMBERS = 5_000;
 const CAPACITY_BYTES = 16 * 2 ** 20;
-/** One of 16 keys changes while a snapshot runs, one of 8 has a deadline. */
+/** One of 16 keys changes while a snapshot runs, and one of 8 has an expiry time. */
 const CHANGES_EVERY = 16;
 const EXPIRES_EVERY = 8;
-/** Thread number in the temporary memory. */
+/** The thread number in the temporary memory. */
 const THREAD = 1;
 const FAR_MS = 2 ** 42;
 const VALUE = Buffer.from('v'.repeat(16), 'latin1');
 
-/** Discards everything. */
+/** A file system that discards everything. */
 const NOWHERE: Files = {
   open: () => 0,
   close() {},

@@ -34,7 +34,7 @@ const LARGE_BYTES = 64 * 1024 * 1024;
 /** Memory for old bytes that is prefaulted before the cut, per shard. */
 const PREFAULTED_BYTES = 2 * 1024 * 1024;
 const STOP_POLL_MS = 2;
-/** Name of a file while it is written. */
+/** The name of a file while it is being written. */
 export const WORKING_NAME = `temp-${process.pid}.rdb`;
 
 export interface SnapshotParts {
@@ -42,19 +42,19 @@ export interface SnapshotParts {
   settings: SettingsStore;
   log: Log;
   access: ShardAccess;
-  /** Words of SAVE. */
+  /** The shared state of saving, indexed by SAVE. */
   saves: Float64Array;
   shared: SharedMemory;
-  /** Number of the background thread. */
+  /** The thread number of the background thread. */
   thread: number;
-  /** Number of changes by all workers. */
+  /** Returns the number of changes by all workers. */
   changes: () => number;
   /** Returns true while memory may lack committed data, which a saved file must not. */
   isBehind: () => boolean;
-  /** Codes of all function libraries. Called under all latches. */
+  /** Returns the code of all function libraries. Called under all latches. */
   libraries: () => string[];
   aux: () => [string, string][];
-  /** Called under all latches. */
+  /** Returns the position in the replication history, or null. Called under all latches. */
   place: () => StreamPosition | null;
 }
 
@@ -63,26 +63,27 @@ export interface HiddenData {
   libraries: string[];
 }
 
-/** State of all shards at the cut. */
+/** The state of all shards at the cut. */
 export interface Cut {
-  /** By shard and database. */
+  /** The table roots and the numbers of keys with an expiry time, indexed by shard and database. */
   roots: number[][];
   expiries: number[][];
   changes: number;
   libraries: string[];
-  /** Text of the durability rules. */
+  /** The text of the durability rules. */
   rules: string;
-  /** Number of keys in all shards. */
+  /** The number of keys in the shards of the snapshot. */
   keys: number;
   place: StreamPosition | null;
 }
 
+/** Takes one snapshot at a time. `save` writes the RDB file; other users call `cut` and then `write`. */
 export class Snapshots {
-  /** Monotonic ms of the last failed save. */
+  /** The monotonic time of the last failed save. */
   lastFailureMs = Number.NEGATIVE_INFINITY;
   private readonly parts: SnapshotParts;
   private readonly background: BackgroundThread;
-  /** Monotonic ms when the last successful save began; at first, of the start. */
+  /** The monotonic time at which the last successful save began, or that of the start before the first save. */
   lastSaveMs: number;
   private readonly nowMs: () => number;
   private busy = false;
@@ -94,19 +95,19 @@ export class Snapshots {
     this.lastSaveMs = this.nowMs();
   }
 
-  /** Is a snapshot of any kind under way? */
+  /** True while a snapshot of any kind is under way. */
   get running(): boolean {
     return this.busy;
   }
 
-  /** Number of changes since the last save. */
+  /** Returns the number of changes since the last save. */
   unsavedChanges(): number {
     return this.parts.changes() - this.parts.saves[SAVE.changesThen];
   }
 
   /**
-   * Saves everything into the file `dbfilename`. Calls `started` after the cut. Returns null, or why it failed. `inBackground`: no
-   * client waits for the outcome, so after a failure writes are refused (stop-writes-on-bgsave-error).
+   * Saves everything into the file `dbfilename`. Calls `started` after the cut. Returns null, or why it failed. `inBackground` means that
+   * no client waits for the outcome, so writes are refused after a failure (stop-writes-on-bgsave-error).
    */
   async save(started: () => void, inBackground = true): Promise<string | null> {
     const { settings, access, log, saves } = this.parts;
@@ -166,9 +167,9 @@ export class Snapshots {
   }
 
   /**
-   * Begins a snapshot: notes the state of all shards under all latches; from then on old bytes are kept. `also` runs first under the
-   * same latches; if it returns false, there is no snapshot (null). `write` must follow. Throws an error with `syscall` if the
-   * background thread cannot start. `shards`: `write` gets only these.
+   * Begins a snapshot: notes the state of all shards under all latches. From then on old bytes are kept, and `write` must follow. `also`
+   * runs first under the same latches; if it returns false, there is no snapshot and the result is null. If `shards` is given, `write` gets
+   * only those. Throws an error with `syscall` if the background thread cannot start.
    */
   async cut(also: () => boolean, hidden: HiddenData | null = null, shards?: readonly number[]): Promise<Cut | null> {
     if (this.busy) throw new Error('snapshot: another one is under way');
@@ -219,13 +220,13 @@ export class Snapshots {
     }
   }
 
-  /** How many old bytes the snapshot may keep. */
+  /** Returns how many old bytes the snapshot may keep. */
   private memoryBound(): number {
     const { settings, access } = this.parts;
     return snapshotMemoryBound(settings.number('snapshot-memory'), access.liveBytes());
   }
 
-  /** As in Redis, files have the use of keys if the policy needs it. */
+  /** Returns how to save the use of keys, or null. As in Redis, files have it only if the policy needs it. */
   private savedUsage(): SavedUsage | null {
     const { settings } = this.parts;
     if (!needsUsage(settings)) return null;
@@ -238,8 +239,8 @@ export class Snapshots {
   }
 
   /**
-   * Writes all shards of a cut into files and ends the snapshot. `isWhole`: includes keys whose durability rule is `none`, and the
-   * place in the replication history. `forStock`: see SaveTask.
+   * Writes all shards of a cut into files and ends the snapshot. With `isWhole`, includes keys whose durability rule is `none`, and the
+   * position in the replication history. See SaveTask for `forStock`.
    */
   async write(cut: Cut, files: SaveTask['files'], isWhole: boolean, forStock = false): Promise<SaveResult> {
     const { settings, shared, access, thread, aux, saves } = this.parts;
@@ -275,7 +276,7 @@ export class Snapshots {
     return this.background.sync(task);
   }
 
-  /** Starts the background thread, so that the next `cut` need not wait for it. That one reports a failure. */
+  /** Starts the background thread, so that the next `cut` need not wait for it. A failure is left for `cut` to report. */
   async prepare(): Promise<void> {
     await this.background.start().catch(() => {});
   }

@@ -49,18 +49,19 @@ export interface WorkerLoadParts {
   makeScripts: (executor: Executor) => RecordedScripts;
   /** Stores a function library: its code, one byte per character. Throws DamageError if it has no name. */
   library: (code: string) => void;
-  /** Setting key-load-delay. */
+  /** Returns the setting key-load-delay. */
   delayMicros: () => number;
 }
 
 /** Work in steps. Its return value is sent to the acceptor. */
 export type LoadJob = LoadSteps<FromWorker>;
 
+/** Runs the load jobs of one worker in order, a slice at a time, and sends each result to the acceptor. */
 export class WorkerLoader {
   private readonly parts: WorkerLoadParts;
   private readonly jobs = new Denque<LoadJob>();
   private readonly delay: LoadDelay;
-  /** The first job waits for bytes. */
+  /** True while the first job waits for bytes. */
   private isWaiting = false;
 
   constructor(parts: WorkerLoadParts) {
@@ -88,7 +89,7 @@ export class WorkerLoader {
     this.begin(this.recordsJob(request));
   }
 
-  /** Called when the thread's doorbell rings. */
+  /** Resumes a job that waits for bytes. Called when the thread is woken. */
   wake(): void {
     if (!this.isWaiting) return;
     this.isWaiting = false;
@@ -224,7 +225,7 @@ export class WorkerLoader {
   }
 }
 
-/** Is the error caused by the data or the disk, not by a bug? */
+/** Returns true if the error is caused by the data or the disk, not by a bug. */
 function isDataError(error: unknown): error is Error {
   if (error instanceof DamageError || error instanceof DataSetError) return true;
   if (error instanceof FileTooLargeError || error instanceof TruncatedError) return true;

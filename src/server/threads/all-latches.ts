@@ -3,7 +3,7 @@
  *
  * Invariant 1: a thread that waits for latches holds none (rule "wait without latches"): each round takes all or none.
  * Invariant 2: after a few rounds the thread requests latch priority, so that a stream of commands cannot starve it. Then it tries
- *              nothing before it has priority, because its place in the queue cannot be given back.
+ *              nothing before it has priority, because its position in the queue cannot be given back.
  */
 
 import { acquireAllOrBusy, releaseAll } from '../../../native-free-shm/latch.ts';
@@ -30,7 +30,7 @@ export function underAllLatches(access: LatchSet, change: () => void): void {
   releaseAll(access.latches, access.latches.length);
 }
 
-/** As underAllLatches, for the acceptor: its event loop continues meanwhile, because it must notice signals and deaths of threads. */
+/** Works like underAllLatches, but lets the event loop run while it waits. The acceptor needs that to notice signals and deaths of threads. */
 export async function underAllLatchesSoon(access: LatchSet, change: () => void): Promise<void> {
   for (let round = 0; !takeAll(access, round); round++) await pause(PAUSE_MS);
   change();

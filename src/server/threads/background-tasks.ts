@@ -6,7 +6,7 @@ import type { SharedMemory } from '../../storage/shard/shared-memory.ts';
 
 /** One RDB file of a snapshot. */
 export interface SaveFile {
-  /** Shards, in the order of writing. */
+  /** The shards, in the order of writing. */
   shards: readonly number[];
   directory: string;
   workingName: string;
@@ -19,30 +19,30 @@ export interface SavePipe {
   pipe: PipeMemory;
   /** The workers that read it. */
   workers: readonly number[];
-  /** A reader is removed if writes of clients would wait for it. */
+  /** If true, a reader is removed when writes of clients would have to wait for it. */
   dropsSlowReaders: boolean;
-  /** For a slot migration: RESTORE commands instead of a file. `SaveTask.roots` are then the tables of slots. */
+  /** If true, RESTORE commands are sent instead of a file, for a slot migration. `SaveTask.roots` are then the tables of slots. */
   asCommands?: boolean;
 }
 
 /** Writes a snapshot that has begun into RDB files, all or none. */
 export interface SaveTask {
   shared: SharedMemory;
-  /** Thread number of the background thread. */
+  /** The thread number of the background thread. */
   thread: number;
   files: readonly (SaveFile | SavePipe)[];
   /** Progress, and the request to stop, see src/engine/stats/save-state.ts. */
   saves: SharedArrayBuffer;
-  /** By shard and database: table root and number of keys with a deadline when the snapshot began. */
+  /** The table roots, and the numbers of keys with an expiry time, when the snapshot began. Both are indexed by shard and database. */
   roots: readonly (readonly number[])[];
   expiries: readonly (readonly number[])[];
-  /** Durability rules: keys with `none` are left out. '': the file has all keys. */
+  /** The durability rules. Keys with `none` are left out; with '' the file has all keys. */
   rules: string;
-  /** Saves how keys were used, as maxmemory-policy has it; null: not. */
+  /** How the use of keys is saved, which follows maxmemory-policy, or null if it is not saved. */
   usage: SavedUsage | null;
-  /** Code of the function libraries (latin1), saved in the file with shard 0. */
+  /** The code of the function libraries (latin1), which is saved in the file with shard 0. */
   libraries: readonly string[];
-  /** For replicas: Redis 7.0 must be able to read the files. */
+  /** True if Redis 7.0 must be able to read the files, as for replicas. */
   forStock: boolean;
   packs: boolean;
   withChecksum: boolean;
@@ -61,16 +61,16 @@ export interface SyncTask {
   directories: readonly string[];
 }
 
-/** `errno` 0 = success, else syncing `fd` failed (-1: a directory). */
+/** `errno` is 0 on success. Otherwise syncing `fd` has failed, where -1 stands for a directory. */
 export interface SyncResult {
   errno: number;
   fd: number;
 }
 
-/** `errorText` of a task that was stopped. */
+/** The `errorText` of a task that was stopped. */
 export const STOPPED = 'it was stopped';
 
-/** `errorText` '' = success. */
+/** The outcome of a SaveTask. `errorText` is '' on success. */
 export interface SaveResult {
   errorText: string;
   keys: number;

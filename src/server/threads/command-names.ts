@@ -3,7 +3,7 @@
 import { renamedCommands } from '../../config/settings-codec-security.ts';
 import type { CommandTable } from '../../engine/api/command.ts';
 
-/** The commands by the names that clients of this server use. */
+/** Returns the command table with the names that clients of this server use. */
 export function commandsNamedBy(all: CommandTable, setting: string): CommandTable {
   if (setting === '') return all;
   const commands = all.copy();
@@ -11,7 +11,7 @@ export function commandsNamedBy(all: CommandTable, setting: string): CommandTabl
   return commands;
 }
 
-/** Renames commands, in order. Returns null, or the first problem and the index of its rename. */
+/** Renames commands, in order. Returns null, or the first error and the index of its rename. */
 export function renameCommands(commands: CommandTable, setting: string): { index: number; errorText: string } | null {
   for (const [index, [name, newName]] of renamedCommands(setting).entries()) {
     const errorText = commands.rename(name, newName);

@@ -1,24 +1,24 @@
 /**
- * A server that has had no command for a while rests: the periodic tasks of all its threads run once a second (periodic-tasks.ts). The
- * next command ends that at once, for all threads.
+ * A server that has had no command for a while enters idle mode: the periodic tasks of all its threads run once a second
+ * (periodic-tasks.ts). The next command ends that at once, for all threads.
  *
- *   PROCESS.resting   1: some thread rests, and must be rung when a command comes
+ * PROCESS.resting is 1 while some thread is in idle mode, and must be woken when a command comes.
  */
 import type { ServerCounters } from '../../engine/stats/server-counters.ts';
 import type { Host } from '../../env/host.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { ACCEPTOR, GATE_BITS, PROCESS, ROLE_BITS } from '../../storage/shard/shared-memory.ts';
 
-/** INFO shows rates of the last 1.6 s, which need samples until they are 0. */
+/** Idle mode begins after this long without a command. INFO shows rates of the last 1.6 s, which need samples until they are 0. */
 const QUIET_MS = 2000;
 
-/** The view of one thread. */
+/** Decides when one thread enters idle mode. */
 export class IdleMode {
   private readonly host: Pick<Host, 'trimMemory'>;
   private readonly access: ShardAccess;
   private readonly thread: number;
   private readonly counters: ServerCounters;
-  /** Commands of all threads at the last change, and when that was seen. */
+  /** The number of commands of all threads when it last changed, and the time at which that was seen. */
   private commands = -1;
   private sinceMs = 0;
   private hasRested = false;
@@ -30,7 +30,7 @@ export class IdleMode {
     this.counters = counters;
   }
 
-  /** Called when the thread is about to sleep. True: it may sleep for long, and counts as awake meanwhile (rule "stuck workers"). */
+  /** Called when the thread is about to sleep. Returns true if it may sleep for long. It then counts as awake meanwhile (rule "stuck workers"). */
   begins(uptimeMs: number): boolean {
     const { access, counters } = this;
     const commands = counters.sum('commandsProcessed');
@@ -40,9 +40,9 @@ export class IdleMode {
     }
     if (uptimeMs - this.sinceMs < QUIET_MS) return false;
     Atomics.store(access.process, PROCESS.resting, 1);
-    // a command that came meanwhile may not have seen that (rule "register, then check again")
+    // A command that came meanwhile may not have seen the flag (rule "register, then check again").
     if (counters.sum('commandsProcessed') !== commands) return false;
-    // the start leaves a third of the heap as garbage, which V8 would keep until it needs the room
+    // The start leaves a third of the heap as garbage, which V8 would keep until it needs the space.
     if (!this.hasRested) this.host.trimMemory();
     this.hasRested = true;
     access.heartbeats.rest(this.thread);
@@ -50,7 +50,7 @@ export class IdleMode {
   }
 }
 
-/** Called before each batch of a client: wakes all threads if one rests. */
+/** Wakes all threads if one is in idle mode. Called before each batch of a client. */
 export function endIdleMode({ process, doorbells }: ShardAccess): void {
   if (process[PROCESS.resting] === 0 || Atomics.exchange(process, PROCESS.resting, 0) === 0) return;
   for (let thread = ACCEPTOR; thread < doorbells.length; thread++) doorbells[thread].ring();

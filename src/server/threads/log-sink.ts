@@ -2,14 +2,14 @@
 import { writeFileSync } from 'node:fs';
 import type { Host } from '../../env/host.ts';
 
-/** `path` empty: there is no file. */
+/** Returns a function that appends a line to the file `path`, or prints it through the host if `path` is empty. */
 export function logSink(path: string, host: Pick<Host, 'print'>): (line: string) => void {
   return (line) => {
     try {
       if (path === '') host.print(line);
       else writeFileSync(path, line, { flag: 'a' });
     } catch {
-      // the server continues without a log
+      // The server continues without a log.
     }
   };
 }

@@ -4,6 +4,7 @@ import type { Host } from '../../env/host.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import type { SharedMemory } from '../../storage/shard/shared-memory.ts';
 
+/** Touches pages of the shards' arenas and snapshot stores ahead of their use, which spares the workers the page faults. */
 export class MemoryPrefaulter {
   private readonly arenas: readonly PagePrefaulter[];
   private readonly host: Host;
@@ -17,11 +18,11 @@ export class MemoryPrefaulter {
       ({ snapshot }, shard) => new PagePrefaulter(snapshot.store, snapshots[shard].store.i32),
     );
     this.arenas = [...data, ...stores];
-    // prepare memory for the first keys as well
+    // Prepare memory for the first keys as well.
     for (const arena of data) arena.prepare(0);
   }
 
-  /** Called a few times a second. */
+  /** Plans which pages to touch next. Called a few times a second. */
   tick(): void {
     for (const arena of this.arenas) arena.plan();
     this.schedule();

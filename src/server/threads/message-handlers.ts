@@ -6,6 +6,7 @@ export type MessageHandlers<M extends { kind: string }> = {
   [K in M['kind']]: (message: Extract<M, { kind: K }>) => void | Promise<void>;
 };
 
+/** Calls the handler for the message's kind. If it returns a promise, the host watches that for failure. */
 export function handleMessage<M extends { kind: string }>(
   handlers: MessageHandlers<M>,
   message: M,

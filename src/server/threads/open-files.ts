@@ -4,12 +4,12 @@
  */
 import { readdirSync, readFileSync } from 'node:fs';
 
-/** Files reserved for the server. */
+/** The number of files that are reserved for the server. */
 const RESERVED = 32;
 const RESERVED_PER_SHARD = 2;
 const MAX_CLIENT_RECORDS = 1 << 20;
 
-/** Files that this process may have open; Infinity if unknown. */
+/** Returns how many files this process may have open, or Infinity if that is unknown. */
 export function openFileLimit(): number {
   try {
     const found = /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'));
@@ -19,12 +19,12 @@ export function openFileLimit(): number {
   }
 }
 
-/** The number of client records that a server needs, whatever `maxclients` is set to later. */
+/** Returns the number of client records that a server needs, whatever `maxclients` is set to later. */
 export function clientCapacity(): number {
   return Math.min(openFileLimit(), MAX_CLIENT_RECORDS);
 }
 
-/** Maximum number of simultaneous connections. `clients`: their number now. */
+/** Returns the maximum number of simultaneous connections. `clients` is their current number. */
 export function maxClients(clients: number, shards: number): number {
   const limit = openFileLimit();
   if (limit === Number.POSITIVE_INFINITY) return MAX_CLIENT_RECORDS - RESERVED;

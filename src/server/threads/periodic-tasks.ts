@@ -1,22 +1,22 @@
 /** Periodic tasks, Redis's cron. The lists are worker-tasks.ts and acceptor-tasks.ts; each thread runs its list with one timer. */
 import type { Host, Timer } from '../../env/host.ts';
 
-/** The usual interval while the server rests (idle-mode.ts). */
+/** The usual interval in idle mode (idle-mode.ts). */
 export const IDLE_INTERVAL_MS = 1000;
 
 export interface PeriodicTask {
   readonly name: string;
-  /** Read before each run, so it may follow a setting. */
+  /** The interval. It is read before each run, so it may follow a setting. */
   readonly everyMs: number;
-  /** The interval while the server rests, if it is not IDLE_INTERVAL_MS. */
+  /** The interval in idle mode, if it is not IDLE_INTERVAL_MS. */
   readonly idleMs?: number;
-  /** Must not wait. `nowMs`: monotonic time. */
+  /** Runs the task, which must not wait. `nowMs` is the monotonic time. */
   run(nowMs: number): void;
 }
 
 /**
- * Runs the tasks that are due, in the order of the list. `beforeTasks` is called first and returns monotonic ms. `isIdle` is asked after each round
- * whether the server rests. Returns a function that ends the rest.
+ * Runs the tasks whenever they are due, in the order of the list. `beforeTasks` is called first and returns the monotonic time in ms. After
+ * each round, `isIdle` says whether to use idle mode. Returns a function that wakes the tasks from idle mode.
  */
 export function runPeriodically(
   host: Pick<Host, 'clock' | 'after'>,
@@ -33,7 +33,7 @@ export function runPeriodically(
   const tick = (): void => {
     const nowMs = beforeTasks();
     const uptimeMs = now();
-    // timers count whole milliseconds; a thread that rests wakes once for tasks that are due at about the same time
+    // Timers count whole milliseconds. A thread in idle mode wakes once for all tasks that are due at about the same time.
     const earlyMs = resting ? IDLE_INTERVAL_MS / 2 : 1;
     for (const [i, task] of tasks.entries()) {
       if (dueMs(task, i) - uptimeMs >= earlyMs) continue;

@@ -1,7 +1,7 @@
 /** Messages that move open connections between workers (src/server/main). */
 import type { ClientStates } from '../../engine/api/client-state.ts';
 
-/** As a destination: the acceptor chooses the worker. */
+/** The destination that lets the acceptor choose the worker. */
 export const ANY_WORKER = -1;
 
 /** A connection that has run commands since the last report, and can move. */
@@ -9,18 +9,18 @@ export interface ConnectionLoad {
   readonly id: number;
   /** Its part of `LoadReport.busy`. */
   readonly load: number;
-  /** The worker that owns the shards of most of its commands; -1: there is none. */
+  /** The worker that owns the shards of most of its commands, or -1 if there is none. */
   readonly home: number;
 }
 
 /** What a worker has done since its last report. */
 export interface LoadReport {
-  /** Shares of the time, 0 to 1: in which its event loop was not idle, and in which it had a core. */
+  /** The shares of the time, from 0 to 1, in which the worker's event loop was not idle, and in which it had a core. */
   readonly busy: number;
   readonly cpu: number;
-  /** Its commands have met busy latches, or were forwarded. */
+  /** True if its commands have met busy latches, or were forwarded. */
   readonly isContended: boolean;
-  /** Connections that have run commands, and those of them whose clients run on this machine. */
+  /** The number of connections that have run commands, and how many of them have clients on this machine. */
   readonly active: number;
   readonly local: number;
   readonly movable: readonly ConnectionLoad[];
@@ -31,7 +31,7 @@ export interface MoveOrder {
   readonly to: number;
 }
 
-/** A connection on its way. */
+/** A connection on its way to another worker. */
 export interface MovingClient {
   /** Node's handle of the TCP socket. It must be in the transfer list of the message. */
   readonly handle: object;
@@ -43,7 +43,7 @@ export interface MovingClient {
 export interface PackedSession {
   readonly id: number;
   readonly userNumber: number;
-  /** Fields of Session. */
+  /** The plain fields of the Session. */
   readonly fields: Readonly<Record<string, unknown>>;
   /** The fields of each ClientState. */
   readonly states: { readonly [Name in keyof ClientStates]?: object };

@@ -1,6 +1,7 @@
 /** The acceptor's view of scripts and function libraries. */
 import { ScriptStore, type ScriptStoreMemory } from '../../engine/scripting/script-store.ts';
 
+/** Reads the shared script store without a script engine. */
 export class RunningScripts {
   private readonly store: ScriptStore;
 
@@ -8,17 +9,17 @@ export class RunningScripts {
     this.store = new ScriptStore(memory);
   }
 
-  /** Code of all function libraries (latin1). Call under all latches. */
+  /** Returns the code of all function libraries (latin1). Call it under all latches. */
   libraryCodes(): string[] {
     return this.store.libraryPayloads().map((code) => code.toString('latin1'));
   }
 
-  /** Shared memory that scripts and libraries use. */
+  /** The bytes of shared memory that scripts and libraries use. */
   get storedBytes(): number {
     return this.store.storedBytes;
   }
 
-  /** Has a script run for longer than `afterMs`? 0: never. */
+  /** Returns true if a script has run for longer than `afterMs`. Always false if `afterMs` is 0. */
   isBusy(afterMs: number, uptimeMs: number): boolean {
     return afterMs > 0 && this.store.slowThread(afterMs, uptimeMs) !== 0;
   }

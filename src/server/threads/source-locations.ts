@@ -1,4 +1,4 @@
-/** Converts places in stack traces to places in the sources: the server may run from a bundle (build.ts). */
+/** Converts locations in stack traces to locations in the sources, because the server may run from a bundle (build.ts). */
 import { readFileSync } from 'node:fs';
 import { SourceMap } from 'node:module';
 import { fileURLToPath } from 'node:url';
@@ -6,14 +6,14 @@ import { fileURLToPath } from 'node:url';
 /** The end of a line of a stack: `file:///…/dist/src/net/acceptor-x.js:12:34` or `/…/skein.cjs:1:23`, perhaps followed by a bracket. */
 const PLACE = /((?:file:\/\/|\/)[^\s()]+?\.c?js):(\d+):(\d+)(?=\)?$)/gm;
 
-/** Text of an error for the log, with its stack. */
+/** Returns the text of an error for the log, with its stack. */
 export function stackOf(error: unknown): string {
   return error instanceof Error ? withSourceLocations(error.stack ?? error.message) : String(error);
 }
 
 /**
- * Replaces places in files with a source map by places like `src/server/main/acceptor.ts:56:7`. Reads the maps only when called: with Node's own
- * support every thread would read all of them at every start.
+ * Replaces locations in files that have a source map with ones like `src/server/main/acceptor.ts:56:7`. Reads the maps only when called.
+ * With Node's own support, every thread would read all of them at every start.
  */
 function withSourceLocations(stack: string): string {
   const maps = new Map<string, SourceMap | null>();
@@ -29,7 +29,7 @@ function mapOf(url: string): SourceMap | null {
   try {
     return new SourceMap(JSON.parse(readFileSync(`${url.startsWith('file:') ? fileURLToPath(url) : url}.map`, 'utf8')));
   } catch {
-    // a source file, or a file of a package: there is no map
+    // A source file, or a file of a package, has no map.
     return null;
   }
 }

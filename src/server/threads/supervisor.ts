@@ -8,9 +8,9 @@ type Kind = FromWorker['kind'];
 type Of<K extends Kind> = Extract<FromWorker, { kind: K }>;
 
 export interface SupervisorParts {
-  /** A message that `next` does not wait for. */
+  /** Called for each message that `next` does not wait for. */
   onMessage: (message: FromWorker) => void;
-  /** A thread died unexpectedly. Must end the process. */
+  /** Called if a thread has died unexpectedly. Must end the process. */
   onDeath: (text: string) => void;
   sendSocket: (thread: WorkerLink, worker: number, message: SocketMessage) => void;
 }
@@ -20,7 +20,7 @@ const STACK_MB = 32;
 
 /** A worker as the acceptor sees it: a thread, or a part of the acceptor's own (src/embedded/local-worker.ts). */
 export interface WorkerLink {
-  /** It runs in the acceptor's thread, and takes messages as they are. */
+  /** True if the worker runs in the acceptor's thread, and takes messages as they are. */
   readonly isLocal?: true;
   postMessage(message: ThreadStart | ToWorker, transfer?: ArrayBuffer[]): void;
   on(event: 'message', listener: (message: FromWorker) => void): unknown;
@@ -30,7 +30,7 @@ export interface WorkerLink {
 
 interface RunningWorker {
   link: WorkerLink;
-  /** It has answered `stop`, or has retired. */
+  /** Resolves when the worker has answered `stop`, or has retired. */
   stopped: Promise<unknown>;
   exited: Promise<unknown>;
 }
@@ -38,7 +38,7 @@ interface RunningWorker {
 interface Expected {
   worker: number;
   matches: (message: FromWorker) => boolean;
-  /** Null: the worker has retired. */
+  /** Gets the message, or null if the worker has retired. */
   resolve: (message: FromWorker | null) => void;
 }
 
@@ -46,11 +46,12 @@ interface Expected {
 export function startWorkerThread(worker: number): Worker {
   return new Worker(threadUrl('shard'), {
     name: `skein-worker-${worker}`,
-    trackUnmanagedFds: false, // one thread may close a file that another opened
+    trackUnmanagedFds: false, // One thread may close a file that another opened.
     resourceLimits: { stackSizeMb: STACK_MB },
   });
 }
 
+/** The acceptor's links to the running workers: sends them messages, awaits their answers, and reports the death of any thread. */
 export class Supervisor {
   /** The workers that are ready and have not retired, by number. */
   private readonly workers = new Map<number, RunningWorker>();
@@ -79,7 +80,7 @@ export class Supervisor {
     });
   }
 
-  /** Asks a worker to end its thread. True: the thread has ended. False: it has work left. */
+  /** Asks a worker to end its thread. Returns true once the thread has ended, or false if it has work left. */
   async retire(worker: number): Promise<boolean> {
     const { link, exited } = this.workers.get(worker)!;
     link.postMessage({ kind: 'retire' });
@@ -106,8 +107,8 @@ export class Supervisor {
   }
 
   /**
-   * `handles`: those of open connections in the message. A worker that has retired gets nothing: an answer for a client that has gone may
-   * come that late.
+   * Sends a message to a worker. `handles` are the handles of the open connections in it. A worker that has retired gets nothing; an answer
+   * for a client that has gone may come that late.
    */
   send(worker: number, message: ToWorker, handles?: object[]): void {
     const link = this.workers.get(worker)?.link;
@@ -156,7 +157,7 @@ export class Supervisor {
     if (waiter === undefined) return this.parts.onMessage(message);
     this.expected.delete(waiter);
     waiter.resolve(message);
-    // at once: the event `exit` may come before any promise continues
+    // Forget it at once, because the event `exit` may come before any promise continues.
     if (message.kind === 'retired' && message.ends) this.forget(worker);
   }
 

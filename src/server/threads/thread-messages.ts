@@ -41,7 +41,7 @@ export type FromWorker =
 
 /** The first message to every worker. */
 export interface ThreadStart {
-  /** Thread number, see shard/shared-memory.ts. */
+  /** The thread number. See src/storage/shard/shared-memory.ts. */
   thread: number;
   worker: number;
   /** The highest thread number in use. */
@@ -61,7 +61,7 @@ export interface ThreadStart {
   shardLoads: ShardLoadsMemory;
   slotLoads: SharedArrayBuffer;
   users: UsersMemory;
-  /** COMMANDLOG. */
+  /** The logs of COMMANDLOG. */
   largeRequests: SlowLogMemory;
   largeReplies: SlowLogMemory;
   hotKeys: HotKeysMemory;
@@ -76,22 +76,22 @@ export interface ThreadStart {
   saves: SharedArrayBuffer;
   replication: ReplicationMemory;
   rings: Rings;
-  /** True: sockets read into a static buffer; false: `data` events. */
+  /** True if sockets read into a static buffer, false if they use `data` events. */
   staticReader: boolean;
-  /** Open connections can move between workers. */
+  /** True if open connections can move between workers. */
   movesConnections: boolean;
   sockets: SocketSource;
   identity: Identity;
 }
 
-/** rings[from][to] between workers; null from a worker to itself. */
+/** The memory of the rings between workers, as rings[from][to]. It is null from a worker to itself. */
 export type Rings = (SharedArrayBuffer | null)[][];
 
 /** How accepted sockets get to a worker, see net/socket-passage.ts. */
 export type SocketWay = 'transfer' | 'descriptor' | 'relay';
 export interface SocketSource {
   way: SocketWay;
-  /** Where the worker gets them; '' for `transfer`. */
+  /** The local address at which the worker gets them. `transfer` does not use it. */
   path: string;
 }
 
@@ -107,11 +107,11 @@ export interface Identity {
 /** What is spoken on a listening socket. */
 export type PortKind = 'tcp' | 'tls' | 'http';
 
-/** Acceptor to worker. */
+/** The messages from the acceptor to a worker. */
 export type CoreToWorker =
-  /** `nodePort`: see Session. */
+  /** Take over a new connection. See Session for `nodePort`. */
   | { kind: 'client'; socket: Socket; port: PortKind; nodePort: number }
-  /** Protected mode: tell the client why it is disconnected, after its TLS handshake. */
+  /** Tell a client that protected mode refuses why it is disconnected, after its TLS handshake. */
   | { kind: 'deny-tls'; socket: Socket; reply: string }
   | { kind: 'listen-unix'; path: string; mode: number }
   | { kind: 'scan'; order: ScanOrder }
@@ -127,19 +127,19 @@ export type CoreToWorker =
   /** Close subscribers whose users may not use their channels any more, then answer `subscriptions-checked`. */
   | { kind: 'check-subscriptions' }
   | RoutingToWorker
-  /** More workers will start. Answer: `rings-added`. */
+  /** Open the rings to the workers that are about to start, then answer `rings-added`. */
   | { kind: 'add-rings'; rings: Rings }
-  /** Has worker `to` read all messages of this one? Answer: `ring-checked`. */
+  /** Answer `ring-checked`, saying whether worker `to` has read all messages of this one. */
   | { kind: 'check-ring'; to: number }
-  /** End the thread if it has no work left. Answer: `retired`. */
+  /** End the thread if it has no work left, and answer `retired` in either case. */
   | { kind: 'retire' }
-  /** May come twice; `now`: discard replies that wait for the disk. */
+  /** Close all connections, then answer `stopped`. It may come twice. With `now`, discard replies that wait for the disk. */
   | { kind: 'stop'; now: boolean };
 
 /** Messages that bring an accepted socket. Their other fields may travel as JSON (net/socket-passage.ts). */
 export type SocketMessage = Extract<ToWorker, { socket: Socket }>;
 
-/** Worker to acceptor. */
+/** The messages from a worker to the acceptor. */
 export type CoreFromWorker =
   | { kind: 'ready' }
   | { kind: 'scanned'; result: ScanResult }
@@ -182,21 +182,21 @@ export interface ReplayRequest {
 export interface RecordsRequest {
   path: string;
   from: number;
-  /** The last file may end in an incomplete record. */
+  /** True for the last file, which may end in an incomplete record. */
   mayBeTorn: boolean;
-  /** Setting aof-load-truncated: ignore an incomplete end. */
+  /** The setting aof-load-truncated. If true, an incomplete end is ignored. */
   loadTruncated: boolean;
-  /** Setting propagation-error-behavior: a failing record stops the start. */
+  /** True if a failing record stops the start (the setting propagation-error-behavior). */
   failureStops: boolean;
 }
 
 export interface RecordsLoaded {
   records: number;
-  /** Length of the file, and of the part that was loaded: the rest is an incomplete record. */
+  /** The length of the file, and of the part that was loaded. The rest is an incomplete record. */
   size: number;
   loadedTo: number;
-  /** Names of the commands whose records were skipped. */
+  /** The names of the commands whose records were skipped. */
   leftOut: string[];
-  /** Number of records that failed. */
+  /** The number of records that failed. */
   failed: number;
 }

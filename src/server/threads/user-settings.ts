@@ -14,7 +14,7 @@ const NO_ACL_FILE =
   'This Redis instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER command and then issue a ' +
   'CONFIG REWRITE (assuming you have a Redis configuration file set) in order to store users in the Redis configuration.';
 
-/** At the start. Returns null, or an error text. */
+/** Creates the users at the start, from the settings or the ACL file. Returns null, or an error text. */
 export function loadUsers(settings: SettingsStore, users: Users): string | null {
   const historyError = users.protectHistories(settings.text('history-rule'));
   if (historyError !== null) return historyError.message;
@@ -29,12 +29,12 @@ export function loadUsers(settings: SettingsStore, users: Users): string | null 
   return null;
 }
 
-/** The setting requirepass is the only password of the default user. '': it needs none. */
+/** Makes `password` (the setting requirepass) the only password of the default user. With '' the user needs none. */
 export function setDefaultPassword(users: Users, password: string): void {
   users.set(DEFAULT_USER, password === '' ? ['nopass'] : ['resetpass', `>${password}`], true);
 }
 
-/** ACL LOAD. Returns null, or an error text; then no user has changed. */
+/** Runs ACL LOAD. Returns null, or an error text, in which case no user has changed. */
 export function loadAclFile(settings: SettingsStore, users: Users): string | null {
   if (settings.text('aclfile') === '') return NO_ACL_FILE;
   const path = resolve(settings.path('aclfile'));
@@ -49,7 +49,7 @@ export function loadAclFile(settings: SettingsStore, users: Users): string | nul
   return users.replaceAll(lines)?.message ?? null;
 }
 
-/** ACL SAVE. Returns null, or an error text. */
+/** Runs ACL SAVE. Returns null, or an error text. */
 export function saveAclFile(settings: SettingsStore, users: Users): string | null {
   if (settings.text('aclfile') === '') return NO_ACL_FILE;
   const path = resolve(settings.path('aclfile'));
@@ -65,7 +65,7 @@ export function saveAclFile(settings: SettingsStore, users: Users): string | nul
   }
 }
 
-/** The value of the setting `user` for CONFIG REWRITE. */
+/** Returns the value of the setting `user` for CONFIG REWRITE. */
 export function usersAsSetting(settings: SettingsStore, users: Users): string {
   if (settings.text('aclfile') !== '') return '';
   users.sync();

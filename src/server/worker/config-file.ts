@@ -6,7 +6,7 @@ import type { SettingValues } from '../../config/settings-store.ts';
 import { fileText } from '../../config/settings-words.ts';
 import { OWNER_ONLY, replaceFile, systemFiles } from '../../env/files.ts';
 
-/** Returns null, or the error reply. */
+/** Rewrites the config file with `values`. Returns null, or the error reply. */
 export function rewriteConfigFile(path: string, values: SettingValues): string | null {
   if (path === '') return 'ERR The server is running without a config file';
   try {

@@ -7,7 +7,7 @@ import type { MemoryBudget } from '../../engine/dispatch/memory-budget.ts';
 import { evictionPolicy } from '../../storage/keyspace/eviction-policy.ts';
 import type { KeyUsage } from '../../storage/keyspace/key-usage.ts';
 
-/** Up to this tenacity the patience grows by 50 µs a step, then by 15 %. */
+/** Up to this tenacity the timeout grows by 50 µs a step, then by 15 %. */
 const LINEAR_TENACITY = 10;
 
 export function readEvictionSettings(
@@ -25,7 +25,7 @@ export function readEvictionSettings(
   evictor.timeoutMs = timeoutOf(settings.number('maxmemory-eviction-tenacity'));
 }
 
-/** Milliseconds, as in Redis: 0.5 by default, no limit at 100. */
+/** Returns the eviction timeout in ms, as in Redis: 0.5 by default, and no limit at a tenacity of 100. */
 function timeoutOf(tenacity: number): number {
   if (tenacity <= LINEAR_TENACITY) return 0.05 * tenacity;
   return tenacity < 100 ? 0.5 * 1.15 ** (tenacity - LINEAR_TENACITY) : Number.POSITIVE_INFINITY;

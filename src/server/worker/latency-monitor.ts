@@ -3,7 +3,7 @@ import type { LatencyEvent, LatencyEvents } from '../../engine/stats/latency-eve
 import type { Clock } from '../../env/clock.ts';
 
 export class LatencyMonitor {
-  /** 0: off. */
+  /** The setting latency-monitor-threshold. 0 turns the monitor off. */
   thresholdMs = 0;
   private readonly events: LatencyEvents;
   private readonly clock: Clock;

@@ -26,7 +26,7 @@ import type { WorkerPart } from './worker-part.ts';
 /** A rewrite of the journal must end within 20 s. */
 const RETRY_MS = 2;
 const RETRIES = 10_000;
-/** File descriptors of a thread's event loop. */
+/** The number of file descriptors that a thread's event loop needs. */
 const FILES_PER_WORKER = 5;
 
 export interface SettingsTargets {
@@ -37,11 +37,11 @@ export interface SettingsTargets {
   maxWorkers: number;
   journal: JournalControl;
   journalMemory: JournalMemory;
-  /** Words of SAVE. */
+  /** The shared state of saving, indexed by SAVE. */
   saves: Float64Array;
-  /** Number of open connections. */
+  /** Returns the number of open connections. */
   clients: () => number;
-  /** The code of all function libraries (latin1). Called under all latches. */
+  /** Returns the code of all function libraries (latin1). Called under all latches. */
   libraries: () => string[];
   tls: TlsStore;
   log: (text: string) => void;
@@ -50,9 +50,9 @@ export interface SettingsTargets {
   listen: () => void;
 }
 
-/** Called after the new value is stored. Return null, or why the change is not possible. */
+/** The effect of each setting, called after the new value is stored. Each returns null, or why the change is not possible. */
 const EFFECTS: Readonly<Record<string, (targets: SettingsTargets) => string | null>> = {
-  // after EXEC; otherwise CONFIG SET asks the acceptor itself
+  // These are needed after EXEC. Otherwise CONFIG SET asks the acceptor itself.
   port: listen,
   'tls-port': listen,
   bind: listen,
@@ -84,7 +84,7 @@ const EFFECTS: Readonly<Record<string, (targets: SettingsTargets) => string | nu
   ...Object.fromEntries(TLS_MATERIAL.map((name) => [name, configureTls])),
 };
 
-/** Applies changed settings. Returns null, or the first problem. */
+/** Applies changed settings. Returns null, or the first error. */
 export function applySettings(names: readonly string[], targets: SettingsTargets): string | null {
   for (const name of names) {
     const errorText = EFFECTS[name]?.(targets) ?? null;
@@ -103,7 +103,7 @@ function listen(targets: SettingsTargets): null {
 }
 
 function configureTls({ settings, tls, log }: SettingsTargets): string | null {
-  // without a port, nothing uses it yet
+  // Without a TLS port, nothing uses the material yet.
   if (settings.number('tls-port') === 0) return null;
   const errorText = updateTls(settings, tls);
   if (errorText === null) return null;
@@ -117,7 +117,7 @@ function checkClients({ settings, journal, clients }: SettingsTargets): string |
   return `The operating system is not able to handle the specified number of clients, try with ${max}`;
 }
 
-/** The acceptor starts and ends the threads (src/server/main/worker-pool.ts). */
+/** Only checks the new number of workers. The acceptor starts and ends the threads (src/server/main/worker-pool.ts). */
 function checkWorkers({ settings, access, journal, clients, maxWorkers }: SettingsTargets): string | null {
   const wanted = wantedWorkers(settings.number('workers'), maxWorkers);
   if (wanted > maxWorkers) return `this server was started with max-workers ${maxWorkers}`;

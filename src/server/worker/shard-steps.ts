@@ -8,13 +8,13 @@ import type { WorkerThread } from './worker-thread.ts';
 
 export const KEYS_PER_STEP = 64;
 const SLICE_MS = 1;
-/** Not every reason to wait ends with a ring of the doorbell. */
+/** Waiters also retry after this time, because not every wait ends with a wake-up. */
 const RETRY_MS = 10;
 
 export interface Deletion {
   db: number;
   event: KeyEvent | null;
-  /** It waits while one of these bits of STATE is set. */
+  /** Returns bits of STATE. The deletion waits while one of them is set. */
   waitBits(): number;
 }
 
@@ -27,12 +27,12 @@ export class ShardSteps {
     this.worker = worker;
   }
 
-  /** The doorbell has rung. */
+  /** Resumes the waiting steps. Called when the worker has been woken. */
   continue(): void {
     if (this.waiting.size > 0) for (const wake of this.waiting) wake();
   }
 
-  /** Resolves at the next ring of the doorbell, or a moment later. */
+  /** Resolves when the worker is next woken, or after RETRY_MS. */
   nextWake(): Promise<void> {
     return new Promise((resolve) => {
       const wake = (): void => {
@@ -89,7 +89,7 @@ export class ShardSteps {
     const { ctx } = executor;
     ctx.held[0] = ks.shard;
     ctx.heldCount = 1;
-    // no client has made the change, so NOLOOP hides it from none
+    // No client has made the change, so NOLOOP hides it from none.
     pushes.reads.client = -1;
     ctx.begin(args, reply, db, executor.enterShards(), true);
     ctx.writes = true;

@@ -30,7 +30,7 @@ export interface SlowScriptPollerParts {
   scripts: Scripts;
   clients: WorkerClients;
   outbox: Pick<Outbox, 'sendInScript'>;
-  /** The next message of the acceptor, without the event loop. */
+  /** Returns the next message of the acceptor, without the event loop. */
   takeMessage: () => ToWorker | undefined;
   thread: number;
   log: (text: string) => void;
@@ -48,7 +48,7 @@ export class SlowScriptPoller {
   private readonly args = new Args();
   private readonly later: ToWorker[] = [];
   private nextPollMs = 0;
-  /** Number of the last script that was logged. */
+  /** The number of the last script run that was logged. */
   private loggedRun = -1;
 
   constructor(parts: SlowScriptPollerParts) {
@@ -56,12 +56,12 @@ export class SlowScriptPoller {
     parts.scripts.whileRunning = () => this.poll();
   }
 
-  /** scriptBusy or functionBusy while commands must answer BUSY. */
+  /** STATE.scriptBusy or STATE.functionBusy while commands must answer BUSY, otherwise 0. */
   get bits(): number {
     return this.ownBits | this.otherBits;
   }
 
-  /** Called before each batch of a client. */
+  /** Looks for slow scripts of other threads. Called before each batch of a client. */
   beforeBatch(): void {
     if (this.otherBits !== 0 || this.parts.store.isAnySlow) this.checkOthers();
   }
@@ -75,7 +75,7 @@ export class SlowScriptPoller {
     return this.parts.store.runs(thread) === RUNS.function ? STATE.functionBusy : STATE.scriptBusy;
   }
 
-  /** Called by the running script. */
+  /** Serves clients if the script has become slow and a poll is due. Called by the running script. */
   private poll(): void {
     const { store, thread, clients, outbox } = this.parts;
     const now = this.parts.host.clock.uptimeMs();

@@ -12,6 +12,7 @@ import { FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
 /** A lower busy-reply-threshold is meant for scripts. On a busy machine a healthy thread may wait that long for a core. */
 const SHORTEST_MS = 5000;
 
+/** Finds threads that have stalled for longer than busy-reply-threshold, and at least SHORTEST_MS. Call `check` periodically. */
 export class StuckThreads {
   private readonly watch: StallWatch;
   private readonly settings: SettingsStore;
@@ -30,7 +31,7 @@ export class StuckThreads {
     this.watch.check(uptimeMs);
   }
 
-  /** The error for PING, or null. Its code is not BUSY, because Sentinel answers that with SCRIPT KILL. */
+  /** Returns the error for PING, or null. Its code is not BUSY, because Sentinel answers that with SCRIPT KILL. */
   error(): string | null {
     const thread = this.watch.stalledFor(this.limitMs);
     if (thread === 0) return null;

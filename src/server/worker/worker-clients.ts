@@ -31,7 +31,7 @@ export interface WorkerClientsParts {
   thread: ConnectionThread;
   readBuffer: ReadBuffer | null;
   handshakes: TlsHandshakes;
-  /** Plain TCP connections can move to other workers. */
+  /** True if plain TCP connections can move to other workers. */
   canMove: boolean;
   /** Called when a TCP connection of this worker has ended. */
   finished: () => void;
@@ -48,11 +48,11 @@ export class WorkerClients {
     this.records = parts.server.clients;
   }
 
-  /** Takes over a new socket. `unixPath`: the path of a Unix socket, '' for TCP. `nodePort`: see Session. */
+  /** Takes over a new socket. `unixPath` is the path of a Unix socket, or '' for TCP. See Session for `nodePort`. */
   adopt(socket: Socket, unixPath: string, nodePort = -1): void {
     const { server, thread, readBuffer, finished } = this.parts;
     const isUnixSocket = unixPath !== '';
-    // the acceptor has checked TCP connections
+    // The acceptor has checked TCP connections.
     const isTooMany = isUnixSocket && this.records.count() >= server.settings.number('maxclients');
     const session = isTooMany ? null : this.newSession(socket, unixPath);
     if (session === null) {
@@ -66,7 +66,7 @@ export class WorkerClients {
     adoptSocket(thread.host, socket, readBuffer, (adopted) => this.connect(adopted, session));
   }
 
-  /** For the HTTP port, which keeps `socket` and runs commands for it. Null: there are too many clients. */
+  /** Opens a connection for the HTTP port, which keeps `socket` and runs commands for it. Returns null if there are too many clients. */
   open(socket: Socket, sink: ReplySink): CommandConnection | null {
     const session = this.newSession(socket, '');
     if (session === null) return null;
@@ -80,7 +80,7 @@ export class WorkerClients {
     };
   }
 
-  /** Null: there is no record left for a client. */
+  /** Creates the session of a new client. Returns null if no client record is free. */
   private newSession(socket: Socket, unixPath: string): Session | null {
     const { server, thread } = this.parts;
     const isUnixSocket = unixPath !== '';
@@ -110,7 +110,7 @@ export class WorkerClients {
     return connection;
   }
 
-  /** As `adopt`, for a new TCP connection that has to make a TLS handshake first. */
+  /** Adopts a new TCP connection after its TLS handshake. */
   beginTls(socket: Socket, nodePort: number): void {
     const { handshakes, finished } = this.parts;
     handshakes.begin(socket, { onSecure: (secure) => this.adopt(secure, '', nodePort), onFailure: finished });
@@ -135,13 +135,13 @@ export class WorkerClients {
     session.closePast();
     for (const state of session.stateList) state.close();
     const subscriptions = server.pushes.leaving(session);
-    // after the first step no push is sent
+    // After the first step no push is sent.
     if (subscriptions.next().done !== true) server.cleanup.add(subscriptions);
     this.records.close(session.record);
     if (!session.isUnixSocket && !connection.isLocal) finished();
   }
 
-  /** See Connection.moveTo. The connection may have closed. */
+  /** Moves a connection to worker `to`, unless it has closed. See Connection.moveTo. */
   move(sessionId: number, to: number): void {
     this.connections.get(sessionId)?.moveTo(to);
   }
@@ -170,12 +170,15 @@ export class WorkerClients {
     if (session.closeAfterReply || this.records.killWanted(session.record)) return connection.close();
     if (input.length > 0) connection.continueWith(Buffer.from(input.buffer));
     if (!this.records.isPinned(session.record)) return;
-    // it became the target of CLIENT TRACKING REDIRECT on its way, so it may have missed invalidations
+    // The client became the target of CLIENT TRACKING REDIRECT on its way, so it may have missed invalidations.
     server.pushes.log.wantRedirects(this.records.workerOf(session.record));
     if (session.resp === 3) connection.stream(INVALIDATE_ALL, 0, INVALIDATE_ALL.length);
   }
 
-  /** cluster-ports: a node gets another worker when its own ends or returns, and its connections follow. `own`: this worker. */
+  /**
+   * Moves connections to the worker that now serves their node (cluster-ports). A node changes workers when its own worker ends or returns.
+   * `own` is this worker.
+   */
   moveToNodes(own: number): void {
     const topology = this.parts.server.topology.read();
     if (topology === null) return;
@@ -189,7 +192,7 @@ export class WorkerClients {
     return this.connections.get(sessionId)?.session ?? null;
   }
 
-  /** CLIENT KILL by other workers: closes the marked connections. Called whenever this worker is rung. */
+  /** Closes the connections that CLIENT KILL on other workers has marked. Called whenever this worker is woken. */
   closeKilled(): void {
     if (!this.records.takeKillWanted()) return;
     for (const part of this.parts.featureParts) part.onKill?.();
@@ -198,13 +201,13 @@ export class WorkerClients {
     }
   }
 
-  /** The next EXEC fails for the clients that watch a key of such a shard. */
+  /** Makes the next EXEC fail for the clients that watch a key in a shard for which `isInside` is true. */
   breakWatches(isInside: (shard: number) => boolean): void {
     for (const { session } of this.connections.values())
       if (session.watched.some(({ shard }) => isInside(shard))) this.records.newWatchTicket(session.record);
   }
 
-  /** For pushes that wait behind a parked command. */
+  /** Drops the pushes that wait behind a parked command, if they show a change in a lost shard. */
   dropPushesOf(isLost: (shard: number) => boolean): void {
     for (const { output } of this.connections.values()) output.pushes.dropIfOf(isLost);
   }
@@ -216,7 +219,7 @@ export class WorkerClients {
       if (!mayKeepSubscriptions(connection.session)) connection.close();
   }
 
-  /** maxmemory-clients: closes a connection of any worker. That of another worker is marked already. */
+  /** Closes a connection of any worker for maxmemory-clients. A connection of another worker is already marked, so that worker is only woken. */
   evict(record: number, id: number): void {
     const { thread, server } = this.parts;
     const connection = this.connections.get(id);
@@ -244,18 +247,18 @@ export class WorkerClients {
     return this.connections.size;
   }
 
-  /** Output waits in the outbox. */
+  /** True if some connection has output that waits in the outbox or will come from another node. */
   get owesOutput(): boolean {
     for (const connection of this.connections.values()) if (connection.owesOutput) return true;
     return false;
   }
 
-  /** See Connection.serveInScript. All connections share the buffer and the arguments. */
+  /** Serves all connections during a slow script (see Connection.serveInScript). They share the buffer and the arguments. */
   serveInScript(buf: Buffer, args: Args): void {
     for (const connection of this.connections.values()) connection.serveInScript(buf, args);
   }
 
-  /** See Connection.sweep. */
+  /** Runs Connection.sweep on all connections. */
   sweep(nowMs: number, timeoutSeconds: number): void {
     for (const connection of this.connections.values()) connection.sweep(nowMs, timeoutSeconds);
   }

@@ -25,6 +25,7 @@ import { applySettings } from './settings-effects.ts';
 import { StuckThreads } from './stuck-threads.ts';
 import type { WorkerPart } from './worker-part.ts';
 
+/** Implements ServerControl for one worker, and is its way to send messages to the acceptor. */
 export class WorkerControl implements ServerControl {
   private readonly host: Host;
   private readonly start: ThreadStart;
@@ -34,7 +35,7 @@ export class WorkerControl implements ServerControl {
   readonly stuckThreads: StuckThreads;
   private readonly users: Users;
   private readonly featureParts: readonly WorkerPart[];
-  /** By session: see `ask`. */
+  /** The `onError` callbacks of `ask`, by session id. */
   private readonly onErrors = new Map<number, () => void>();
 
   constructor(
@@ -56,7 +57,7 @@ export class WorkerControl implements ServerControl {
     this.featureParts = featureParts;
   }
 
-  /** Sends a message to the acceptor. `handles`: those of sockets in the message. */
+  /** Sends a message to the acceptor. `handles` are the handles of the sockets in the message. */
   send(message: FromWorker, handles?: object[]): void {
     this.port.postMessage(message, handles as ArrayBuffer[] | undefined);
   }
@@ -77,12 +78,12 @@ export class WorkerControl implements ServerControl {
 
   /** Parks a session until the acceptor has answered a request of this kind, which the caller sends. */
   awaitAnswer(session: Session, kind: AcceptorRequest['kind']): void {
-    // a script cannot wait for the reply
+    // A script cannot wait for the reply.
     if (session.isExecuting && session.multi === null) throw new Error(`${kind} needs the command flag noscript`);
     session.park();
   }
 
-  /** The acceptor has answered; the session may be gone. */
+  /** Called when the acceptor has answered a request. The session may be gone by then. */
   answered(session: number, reply: string): void {
     if (reply.startsWith('-')) this.onErrors.get(session)?.();
     this.onErrors.delete(session);
@@ -110,7 +111,7 @@ export class WorkerControl implements ServerControl {
 
   rewriteConfig(): string | null {
     const user = usersAsSetting(this.settings, this.users);
-    // the master of a cluster node is in nodes.conf
+    // The master of a cluster node is in nodes.conf.
     const replicaof = this.settings.flag('cluster-enabled') ? '' : this.settings.text('replicaof');
     return rewriteConfigFile(this.start.identity.configFile, { ...this.settings.all(), user, replicaof });
   }

@@ -9,6 +9,7 @@ import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { STATE } from '../../storage/shard/shared-memory.ts';
 import type { Durability } from '../net/outbox.ts';
 
+/** Implements Durability for one worker, and holds its views of the journals of all shards. */
 export class WorkerDurability implements Durability {
   readonly journals: readonly Journal[];
   readonly control: JournalControl;
@@ -26,7 +27,7 @@ export class WorkerDurability implements Durability {
       memory,
       files: systemFiles,
       clock: systemClock,
-      // also this thread: the round has used up its registration, and replies that it held earlier wait for the ring
+      // This thread is woken too: the group commit has used up its registration, and replies that it held earlier wait for the wake-up.
       ring: (waiter) => access.doorbells[waiter].ring(),
       syncedForAlways,
     });
@@ -37,10 +38,10 @@ export class WorkerDurability implements Durability {
   }
 
   awaitDurable(positions: readonly number[] = []): void {
-    // the Raft thread was rung when the journals were drained
+    // The Raft thread was woken when the journals were drained.
     if (this.feedsRounds) return this.control.register(this.thread);
     for (let i = 0; i < positions.length; i += 2) this.control.requestSyncOf(positions[i]);
-    // a worker that syncs rings the threads that registered before its end; they can run the next sync themselves
+    // A worker that syncs wakes the threads that registered before it finished. They can run the next sync themselves.
     this.control.register(this.thread);
     if (positions.length > 0 || !this.groupCommit.isRunning()) this.control.requestSync();
   }
@@ -61,7 +62,7 @@ export class WorkerDurability implements Durability {
     return (this.control.state & JOURNAL_STATE.syncFailed) !== 0;
   }
 
-  /** The journals' state as bits of the process state. */
+  /** Returns the journals' state as bits of the process state. */
   stateBits(): number {
     return this.control.state === 0 ? 0 : STATE.diskBroken;
   }

@@ -11,7 +11,7 @@ export function endIfIdle(worker: WorkerThread): void {
   if (!isIdle(worker)) return control.send({ kind: 'retired', ends: false });
   access.mustHoldNothing();
   worker.durability.drainAll();
-  // the next thread with this number continues these words. Statistics stay, so the sums of INFO never fall
+  // The next thread with this number takes over these words. Statistics stay, so the sums of INFO never fall.
   worker.pushes.log.want(WANT.redirects, false);
   counters[COUNTER.scriptHeapBytes] = 0;
   counters[COUNTER.cachedLinks] = 0;
@@ -21,7 +21,7 @@ export function endIfIdle(worker: WorkerThread): void {
   host.exit(0, '');
 }
 
-/** False while the thread has something that no other thread could continue. */
+/** Returns false while the thread has something that no other thread could continue. */
 function isIdle({
   start,
   access,

@@ -10,9 +10,9 @@ const STUCK_MS = 1000;
 export interface Maintenance {
   /** Does some maintenance at the clock of the batch, and continues in the next event loop iteration if there is more. */
   run(): void;
-  /** Runs in a millisecond and then rings the doorbell, for commands that wait until the time of a shard is lowered. */
+  /** Runs maintenance in a millisecond and then wakes the worker, for commands that wait until the time of a shard is lowered. */
   hurry(): void;
-  /** The interval while the server rests: keys expire as punctually as under load. */
+  /** Returns the interval in idle mode, chosen so that keys expire as punctually as under load. */
   idleMs(): number;
 }
 

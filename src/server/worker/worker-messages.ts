@@ -1,4 +1,4 @@
-/** What a worker does for the acceptor: a handler for each message of `ToWorker`. */
+/** What a worker does for the acceptor: a handler for each message of `CoreToWorker`. */
 
 import type { Server, Socket } from 'node:net';
 import { listenUnix } from '../net/listener.ts';
@@ -7,18 +7,19 @@ import type { CoreToWorker, PortKind } from '../threads/thread-messages.ts';
 import { endIfIdle } from './worker-end.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
+/** Returns the worker's handlers for the acceptor's messages, keyed by `kind`. Features add their own through `WorkerPart.messages`. */
 export function workerHandlers(worker: WorkerThread): MessageHandlers<CoreToWorker> {
   const { host, clients, dispatcher, loader, control, durability, doorbell, featureParts } = worker;
   let unixServer: Server | null = null;
   let stopping = false;
-  /** The shutdown does not wait for output that is not durable. */
+  /** True once the shutdown no longer waits for pending output, such as replies that are not durable yet. */
   let hurried = false;
 
-  /** Sends all pending output, then closes the connections. */
+  /** Completes a stop: waits until all pending output is sent, then closes the connections and tells the acceptor. */
   const finish = (): void => {
-    // an element that another worker took for a client of this one must reach it
+    // An element that another worker popped for a blocked client of this worker must still reach that client.
     const hasMessages = dispatcher.poll();
-    // output that waits for a broken disk would wait for ever
+    // Output that waits for a broken disk would wait forever.
     const owesOutput = clients.owesOutput && !durability.diskBroken();
     if ((hasMessages || owesOutput) && !hurried) {
       host.soon(finish);

@@ -18,22 +18,22 @@ export interface WorkerPart {
   readonly onSetting?: { readonly [Name in SettingName]?: () => string | null };
   /** Takes over the new, paused sockets of these kinds of ports. */
   readonly ports?: { readonly [Kind in PortKind]?: (socket: Socket) => void };
-  /** A stop waits at most this long for output that is held. */
+  /** The maximum time for which a stop waits for held output. */
   readonly stopTimeoutMs?: number;
-  /** Is called when another thread has woken the worker. */
+  /** Called when another thread has woken the worker. */
   onWake?(): void;
-  /** Is called when CLIENT KILL has marked a client of this worker. */
+  /** Called when CLIENT KILL has marked a client of this worker. */
   onKill?(): void;
   /** Gives a connection that has come from another worker its ClientState again. */
   restoreClient?(session: Session, states: PackedSession['states']): void;
   /** Returns false while the feature has work that no other worker could continue. */
   isIdle?(): boolean;
-  /** Is called when the server has closed its connections. */
+  /** Called when the server has closed its connections. */
   stop?(): void;
 }
 
 /** What a worker needs of a feature. */
 export interface WorkerFeature extends FeatureDeclarations {
-  /** Is called on each worker if the feature is on, before the worker is ready. It loads its code with `import()`. */
+  /** Creates the feature's part of a worker, loading its code with `import()`. Called if the feature is on, before the worker is ready. */
   worker?(worker: WorkerThread): Promise<WorkerPart>;
 }

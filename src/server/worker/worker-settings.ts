@@ -8,7 +8,7 @@ import { OUTPUT_CLASS, readConnectionLimits } from '../net/connection-limits.ts'
 import { readEvictionSettings } from './eviction-settings.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
-/** Some shard or durability rule has the policy `always`. */
+/** Returns true if the journal is on and some shard or durability rule has the policy `always`. */
 function mayHoldReplies({ settings }: WorkerThread): boolean {
   const names = ['appendfsync', 'shard-appendfsync', 'durability-rule'] as const;
   return settings.number('appendonly') !== 0 && names.some((name) => settings.text(name).split(' ').includes('always'));
@@ -19,12 +19,12 @@ export function copySettings(worker: WorkerThread): void {
   readSizeLimits(settings, worker.access.limits);
   readConnectionLimits(settings, limits);
   worker.server.hotKeys.refresh();
-  // then connections note every command
+  // Limits of 0 make connections note every command.
   if (worker.server.hotKeys.isActive) limits.loggedRequestBytes = limits.loggedReplyBytes = 0;
   readEvictionSettings(settings, worker.access.usage, executor.memory, worker.evictor);
   worker.scripting.maxMemory = executor.memory.maxBytes;
   const clientBytes = settings.number('maxmemory-clients');
-  // a percentage is stored as a negative number
+  // A percentage is stored as a negative number.
   const limit = clientBytes >= 0 ? clientBytes : (executor.memory.maxBytes * -clientBytes) / 100;
   executor.memory.maxClientBytes = limit || Number.POSITIVE_INFINITY;
   worker.clientMemory.setLimit(limit, worker.host.clock.monotonicMs());
@@ -35,7 +35,7 @@ export function copySettings(worker: WorkerThread): void {
   worker.timing.refresh();
   latency.thresholdMs = settings.number('latency-monitor-threshold');
   outbox.watchDrain = latency.thresholdMs > 0 ? (drain) => latency.time('aof-write', drain) : null;
-  // 0: never
+  // A threshold of 0 means never.
   slowScripts.busyAfterMs = settings.number('busy-reply-threshold') || Number.POSITIVE_INFINITY;
   const eventBits = eventBitsOf(settings.text('notify-keyspace-events'));
   pushes.changes.eventBits = eventBits;

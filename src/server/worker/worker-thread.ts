@@ -60,6 +60,7 @@ import { workerTasks } from './worker-tasks.ts';
 
 const LONGEST_TIMER_MS = 2 ** 30;
 
+/** Builds and connects all parts of one worker thread, and runs them when it is woken or gets a message. */
 export class WorkerThread implements ConnectionThread {
   readonly host: Host;
   readonly start: ThreadStart;
@@ -108,7 +109,7 @@ export class WorkerThread implements ConnectionThread {
   /** Wakes the periodic tasks from idle mode. */
   private wakeTasks: () => void = () => {};
 
-  /** `takeMessage`: see SlowScriptPoller. */
+  /** See SlowScriptPollerParts for `takeMessage`. */
   constructor(
     { features, commands: allCommands }: FeatureSet<WorkerFeature>,
     host: Host,
@@ -270,7 +271,7 @@ export class WorkerThread implements ConnectionThread {
     });
   }
 
-  /** Commands of all workers report the keys that they change. This is never switched off: that would need all latches. */
+  /** Makes the commands of all workers report the keys that they change. This is never switched off, which would need all latches. */
   noteAllChanges(): void {
     Atomics.or(this.access.process, PROCESS.notify, NOTIFY.keyspaceEvents);
   }
@@ -310,7 +311,7 @@ export class WorkerThread implements ConnectionThread {
     this.control.logAt('warning', before + line + after);
   }
 
-  /** The error that replaces the reply of a write which is not on disk. */
+  /** Returns the error that replaces the reply to a write which is not on disk, and counts it. */
   private unsaved(): Buffer {
     const line = Buffer.from(`-${unsavedError(this.durability.control.diskErrorText())}\r\n`, 'latin1');
     this.server.errorStats.count(line, 1, line.length);
@@ -319,7 +320,7 @@ export class WorkerThread implements ConnectionThread {
 
   // ---- event loop
 
-  /** For this worker's own subscribers. Its doorbell would cost as much as waking another thread. */
+  /** Schedules delivery to this worker's own subscribers. Using the doorbell would cost as much as waking another thread. */
   private deliverSoon(): void {
     if (!this.deliversSoon) this.host.soon(this.deliverNow);
     this.deliversSoon = true;
@@ -331,7 +332,10 @@ export class WorkerThread implements ConnectionThread {
     this.pushes.log.wakeListeners();
   };
 
-  /** Another thread has rung: a latch is free, a position is durable, or a ring, the event log or a kill word has news. */
+  /**
+   * Called when another thread has woken this one: a latch is free, a position is durable, or a ring, the event log or a kill word has
+   * news. Returns true if there is more to do.
+   */
   private onWake(): boolean {
     this.beat();
     this.wakeTasks();
@@ -344,7 +348,7 @@ export class WorkerThread implements ConnectionThread {
     this.shardSteps.continue();
     const more = this.dispatcher.poll();
     const undelivered = this.pushes.deliver();
-    // a redirected invalidation is a new record in the event log
+    // A redirected invalidation is a new record in the event log.
     this.pushes.log.wakeListeners();
     return more || undelivered;
   }

@@ -14,10 +14,11 @@ const NO_BYTES = Buffer.alloc(0);
 /** What `next` has found. A `control` record is SELECT, MULTI or EXEC. */
 export type Found = 'command' | 'control' | 'end' | 'gone' | 'too large';
 
+/** Reads the records of the stream from a mark up to `end`, one per call of `next`, for the change feed. */
 export class FeedRecords {
   /** The last record. Its buffer is a private copy that is not used again. */
   readonly args = new Args(16);
-  /** Behind the last record. */
+  /** The stream offset behind the last record. */
   offset: number;
   db: number;
   inTransaction = false;
@@ -26,7 +27,7 @@ export class FeedRecords {
   private readonly end: number;
   private readonly reader = new RequestReader();
   private window: Buffer = NO_BYTES;
-  /** Index of `offset` in the window. */
+  /** The index of `offset` in the window. */
   private at = 0;
 
   constructor(log: StreamLog, from: StreamMark, end: number) {
@@ -34,11 +35,11 @@ export class FeedRecords {
     this.offset = from.offset;
     this.db = from.db;
     this.end = end;
-    // the server has accepted these commands already
+    // The server has accepted these commands already.
     this.reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
   }
 
-  /** `end`: no whole record is left in the range. */
+  /** Reads the next record into `args`. Returns 'end' if no whole record is left in the range. */
   next(): Found {
     const { reader, args } = this;
     if (!this.inTransaction) this.transactionStart = this.offset;
@@ -46,7 +47,7 @@ export class FeedRecords {
       const { window, at } = this;
       const next = at === window.length ? NEED_MORE : reader.read(window, at, window.length, args);
       if (next >= 0) return this.take(next);
-      // the stream has no other protocol error than a frame of 2 GiB
+      // The stream has no other protocol error than a frame of 2 GiB.
       const stop = next === NEED_MORE ? this.copyMore() : 'too large';
       if (stop !== null) return stop;
     }

@@ -1,7 +1,7 @@
 import { randomHex } from '../../env/random.ts';
 import { ID_DIGITS } from './replication-memory.ts';
 
-/** The replication id for a history that begins now. */
+/** Returns the replication id for a history that begins now. */
 export function newHistoryId(): string {
   return randomHex(ID_DIGITS / 2);
 }

@@ -15,16 +15,17 @@ const SYNC_TOTAL = 4;
 const SYNC_READ = 5;
 
 export interface LinkStats {
-  /** Monotonic ms: when the link was lost (0: it was never up), and when the master sent something last. */
+  /** When the link was lost (0 if it was never up), and when the master last sent something, in monotonic ms. */
   downMs: number;
   inputMs: number;
-  /** Offset behind the last received byte. */
+  /** The offset behind the last received byte. */
   readOffset: number;
-  /** Bytes of the snapshot; the total is 0 if the master does not know it. */
+  /** The size of the snapshot (0 if the master does not know it), and the bytes read so far. */
   syncTotal: number;
   syncRead: number;
 }
 
+/** One thread's view of the state and statistics of the link to the master. */
 export class LinkState {
   private readonly i32: Int32Array;
   private readonly f64: Float64Array;
@@ -34,28 +35,28 @@ export class LinkState {
     this.f64 = new Float64Array(memory);
   }
 
-  /** A LINK. */
+  /** One of LINK. */
   get state(): number {
     return Atomics.load(this.i32, 0);
   }
 
-  /** The server has another master, or none. */
+  /** Ends the link, because the server has another master or none. */
   reset(): void {
     Atomics.store(this.i32, 0, LINK.none);
   }
 
-  /** Worker 0 knows of the new master. */
+  /** Leaves the state `none`, once worker 0 knows of the new master. */
   begin(): void {
     Atomics.store(this.i32, 0, LINK.down);
   }
 
-  /** False: the link has been reset. */
+  /** Changes the state. Returns false if the link has been reset. */
   moveTo(next: number): boolean {
     const { state } = this;
     return state !== LINK.none && Atomics.compareExchange(this.i32, 0, state, next) === state;
   }
 
-  /** A full sync has dropped the old data, and has not brought the new data. */
+  /** True if a full sync has dropped the old data, and has not brought the new data. */
   get isDataDropped(): boolean {
     return Atomics.load(this.i32, DATA_DROPPED) !== 0;
   }

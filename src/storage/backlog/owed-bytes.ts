@@ -1,14 +1,14 @@
 /** What the stream asks about the master's command when that has run. */
 export interface OwingClient {
-  /** The master's database behind the command. */
+  /** The master's database after the command. */
   readonly db: number;
-  /** The command was not applied, so the offset must stay before it. */
+  /** True if the command was not applied, so the offset must stay before it. */
   readonly hasFailed: boolean;
 }
 
-/** On a replica: the command of the master that is running. Its change and its bytes in the stream become visible together. */
+/** The master's command that a replica is running. Its change and its bytes in the stream become visible together. */
 export class OwedBytes {
-  /** Null: there is none. */
+  /** The buffer with the command's bytes, or null if there is no command. */
   buf: Buffer | null = null;
   start = 0;
   end = 0;

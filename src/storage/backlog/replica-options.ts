@@ -1,20 +1,21 @@
 /** What a replica tells about itself with REPLCONF, before it asks for the data. */
 export interface ReplicaOptions {
-  /** Where it listens. `ip` '': at the address of its connection. */
+  /** Where it listens. An `ip` of '' means the address of its connection. */
   ip: string;
   port: number;
-  /** It can take a snapshot of unknown length (`capa eof`). */
+  /** True if it can take a snapshot of unknown length (`capa eof`). */
   takesMarkedEnd: boolean;
-  /** It understands the id in +CONTINUE (`capa psync2`). */
+  /** True if it understands the id in +CONTINUE (`capa psync2`). */
   takesNewId: boolean;
-  /** It is a Skein, and reads types that Redis 7.0 does not know (`capa skein`). */
+  /** True if it is a Skein, and reads types that Redis 7.0 does not know (`capa skein`). */
   isSkein: boolean;
-  /** It wants the snapshot, but no stream: a backup (`rdb-only`). */
+  /** True if it wants the snapshot, but no stream: a backup (`rdb-only`). */
   isRdbOnly: boolean;
   /** What the snapshot contains (`rdb-filter-only`). */
   content: 'all' | 'functions' | 'nothing';
 }
 
+/** Returns the options of a replica that has sent no REPLCONF. */
 export function defaultReplicaOptions(): ReplicaOptions {
   return {
     ip: '',

@@ -1,19 +1,19 @@
 /**
- * The replicas that are connected, for all threads: INFO, ROLE and WAIT read the table, the worker of each replica writes its place.
+ * The replicas that are connected, for all threads: INFO, ROLE and WAIT read the table, the worker of each replica writes its entry.
  *
- * Invariant 1: a place belongs to one worker from `claim` to `release`. Only the first cursor of a full synchronization is set by the acceptor.
- * Invariant 2: places are claimed and released, and cursors move, under the lock of the stream (stream-log.ts).
+ * Invariant 1: an entry belongs to one worker from `claim` to `release`. Only the first cursor of a full synchronization is set by the acceptor.
+ * Invariant 2: entries are claimed and released, and cursors move, under the lock of the stream (stream-log.ts).
  */
 
 import { bufferOf } from '../../../native-free-shm/shared-bytes.ts';
 import { MAX_REPLICAS, REPLICA_WORDS, type ReplicationMemory, StreamWords } from './replication-memory.ts';
 
-/** In the order in which a replica passes through them. */
+/** The states, in the order in which a replica passes through them. */
 export const REPLICA_STATE = { free: 0, waiting: 1, loading: 2, online: 3 } as const;
-/** Longest address that a replica may announce. */
+/** The longest address that a replica may announce. */
 export const MAX_ADDRESS_BYTES = 255;
 
-/** As INFO names them. */
+/** The states as INFO names them. */
 const STATE_NAMES = ['', 'wait_bgsave', 'send_bulk', 'online'];
 
 const STATE = 0;
@@ -28,10 +28,10 @@ const ACKED = 4;
 const ACKED_MS = 5;
 const SYNCED = 6;
 
-/** A place and its owner. The place alone is not enough for other threads: it may belong to another replica by now. */
+/** An index in the table (`place`) and its owner. The index alone is not enough for other threads: it may belong to another replica by now. */
 export interface ReplicaPlace {
   readonly place: number;
-  /** Id of its connection. */
+  /** The id of its connection. */
   readonly client: number;
 }
 
@@ -41,13 +41,14 @@ export interface ReplicaStats extends ReplicaPlace {
   port: number;
   state: string;
   isOnline: boolean;
-  /** It cannot apply the stream, and only repeats its last good offset. */
+  /** True if it cannot apply the stream, and only repeats its last good offset. */
   hasStopped: boolean;
-  /** Offset that it has acknowledged last (-1: none yet), and when (monotonic ms). */
+  /** The offset that it has acknowledged last (-1 if none yet), and when (monotonic ms). */
   acked: number;
   ackedMs: number;
 }
 
+/** One thread's view of the table of replicas. `place` is always an index in this table. */
 export class ReplicaTable {
   private readonly words: StreamWords;
   private readonly bytes: Buffer;
@@ -73,7 +74,7 @@ export class ReplicaTable {
     Atomics.store(this.words.i32, this.wordAt(place) + STATE, state);
   }
 
-  /** Returns the place of a new replica, which waits for a snapshot; -1: the table is full. */
+  /** Adds a replica that waits for a snapshot. Returns its index, or -1 if the table is full. */
   claim(client: number, ip: string, port: number, nowMs: number): number {
     const { i32, f64 } = this.words;
     let place = 0;
@@ -100,7 +101,7 @@ export class ReplicaTable {
     return this.stateOf(place) !== REPLICA_STATE.free && this.words.f64[this.doubleAt(place) + CLIENT] === client;
   }
 
-  /** Position of the next byte that the replica gets. Everything from there on is kept. Infinity: it has none yet. */
+  /** Returns the position of the next byte that the replica gets. Everything from there on is kept. Returns Infinity if it has none yet. */
   cursor(place: number): number {
     return this.words.f64[this.doubleAt(place) + CURSOR];
   }
@@ -115,8 +116,8 @@ export class ReplicaTable {
   }
 
   /**
-   * `synced`: offset up to which its append-only file is synced; -1: it did not tell. Returns the least offset that this acknowledgement
-   * confirms for the first time; Infinity: none.
+   * Records an acknowledgement. `synced` is the offset up to which the replica's append-only file is synced, or -1 if it did not tell. Returns the
+   * lowest offset that is confirmed for the first time, or Infinity if there is none.
    */
   acknowledge(place: number, offset: number, synced: number, nowMs: number): number {
     const first = this.doubleAt(place);
@@ -161,7 +162,7 @@ export class ReplicaTable {
     return found;
   }
 
-  /** Replicas that have acknowledged `offset`; `isSynced`: also on their disk. */
+  /** Counts the replicas that have acknowledged `offset`; with `isSynced`, those that also have it on their disk. */
   countAcked(offset: number, isSynced = false): number {
     const word = isSynced ? SYNCED : ACKED;
     let count = 0;
@@ -171,7 +172,7 @@ export class ReplicaTable {
     return count;
   }
 
-  /** Replicas that are online, apply the stream, and were heard within `maxLagSeconds`, counted in whole seconds as in Redis. */
+  /** Counts the replicas that are online, apply the stream, and were heard within `maxLagSeconds`, counted in whole seconds as in Redis. */
   countGood(maxLagSeconds: number, nowMs: number): number {
     return this.all().filter(
       (one) => one.isOnline && !one.hasStopped && Math.floor((nowMs - one.ackedMs) / 1000) <= maxLagSeconds,

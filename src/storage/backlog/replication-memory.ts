@@ -15,14 +15,14 @@ import { createMarksMemory } from './stream-marks.ts';
 
 const BLOCK_BYTES = 256 * 1024;
 const SEGMENT_BYTES = 2 ** 30;
-/** All bytes that replicas may still need, and the changes of one operation. */
+/** The capacity for all bytes that replicas may still need, and the changes of one operation. */
 const MAX_BYTES = 4 * SEGMENT_BYTES - BLOCK_BYTES;
 
 export const ID_DIGITS = 40;
 export const MAX_REPLICAS = 64;
 export const REPLICA_WORDS = 80;
 
-/** The connection of a replica to its master. */
+/** The states of a replica's connection to its master. */
 export const LINK = { none: 0, connecting: 1, syncing: 2, connected: 3, down: 4, handshake: 5 } as const;
 
 /** How far the command FAILOVER has come (src/features/replication/master/failover.ts). */
@@ -50,7 +50,7 @@ export interface ReplicationMemory {
   workers: number;
 }
 
-/** `maxBytes`: address space for the stream. */
+/** Creates the memory with the history `id`. `maxBytes` is the address space for the stream. */
 export function createReplicationMemory(workers: number, id: string, maxBytes = MAX_BYTES): ReplicationMemory {
   const blocks = Math.floor(Math.min(maxBytes, MAX_BYTES) / BLOCK_BYTES);
   const bytes = blocks * BLOCK_BYTES;
@@ -81,17 +81,17 @@ export class StreamWords implements ChainWords {
   readonly f64: Float64Array;
   // Int32
   readonly lock = 0;
-  /** Database of the last record; -1: the next one begins with SELECT. */
+  /** The database of the last record, or -1 if the next one begins with SELECT. */
   readonly db = 1;
   readonly freeCount = 2;
   readonly freshCount = 3;
-  /** 1: changes are recorded. */
+  /** It is 1 if changes are recorded. */
   readonly isOpen = 4;
-  /** 1: this server is a replica, and its stream is that of its master. */
+  /** It is 1 if this server is a replica, and its stream is that of its master. */
   readonly follows = 5;
   /** Counts how often the chain was emptied. */
   readonly era = 7;
-  /** See FAILOVER. It stands behind the doubles. */
+  /** One of FAILOVER. It lies behind the doubles. */
   readonly failover = 24;
   /** No worker from this number on has ever had a replica. */
   readonly feedersEnd = 25;
@@ -100,27 +100,27 @@ export class StreamWords implements ChainWords {
   readonly blockTable = TABLE_BYTE / 4;
   readonly freeBlocks: number;
   // Float64
-  /** Position behind the last byte. */
+  /** The position behind the last byte. */
   readonly head = FIRST_DOUBLE;
   /** Where the kept history begins. */
   readonly start = FIRST_DOUBLE + 1;
   readonly floorBlock = FIRST_DOUBLE + 2;
   readonly topBlock = FIRST_DOUBLE + 3;
-  /** Replicas that know the second id may continue up to this offset; -1: there is none. */
+  /** Replicas that know the second id may continue up to this offset. It is -1 if there is none. */
   readonly secondOffset = FIRST_DOUBLE + 4;
   /** The greatest offset whose acknowledgement a client waits for. */
   readonly awaited = FIRST_DOUBLE + 5;
-  /** Position behind the last change; PING and GETACK may follow it. */
+  /** The position behind the last change; PING and GETACK may follow it. */
   readonly changed = MASTER_DOUBLE;
-  /** Position behind the last GETACK. */
+  /** The position behind the last GETACK. */
   readonly asked = MASTER_DOUBLE + 1;
   /** Bytes before the head that are kept for replicas that come back. */
   readonly backlogBytes = MASTER_DOUBLE + 2;
-  /** The least cursor of all replicas; Infinity: there is none. */
+  /** The lowest cursor of all replicas, or Infinity if there is none. */
   readonly slowest = MASTER_DOUBLE + 3;
-  /** Monotonic ms until which a shutdown waits for replicas; 0: none waits. */
+  /** The monotonic ms until which a shutdown waits for replicas, or 0 if none waits. */
   readonly shutdownMs = MASTER_DOUBLE + 4;
-  /** The least position that a slot migration still reads; Infinity: there is none. */
+  /** The lowest position that a slot migration still reads, or Infinity if there is none. */
   readonly exported = MASTER_DOUBLE + 5;
   /** Both ids, in latin1. */
   readonly ids: Buffer;

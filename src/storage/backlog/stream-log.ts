@@ -20,7 +20,7 @@ import { FAILOVER, ID_DIGITS, type ReplicationMemory, StreamWords } from './repl
 import { type KeptHistory, type StreamMark, StreamMarks } from './stream-marks.ts';
 import type { StreamPosition } from './stream-place.ts';
 
-/** Beyond this share of the memory, slow replicas lose their place. */
+/** Beyond this share of the memory, slow replicas lose the bytes that they still need. */
 const KEPT_SHARE = 0.5;
 const NO_DATABASE = -1;
 const PING = Buffer.from('*1\r\n$4\r\nping\r\n');
@@ -33,6 +33,7 @@ function selectFrame(db: number): Buffer {
   return selectFrames[db];
 }
 
+/** One thread's access to the replication stream: it appends, reads, and keeps the history ids and the replicas' cursors. */
 export class StreamLog extends ChainAppender {
   readonly replicas: ReplicaTable;
   readonly marks: StreamMarks;
@@ -42,9 +43,9 @@ export class StreamLog extends ChainAppender {
   private readonly wakeWorker: (worker: number) => void;
   private readonly exports = new Map<object, number>();
   private hasAppended = false;
-  /** The chain that this thread's place belongs to. */
+  /** The era of the chain that this thread's append position belongs to. */
   private era = 0;
-  /** The setting repl-lag-limit; 0: writes never wait. */
+  /** The setting repl-lag-limit. With 0, writes never wait. */
   lagLimitBytes = 0;
   readonly owed = new OwedBytes();
   readonly link: LinkState;
@@ -72,20 +73,23 @@ export class StreamLog extends ChainAppender {
     this.words.f64[this.words.backlogBytes] = bytes;
   }
 
-  /** The backlog, the change feed, the replicas and slot migrations need the bytes from this position on. */
+  /** Returns the position from which the backlog, the change feed, the replicas and slot migrations need the bytes. */
   private neededFrom(): number {
     const { f64, head, slowest, exported } = this.words;
     return Math.min(f64[head] - Math.max(this.backlogBytes, this.marks.feedBytes), f64[slowest], f64[exported]);
   }
 
-  /** An operation that is larger than the memory overwrites its own beginning: it succeeds, and all replicas need a snapshot. */
+  /**
+   * Returns the first position to keep. An operation that is larger than the memory overwrites its own beginning: it succeeds, and all replicas need
+   * a snapshot.
+   */
   protected override keptFrom(): number {
     return Math.max(this.neededFrom(), this.end() - this.memory.blocks * this.memory.blockBytes * KEPT_SHARE);
   }
 
   // ---- appending
 
-  /** Takes the lock. `append…` follow, then `commit`. */
+  /** Takes the lock. Calls of `select` and `put` follow, then `commit`. */
   begin(): void {
     const { i32, f64, lock, head, era } = this.words;
     lockWord(i32, lock);
@@ -95,7 +99,7 @@ export class StreamLog extends ChainAppender {
     this.moveTo(f64[head]);
   }
 
-  /** Takes the lock itself. */
+  /** Works like ChainAppender.touchPages, but takes the lock itself. */
   override touchPages(start: number, end: number): void {
     const { i32, lock } = this.words;
     lockWord(i32, lock);
@@ -123,7 +127,7 @@ export class StreamLog extends ChainAppender {
     this.hasAppended = true;
   }
 
-  /** This server is a master and records its changes. Without a latch, the answer holds only between `begin` and `commit`. */
+  /** True if this server is a master and records its changes. Without a latch, the answer holds only between `begin` and `commit`. */
   get isRecording(): boolean {
     return this.isOpen && !this.follows;
   }
@@ -144,24 +148,24 @@ export class StreamLog extends ChainAppender {
     return position;
   }
 
-  /** During a failover and a shutdown the head must stand still, so that a replica can have all of the stream. */
+  /** True during a failover or a shutdown. The head must stand still then, so that a replica can have all of the stream. */
   get isEnding(): boolean {
     return this.failover !== FAILOVER.none || this.shutdownMs !== 0;
   }
 
-  /** Replicas take a silent master for dead. */
+  /** Appends a PING, because replicas take a silent master for dead. */
   ping(): void {
     if (!this.isEnding && this.replicas.all().length > 0) this.appendSignal(PING);
   }
 
-  /** repl-lag-limit: a replica is so far behind that writes wait. Reads without the lock; a stale answer is corrected by the next one. */
+  /** True if a replica is so far behind that writes wait (repl-lag-limit). It reads without the lock; a stale answer is corrected by the next one. */
   get holdsWrites(): boolean {
     if (this.lagLimitBytes === 0) return false;
     const { f64, head, slowest } = this.words;
     return f64[head] - f64[slowest] > this.lagLimitBytes && !this.follows;
   }
 
-  /** Monotonic ms until which a shutdown waits for replicas; 0: none waits. */
+  /** The monotonic ms until which a shutdown waits for replicas, or 0 if none waits. */
   get shutdownMs(): number {
     return this.words.f64[this.words.shutdownMs];
   }
@@ -170,7 +174,7 @@ export class StreamLog extends ChainAppender {
     this.words.f64[this.words.shutdownMs] = ms;
   }
 
-  /** At the end of a batch, without latches: wakes the workers whose replicas wait for what was appended. */
+  /** Wakes the workers whose replicas wait for what was appended. Call it at the end of a batch, without latches. */
   wakeFeeders(): void {
     if (!this.hasAppended) return;
     this.hasAppended = false;
@@ -181,12 +185,12 @@ export class StreamLog extends ChainAppender {
 
   // ---- a replica
 
-  /** This server is a replica: its stream is that of its master, byte by byte. */
+  /** True if this server is a replica: its stream is that of its master, byte by byte. */
   get follows(): boolean {
     return this.words.i32[this.words.follows] !== 0;
   }
 
-  /** This server is a replica that cannot apply its master's data (rule "a replica that differs says so"). */
+  /** True if this server is a replica that cannot apply its master's data (rule "a replica that differs says so"). */
   get isStopped(): boolean {
     return this.follows && this.applyError.exists;
   }
@@ -199,10 +203,10 @@ export class StreamLog extends ChainAppender {
     if (!client.hasFailed) this.passOn(buf, start, end, client.db);
   }
 
-  /** Appends whole commands of the master. `db`: its database behind them. */
+  /** Appends whole commands of the master. `db` is its database after them. */
   passOn(buf: Buffer, start: number, end: number, db: number): void {
     this.begin();
-    // a command without latches, such as PING, may meet a promotion
+    // A command without latches, such as PING, may meet a promotion.
     if (this.follows) {
       this.append(buf, start, end);
       this.words.i32[this.words.db] = db;
@@ -210,23 +214,23 @@ export class StreamLog extends ChainAppender {
     this.commit();
   }
 
-  /** Database of the last command. */
+  /** The database of the last command. */
   get database(): number {
     return this.words.i32[this.words.db];
   }
 
-  /** The end of the stream. Null: changes are not recorded, so the data has no place in a history. */
+  /** Returns the end of the stream, or null if changes are not recorded, so that the data has no position in a history. */
   place(): StreamPosition | null {
     const { f64, head } = this.words;
     return this.locked(() => (this.isOpen ? { id: this.id, offset: f64[head], db: Math.max(this.database, 0) } : null));
   }
 
-  /** Under all latches: this server becomes a replica. It keeps its history, with which the new master may continue. */
+  /** Makes this server a replica. It keeps its history, with which the new master may continue. All latches must be held. */
   followMaster(): void {
     this.words.i32[this.words.follows] = 1;
   }
 
-  /** Under all latches: the data is that of a snapshot. */
+  /** Restarts the stream at the position of a snapshot that the data now comes from. All latches must be held. */
   adopt(place: StreamPosition): void {
     this.changeHistory(() => {
       const { i32, f64, ids, head, secondOffset, db } = this.words;
@@ -238,14 +242,14 @@ export class StreamLog extends ChainAppender {
     });
   }
 
-  /** The master continues the history under this id. */
+  /** Continues the history under the new id that the master has sent. */
   continueAs(id: string): void {
     this.changeHistory(() => {
       if (this.follows && id !== this.id) this.rename(id);
     });
   }
 
-  /** Under all latches: this server is a master from now on. */
+  /** Makes this server a master, with the new history `id`. All latches must be held. */
   promote(id: string): void {
     this.link.reset();
     this.changeHistory(() => {
@@ -255,21 +259,21 @@ export class StreamLog extends ChainAppender {
     });
   }
 
-  /** Replicas that know only the old id can continue up to here. */
+  /** Gives the history a new id. Replicas that know only the old id can continue up to here. */
   private rename(id: string): void {
     const { f64, ids, head, secondOffset } = this.words;
-    // without a record of the changes, the old id says nothing about the data
+    // Without a record of the changes, the old id says nothing about the data.
     ids.write(id + (this.isOpen ? this.id : '0'.repeat(ID_DIGITS)), 'latin1');
     f64[secondOffset] = this.isOpen ? f64[head] : -1;
   }
 
-  /** The workers then disconnect the replicas of the old history. */
+  /** Runs `change` under the lock, and wakes the workers, which then disconnect the replicas of the old history. */
   private changeHistory(change: () => void): void {
     this.locked(change);
     this.wakeWorkers();
   }
 
-  /** A FAILOVER. */
+  /** One of FAILOVER. */
   get failover(): number {
     return Atomics.load(this.words.i32, this.words.failover);
   }
@@ -290,32 +294,32 @@ export class StreamLog extends ChainAppender {
     }
   }
 
-  /** Position behind the last byte. */
+  /** Returns the position behind the last byte. */
   headNow(): number {
     return this.locked(() => this.words.f64[this.words.head]);
   }
 
-  /** First position that can still be read. */
+  /** Returns the first position that can still be read. */
   private firstKept(): number {
     const { f64, start, floorBlock } = this.words;
     return Math.max(f64[start], f64[floorBlock] * this.memory.blockBytes, this.neededFrom());
   }
 
-  /** Copies bytes of [position, end) into `to`, as far as they fit. Returns how many, or -1: they are gone. */
+  /** Copies bytes of [position, end) into `to`, as far as they fit. Returns how many, or -1 if they are gone. */
   read(position: number, to: Buffer, end = this.headNow()): number {
     const bytes = Math.min(end - position, to.length);
     this.reader.copyOut(position, position + bytes, to, 0);
-    // a block may have been used again meanwhile
+    // A block may have been used again meanwhile.
     return this.locked(() => this.firstKept()) > position ? -1 : bytes;
   }
 
-  /** The worker feeds one replica more, or one less. */
+  /** Notes that the worker feeds one replica more, or one less. */
   countFeeder(worker: number, by: 1 | -1): void {
     raiseWord(this.words.i32, this.words.feedersEnd, worker + 1);
     Atomics.add(this.words.i32, this.words.feeders + worker, by);
   }
 
-  /** Only on the acceptor: a slot migration needs the stream from `position` on. Null: it needs it no more. */
+  /** Keeps the stream from `position` on for a slot migration; null ends that. Only the acceptor calls it. */
   keepFor(reader: object, position: number | null): void {
     if (position === null) this.exports.delete(reader);
     else this.exports.set(reader, position);
@@ -347,7 +351,7 @@ export class StreamLog extends ChainAppender {
     this.moveCursors(() => this.replicas.release(place));
   }
 
-  /** The replica has got everything before `position`. */
+  /** Notes that the replica has got everything before `position`. */
   advance(place: number, position: number): void {
     this.moveCursors(() => this.replicas.setCursor(place, position));
   }
@@ -365,12 +369,12 @@ export class StreamLog extends ChainAppender {
     for (let worker = 0; worker < this.memory.workers; worker++) this.wakeWorker(worker);
   }
 
-  /** Position behind the last change. */
+  /** Returns the position behind the last change. */
   changedNow(): number {
     return this.locked(() => this.words.f64[this.words.changed]);
   }
 
-  /** A client waits until replicas have acknowledged `offset`: asks them, unless a GETACK stands behind it already. */
+  /** Asks the replicas for their offsets, for a client that waits until they have acknowledged `offset`, unless a GETACK follows it already. */
   askFor(offset: number): void {
     const { f64, awaited, asked } = this.words;
     const isAsked = this.locked(() => {
@@ -387,13 +391,13 @@ export class StreamLog extends ChainAppender {
     return end > 0 ? end - GETACK.length : this.appendSignal(GETACK);
   }
 
-  /** A replica has `offset`; `synced` -1: it did not tell what is on its disk. Wakes clients that wait for it. */
+  /** Records that a replica has `offset`, and wakes clients that wait for it. `synced` is -1 if it did not tell what is on its disk. */
   acknowledge(place: number, offset: number, synced: number, nowMs: number): void {
     const { f64, awaited } = this.words;
     if (this.locked(() => this.replicas.acknowledge(place, offset, synced, nowMs) <= f64[awaited])) this.wakeWorkers();
   }
 
-  /** A replica shares a snapshot that was cut at `position`. False: the stream behind it is gone. */
+  /** Lets a replica share a snapshot that was cut at `position`. Returns false if the stream behind it, or the replica, is gone. */
   join(replica: ReplicaPlace, position: number): boolean {
     return this.locked(() => {
       if (position < this.firstKept() || !this.replicas.isConnected(replica)) return false;
@@ -408,12 +412,12 @@ export class StreamLog extends ChainAppender {
     return this.words.ids.toString('latin1', 0, ID_DIGITS);
   }
 
-  /** Changes when the stream gets another id or begins anew. Replicas must then connect again, to learn of it. */
+  /** A name that changes when the stream gets another id or begins anew. Replicas must then connect again, to learn of it. */
   get historyName(): string {
     return `${this.id}/${this.words.i32[this.words.era]}`;
   }
 
-  /** DEBUG CHANGE-REPL-ID: no replica can continue. */
+  /** Replaces both ids, so that no replica can continue (DEBUG CHANGE-REPL-ID). */
   forgetIds(id: string): void {
     this.locked(() => {
       this.words.ids.write(id + '0'.repeat(ID_DIGITS), 'latin1');
@@ -430,7 +434,7 @@ export class StreamLog extends ChainAppender {
     return this.locked(() => ({ head: f64[head], first: this.firstKept(), secondOffset: f64[secondOffset] }));
   }
 
-  /** Bytes that are kept: as the backlog, and beyond it for slow replicas. */
+  /** Returns the bytes that are kept: as the backlog, and beyond it for slow replicas. */
   keptBytes(): { backlog: number; replicas: number } {
     const { head, first } = this.stats();
     const all = this.isOpen ? head - first : 0;
@@ -438,10 +442,7 @@ export class StreamLog extends ChainAppender {
     return { backlog, replicas: all - backlog };
   }
 
-  /**
-   * A replica that has the history `id` up to `position` wants to go on from there. True: it can, and `place` keeps what it needs from now
-   * on.
-   */
+  /** Lets a replica that has the history `id` up to `position` go on from there. Returns true if it can; its cursor then keeps what it needs. */
   resume(place: number, id: string, position: number): boolean {
     return this.locked(() => {
       const { f64, head, secondOffset } = this.words;
@@ -454,12 +455,12 @@ export class StreamLog extends ChainAppender {
     });
   }
 
-  /** Changes are recorded. */
+  /** True if changes are recorded. */
   get isOpen(): boolean {
     return this.words.i32[this.words.isOpen] !== 0;
   }
 
-  /** Under all latches: the first replica has come, and the kept history begins. */
+  /** Begins the kept history, when the first replica has come. All latches must be held. */
   private open(): void {
     const { i32, f64, head, start, isOpen, era } = this.words;
     i32[era]++;
@@ -472,7 +473,8 @@ export class StreamLog extends ChainAppender {
   }
 
   /**
-   * Under all latches: changes are no longer recorded. So the history ends, and the next one gets the id `next`. False: a replica has come.
+   * Stops recording changes. So the history ends, and the next one gets the id `next`. Returns false if a replica, the change feed or a slot
+   * migration needs the stream. All latches must be held.
    */
   close(next: string): boolean {
     return this.locked(() => {
@@ -485,7 +487,7 @@ export class StreamLog extends ChainAppender {
     });
   }
 
-  /** Under all latches, at the cut of a snapshot: these replicas continue here. Returns the position. */
+  /** Sets the cursors of these replicas to the head, at the cut of a snapshot, and returns that position. All latches must be held. */
   cut(replicas: readonly ReplicaPlace[]): number {
     return this.locked(() => {
       const { i32, f64, db, head } = this.words;

@@ -8,7 +8,7 @@
  */
 import { doublesOf, sharedBytes } from '../../../native-free-shm/shared-bytes.ts';
 
-/** Least distance of two marks. */
+/** The min distance of two marks. */
 const SPACING_BYTES = 32 * 1024;
 const FEED_BYTES = 0;
 const COUNT = 1;
@@ -17,7 +17,7 @@ const RING = 3;
 
 export interface StreamMark {
   readonly offset: number;
-  /** -1: a SELECT comes before the next change. */
+  /** The database in force, or -1 if a SELECT comes before the next change. */
   readonly db: number;
 }
 
@@ -44,17 +44,17 @@ export class StreamMarks {
     this.capacity = Math.floor((this.words.length - RING) / 2);
   }
 
-  /** Bytes that the stream keeps for the change feed; 0: it is off. */
+  /** The bytes that the stream keeps for the change feed, or 0 if it is off. */
   get feedBytes(): number {
     return this.words[FEED_BYTES];
   }
 
-  /** A position needs the mark before it, so somewhat more than `bytes` is kept. */
+  /** Sets how much the feed keeps. A position needs the mark before it, so somewhat more than `bytes` is kept. */
   keepForFeed(bytes: number): void {
     this.words[FEED_BYTES] = bytes === 0 ? 0 : bytes + SPACING_BYTES;
   }
 
-  /** A transaction begins at `offset`. */
+  /** Notes that a transaction begins at `offset`. */
   note(offset: number, db: number): void {
     const { words } = this;
     if (offset < words[NEXT]) return;
@@ -68,12 +68,12 @@ export class StreamMarks {
     this.words[COUNT] = this.words[NEXT] = 0;
   }
 
-  /** The first mark at or behind `offset`. */
+  /** Returns the first mark at or behind `offset`. */
   from(offset: number): StreamMark | null {
     return this.mark(this.search(offset));
   }
 
-  /** The last mark at or before `offset`. */
+  /** Returns the last mark at or before `offset`. */
   upTo(offset: number): StreamMark | null {
     return this.mark(this.search(offset + 1) - 1);
   }
@@ -92,7 +92,7 @@ export class StreamMarks {
     return { offset: this.words[at], db: this.words[at + 1] };
   }
 
-  /** The number of the first mark that is not before `offset`. */
+  /** Returns the number of the first mark that is not before `offset`. */
   private search(offset: number): number {
     let low = this.firstNumber;
     for (let high = this.words[COUNT]; low < high; ) {

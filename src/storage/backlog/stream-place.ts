@@ -1,13 +1,13 @@
-/** The place of a data set in a replication history, as files keep it. */
+/** The position of a data set in a replication history, as files keep it. */
 
 export interface StreamPosition {
   readonly id: string;
   readonly offset: number;
-  /** The stream goes on in this database; -1: it goes on with SELECT. */
+  /** The database in which the stream goes on, or -1 if it goes on with SELECT. */
   readonly db: number;
 }
 
-/** The aux fields of an RDB file. */
+/** Returns the aux fields that store the position in an RDB file. */
 export function placeFields({ id, offset, db }: StreamPosition): [string, string][] {
   return [
     ['repl-stream-db', String(db)],
@@ -16,7 +16,7 @@ export function placeFields({ id, offset, db }: StreamPosition): [string, string
   ];
 }
 
-/** Null: a field is missing or not valid. */
+/** Parses the aux fields of an RDB file. Returns null if a field is missing or not valid. */
 export function placeOfFields(fields: ReadonlyMap<string, string>, databases: number): StreamPosition | null {
   const [db, id, offset] = ['repl-stream-db', 'repl-id', 'repl-offset'].map((name) => fields.get(name) ?? '');
   if (!/^\w{40}$/.test(id) || !/^\d{1,15}$/.test(offset) || !/^\d+$/.test(db) || Number(db) >= databases) return null;

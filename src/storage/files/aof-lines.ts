@@ -4,7 +4,7 @@
  */
 import { crc32 } from 'node:zlib';
 
-/** Version of the file format. Raised when the meaning of any byte changes. */
+/** The version of the file format. Raised when the meaning of any byte changes. */
 export const FORMAT_VERSION = 1;
 export const MAX_FILE_LINE_BYTES = 128;
 
@@ -12,9 +12,9 @@ export const MAX_FILE_LINE_BYTES = 128;
 export interface FileLine {
   shard: number;
   shards: number;
-  /** Position of the first record byte in the file. */
+  /** The position of the first record byte in the file. */
   start: number;
-  /** Seed of the checksums in the file. */
+  /** The seed of the checksums in the file. */
   salt: number;
 }
 

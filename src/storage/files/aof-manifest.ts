@@ -9,7 +9,7 @@ import { DamageError } from './damage.ts';
 
 export interface ShardManifest {
   base: ManifestFile | null;
-  /** In order. Records are appended to the last one. */
+  /** The increments in order. Records are appended to the last one. */
   increments: ManifestFile[];
 }
 
@@ -22,24 +22,27 @@ export function baseFileName(prefix: string, sequence: number): string {
   return `${prefix}.${sequence}.base.aof`;
 }
 
-/** Name of a base that is an RDB file. */
+/** Returns the name of a base that is an RDB file. */
 export function rdbBaseFileName(prefix: string, sequence: number): string {
   return `${prefix}.${sequence}.base.rdb`;
 }
 
+/** Returns the name of an increment, such as `appendonly.aof.2.incr.aof`. */
 export function incrementFileName(prefix: string, sequence: number): string {
   return `${prefix}.${sequence}.incr.aof`;
 }
 
+/** Returns the name of a shard's manifest. `prefix` is the setting appendfilename. */
 export function manifestFileName(prefix: string): string {
   return `${prefix}.manifest`;
 }
 
-/** Is this the name of a base or an increment? */
+/** Returns true if this is the name of a base or an increment. */
 export function isJournalFile(prefix: string, name: string): boolean {
   return name.startsWith(`${prefix}.`) && /^\d+\.(?:base|incr)\.(?:aof|rdb)$/.test(name.slice(prefix.length + 1));
 }
 
+/** Returns the content of a manifest file: the base first, then the increments. */
 export function formatManifest({ base, increments }: ShardManifest): Buffer {
   const line = (file: ManifestFile, type: string): string =>
     `file ${quoteName(file.name)} seq ${file.sequence} type ${type}\n`;
@@ -47,7 +50,7 @@ export function formatManifest({ base, increments }: ShardManifest): Buffer {
   return Buffer.from(text, 'utf8');
 }
 
-/** Reads a manifest. Throws DamageError if it cannot be parsed, and system errors. `ofRedis`: see parseManifest. */
+/** Reads a manifest. Throws DamageError if it cannot be parsed, and system errors. For `ofRedis`, see parseManifest. */
 export function readManifest(files: Files, path: string, ofRedis = false): ShardManifest {
   const content = readWhole(files, path);
   try {
@@ -58,7 +61,7 @@ export function readManifest(files: Files, path: string, ofRedis = false): Shard
 }
 
 /**
- * Parses a manifest. Errors name the line and contain Redis's message, because people search for it. `ofRedis`: accepts a manifest
+ * Parses a manifest. Errors name the line and contain Redis's message, because people search for it. With `ofRedis` it accepts a manifest
  * without increment.
  */
 export function parseManifest(content: Buffer, ofRedis = false): ShardManifest {

@@ -1,7 +1,7 @@
 /** One file of a directory cannot be restored alone. */
 export const ADVICE_FOR_DIRECTORIES = 'Take the whole folder from a backup: its files belong together.';
 
-/** A file must not be loaded. `offset`: the first byte that cannot be read. */
+/** Thrown for a file that must not be loaded. `offset` is the first byte that cannot be read. */
 export class DamageError extends Error {
   readonly path: string;
   readonly offset: number;
@@ -23,19 +23,19 @@ export class DamageError extends Error {
   }
 }
 
-/** The file may be sound, but this version does not know its contents. */
+/** Thrown for a file that may be sound, but whose contents this version does not know. */
 export class UnknownDataError extends DamageError {
   constructor(path: string, offset: number, errorText: string, advice: string) {
     super(path, offset, errorText, advice, 'cannot be loaded');
   }
 }
 
-/** The way past a record of a Raft log that no member can apply. */
+/** The advice for getting past a record of a Raft log that no member can apply. */
 export const ADVICE_FOR_BAD_ROUNDS =
   'Stop all members, and run skein check --replay --fix <dir> on the one with the longest log. It skips the record, keeps the old ' +
   'files and makes that member a new group (docs/guide/raft.md, "When a round cannot be applied").';
 
-/** The file is intact, but the record that begins at `offset` fails when it runs. */
+/** Thrown if the file is intact, but the record that begins at `offset` fails when it runs. */
 export class BadRecordError extends DamageError {
   constructor(path: string, offset: number, message: string, advice: string) {
     super(path, offset, message, advice, 'has a record that cannot be applied');

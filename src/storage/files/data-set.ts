@@ -36,7 +36,7 @@ export interface Place {
   /** The existing parent directory (`dir`). */
   parent: string;
   directory: string;
-  /** `appendfilename`: prefix of the file names. */
+  /** The prefix of the file names (setting `appendfilename`). */
   prefix: string;
 }
 
@@ -52,7 +52,7 @@ export interface DataSet extends Sharding {
   id: string;
 }
 
-/** The directory cannot be used. The text says why. */
+/** Thrown if the directory cannot be used. The text says why. */
 export class DataSetError extends Error {}
 
 export const TOP_MANIFEST = 'skein.manifest';
@@ -62,10 +62,12 @@ const STRIPED_FORMAT = 2;
 const ASIDE = 'skein-old-';
 const GOING = 'skein-gone-';
 
+/** Returns the path of a shard's directory. */
 export function shardDirectory(place: Place, shard: number): string {
   return `${place.directory}/${shardDirectoryName(shard)}`;
 }
 
+/** Returns the name of a shard's directory within the data set. */
 export function shardDirectoryName(shard: number): string {
   return `shard-${shard}`;
 }
@@ -75,6 +77,7 @@ export function formatTopManifest({ shards, isStriped, id }: DataSet): Buffer {
   return Buffer.from(`${text}crc32 ${crc32(text).toString(16).padStart(8, '0')}\n`, 'latin1');
 }
 
+/** Parses skein.manifest; `path` is only for errors. Throws DamageError, or DataSetError for an unknown format. */
 export function parseTopManifest(path: string, content: Buffer): DataSet {
   const match = /^(skein-data (\d{1,9})\nshards (\d{1,4})\nid ([0-9a-f]{32})\n)crc32 ([0-9a-f]{8})\n$/.exec(
     content.toString('latin1'),
@@ -88,7 +91,7 @@ export function parseTopManifest(path: string, content: Buffer): DataSet {
   return { shards: Number(match[3]), id: match[4] };
 }
 
-/** Returns null if there is no complete data set. Throws DamageError and DataSetError. */
+/** Reads the data set's manifest. Returns null if there is no complete data set. Throws DamageError and DataSetError. */
 export function readDataSet(place: Place): DataSet | null {
   const path = `${place.directory}/${TOP_MANIFEST}`;
   adoptFinished(place);
@@ -106,7 +109,7 @@ export function createDataSet(place: Place, shards: number, isStriped = false): 
 
 /**
  * Creates a data set, empty or with the state from `source` as its bases, and replaces an existing one. A crash leaves the old one or the
- * new one. Other files in the directory stay. `starts`: position of the first record by shard, if journals were open before; else 0.
+ * new one. Other files in the directory stay. `starts` has the position of each shard's first record if journals were open before; else 0.
  */
 export function replaceDataSet(
   place: Place,
@@ -125,7 +128,7 @@ export function replaceDataSet(
   }
 }
 
-/** Like finishMaking, and removes the previous data set. */
+/** Works like finishMaking, and removes the previous data set. */
 export function finishReplacing(
   place: Place,
   sharding: Sharding,
@@ -137,7 +140,7 @@ export function finishReplacing(
   return dataSet;
 }
 
-/** Was a complete data set not moved to its place yet? Only the next start may complete the move. */
+/** Returns true if a complete data set is not moved to its final path yet. Only the next start may complete the move. */
 export function isHalfPlaced({ files, directory }: Place): boolean {
   return files.exists(`${directory}.making/${TOP_MANIFEST}`) && !files.exists(`${directory}/${TOP_MANIFEST}`);
 }
@@ -150,11 +153,11 @@ export function sweepReplaced({ files, directory }: Place): void {
 
 /** Removes an incomplete data set, because a full disk may need the space. */
 export function dropUnfinished({ files, directory }: Place): void {
-  // a complete one may have been moved in part: the next start goes on with it
+  // A complete one may have been moved in part: the next start goes on with it.
   if (!files.exists(`${directory}.making/${TOP_MANIFEST}`)) removeDirectoryQuietly(files, `${directory}.making`);
 }
 
-/** Removes a data set, and a complete one that was not moved to its place. */
+/** Removes a data set, and a complete one that was not moved to its final path. */
 export function removeDataSet({ files, directory }: Place): void {
   for (const path of [directory, `${directory}.making`]) removeDirectoryQuietly(files, path);
 }
@@ -164,7 +167,7 @@ export function removeDirectoryQuietly(files: Files, path: string): void {
   try {
     files.removeDirectory(path);
   } catch {
-    // harmless
+    // What is left does no harm.
   }
 }
 
@@ -181,8 +184,8 @@ export function beginMaking({ files, directory }: Place, shards: number): string
 }
 
 /**
- * Completes the data set of `beginMaking` and moves it to its place. `bases`: by shard, in its directories and on stable storage. Returns
- * where the previous data set is now (`aside`).
+ * Completes the data set of `beginMaking` and moves it to its final path. `bases` has the base of each shard, which must be in its directory and on
+ * stable storage. Returns where the previous data set is now (`aside`).
  */
 export function finishMaking(
   place: Place,
@@ -227,7 +230,7 @@ function writeBases({ files, directory, prefix }: Place, shards: number, source:
 }
 
 /**
- * Moves a complete data set from its working name to its place. Moves an existing one into a directory of its own and returns that. After a
+ * Moves a complete data set from its working name to its final path. Moves an existing one into a directory of its own and returns that. After a
  * crash at any step `adoptFinished` starts again and finds what is left to move.
  */
 function takePlace(place: Place, asideName = ASIDE): string | null {
@@ -245,7 +248,7 @@ function takePlace(place: Place, asideName = ASIDE): string | null {
   const old = present.filter((name) => {
     if (name === TOP_MANIFEST) return true;
     if (name === TAKEN_OVER) return incoming.has(name) || present.includes(TOP_MANIFEST);
-    // a shard directory is old if the new data set still has one of that name to move, or has fewer shards; else it was moved here
+    // A shard directory is old if the new data set still has one of that name to move, or has fewer shards; else it was moved here.
     const index = /^shard-(\d+)$/.exec(name)?.[1];
     return index !== undefined && (incoming.has(name) || Number(index) >= shards);
   });
@@ -267,7 +270,7 @@ function takePlace(place: Place, asideName = ASIDE): string | null {
 function adoptFinished(place: Place): void {
   const { files, directory } = place;
   if (!isHalfPlaced(place)) return;
-  // if the old one was being moved away for removal, all of it goes there
+  // If the old one was being moved away for removal, all of it goes there.
   takePlace(place, files.list(directory).some((name) => name.startsWith(GOING)) ? GOING : ASIDE);
 }
 
@@ -297,14 +300,14 @@ export function sweepShard(place: Place, shard: number): void {
   for (const name of left) removeQuietly(files, `${directory}/${name}`);
 }
 
-/** Throws DamageError and system errors. */
+/** Reads the manifest of a shard. Throws DamageError and system errors. */
 export function readShardManifest(place: Place, shard: number): ShardManifest {
   const path = `${shardDirectory(place, shard)}/${manifestFileName(place.prefix)}`;
   if (!place.files.exists(path)) throw new DamageError(path, 0, 'it is missing');
   return readManifest(place.files, path);
 }
 
-/** The files of a shard in loading order. */
+/** Returns the files of a shard in loading order. */
 export function shardFiles(place: Place, shard: number, manifest: ShardManifest): ShardFile[] {
   const directory = shardDirectory(place, shard);
   const files = manifest.increments.map(({ name }) => ({ path: `${directory}/${name}`, isBase: false }));

@@ -19,15 +19,15 @@ export interface CheckedFile {
   path: string;
   /** Kind and contents of the file, for people. */
   lines: string[];
-  /** '' if the file is valid. */
+  /** What is wrong, or '' if the file is valid. */
   errorText: string;
   /** What can be done: a sentence, or ''. */
   advice: string;
-  /** Cut to this size the file would be valid; -1: it cannot be cut. */
+  /** The size to which the file can be cut to become valid, or -1 if it cannot be cut. */
   cutTo: number;
 }
 
-/** Check records and values like a start does. */
+/** The functions that check records and values like a start does. */
 export interface RecordValidators {
   record: RecordValidator;
   value: ValueValidator;
@@ -101,7 +101,7 @@ function checkManifest(files: Files, path: string, validators: RecordValidators)
   return [whole(path, lines), ...checkChain(files, paths, chain)];
 }
 
-/** The shard that these files belong to; null if they are not journals of Skein. */
+/** Returns the shard that these files belong to, or null if they are not journals of Skein. */
 function ownChain(files: Files, paths: readonly string[]): { shard: number; shards: number } | null {
   for (const path of paths) {
     const line = fileLine(files, path);
@@ -143,7 +143,7 @@ function checkChain(
   ];
 }
 
-/** Checks a single file. `isLast`: its end may be torn. */
+/** Checks a single file. With `isLast` its end may be torn. */
 function checkOne(files: Files, path: string, isLast: boolean, validators: RecordValidators): CheckedFile {
   const own = fileLine(files, path);
   if (own !== null) return checkChain(files, [path], own)[0];

@@ -5,11 +5,11 @@
 import { ADVICE_FOR_DIRECTORIES } from './damage.ts';
 import type { ScanResult } from './scan.ts';
 
-/** The data set must not be loaded, because the cut would drop durable data. */
+/** Thrown if the data set must not be loaded, because the cut would drop durable data. */
 export class LostDurableDataError extends Error {}
 
 /**
- * Returns the cut by shard. Repeats: if a kept part belongs to a transaction whose end another shard lacks, cuts before that part. It cuts
+ * Returns the cut of each shard. Repeats: if a kept part belongs to a transaction whose end another shard lacks, cuts before that part. It cuts
  * only where a transaction forces it, so the result is the greatest consistent cut.
  */
 export function greatestCut(scans: readonly ScanResult[]): number[] {

@@ -11,7 +11,7 @@ import { createJournalMemory, type JournalMemory, openJournal, POLICY } from '..
 import { formatFileLine } from './aof-lines.ts';
 import { baseFileName, incrementFileName, type ManifestFile } from './aof-manifest.ts';
 
-/** Which file to create. `start`: position of its first record. */
+/** Which file to create. `start` is the position of its first record. */
 export interface FileOrder {
   files: Files;
   directory: string;
@@ -83,7 +83,7 @@ function createFile({ files, directory, sequence, shard, shards, start }: FileOr
   return { fd, salt, fileBytes, file: { name, sequence } };
 }
 
-/** Memory for writing bases, one at a time. */
+/** Creates the journal memory for writing bases, one at a time. */
 export function baseCapacity(): JournalMemory {
   return createJournalMemory(1, { backlogBytes: 1024 * 1024 });
 }
@@ -99,7 +99,7 @@ export class BaseWriter {
   private readonly files: Files;
   private readonly made: NewFile;
 
-  /** `order.start` must be 0, because a base has positions of its own. `capacity`: see baseCapacity. */
+  /** `order.start` must be 0, because a base has positions of its own. `capacity` comes from baseCapacity. */
   constructor(order: FileOrder, capacity: JournalMemory) {
     this.files = order.files;
     this.made = createFile(order, baseFileName(order.prefix, order.sequence));

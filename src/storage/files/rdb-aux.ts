@@ -5,7 +5,7 @@ import { RDB_OPCODE } from '../keyspace/rdb-types.ts';
 import { DamagedRdbError } from '../types/rdb-reader.ts';
 import { RdbFileReader } from './rdb-file-reader.ts';
 
-/** Throws DamageError and system errors. */
+/** Returns the fields by name. Throws DamageError and system errors. */
 export function readAuxFields(files: Files, path: string): Map<string, string> {
   const reader = new RdbFileReader(files, path);
   const fields = new Map<string, string>();

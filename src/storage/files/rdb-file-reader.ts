@@ -45,7 +45,7 @@ export class RdbFileReader extends RdbInput {
   }
 }
 
-/** Does the file begin like an RDB file? */
+/** Returns true if the file begins like an RDB file. */
 export function isRdbFile(files: Files, path: string): boolean {
   const fd = files.open(path, OPEN.read);
   try {

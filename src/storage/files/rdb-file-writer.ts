@@ -6,8 +6,9 @@
 import { closeQuietly, type Files, OPEN, removeQuietly, writeAllParts } from '../../env/files.ts';
 import type { RdbSink } from './rdb-output.ts';
 
+/** An RdbSink that writes to a file. End it with `finish` or `abandon`. */
 export class RdbFileWriter implements RdbSink {
-  /** Bytes written so far. */
+  /** The number of bytes written so far. */
   bytes = 0;
   private readonly files: Files;
   private readonly fd: number;

@@ -19,16 +19,16 @@ const ADVICE_FOR_SUMS = `${ADVICE_FOR_DAMAGE} With the setting rdbchecksum no it
 /** The first version with a checksum. */
 const CHECKSUM_SINCE = 5;
 
-/** Blocks whose number modulo `of` is `part` are summed up. */
+/** A share of the checksum: the blocks whose number modulo `of` is `part`. */
 export interface SumShare {
   part: number;
   of: number;
 }
 
-/** No blocks: accepts any checksum. */
+/** The share without blocks, which accepts any checksum. */
 export const UNSUMMED: SumShare = { part: -1, of: 1 };
 
-/** Checksum of a share of the blocks, and the checksum in the file, as halves of 64 bits. */
+/** The checksum of a share of the blocks, and the checksum in the file, as halves of 64 bits. */
 export interface ShareSum {
   low: number;
   high: number;
@@ -38,7 +38,7 @@ export interface ShareSum {
 
 export interface RdbSignature {
   version: number;
-  /** Written by Valkey 9 or later, which has other value types. */
+  /** True if Valkey 9 or later has written the file. It has other value types. */
   isValkey: boolean;
 }
 
@@ -53,15 +53,15 @@ export const NOT_YET = new Error('the bytes have not arrived yet');
 
 export abstract class RdbInput extends RdbReader {
   readonly path: string;
-  /** 0: the signature has not been read. */
+  /** The RDB version, or 0 before the signature is read. */
   version = 0;
   isValkey = false;
-  /** `need` may throw NOT_YET. */
+  /** True if `need` may throw NOT_YET. */
   readonly isArriving: boolean = false;
   private readonly share: SumShare;
   /** Set by `checkSum` if the reader has a share of the blocks and the file has a checksum. */
   shareSum: ShareSum | null = null;
-  /** File offset of buf[0]. Bytes of `buf` before `summed` are in the checksum. */
+  /** The file offset of buf[0]. Bytes of `buf` before `summed` are in the checksum. */
   private base = 0;
   private summed = 0;
   private readonly crc = new Crc64();
@@ -74,7 +74,7 @@ export abstract class RdbInput extends RdbReader {
     this.path = path;
   }
 
-  /** Throws DamageError. */
+  /** Reads and checks the signature and the version. Throws DamageError. */
   readSignature(): void {
     this.need(SIGNATURE_BYTES);
     const signature = rdbSignature(this.buf);
@@ -87,7 +87,7 @@ export abstract class RdbInput extends RdbReader {
     throw new UnknownDataError(this.path, this.offset, `${name} is not known`, ADVICE_FOR_NEWER_FILES);
   }
 
-  /** Called between entries. False: reading cannot go on before more bytes have arrived. */
+  /** Fetches bytes between entries. Returns false if reading cannot go on before more have arrived. */
   refill(): boolean {
     return true;
   }
@@ -102,15 +102,15 @@ export abstract class RdbInput extends RdbReader {
     return new UnknownDataError(this.path, this.offset, error.message, error.advice);
   }
 
-  /** Bytes of the file after the current offset. */
+  /** The number of bytes of the file after the current offset. */
   abstract get bytesLeft(): number;
 
-  /** File offset of the next byte. */
+  /** The file offset of the next byte. */
   get offset(): number {
     return this.base + this.pos;
   }
 
-  /** Reading goes on in `target`, which gets the unread bytes. */
+  /** Copies the unread bytes to `target`, in which reading goes on. */
   protected moveTo(target: Buffer): void {
     this.sumUp();
     this.end = this.buf.copy(target, 0, this.pos, this.end);
@@ -133,7 +133,7 @@ export abstract class RdbInput extends RdbReader {
     }
   }
 
-  /** Called after the end mark: compares the checksum. 0 stands for none. */
+  /** Compares the checksum, after the end mark. 0 stands for none. */
   checkSum(): void {
     if (this.version < CHECKSUM_SINCE) return;
     this.need(CHECKSUM_BYTES);

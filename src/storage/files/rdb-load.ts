@@ -19,7 +19,7 @@ import { RdbWalk } from './rdb-walk.ts';
 import { PUT, StringBatch } from './string-batch.ts';
 import { TablePlan } from './table-plan.ts';
 
-/** Budget of a step: a plain string costs 1, other entries 8. */
+/** The budget of a step: a plain string costs 1, other entries 8. */
 const COST_PER_STEP = 512;
 const COST_OF_OTHERS = 8;
 /** A step also ends after this many bytes. */
@@ -30,7 +30,7 @@ const TWO_BYTE_LENGTHS = 128;
 /** First byte of a string that is an integer of 1, 2 or 4 bytes. */
 const INT_8 = 0xc0;
 const INT_32 = 0xc2;
-/** Opcode and 8 bytes of a deadline, value type, two lengths. */
+/** Opcode and 8 bytes of an expiry time, value type, two lengths. */
 const MAX_HEAD_BYTES = 14;
 const TWO_32 = 4294967296;
 const SPIN_MICROS = 20;
@@ -48,9 +48,9 @@ export interface RdbLoadParts {
   shardOfSlot: Uint8Array;
   latches: readonly Latch[];
   hasher: HalfSipHash;
-  /** Does this thread load the shard? */
+  /** Returns true if this thread loads the shard. */
   owns: (shard: number) => boolean;
-  /** Unix ms: keys with an earlier deadline are left out. 0: none are, because records that follow may prolong their lives. */
+  /** Keys that expire by this unix ms are left out. With 0 none are, because records that follow may prolong their lives. */
   nowMs: number;
   /** Database 0 of the file is loaded into this one. */
   firstDb?: number;
@@ -62,7 +62,7 @@ export interface RdbLoadParts {
   progress: (bytes: number, entries: number) => void;
 }
 
-/** Memory is too small for the file. */
+/** Thrown if the memory is too small for the file. */
 export class FileTooLargeError extends Error {
   constructor(path: string, offset: number) {
     super(
@@ -72,20 +72,20 @@ export class FileTooLargeError extends Error {
 }
 
 export interface RdbLoaded {
-  /** Number of keys loaded, and of keys of these shards left out because their deadline had passed. */
+  /** The number of keys loaded, and of keys of these shards left out because their expiry time had passed. */
   keys: number;
   expired: number;
-  /** Number of keys without a value, which bugs of old servers have written, and the names of the first ones. They are left out. */
+  /** The number of keys without a value, which bugs of old servers have written, and the names of the first ones. They are left out. */
   empty: number;
   emptyKeys: string[];
-  /** Number of function libraries. */
+  /** The number of function libraries. */
   libraries: number;
   streamDb: number;
   /** Modules whose data beside the keys was left out. */
   modules: string[];
   /** Null if the reader had no share of the blocks, or the file has no checksum. */
   shareSum: ShareSum | null;
-  /** End of the RDB data. Records of an append-only file may follow. */
+  /** The end of the RDB data. Records of an append-only file may follow. */
   endOffset: number;
 }
 
@@ -93,7 +93,7 @@ export interface RdbLoaded {
 export const WAITS = Symbol('waits');
 export type LoadSteps<Result> = Generator<unknown, Result, void>;
 
-/** Throws DamageError, FileTooLargeError and system errors. */
+/** Loads the file at `path`, and yields between steps. Throws DamageError, FileTooLargeError and system errors. */
 export function* rdbLoadSteps(path: string, parts: RdbLoadParts): LoadSteps<RdbLoaded> {
   const reader = new RdbFileReader(parts.files, path, parts.sumShare);
   try {
@@ -103,7 +103,7 @@ export function* rdbLoadSteps(path: string, parts: RdbLoadParts): LoadSteps<RdbL
   }
 }
 
-/** The same for any input. */
+/** Works like `rdbLoadSteps`, for any input. */
 export function* loadSteps(reader: RdbInput, parts: RdbLoadParts): LoadSteps<RdbLoaded> {
   const latches = parts.latches.filter((_, shard) => parts.owns(shard));
   try {
@@ -121,7 +121,7 @@ export function* loadSteps(reader: RdbInput, parts: RdbLoadParts): LoadSteps<Rdb
   }
 }
 
-/** Returns true at the end of the file. */
+/** Runs one step if the latches are free. Returns true at the end of the file. */
 function stepLatched(load: RdbLoad, latches: readonly Latch[]): boolean {
   if (acquireAllOrBusy(latches, latches.length, SPIN_MICROS) !== -1) return false;
   try {
@@ -139,12 +139,12 @@ class RdbLoad extends RdbWalk {
   private readonly parts: RdbLoadParts;
   private readonly values: RdbValueReader[];
   private readonly shardOfSlot: Uint8Array;
-  /** By shard; null: another thread loads it. */
+  /** The batch of each shard, or null if another thread loads it. */
   private readonly batches: (StringBatch | null)[];
   /** The database that takes the keys, and the buffer of the strings in the batches. */
   private batchDb = 0;
   private batchBuf: Buffer;
-  /** A value is being read. Batches must not use the keyspace meanwhile. */
+  /** True while a value is being read. Batches must not use the keyspace meanwhile. */
   private holds = false;
   private readonly plan: TablePlan;
   private readonly clock: number;
@@ -186,7 +186,7 @@ class RdbLoad extends RdbWalk {
     return done;
   }
 
-  /** As `next`. Null: the entry has not arrived completely, and the reader stays before it. */
+  /** Works like `next`. Returns null if the entry has not arrived completely; the reader then stays before it. */
   private nextWhole(): boolean | null {
     const { reader } = this;
     const { pos } = reader;
@@ -254,7 +254,7 @@ class RdbLoad extends RdbWalk {
     return count;
   }
 
-  /** The value is an integer of 1, 2 or 4 bytes between `at` and the reader's position. */
+  /** Adds a key whose value is an integer of 1, 2 or 4 bytes between `at` and the reader's position. */
   private addNumber(batch: StringBatch, keyStart: number, keyEnd: number, at: number, expiry: number): void {
     const { buf, pos } = this.reader;
     const shift = 32 - ((pos - at) << 3);
@@ -270,7 +270,7 @@ class RdbLoad extends RdbWalk {
     this.keys += count;
   }
 
-  /** Returns false: the bytes of the buffer are not needed any more. */
+  /** Stores all batches. Returns false, which tells `beforeMove` that the buffer's bytes are not needed any more. */
   private putAll(): boolean {
     for (const batch of this.batches) if (batch !== null) this.put(batch);
     return false;

@@ -8,7 +8,7 @@ import { RDB_OPCODE, RDB_VERSION } from '../keyspace/rdb-types.ts';
 import { Crc64 } from '../types/crc64.ts';
 import { RdbWriter } from '../types/rdb-writer.ts';
 
-/** Size of a piece: small enough that checksum and write take 0.1 ms, because other threads want the core. */
+/** The size of a piece: small enough that checksum and write take 0.1 ms, because other threads want the core. */
 const PIECE_BYTES = 64 * 1024;
 const CHECKSUM_BYTES = 8;
 
@@ -21,6 +21,7 @@ export interface RdbSink {
   write(bytes: Buffer): void;
 }
 
+/** Writes the signature at once, then what the caller adds; `end` completes the file. */
 export class RdbOutput {
   /** Takes the parts of entries. Call `flushIfLarge` between entries. */
   readonly out = new RdbWriter();
@@ -28,7 +29,7 @@ export class RdbOutput {
   private readonly crc = new Crc64();
   private readonly withChecksum: boolean;
 
-  /** `packs`: setting rdbcompression; `withChecksum`: setting rdbchecksum. */
+  /** `packs` is the setting rdbcompression, and `withChecksum` the setting rdbchecksum. */
   constructor(sink: RdbSink, packs: boolean, withChecksum: boolean) {
     this.sink = sink;
     this.withChecksum = withChecksum;
@@ -42,13 +43,13 @@ export class RdbOutput {
     this.out.stringText(value);
   }
 
-  /** A function library: its code, one byte per character. */
+  /** Writes a function library. Its code has one byte per character. */
   library(code: string): void {
     this.out.byte(RDB_OPCODE.function2);
     this.out.stringText(code);
   }
 
-  /** Starts the entries of database `db`. `expiries`: how many of its `keys` have a deadline. */
+  /** Starts the entries of database `db`. `expiries` says how many of its `keys` have an expiry time. */
   selectDb(db: number, keys: number, expiries: number): void {
     this.out.byte(RDB_OPCODE.selectDb);
     this.out.length(db);

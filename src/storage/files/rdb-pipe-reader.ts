@@ -11,9 +11,10 @@ const NAME = 'The snapshot of the master';
 const BUFFER_BYTES = 256 * 1024;
 /** Each thread holds a whole entry in its buffer. */
 const MAX_ENTRY_BYTES = 128 * 2 ** 20;
-/** In place of the unknown length. It limits the tables that a damaged number of keys can create. */
+/** The length that is assumed, since the real one is unknown. It limits the tables that a damaged number of keys can create. */
 const ASSUMED_BYTES = 96 * 2 ** 20;
 
+/** Thrown if an entry is too large to be loaded from the socket. The next attempt uses a file. */
 export class EntryTooLargeError extends DamageError {
   constructor(offset: number) {
     const errorText = `an entry has more than ${MAX_ENTRY_BYTES} bytes`;
@@ -21,24 +22,26 @@ export class EntryTooLargeError extends DamageError {
   }
 }
 
+/** Thrown if the transfer breaks off before the end of the snapshot. */
 export class PipeCutError extends DamageError {
   constructor(offset: number) {
     super(NAME, offset, 'the rest did not come', '', 'ends');
   }
 }
 
+/** One thread's reader of the master's snapshot, from a pipe that several threads read. */
 export class RdbPipeReader extends RdbInput {
   override readonly isArriving = true;
   private readonly pipe: BroadcastPipe;
   private readonly reader: number;
   private readonly freedCapacity: () => void;
-  /** All bytes of the snapshot have been in the buffer. */
+  /** True once all bytes of the snapshot have been in the buffer. */
   private hasAll = false;
   private isStarved = false;
   /** The next attempt needs this many bytes in the buffer. */
   private wanted = 0;
 
-  /** `reader`: its number in the pipe. `freedCapacity`: wakes the writer. */
+  /** `reader` is its number in the pipe. `freedCapacity` wakes the writer. */
   constructor(pipe: BroadcastPipe, reader: number, share: SumShare, freedCapacity: () => void) {
     super(NAME, Buffer.alloc(BUFFER_BYTES), share);
     this.pipe = pipe;
@@ -63,7 +66,7 @@ export class RdbPipeReader extends RdbInput {
     return true;
   }
 
-  /** False: the pipe has no news. */
+  /** Reads from the pipe. Returns false if it has no news. */
   private receive(): boolean {
     const bytes = this.pipe.read(this.reader, this.buf.subarray(this.end));
     if (bytes === PIPE.gone) throw new PipeCutError(this.offset);
@@ -75,7 +78,7 @@ export class RdbPipeReader extends RdbInput {
     return bytes !== 0;
   }
 
-  /** Each attempt has twice the bytes, so a long entry is parsed only a few times. */
+  /** Prepares the buffer for the next attempt. Each attempt has twice the bytes, so a long entry is parsed only a few times. */
   private ensureCapacity(): void {
     const left = this.end - this.pos;
     if (left >= MAX_ENTRY_BYTES) throw new EntryTooLargeError(this.offset);
@@ -84,7 +87,7 @@ export class RdbPipeReader extends RdbInput {
     this.moveTo(this.wanted > this.buf.length ? Buffer.allocUnsafeSlow(this.wanted) : this.buf);
   }
 
-  /** After the checksum. False: it is not known yet whether the transfer ends there. */
+  /** Returns true if the transfer ends after the checksum, or false if that is not known yet. Throws DamageError if bytes follow. */
   endsHere(): boolean {
     this.moveTo(this.buf);
     if (this.end === 0) this.receive();

@@ -14,17 +14,17 @@ export interface RdbSurveyed {
   keys: number;
   expiries: number;
   libraries: number;
-  /** Number of databases with keys, and the setting `databases` that they need. */
+  /** The number of databases with keys, and the setting `databases` that they need. */
   databases: number;
   databasesNeeded: number;
-  /** Size of the RDB data. Records of an append-only file may follow. */
+  /** The size of the RDB data. Records of an append-only file may follow. */
   endOffset: number;
 }
 
 /** Reads a value of this RDB type. Throws DamagedRdbError if it cannot be loaded. */
 export type ValueValidator = (rdbType: number, from: RdbReader) => void;
 
-/** Throws DamageError with the offset of the first entry that cannot be read, and system errors. */
+/** Surveys the file in steps. Throws DamageError with the offset of the first entry that cannot be read, and system errors. */
 export function* surveyRdb(files: Files, path: string, validator: ValueValidator): Generator<void, RdbSurveyed, void> {
   const reader = new RdbFileReader(files, path);
   try {

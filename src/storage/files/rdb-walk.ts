@@ -14,22 +14,22 @@ const ADVICE_FOR_MOVES = 'Save again on the server that wrote the file, after th
 const MODULE_PART = { end: 0, signed: 1, unsigned: 2, float: 3, double: 4, string: 5 } as const;
 
 export abstract class RdbWalk {
-  /** Number of function libraries so far. */
+  /** The number of function libraries so far. */
   libraries = 0;
-  /** Database in which the replication stream goes on. */
+  /** The database in which the replication stream goes on. */
   streamDb = 0;
   /** Modules with data beside the keys, which is skipped. */
   readonly modules = new Set<string>();
   protected readonly reader: RdbInput;
   protected db = 0;
-  /** Unix ms, for the next entry. */
+  /** The expiry time of the next entry, in unix ms. */
   protected expiry = NO_EXPIRY;
-  /** How the next entry was used; -1: the file does not say. */
+  /** How the next entry was used, or -1 if the file does not say. */
   protected idleSeconds = -1;
   protected frequency = -1;
   private readonly databases: number;
 
-  /** `databases`: how many the server has. */
+  /** `databases` is how many the server has. */
   constructor(reader: RdbInput, databases: number) {
     this.reader = reader;
     this.databases = databases;
@@ -104,7 +104,7 @@ export abstract class RdbWalk {
         this.libraries++;
         return false;
       case RDB_OPCODE.slotInfo:
-        // slot number, its keys, and keys with a deadline: hints like those of resizeDb
+        // These are the slot number, its keys, and its keys with an expiry time: hints like those of resizeDb.
         for (let i = 0; i < 3; i++) reader.length();
         return false;
       case RDB_OPCODE.moduleAux:
@@ -122,7 +122,7 @@ export abstract class RdbWalk {
   }
 }
 
-/** The data uses database `db`, but this server has only `databases`. */
+/** Returns the error for data that uses database `db`, while this server has only `databases`. */
 export function tooFewDatabases(db: number, databases: number): UnknownRdbError {
   const advice = `The setting databases must be at least ${db + 1}.`;
   return new UnknownRdbError(`it uses database ${db}, but this server has only ${databases}`, advice);

@@ -8,18 +8,18 @@ export interface RecordsSurveyed {
   records: number;
   /** The setting `databases` that they need. */
   databases: number;
-  /** End of the last whole record or transaction (MULTI … EXEC). */
+  /** The end of the last whole record or transaction (MULTI … EXEC). */
   wholeTo: number;
-  /** Size of the file. Bytes after `wholeTo` are a torn write. */
+  /** The size of the file. Bytes after `wholeTo` are a torn write. */
   size: number;
-  /** Damage other than a torn write; null: none. */
+  /** Damage other than a torn write, or null if there is none. */
   damage: DamageError | null;
 }
 
 /** Throws DamageError if the record cannot be loaded. */
 export type RecordValidator = (path: string, offset: number, args: Args) => void;
 
-/** Damage in an append-only file of Redis. */
+/** Returns the error for damage in an append-only file of Redis. */
 export function damagedRecords(path: string, offset: number, errorText: string): DamageError {
   const advice = `Use a backup, or cut off everything from this byte on: truncate -s ${offset} ${path}`;
   return new DamageError(path, offset, `Bad file format reading the append only file: ${errorText}`, advice);
@@ -48,7 +48,7 @@ export function* surveyRecords(
       return true;
     },
     bracket: (opens: boolean, offset: number) => {
-      // Redis logs a second MULTI, or an EXEC alone, as a failed record, and goes on
+      // Redis logs a second MULTI, or an EXEC alone, as a failed record, and goes on.
       if (!opens) openedAt = -1;
       else if (openedAt < 0) openedAt = offset;
     },

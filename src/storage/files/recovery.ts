@@ -17,7 +17,7 @@ import { beginIncrement } from './journal-file.ts';
 import { type ScanResult, type ShardFile, scanShard } from './scan.ts';
 
 export interface RecoveryOptions {
-  /** Setting aof-load-truncated: cuts a torn tail; else it is refused. */
+  /** The setting aof-load-truncated. If true, a torn tail is cut off; otherwise it is refused. */
   loadTruncated: boolean;
   /** Takes a line for the operator. */
   warn: (text: string) => void;
@@ -35,15 +35,15 @@ export interface RecoveredShard {
   salt: number;
 }
 
-/** Bytes would have to be cut off, but aof-load-truncated forbids it. */
+/** Thrown if bytes would have to be cut off, but aof-load-truncated forbids it. */
 export class TruncatedError extends Error {}
 
-/** Steps 1 and 2. Throws DamageError, LostDurableDataError, TruncatedError and system errors. */
+/** Runs steps 1 and 2. Throws DamageError, LostDurableDataError, TruncatedError and system errors. */
 export function recoverShards(place: Place, dataSet: DataSet, options: RecoveryOptions): RecoveredShard[] {
   return cutShards(place, scanAll(place, dataSet), options);
 }
 
-/** Step 1 alone: returns by shard the files that a start would replay, and changes nothing. Throws like recoverShards. */
+/** Runs only step 1: returns for each shard the files that a start would replay, and changes nothing. Throws like recoverShards. */
 export function filesToReplay(place: Place, dataSet: DataSet): RecoveredShard['files'][] {
   const scans = scanAll(place, dataSet);
   const cut = safeCut(scans);
@@ -67,7 +67,7 @@ export interface ScanOrder {
   files: ShardFile[];
 }
 
-/** By shard. Throws DamageError. */
+/** Returns the files to scan for each shard. Throws DamageError. */
 export function scanOrders(place: Place, { shards }: DataSet): ScanOrder[] {
   return Array.from({ length: shards }, (_, shard) => ({
     shard,
@@ -76,7 +76,7 @@ export function scanOrders(place: Place, { shards }: DataSet): ScanOrder[] {
   }));
 }
 
-/** Like recoverShards, with the results of scans that the caller has done. */
+/** Works like recoverShards, with the results of scans that the caller has done. */
 export function cutShards(place: Place, scans: readonly ScanResult[], options: RecoveryOptions): RecoveredShard[] {
   const cut = safeCut(scans);
   const places = scans.map((scan) => cutPosition(scan, cut[scan.shard]));
@@ -106,7 +106,7 @@ function cutPosition(scan: ScanResult, cut: number): CutPosition {
   return { file: part.file, end: part.offset, size: size(part.file) };
 }
 
-/** Number of bytes in a shard's files after the cut. */
+/** Returns the number of bytes in a shard's files after the cut. */
 function bytesCut(scan: ScanResult, { file, end, size }: CutPosition): number {
   const last = scan.files.length - 1;
   return size - end + (file < last ? scan.fileBytes[last] : 0);
@@ -130,7 +130,7 @@ function applyCut(place: Place, scan: ScanResult, shards: number, cut: number, a
   const { end, size } = emptied ? { end: 0, size: scan.fileBytes[lastIndex] } : at;
   if (end < size) files.truncate(fd, end);
   if (lastIndex > 0 && !scan.files[lastIndex - 1].isBase) {
-    // must be empty before the other file is cut, or there would be a gap between them
+    // The last file must be empty before the other one is cut, or there would be a gap between them.
     if (emptied) files.syncData(fd);
     settleBefore(files, scan.files[lastIndex - 1].path, emptied ? at.end : Number.POSITIVE_INFINITY);
   }
@@ -168,7 +168,7 @@ function lastFile(scan: ScanResult): ShardFile {
   return scan.files[scan.files.length - 1];
 }
 
-/** The state in which the journal of a recovered shard opens. */
+/** Returns the state in which the journal of a recovered shard opens. */
 export function startOf(recovered: RecoveredShard, policy: Policy): JournalStart {
   const { position, fd, fileBytes, salt } = recovered;
   return { position, fd, fileBytes, salt, policy };

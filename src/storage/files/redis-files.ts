@@ -17,7 +17,7 @@ import type { Place } from './data-set.ts';
 /** File in the data set's directory. */
 export const TAKEN_OVER = 'skein.taken-over';
 
-/** Size of the part at the end of a file whose checksum shows changes. */
+/** The size of the part at the end of a file whose checksum shows changes. */
 const TAIL_BYTES = 64 * 1024;
 
 export interface RedisFile {
@@ -29,13 +29,13 @@ export interface RedisFile {
 }
 
 export interface RedisData {
-  /** Path for the log. */
+  /** The path for the log. */
   what: string;
-  /** In loading order. */
+  /** The files in loading order. */
   files: RedisFile[];
 }
 
-/** The append-only files of a Redis server; null: there are none. Throws DamageError. */
+/** Returns the append-only files of a Redis server, or null if there are none. Throws DamageError. */
 export function findRedisJournal(place: Place): RedisData | null {
   const path = `${place.directory}/${manifestFileName(place.prefix)}`;
   if (place.files.exists(path)) return { what: path, files: filesOf(place, path) };
@@ -44,7 +44,7 @@ export function findRedisJournal(place: Place): RedisData | null {
   return { what: single, files: [{ path: single, mayBeTorn: true, inJournal: true }] };
 }
 
-/** The snapshot at `path`; null: there is none. */
+/** Returns the snapshot at `path`, or null if there is none. */
 export function findRedisSnapshot(files: Files, path: string): RedisData | null {
   return files.exists(path) ? { what: path, files: [{ path, mayBeTorn: false, inJournal: false }] } : null;
 }
@@ -61,7 +61,7 @@ function filesOf(place: Place, path: string): RedisFile[] {
   });
 }
 
-/** An interrupted upgrade of Redis may have named the old single file in the manifest before moving it. */
+/** Returns the path of a file. An interrupted upgrade of Redis may have named the old single file in the manifest before moving it. */
 function locate({ files, directory, parent, prefix }: Place, name: string): string {
   const inside = `${directory}/${name}`;
   const outside = `${parent}/${prefix}`;
@@ -69,8 +69,8 @@ function locate({ files, directory, parent, prefix }: Place, name: string): stri
 }
 
 /**
- * Contents of `skein.taken-over` for the Redis files in the data set's directory: size, checksum of the end and name of each. Empty if there
- * are none. Moving or copying the files does not change it.
+ * Returns the contents of `skein.taken-over` for the Redis files in the data set's directory: size, checksum of the end and name of each. Empty if
+ * there are none. Moving or copying the files does not change it.
  */
 export function describeRedisFiles(place: Place): Buffer {
   const { files, directory, prefix } = place;
@@ -96,7 +96,7 @@ function hex(value: number): string {
   return value.toString(16).padStart(8, '0');
 }
 
-/** Are the Redis files beside the data set, if any, the ones that `skein.taken-over` describes? */
+/** Returns true if the Redis files beside the data set, if any, are the ones that `skein.taken-over` describes. */
 export function knowsRedisFiles(place: Place): boolean {
   const now = describeRedisFiles(place);
   if (now.length === 0) return true;

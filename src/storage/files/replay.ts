@@ -26,7 +26,7 @@ export interface ReplayHandler {
   bracket?(opens: boolean, offset: number): void;
   /** Called with the number of bytes since the last call. */
   progress(bytes: number): void;
-  /** Does each step end after one record? Used to slow down loading. */
+  /** Returns true if each step must end after one record, to slow down loading. */
   singleSteps?(): boolean;
 }
 
@@ -37,10 +37,10 @@ export interface FileRange {
   end: number;
 }
 
-/** The file ends within the record that begins at `offset`. */
+/** Thrown if the file ends within the record that begins at `offset`. */
 export class TornRecordError extends DamageError {}
 
-/** Yields after a few records. */
+/** Passes the records of the files to `handler`, and yields after every few. */
 export function* replaySteps(
   files: Files,
   shardFiles: readonly FileRange[],
@@ -65,10 +65,10 @@ class FileReplay {
   private readonly reader = new RequestReader();
   private readonly args = new Args();
   private buf: Buffer;
-  /** File offset of buf[0], and number of bytes in `buf`. */
+  /** The file offset of buf[0], and number of bytes in `buf`. */
   private base = 0;
   private filled = 0;
-  /** File offset up to which the handler's `progress` was called. */
+  /** The file offset up to which the handler's `progress` was called. */
   private reported = 0;
   private db = 0;
 

@@ -11,8 +11,10 @@ const PIECE_BYTES = 64 * 1024;
 /** A command must stay well below the 2 GiB that a server can parse. */
 const MAX_ENTRY_BYTES = 2 ** 30;
 
+/** Thrown if an entry is too large for one RESTORE command (1 GiB). */
 export class EntryTooLarge extends Error {}
 
+/** A SnapshotOutput that turns RDB entries into RESTORE … REPLACE ABSTTL commands, and writes them to a sink. */
 export class RestoreOutput implements SnapshotOutput {
   readonly out = new RdbWriter();
   private readonly sink: RdbSink;
@@ -29,7 +31,7 @@ export class RestoreOutput implements SnapshotOutput {
     this.out.packs = packs;
   }
 
-  /** All keys of a cluster are in database 0. */
+  /** Does nothing, because all keys of a cluster are in database 0. */
   selectDb(): void {}
 
   beginEntry(): void {
@@ -76,7 +78,7 @@ export class RestoreOutput implements SnapshotOutput {
     this.pieces.push(Buffer.from(bytes));
   }
 
-  /** buf[start, end) is an entry of an RDB file: [deadline] [usage] type key value. */
+  /** Writes the RESTORE for buf[start, end), an entry of an RDB file: [expiry time] [usage] type key value. */
   private writeCommand(buf: Buffer, start: number, end: number): void {
     const { payload, frames } = this;
     const reader = new RdbReader(buf, start, end);
@@ -84,7 +86,7 @@ export class RestoreOutput implements SnapshotOutput {
     let expiry = 0;
     let type = reader.byte();
     for (; ; type = reader.byte()) {
-      // for RESTORE, 0 means no deadline
+      // For RESTORE, 0 means no expiry time.
       if (type === RDB_OPCODE.expireTimeMs) expiry = Math.max(reader.millis(), 1);
       else if (type === RDB_OPCODE.idle) options.push('IDLETIME', String(reader.length()));
       else if (type === RDB_OPCODE.freq) options.push('FREQ', String(reader.byte()));

@@ -32,7 +32,7 @@ export interface ShardFile {
 /** A part of a transaction over several shards, after the shard's recorded durable position. */
 export interface ScannedPart {
   start: number;
-  /** Index of its file, and offset of its batch there. */
+  /** The index of its file, and offset of its batch there. */
   file: number;
   offset: number;
   /** Ends of all parts: shard, end, shard, end … */
@@ -43,26 +43,26 @@ export interface ScannedPart {
 export interface ScanResult {
   shard: number;
   files: ShardFile[];
-  /** Position after the last whole batch; its file and the offset there. */
+  /** The position after the last whole batch; its file and the offset there. */
   end: number;
   endFile: number;
   endOffset: number;
   salt: number;
-  /** Greatest durable position that the files record. */
+  /** The greatest durable position that the files record. */
   safe: number;
-  /** By shard: the position up to which transactions before `safe` reach. */
+  /** The position in each shard up to which transactions before `safe` reach. */
   required: number[];
-  /** Ascending; only those after `safe`. */
+  /** The transaction parts after `safe`, in ascending order. */
   parts: ScannedPart[];
   /** Bytes after `endOffset` in that file. */
   tornBytes: number;
   /** Size of each file; 0 for an RDB file. */
   fileBytes: number[];
-  /** The last file has no first line yet. */
+  /** True if the last file has no first line yet. */
   unbegun: boolean;
 }
 
-/** `shardFiles`: the base, if there is one, then the increments in order. Throws DamageError and system errors. */
+/** Scans the files of a shard. `shardFiles` has the base, if there is one, then the increments in order. Throws DamageError and system errors. */
 export function scanShard(files: Files, shardFiles: ShardFile[], shard: number, shards: number): ScanResult {
   const steps = scanSteps(files, shardFiles, shard, shards);
   for (;;) {
@@ -71,7 +71,7 @@ export function scanShard(files: Files, shardFiles: ShardFile[], shard: number, 
   }
 }
 
-/** Yields after each batch. */
+/** Works like `scanShard`, and yields after each batch. */
 export function* scanSteps(
   files: Files,
   shardFiles: ShardFile[],
@@ -115,10 +115,10 @@ class FileScan {
   private readonly shards: number;
   private readonly index: number;
   private readonly isLast: boolean;
-  /** May the end of this file be torn? */
+  /** True if the end of this file may be torn. */
   private readonly mayBeTorn: boolean;
   private salt = 0;
-  /** Position and offset after the last whole batch. */
+  /** The position and offset after the last whole batch. */
   private position = 0;
   private offset = 0;
   private sealed = false;
@@ -139,7 +139,7 @@ class FileScan {
     this.firstLine();
     if (this.isLast) result.salt = this.salt;
     if (result.unbegun) {
-      // otherwise the file before this one ends at a tear
+      // With torn bytes, the data ends at the tear in the file before this one.
       if (result.tornBytes === 0) this.endsHere();
       return;
     }
@@ -163,7 +163,7 @@ class FileScan {
     result.tornBytes = this.window.size - this.offset;
   }
 
-  /** The file before this one lacks records. Ignores this one, unless a durable position shows that the records were on disk. */
+  /** Ignores this file because the one before it lacks records. Throws if a durable position shows that the records were on disk. */
   private drop(): void {
     const { result } = this;
     const before = result.files[result.endFile];
@@ -201,7 +201,7 @@ class FileScan {
     this.offset = bytes;
   }
 
-  /** Was the file named, but nothing of it written to disk, not even its first line? Then no record in it was durable. */
+  /** Returns true if the file was named, but nothing of it reached the disk, not even its first line. Then no record in it was durable. */
   private isUnbegun(): boolean {
     const { size } = this.window;
     const head = this.window.view(0, Math.min(MAX_FILE_LINE_BYTES, size));
@@ -229,7 +229,7 @@ class FileScan {
     return '';
   }
 
-  /** Is the batch at `offset` complete, with the right checksum? */
+  /** Returns true if the batch at `offset` is complete, with the right checksum. */
   private checks(offset: number, header: BatchHeader): boolean {
     if (offset + header.lineBytes + header.bytes > this.window.size) return false;
     let crc = headerCrc(this.window.view(offset, header.fieldsBytes), 0, header.fieldsBytes, this.salt);
@@ -265,7 +265,7 @@ class FileScan {
     this.result.parts.push({ start: this.position, file: this.index, offset: this.offset, ends });
   }
 
-  /** Transactions before a durable position are whole in every shard. Only how far they reach is kept. */
+  /** Raises `safe`. Transactions before a durable position are whole in every shard. Only how far they reach is kept. */
   private raiseSafe(safe: number): void {
     const { result } = this;
     result.safe = safe;
@@ -278,7 +278,7 @@ class FileScan {
     if (folded > 0) result.parts.splice(0, folded);
   }
 
-  /** The batch at `offset` is invalid: is it the torn end of the last write? */
+  /** Returns true if the invalid batch at `offset` is the torn end of the last write. */
   private isTornTail(): boolean {
     if (!this.mayBeTorn) return false;
     const { firstValid, safe } = this.behind(this.offset + 1);
@@ -286,7 +286,7 @@ class FileScan {
     return firstValid < 0 || this.hasLostSector(this.offset, firstValid);
   }
 
-  /** Looks for valid batches from `offset` on. Returns where the first one is (-1: none), and the greatest durable position they record. */
+  /** Looks for valid batches from `offset` on. Returns where the first one is (-1 if none), and the greatest durable position they record. */
   private behind(offset: number): { firstValid: number; safe: number } {
     let firstValid = -1;
     let { safe } = this.result;
@@ -301,7 +301,7 @@ class FileScan {
     return { firstValid, safe };
   }
 
-  /** Offset of the next header from `offset` on; -1: there is none. */
+  /** Returns the offset of the next header from `offset` on, or -1 if there is none. */
   private nextWord(offset: number): number {
     while (offset < this.window.size) {
       const piece = this.window.view(offset, 64 * 1024);

@@ -29,9 +29,9 @@ export interface SnapshotShard {
   keyspace: Keyspace;
   latch: Latch;
   snapshot: CopyOnWriteStore;
-  /** Table root of each database; 0: the database was empty. */
+  /** The table root of each database, or 0 if the database was empty. */
   roots: readonly number[];
-  /** Number of keys with a deadline in each database. */
+  /** The number of keys with an expiry time in each database. */
   expiries: readonly number[];
 }
 
@@ -47,27 +47,28 @@ export interface SnapshotPace {
   nap(): void;
   /** Called between slices, without a latch, with the number of keys written. May sleep. Throws SnapshotStopped to end the snapshot. */
   afterSlice(keys: number): void;
-  /** Is every key followed by a delay? Then a slice is one key. */
+  /** Returns true if every key is followed by a delay. Then a slice is one key. */
   isSlow(): boolean;
 }
 
-/** The snapshot was ended on request. */
+/** Thrown if the snapshot was ended on request. */
 export class SnapshotStopped extends Error {}
 
 /** How the usage bits of entries are saved (key-usage.ts). */
 export interface SavedUsage {
-  /** An LFU policy: the bits have a frequency, not a time. */
+  /** True under an LFU policy: the bits have a frequency, not a time. */
   isFrequency: boolean;
   /** Usage bits of a key that is used now. */
   now: number;
 }
 
-/** Is the key buf[start, end) of database `db` left out? */
+/** Returns true if the key buf[start, end) of database `db` is left out. */
 type LeavesOut = (db: number, buf: Buffer, start: number, end: number) => boolean;
 
 /** Outcome of a slice. */
 const SLICE = { more: 0, done: 1, longString: 2 } as const;
 
+/** Writes the shards of one snapshot to an output, one `writeShard` call each. It takes the latches itself. */
 export class SnapshotWriter {
   /** Keys written so far. */
   keys = 0;
@@ -85,7 +86,7 @@ export class SnapshotWriter {
   private db = 0;
   private walk!: TableWalk;
   private value!: RdbValueWriter;
-  /** Is a value half written? */
+  /** True while a value is half written. */
   private inValue = false;
 
   constructor(output: SnapshotOutput, pace: SnapshotPace, leavesOut: LeavesOut, usage: SavedUsage | null = null) {
@@ -163,7 +164,7 @@ export class SnapshotWriter {
     }
   }
 
-  /** Writes deadline, usage, type and key of the entry. */
+  /** Writes expiry time, usage, type and key of the entry. */
   private writeHead(): void {
     const { value } = this;
     const { out } = this.output;

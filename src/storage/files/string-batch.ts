@@ -38,7 +38,7 @@ export class StringBatch {
     this.hasher = hasher;
   }
 
-  /** Adds a string. Returns true if the batch is full; then `put` must follow. `expiry`: unix ms or NO_EXPIRY. */
+  /** Adds a string. Returns true if the batch is full; then `put` must follow. `expiry` is unix ms or NO_EXPIRY. */
   add(keyStart: number, keyEnd: number, valueStart: number, valueEnd: number, expiry: number): boolean {
     const { words, count } = this;
     const at = count * WORDS;
@@ -52,11 +52,11 @@ export class StringBatch {
     return this.count === ENTRIES;
   }
 
-  /** Like `add`, for an integer value. */
+  /** Works like `add`, for an integer value. */
   addNumber(keyStart: number, keyEnd: number, value: number, expiry: number): boolean {
     const start = this.count * NUMBER_BYTES;
     const end = writeInteger(this.numbers, start, value);
-    // a negative start is an offset in `numbers`
+    // A negative start is an offset in `numbers`.
     return this.add(keyStart, keyEnd, ~start, ~start + end - start, expiry);
   }
 

@@ -14,14 +14,14 @@ const BUCKETS_PER_STEP = 2048;
 const MIN_ENTRY_BYTES = 3;
 
 export class TablePlan {
-  /** By shard: 1 if the section has had a key of it. */
+  /** Holds 1 for each shard of which the section has had a key. */
   readonly met: Uint8Array;
   private readonly spaces: readonly Keyspace[];
   private readonly owns: (shard: number) => boolean;
   private db = 0;
   private expected = 0;
   private unseen = 0;
-  /** Number of keys each table will have, and the shards whose tables are not ready. */
+  /** The number of keys each table will have, and the shards whose tables are not ready. */
   private readonly totals: number[];
   private pending: number[] = [];
 
@@ -32,7 +32,7 @@ export class TablePlan {
     this.totals = spaces.map(() => 0);
   }
 
-  /** A section with `keys` keys of database `db` begins. */
+  /** Begins a section with `keys` keys of database `db`. */
   expect(db: number, keys: number, bytesLeft: number): void {
     this.db = db;
     this.expected = Math.min(keys, bytesLeft / MIN_ENTRY_BYTES);

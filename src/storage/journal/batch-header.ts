@@ -18,12 +18,12 @@ const BLANK = 32;
 const DASH = 45;
 const CR = 13;
 const LF = 10;
-/** More than the longest header: the word, five numbers of at most 16 digits, blanks, checksum. */
+/** An upper bound of a header's length: the word, five numbers of at most 16 digits, blanks and the checksum. */
 export const MAX_HEADER_BYTES = 128;
-/** From the blank before the checksum to the end of the line. */
+/** The bytes from the blank before the checksum to the end of the line. */
 const CRC_FIELD_BYTES = 10;
 
-/** Writes the header up to the blank before its checksum. Returns the index behind it. `mark` -1: none. */
+/** Writes the header up to the blank before its checksum. Returns the index behind it. `mark` is -1 if there is none. */
 export function writeHeaderFields(
   bytes: Buffer,
   shard: number,
@@ -55,7 +55,7 @@ export function writeHeaderCrc(bytes: Buffer, at: number, crc: number): number {
   return at + 2;
 }
 
-/** Checksum of the header's fields. The caller continues it with the record bytes. */
+/** Returns the checksum of the header's fields. The caller continues it with the record bytes. */
 export function headerCrc(bytes: Buffer, start: number, fieldsEnd: number, salt: number): number {
   return crc32(bytes.subarray(start, fieldsEnd), salt >>> 0);
 }
@@ -65,10 +65,10 @@ export interface BatchHeader {
   end: number;
   bytes: number;
   safe: number;
-  /** -1: none. */
+  /** The offset of the mark lines, or -1 if there are none. */
   mark: number;
   crc: number;
-  /** Length of the line with its line end, and of the part that the checksum covers. */
+  /** The length of the line with its line end, and of the part that the checksum covers. */
   lineBytes: number;
   fieldsBytes: number;
 }
@@ -76,7 +76,7 @@ export interface BatchHeader {
 const HEADER_SHAPE = /^#SKEIN (\d{1,4}) (\d{1,16}) (\d{1,16}) (\d{1,16}) (-|\d{1,16}) ([0-9a-f]{8})\r\n/;
 
 /**
- * The header at `start`; null if the bytes there do not have exactly this form. If the file is long enough, `bytes` must have
+ * Parses the header at `start`. Returns null if the bytes there do not have exactly this form. If the file is long enough, `bytes` must have
  * MAX_HEADER_BYTES from there.
  */
 export function parseHeader(bytes: Buffer, start: number, limit: number): BatchHeader | null {

@@ -3,7 +3,7 @@
  *
  *   Float64 words   covered │ floor │ CHANGE_PLACES positions, by the low bits of the key's hash
  *
- * The table holds no keys and no databases, so it also answers for keys that are gone. Keys that share a place share the later position.
+ * The table holds no keys and no databases, so it also answers for keys that are gone. Keys that share an index share the later position.
  * Positions are stored whole: with their low 32 bits, an old change would look new after each 4 GiB of records.
  *
  * Invariant 1: only the holder of the shard's latch uses the table.
@@ -13,7 +13,7 @@
  */
 import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
 
-/** A power of two. With 300 changed keys of a shard that are not durable, 1 % of the reads of other keys wait. */
+/** The number of positions in a table, a power of two. With 300 changed keys of a shard that are not durable, 1 % of the reads of other keys wait. */
 export const CHANGE_PLACES = 32 * 1024;
 const PLACE_MASK = CHANGE_PLACES - 1;
 const COVERED = 0;
@@ -21,7 +21,7 @@ const FLOOR = 1;
 const FIRST_PLACE = 2;
 const TABLE_WORDS = FIRST_PLACE + CHANGE_PLACES;
 
-/** The tables of all shards. The system commits their pages when they are first written. */
+/** Creates the tables of all shards. The system commits their pages when they are first written. */
 export function createChangeTables(shards: number): SharedArrayBuffer {
   return sparseBytes(shards * TABLE_WORDS * 8);
 }
@@ -33,7 +33,7 @@ export class ChangeTable {
     this.words = new Float64Array(tables, shard * TABLE_WORDS * 8, TABLE_WORDS);
   }
 
-  /** An operation has published the records [start, end). The caller then names what they change, with `setKey` or `setAll`. */
+  /** Notes that an operation has published the records [start, end). The caller then names what they change, with `setKey` or `setAll`. */
   cover(start: number, end: number): void {
     const { words } = this;
     if (words[COVERED] !== start) words[FLOOR] = start;
@@ -48,12 +48,12 @@ export class ChangeTable {
     this.words[FLOOR] = this.words[COVERED];
   }
 
-  /** The position behind the last record that may have changed every key. `head`: of the journal. */
+  /** Returns the position behind the last record that may have changed every key. `head` is the journal's head. */
   lastChangeOfAll(head: number): number {
     return this.words[COVERED] === head ? this.words[FLOOR] : head;
   }
 
-  /** The position behind the last record that may have changed a key with this hash. */
+  /** Returns the position behind the last record that may have changed a key with this hash. */
   lastChange(hash: number, head: number): number {
     return Math.max(this.lastChangeOfAll(head), this.words[FIRST_PLACE + (hash & PLACE_MASK)]);
   }

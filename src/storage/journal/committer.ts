@@ -10,7 +10,7 @@ import { GLOBAL, JOURNAL_STATE } from './journal-memory.ts';
 const TICK_MS = 1000;
 const RETRY_MS = 100;
 
-/** Sent to the acceptor when the state of the disk changes. */
+/** What the acceptor is sent when the state of the disk changes. */
 export interface JournalReport {
   /** Bits of JOURNAL_STATE. */
   state: number;
@@ -22,6 +22,7 @@ export interface CommitterParts extends GroupCommitParts {
   report: (report: JournalReport) => void;
 }
 
+/** Schedules group commits and retries failed writes. The journal thread calls `tick` in a loop, and `finish` at the end. */
 export class Committer {
   private readonly parts: CommitterParts;
   private readonly i32: Int32Array;
@@ -41,7 +42,7 @@ export class Committer {
     return this.groupCommit.control.state;
   }
 
-  /** Runs a group commit if one is requested or due. Returns how long the thread may sleep, in ms, unless its doorbell rings. */
+  /** Runs a group commit if one is requested or due. Returns how long the thread may sleep, in ms, unless it is woken. */
   tick(): number {
     const now = this.parts.clock.uptimeMs();
     const wanted = Atomics.exchange(this.i32, GLOBAL.syncWanted, 0) === 1;
@@ -52,7 +53,7 @@ export class Committer {
     } else if (now >= this.nextRetryMs) {
       this.nextRetryMs = now + RETRY_MS;
       if (this.retryWrites()) this.groupCommit.run(true, false);
-      // waiting clients get their replies even if writes fail
+      // Waiting clients get their replies even if writes fail.
       else this.groupCommit.wakeWaiters();
     }
     this.reportChange();
@@ -60,7 +61,7 @@ export class Committer {
     return Math.max(0, this.nextTickMs - this.parts.clock.uptimeMs());
   }
 
-  /** Writes, syncs and seals all files. No thread appends any more. False: that failed. */
+  /** Writes, syncs and seals all files. No thread may append any more. Returns false if that failed. */
   finish(): boolean {
     if ((this.state & JOURNAL_STATE.writeFailed) !== 0) this.retryWrites();
     if (this.state === 0 && this.groupCommit.run(true, true)) this.groupCommit.seal();
@@ -70,7 +71,7 @@ export class Committer {
     return this.state === 0;
   }
 
-  /** After failed writes: tries again. True: everything is written and the state is clear. */
+  /** Tries failed writes again. Returns true if everything is written and the state is clear. */
   private retryWrites(): boolean {
     let failed = false;
     for (let shard = 0; shard < this.groupCommit.journals.length; shard++) {
@@ -84,7 +85,7 @@ export class Committer {
     }
     if (failed) return false;
     Atomics.and(this.i32, GLOBAL.state, ~JOURNAL_STATE.writeFailed);
-    // a write may have failed after its shard was checked above, and the last line has cleared its bit
+    // A write may have failed after its shard was checked above, and the last line has cleared its bit.
     for (const { i32, writeError } of this.groupCommit.words) {
       if (Atomics.load(i32, writeError) === 0) continue;
       Atomics.or(this.i32, GLOBAL.state, JOURNAL_STATE.writeFailed);

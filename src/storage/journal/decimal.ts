@@ -9,7 +9,7 @@ export function writeDecimal(bytes: Uint8Array, at: number, value: number): numb
   return writePadded(bytes, writeSmall(bytes, at, high), (value - high * GROUP) | 0, 9);
 }
 
-/** `value`: 0 … 2^31-1 */
+/** Writes a `value` from 0 to 2^31-1, like `writeDecimal`. */
 function writeSmall(bytes: Uint8Array, at: number, value: number): number {
   if (value < 10) {
     bytes[at] = 48 + value;

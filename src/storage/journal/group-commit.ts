@@ -1,7 +1,7 @@
 /**
  * A group commit, or *round*: one pass that syncs the journals that need it and moves their durable positions.
  *
- *   capture the heads ─► write everything before them to the files ─► fsync ─► store the durable positions ─► ring waiting threads
+ *   capture the heads ─► write everything before them to the files ─► fsync ─► store the durable positions ─► wake waiting threads
  *
  * The journal thread runs rounds. Workers whose clients wait for a sync also do, while fsync is fast: then waking another thread takes
  * longer than the fsync. One object per thread; GLOBAL.round is the lock.
@@ -17,8 +17,8 @@
  * Invariant 2: durable positions move after all syncs of the round have succeeded.
  * Invariant 3: after a failed fsync, no fsync is tried again and no durable position moves (rule "a failed fsync is final").
  * Invariant 4: a round releases the lock first and takes the set of waiting threads afterwards. A thread that registers and then finds the
- *              lock taken will be rung; if the lock is free, it must request a round (rule "register, then check again"). After a failed
- *              fsync the waiting threads are rung at once, and find the error in the state.
+ *              lock taken will be woken; if the lock is free, it must request a round (rule "register, then check again"). After a failed
+ *              fsync the waiting threads are woken at once, and find the error in the state.
  */
 import type { Clock } from '../../env/clock.ts';
 import type { Files } from '../../env/files.ts';
@@ -36,12 +36,13 @@ export interface GroupCommitParts {
   memory: JournalMemory;
   files: Files;
   clock: Clock;
-  /** Rings a thread that waits for a durable position. */
+  /** Wakes a thread that waits for a durable position. */
   ring: (thread: number) => void;
   /** Called after syncs under `always`, with their duration. */
   syncedForAlways?: (ms: number) => void;
 }
 
+/** Runs group commits for all journals on the calling thread. */
 export class GroupCommit {
   readonly control: JournalControl;
   readonly journals: Journal[] = [];
@@ -51,9 +52,9 @@ export class GroupCommit {
   private readonly f64: Float64Array;
   private readonly lanes: SyncLanes;
   private readonly heads: Float64Array;
-  /** By shard: 1 if a thread has requested a sync of it in this round. */
+  /** Holds 1 for each shard whose sync a thread has requested in this round. */
   private readonly requested: Uint8Array;
-  /** Number of the last round that this thread ran. */
+  /** The number of the last round that this thread ran. */
   private ownRound = 0;
   private readonly bits = new BigInt64Array(1);
   private readonly bitsAsFloat = new Float64Array(this.bits.buffer);
@@ -74,7 +75,7 @@ export class GroupCommit {
   }
 
   /**
-   * Waits for the lock, then runs a round. `due`: a second has passed. `all`: syncs every shard. False: it failed, see
+   * Waits for the lock, then runs a round. `due` means that a second has passed; `all` syncs every shard. Returns false if it failed; see
    * JournalControl.state.
    */
   run(due: boolean, all: boolean): boolean {
@@ -83,7 +84,7 @@ export class GroupCommit {
   }
 
   /**
-   * For workers: runs a round on this thread if the last fsync was fast and no other thread runs one. The worker blocks meanwhile. If the
+   * Runs a round on a worker's own thread if the last fsync was fast and no other thread runs one. The worker blocks meanwhile. If the
    * disk becomes slow, that happens to one worker once.
    */
   runIfFast(): void {
@@ -96,12 +97,12 @@ export class GroupCommit {
     return this.ownRound === this.f64[GLOBAL.statistics + SYNC_STATISTIC.rounds];
   }
 
-  /** Is a round running? It will ring all threads that have registered. */
+  /** Returns true if a round is running. It will wake all threads that have registered. */
   isRunning(): boolean {
     return Atomics.load(this.i32, GLOBAL.round) !== 0;
   }
 
-  /** At the end of the server: marks the end of every file and syncs them. No thread appends any more. */
+  /** Marks the end of every file and syncs them when the server ends. No thread may append any more. */
   seal(): void {
     while (!this.take()) this.control.nap();
     const sealed: number[] = [];
@@ -152,7 +153,7 @@ export class GroupCommit {
     }
   }
 
-  /** Later requests are for the next round. */
+  /** Takes the sync requests for this round. Later requests are for the next one. */
   private takeRequests(): void {
     for (let shard = 0; shard < this.words.length; shard++) {
       const { i32, syncRequested } = this.words[shard];
@@ -183,7 +184,7 @@ export class GroupCommit {
     const words = this.words[shard];
     const syncedTo = words.loadPosition(words.synced);
     if (this.heads[shard] <= syncedTo) {
-      // an earlier round has captured the records whose age this is
+      // An earlier round has captured the records whose age this is.
       words.f64[words.syncingSince] = 0;
       return false;
     }
@@ -195,7 +196,7 @@ export class GroupCommit {
     return promised && words.loadPosition(words.lastPart) >= syncedTo;
   }
 
-  /** Syncs the files of these shards. False: one failed, and no sync is tried again. */
+  /** Syncs the files of these shards. Returns false if one failed; then no sync is tried again. */
   private sync(shards: readonly number[]): boolean {
     if (shards.length === 0) return true;
     const { clock } = this.parts;
@@ -203,7 +204,7 @@ export class GroupCommit {
     const failed = this.lanes.sync(shards.map((shard) => this.words[shard].i32[this.words[shard].fd]));
     if (failed >= 0) {
       this.control.reportSyncFailure(shards[failed], this.lanes.errno);
-      // threads that register later see the state
+      // Threads that register later see the state.
       this.wakeWaiters();
       return false;
     }

@@ -28,12 +28,13 @@ export interface RotatedFile {
   fileBytes: number;
 }
 
+/** One thread's access to what all journals share. Any thread can create one over the same memory. */
 export class JournalControl {
   readonly shards: number;
   private readonly i32: Int32Array;
   private readonly f64: Float64Array;
   private readonly words: JournalWords[] = [];
-  /** Of the journal thread, or of the Raft thread. */
+  /** The doorbell of the journal thread, or of the Raft thread. */
   readonly bell: Doorbell;
 
   constructor(memory: JournalMemory) {
@@ -44,12 +45,12 @@ export class JournalControl {
     this.bell = new Doorbell(this.i32, GLOBAL.bell);
   }
 
-  /** Bits of JOURNAL_STATE; 0: no error. */
+  /** The bits of JOURNAL_STATE, or 0 if there is no error. */
   get state(): number {
     return this.i32[GLOBAL.state];
   }
 
-  /** The system's text for the error behind `state`. */
+  /** Returns the system's text for the error behind `state`. */
   diskErrorText(): string {
     const errno = this.i32[GLOBAL.errno];
     return errno === 0 ? '' : errnoText(errno);
@@ -60,21 +61,24 @@ export class JournalControl {
     return words.i32[words.policy] as Policy;
   }
 
-  /** Changes to or from `none` need the shard's latch, because an operation is either journalled or not (rule "decide under the latch"). */
+  /**
+   * Sets the policy of a shard. Changes to or from `none` need the shard's latch, because an operation is either journalled or not
+   * (rule "decide under the latch").
+   */
   setPolicy(shard: number, policy: Policy): void {
     const words = this.words[shard];
     Atomics.store(words.i32, words.policy, policy);
   }
 
   /**
-   * The next group commit rings this thread (0 … 63) at its end. The caller then calls `requestSync`, reads `Journal.durable()`
-   * *afterwards*, and registers again after each ring while it still waits.
+   * Registers this thread (0 … 63) to be woken at the end of the next group commit. The caller then calls `requestSync`, reads `Journal.durable()`
+   * *afterwards*, and registers again after each wake-up while it still waits.
    */
   register(thread: number): void {
     Atomics.or(this.i32, GLOBAL.waiters + (thread >>> 5), 1 << (thread & 31));
   }
 
-  /** Rings the threads that have registered, and forgets them. */
+  /** Wakes the threads that have registered, and forgets them. */
   wakeWaiters(ring: (thread: number) => void): void {
     for (let word = 0; word < 2; word++) {
       let set = Atomics.exchange(this.i32, GLOBAL.waiters + word, 0);
@@ -87,7 +91,7 @@ export class JournalControl {
   }
 
   /**
-   * The next group commit syncs this shard, also with the policy `everysec` or `no`. Call it before requestSync (WAITAOF, keys with a
+   * Makes the next group commit sync this shard, also with the policy `everysec` or `no`. Call it before requestSync (WAITAOF, keys with a
    * durability rule).
    */
   requestSyncOf(shard: number): void {
@@ -95,13 +99,13 @@ export class JournalControl {
     if (words.i32[words.syncRequested] === 0) Atomics.store(words.i32, words.syncRequested, 1);
   }
 
-  /** `promise`: some durability rule has a policy that syncs. */
+  /** Records whether some durability rule has a policy that syncs. */
   setRulesPromise(promise: boolean): void {
     Atomics.store(this.i32, GLOBAL.rulesPromise, promise ? 1 : 0);
   }
 
   /**
-   * Makes all records durable, closes all files and sets the policies to `none`. The caller has all latches. False: a write or fsync
+   * Makes all records durable, closes all files and sets the policies to `none`. The caller has all latches. Returns false if a write or fsync
    * failed, and nothing is closed.
    */
   closeJournals(journals: readonly Journal[], files: Files): boolean {
@@ -131,7 +135,7 @@ export class JournalControl {
    *
    * If `name` fails for a shard, this shard and those after it keep their old files, so every manifest is correct. Durable positions do not
    * move until the caller calls `endRotation`, when the old and new files and the manifests are on stable storage. Returns the heads, the
-   * old file descriptors, which the caller must sync, and how many shards have new files. Null: it failed and nothing has changed.
+   * old file descriptors, which the caller must sync, and how many shards have new files. Returns null if it failed; then nothing has changed.
    */
   rotateJournals(
     journals: readonly Journal[],
@@ -158,7 +162,7 @@ export class JournalControl {
       for (const head of heads) made.push(begin(made.length, head));
       for (; rotated < made.length; rotated++) name(rotated);
     } catch {
-      // no space for a first line or a manifest: the first `rotated` shards have a new file
+      // There was no space for a first line or a manifest. The first `rotated` shards have a new file.
       if (rotated === 0) {
         releaseWord(this.i32, GLOBAL.round);
         return null;
@@ -169,8 +173,8 @@ export class JournalControl {
   }
 
   /**
-   * Ends what rotateJournals began. `heads`: everything before them is on stable storage, so they become the durable positions; they cut no
-   * transaction. Null: a sync failed and is already reported.
+   * Ends what rotateJournals began. Everything before `heads` is on stable storage, so they become the durable positions; they cut no transaction.
+   * `heads` is null if a sync failed, which is already reported.
    */
   endRotation(heads: readonly number[] | null): void {
     heads?.forEach((head, shard) => {
@@ -182,7 +186,7 @@ export class JournalControl {
     this.requestSync();
   }
 
-  /** Syncs the file of a shard. The caller has its latch. False: that failed and is reported. Durable positions do not move. */
+  /** Syncs the file of a shard. The caller has its latch. Returns false if that failed, which is reported. Durable positions do not move. */
   syncFile(shard: number, files: Files): boolean {
     return this.state === 0 && this.syncNow(this.words[shard], shard, files);
   }
@@ -199,7 +203,7 @@ export class JournalControl {
     }
   }
 
-  /** From now on nothing is synced and writes are refused (rule "a failed fsync is final"). */
+  /** Records a failed fsync. From now on nothing is synced and writes are refused (rule "a failed fsync is final"). */
   reportSyncFailure(shard: number, errno: number): void {
     Atomics.store(this.i32, GLOBAL.errno, errno);
     Atomics.store(this.i32, GLOBAL.brokenShard, shard);
@@ -211,7 +215,7 @@ export class JournalControl {
     if (Atomics.exchange(this.i32, GLOBAL.syncWanted, 1) === 0) this.bell.ring();
   }
 
-  /** All journals have new files with all data, so earlier errors no longer matter. The caller has all latches. */
+  /** Clears the disk errors, which no longer matter once all journals have new files with all data. The caller has all latches. */
   clearErrors(): void {
     Atomics.store(this.i32, GLOBAL.state, 0);
     this.requestSync();
@@ -226,14 +230,14 @@ export class JournalControl {
     return this.f64[GLOBAL.statistics + SYNC_STATISTIC[name]];
   }
 
-  /** Total size of the files. */
+  /** Returns the total size of the files in bytes. */
   fileBytes(): number {
     let sum = 0;
     for (const words of this.words) sum += words.f64[words.fileBytes];
     return sum;
   }
 
-  /** The journal thread writes and syncs everything and ends; then `stopped()` is true. No thread may append any more. */
+  /** Tells the journal thread to write and sync everything and to end; then `stopped()` is true. No thread may append any more. */
   stop(): void {
     Atomics.store(this.i32, GLOBAL.stop, 1);
     this.bell.ring();

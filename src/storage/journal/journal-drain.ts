@@ -29,10 +29,10 @@ import {
 
 /** Smaller batches are copied behind their header, which is cheaper than a write of several parts. */
 const SMALL_BATCH_BYTES = 16 * 1024;
-/** Parts of one system call. The system allows 1024. */
+/** The max number of parts in one system call. The system allows 1024. */
 const MAX_PARTS = 512;
 
-/** Used only during one call, so all journals of the thread share it. */
+/** The buffer for headers and small batches. It is used only during one call, so all journals of the thread share it. */
 const small = Buffer.alloc(MAX_HEADER_BYTES + SMALL_BATCH_BYTES);
 
 export class JournalDrain {
@@ -68,7 +68,7 @@ export class JournalDrain {
     }
   }
 
-  /** In place of `drain` for journals that feed rounds. */
+  /** Wakes the Raft thread. It replaces `drain` for journals that feed rounds. */
   requestRound(): true {
     this.bell.ring();
     return true;
@@ -84,7 +84,7 @@ export class JournalDrain {
     return done;
   }
 
-  /** Writes [written, head) as batches. False: a write failed. */
+  /** Writes [written, head) as batches. Returns false if a write failed. */
   private writePublished(): boolean {
     const { i32, words } = this;
     const from = words.loadPosition(words.written);
@@ -106,7 +106,7 @@ export class JournalDrain {
     return true;
   }
 
-  /** Offset of the mark lines, if a transaction part begins at `start`; else -1. */
+  /** Returns the offset of the mark lines, if a transaction part begins at `start`; else -1. */
   private markOfPartAt(start: number): number {
     const { i32, f64, words } = this;
     const tail = i32[words.partTail];
@@ -116,7 +116,7 @@ export class JournalDrain {
     return f64[at + 1] - start;
   }
 
-  /** Start of the first transaction part after `start`; Infinity: none. */
+  /** Returns the start of the first transaction part after `start`, or Infinity if there is none. */
   private nextPartAfter(start: number): number {
     const { i32, f64, words } = this;
     const head = Atomics.load(i32, words.partHead);
@@ -172,14 +172,14 @@ export class JournalDrain {
     }
   }
 
-  /** After a failed write (disk full …): truncates the file, and reports the error. The records stay in memory. */
+  /** Truncates the file after a failed write (disk full …), and reports the error. The records stay in memory. */
   private undoWrite(fd: number, fileBytes: number, errno: number): void {
     const { i32, words } = this;
     i32[words.writeError] = errno;
     try {
       this.files.truncate(fd, fileBytes);
     } catch {
-      // the rest is a torn tail until the next attempt writes the same bytes, or more, in the same place
+      // The rest is a torn tail until the next attempt writes the same bytes, or more, at the same offset.
     }
     Atomics.store(i32, GLOBAL.errno, errno);
     Atomics.store(i32, GLOBAL.brokenShard, this.shard);

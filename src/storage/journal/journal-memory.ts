@@ -28,10 +28,10 @@ const DATA_OFFSET = 1024;
 
 /** Int32 words of the global area. */
 export const GLOBAL = {
-  /** Numbers of multi-shard transactions whose publication has begun and ended. Equal: no transaction is published in part. */
+  /** The numbers of multi-shard transactions whose publication has begun and ended. If they are equal, no transaction is published in part. */
   txBegun: 0,
   txEnded: 16,
-  /** Numbers of transaction parts that were published, and that are in their files. Both overflow to negative numbers. */
+  /** The numbers of transaction parts that were published, and that are in their files. Both overflow to negative numbers. */
   partsPublished: 17,
   partsWritten: 112,
   /** Bits of JOURNAL_STATE: why writes are refused. */
@@ -39,26 +39,26 @@ export const GLOBAL = {
   /** The system's error number for `state`, and the shard in which it occurred. */
   errno: 33,
   brokenShard: 34,
-  /** 1: a thread has requested a group commit. */
+  /** It is 1 if a thread has requested a group commit. */
   syncWanted: 48,
-  /** 1: the journal thread must finish, 2: it has finished. */
+  /** It is 1 when the journal thread must finish, and 2 when it has finished. */
   stop: 49,
   /** Threads that wait for a durable position, as two bit sets: 0 … 31 and 32 … 63. */
   waiters: 64,
-  /** Always 0. Threads wait on it to sleep for a moment. */
+  /** A word that is always 0. Threads wait on it to sleep for a moment. */
   napping: 50,
-  /** The lock of group commits, also taken to open and close journals. 0: free, 1: taken. */
+  /** The lock of group commits, also taken to open and close journals. It is 0 if free and 1 if taken. */
   round: 51,
-  /** 1: some durability rule has a policy that syncs, so keys of every shard may need it (rule "durability by key"). */
+  /** It is 1 if some durability rule has a policy that syncs, so keys of every shard may need it (rule "durability by key"). */
   rulesPromise: 52,
-  /** Doorbell of the journal thread. */
+  /** The doorbell of the journal thread. */
   bell: 80,
-  /** Float64 index of the statistics below. */
+  /** The Float64 index of the statistics below. */
   statistics: 96,
-  /** Number of sync lanes that run, and 1: a group commit could have used more (sync-lanes.ts). */
+  /** The number of sync lanes that run, and a flag that is 1 if a group commit could have used more (sync-lanes.ts). */
   lanesRunning: 53,
   lanesWanted: 54,
-  /** Words of the sync lanes. */
+  /** The words of the sync lanes. */
   lanes: 256,
 } as const;
 export const LANE_WORDS = 32;
@@ -75,25 +75,25 @@ export const JOURNAL_STATE = {
   syncFailed: 2,
 } as const;
 
-/** When a journal is synced (appendfsync). `no`: when the kernel decides. `none`: the shard has no journal. */
+/** When a journal is synced (appendfsync). With `no` the kernel decides; with `none` the shard has no journal. */
 export const POLICY = { none: 0, no: 1, everysec: 2, always: 3 } as const;
 export type Policy = (typeof POLICY)[keyof typeof POLICY];
 
 /** Byte offsets in the area of a shard. */
 const SHARD_BYTE = {
-  // appender, under the latch
+  // The appender uses these, under the latch.
   headLow: 0,
   db: 4,
   head: 8,
   unsyncedSince: 16,
   partHead: 24,
   epoch: 28,
-  // chain, under the latch
+  // These belong to the chain, and are used under the latch.
   floorBlock: 64,
   topBlock: 72,
   freeCount: 80,
   freshCount: 84,
-  // writer of the file. `drain` is its lock: 0 free, 1 taken, 2 taken and a thread waits for it
+  // The writer of the file uses these. `drain` is its lock: 0 free, 1 taken, 2 taken and a thread waits for it.
   drain: 128,
   writtenLow: 132,
   written: 136,
@@ -104,44 +104,44 @@ const SHARD_BYTE = {
   salt: 172,
   partTail: 176,
   writeError: 180,
-  // group commit
+  // Group commits use these.
   durable: 192,
   synced: 200,
   syncingSince: 208,
-  // changes rarely
+  // This changes rarely.
   policy: 256,
-  // 1: the next group commit must sync this shard, also with the policy `everysec` or `no`
+  // It is 1 if the next group commit must sync this shard, also with the policy `everysec` or `no`.
   syncRequested: 320,
 } as const;
 
-/** Most transaction parts of a shard that are published and not in the file. */
+/** The max number of transaction parts of a shard that are published and not in the file. */
 export const PART_RING = 4096;
-/** Float64 words of a part in the ring: its start, and the start of its mark lines. */
+/** The number of Float64 words of a part in the ring: its start, and the start of its mark lines. */
 export const PART_WORDS = 2;
 
 export interface JournalMemory {
   control: SharedArrayBuffer;
   chains: SharedArrayBuffer[][];
-  /** change-table.ts */
+  /** The change tables of all shards (change-table.ts). */
   changes: SharedArrayBuffer;
   shards: number;
   blockBytes: number;
   blocks: number;
   backlogBytes: number;
-  /** Shard number of the first journal. 0, except for the private journals that write base files. */
+  /** The shard number of the first journal. It is 0, except for the private journals that write base files. */
   firstShard: number;
-  /** Most sync lanes. */
+  /** The max number of sync lanes. */
   lanes: number;
-  /** With Raft: the journals have no files. The Raft thread has the journal thread's doorbell, and takes the records into rounds. */
+  /** True with Raft: the journals have no files. The Raft thread has the journal thread's doorbell, and takes the records into rounds. */
   feedsRounds: boolean;
   /** How slots are divided among the journals (createSlotMap). Each new data set must name it. */
   isStriped: boolean;
 }
 
 export interface JournalMemoryOptions {
-  /** A power of two. */
+  /** The size of a block, a power of two. */
   blockBytes?: number;
-  /** Most record bytes of a shard in memory; a multiple of blockBytes. All records of an operation must fit. */
+  /** The max number of record bytes of a shard in memory; a multiple of blockBytes. All records of an operation must fit. */
   chainBytes?: number;
   /** Writes to a shard wait while more bytes than this are not in its file. */
   backlogBytes?: number;
@@ -298,7 +298,7 @@ export class JournalWords implements ChainWords {
   }
 
   /**
-   * The head, for threads without the latch. All bytes before it are visible to the caller. `written` is loaded first: the head is never
+   * Returns the head, for threads without the latch. All bytes before it are visible to the caller. `written` is loaded first: the head is never
    * less, so its low 32 bits are enough to compute it (Invariant 5).
    */
   loadHead(): number {
@@ -309,12 +309,12 @@ export class JournalWords implements ChainWords {
 
 /** The state of a journal when it is opened. */
 export interface JournalStart {
-  /** Position of the next record byte. Everything before it is durable. */
+  /** The position of the next record byte. Everything before it is durable. */
   position: number;
-  /** File descriptor, and bytes in the file: the next batch is written behind them. */
+  /** The file descriptor, and the size of the file in bytes. The next batch is written behind them. */
   fd: number;
   fileBytes: number;
-  /** Salt of the file's checksums. */
+  /** The salt of the file's checksums. */
   salt: number;
   policy: Policy;
 }

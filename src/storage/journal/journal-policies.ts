@@ -10,7 +10,7 @@ export interface PolicySettings {
   shards: number;
 }
 
-/** Ignores pairs of shards that do not exist. */
+/** Returns the policy of each shard. Ignores pairs whose shard does not exist. */
 export function journalPolicies(settings: PolicySettings): Policy[] {
   if (!settings.appendonly) return new Array<Policy>(settings.shards).fill(POLICY.none);
   const policies = new Array<Policy>(settings.shards).fill(POLICY[settings.appendfsync as keyof typeof POLICY]);

@@ -28,26 +28,29 @@ import {
 } from './journal-memory.ts';
 import { RecordLog } from './record-log.ts';
 
-/** Share of the chain that a transaction may fill. The rest is for records that are longer than estimated. */
+/** The share of the chain that a transaction may fill. The rest is for records that are longer than estimated. */
 const TRANSACTION_SHARE = 0.75;
 /** Redis reads lines that begin with # into 1024 bytes. */
 export const MAX_LINE_BYTES = 1000;
-/** Writes wait while the ring of parts has fewer free places. Each running operation adds at most one. */
+/** Writes wait while the ring of parts has fewer free entries. Each running operation adds at most one. */
 const PART_SLACK = 128;
-/** With everysec, writes wait while the oldest unsynced record is older. */
+/** With everysec, writes wait while the oldest unsynced record is older than this. */
 export const MAX_UNSYNCED_MS = 2000;
 
 const MARK_WORD = '#SKEIN-TX ';
 
+/** Appends the records of one shard in shared memory, and writes them to its file. Positions count record bytes. */
 export class Journal extends RecordLog {
   readonly shard: number;
   readonly changes: ChangeTable;
-  /** A round is atomic and may begin at any operation. So operations need neither MULTI nor marks, and begin and end in database 0. */
+  /**
+   * True with Raft. A round is atomic and may begin at any operation. So operations need neither MULTI nor marks, and begin and end in database 0.
+   */
   readonly feedsRounds: boolean;
   private readonly words: JournalWords;
   private readonly i32: Int32Array;
   private readonly f64: Float64Array;
-  /** Size of the chain. */
+  /** The size of the chain in bytes. */
   private readonly freeBytes: number;
   private readonly backlogBytes: number;
   private readonly drainer: JournalDrain;
@@ -97,7 +100,7 @@ export class Journal extends RecordLog {
     this.nowMs = nowMs;
   }
 
-  /** As `head`, without atomic operations. */
+  /** Returns the same as `head`, without atomic operations. The latch must be held. */
   latchedHead(): number {
     return this.f64[this.words.head];
   }
@@ -116,7 +119,7 @@ export class Journal extends RecordLog {
   }
 
   /**
-   * With Raft, while no rounds are cut: no round gets the records so far, and no reply waits for them. The head moves, so that every key
+   * Skips the records so far, with Raft while no rounds are cut: no round gets them, and no reply waits for them. The head moves, so that every key
    * counts as changed: applied rounds do not pass through the change table.
    */
   skipRecords(): void {
@@ -128,7 +131,7 @@ export class Journal extends RecordLog {
   }
 
   /**
-   * True: writes have to wait, because too many bytes or transaction parts are not in the file. Exact only under the latch. A running
+   * Returns true if writes have to wait, because too many bytes or transaction parts are not in the file. It is exact only under the latch. A running
    * operation may exceed the limit.
    */
   backlogFull(): boolean {
@@ -137,7 +140,7 @@ export class Journal extends RecordLog {
     return ((i32[words.partHead] - i32[words.partTail]) | 0) > PART_RING - PART_SLACK;
   }
 
-  /** True: with everysec, the oldest unsynced record is too old, because the disk is slow. `nowMs` is monotonic. */
+  /** Returns true if the policy is everysec and the oldest unsynced record is too old, because the disk is slow. `nowMs` is monotonic. */
   syncLate(nowMs: number): boolean {
     const { f64, words } = this;
     if (this.i32[words.policy] !== POLICY.everysec) return false;
@@ -147,8 +150,8 @@ export class Journal extends RecordLog {
   }
 
   /**
-   * Before the first change of a command: do records of `bytes` bytes fit? A transaction leaves a quarter of the chain free, because its
-   * commands estimate by the length of their arguments, and their records may be longer (RENAME, SUNIONSTORE …).
+   * Returns true if records of `bytes` bytes fit; call it before the first change of a command. A transaction leaves a quarter of the chain free,
+   * because its commands estimate by the length of their arguments, and their records may be longer (RENAME, SUNIONSTORE …).
    */
   reserve(bytes: number, inTransaction = false): boolean {
     const { i32, words } = this;
@@ -158,25 +161,25 @@ export class Journal extends RecordLog {
 
   // ---- without the latch -----------------------------------------------------------------------------------------
 
-  /** Are there published records that are not in the file? */
+  /** Returns true if there are published records that are not in the file. */
   undrained(): boolean {
     return this.i32[this.words.headLow] !== this.i32[this.words.writtenLow];
   }
 
-  /** Has a write of published records failed? */
+  /** Returns true if a write of published records has failed. */
   isRefused(): boolean {
     return this.i32[this.words.writeError] !== 0 && this.enabled && this.undrained();
   }
 
   /**
-   * Writes published records to the file (page cache). False: another thread is writing, or a write failed. Then call it again in the next
+   * Writes published records to the file (page cache). Returns false if another thread is writing, or a write failed. Then call it again in the next
    * iteration of the event loop. `written()` returns how far it came; JournalControl.state tells whether the disk has failed.
    */
   drain(): boolean {
     return this.feedsRounds ? this.drainer.requestRound() : this.drainer.drain();
   }
 
-  /** After drain() returned false: resolves when the other thread has finished. Null: it has finished already. */
+  /** Returns a promise that resolves when the other thread has finished writing, or null if it has already. Call it after drain() returned false. */
   whenDrainFree(): Promise<unknown> | null {
     const { i32, words } = this;
     if (Atomics.load(i32, words.drain) === 0 || Atomics.compareExchange(i32, words.drain, 1, 2) === 0) return null;
@@ -185,7 +188,7 @@ export class Journal extends RecordLog {
   }
 
   /**
-   * True: some transaction over several shards is published, but not in all its files. The number of written parts is read first, so a
+   * Returns true if some transaction over several shards is published, but not in all its files. The number of written parts is read first, so a
    * transaction that is published between the two reads cannot be missed.
    */
   partsUndrained(): boolean {
@@ -193,7 +196,7 @@ export class Journal extends RecordLog {
     return Atomics.load(this.i32, GLOBAL.partsPublished) !== written;
   }
 
-  /** For the journal thread: as `drain`, but also tries again after a failed write. */
+  /** Works like `drain`, but also tries again after a failed write. The journal thread calls it. */
   retryDrain(): boolean {
     return this.drainer.drain(true);
   }
@@ -203,12 +206,12 @@ export class Journal extends RecordLog {
     return this.drainer.seal(this.durable());
   }
 
-  /** The same with a given durable position, for files that are synced before they are used. */
+  /** Works like `seal` with a given durable position, for files that are synced before they are used. */
   sealAs(durable: number): boolean {
     return this.drainer.seal(durable);
   }
 
-  /** The system's text for the error of the last write; '' if it succeeded. */
+  /** Returns the system's text for the error of the last write, or '' if it succeeded. */
   writeErrorText(): string {
     const errno = this.i32[this.words.writeError];
     return errno === 0 ? '' : errnoText(errno);
@@ -230,14 +233,14 @@ export class Journal extends RecordLog {
     return this.f64[this.words.fileBytes];
   }
 
-  /** Number of batches written since the start. */
+  /** Returns the number of batches written since the start. */
   batches(): number {
     return this.f64[this.words.batches];
   }
 
   // ---- transactions over several shards ----------------------------------------------------------------------------------
 
-  /** For publishTransaction: writes the mark lines of this part behind its records. `parts`: ` <shard>:<end>` of every part. */
+  /** Writes the mark lines of this part behind its records, for publishTransaction. `parts` has ` <shard>:<end>` of every part. */
   writeMarks(parts: readonly string[]): void {
     const { f64, i32, words } = this;
     const start = f64[words.head];
@@ -261,13 +264,13 @@ export class Journal extends RecordLog {
     Atomics.store(i32, words.partHead, (ring + 1) | 0);
   }
 
-  /** For publishTransaction: ends the part. Returns the position behind its records. */
+  /** Ends the part, for publishTransaction. Returns the position behind its records. */
   closePart(): number {
     this.transactionClose();
     return this.end();
   }
 
-  /** For publishTransaction: increases a counter of the process. */
+  /** Increases a counter of the process, for publishTransaction. */
   increase(counter: typeof GLOBAL.txBegun | typeof GLOBAL.txEnded | typeof GLOBAL.partsPublished, by = 1): void {
     Atomics.add(this.i32, counter, by);
   }

@@ -11,21 +11,21 @@ const CR = 13;
 const LF = 10;
 const DOLLAR = 36;
 const STAR = 42;
-/** Longest `*<n>\r\n` or `$<n>\r\n`. */
+/** The length of the longest `*<n>\r\n` or `$<n>\r\n`. */
 const MARKER_BYTES = 24;
 const MULTI = Buffer.from('*1\r\n$5\r\nMULTI\r\n');
 const EXEC = Buffer.from('*1\r\n$4\r\nEXEC\r\n');
 const LINE_END = Buffer.from('\r\n');
 
 export abstract class RecordLog extends ChainAppender {
-  /** The database of the last record; -1: the next one begins with SELECT. */
+  /** The database of the last record, or -1 if the next one begins with SELECT. */
   protected db = -1;
-  /** MULTI is written, EXEC is not. */
+  /** True if MULTI is written and EXEC is not. */
   private open = false;
   private missingArgs = 0;
   private readonly scratch = Buffer.alloc(64);
 
-  /** `db`: the database of the last record. */
+  /** Starts the records of an operation. `db` is the database of the last record. */
   protected beginRecords(db: number): void {
     this.db = db;
     this.open = false;
@@ -73,7 +73,7 @@ export abstract class RecordLog extends ChainAppender {
     this.lineEnd();
   }
 
-  /** A whole number within ±2^53. */
+  /** Appends a whole number within ±2^53 as an argument. */
   argNumber(n: number): void {
     this.argText(String(n));
   }

@@ -16,14 +16,14 @@ import { GLOBAL, type JournalMemory, LANE_WORDS } from './journal-memory.ts';
 const TASK = 16;
 const RESULT = 17;
 const DONE = 1;
-/** A sleeping lane reads GLOBAL.stop at this interval, even if it is not rung. */
+/** A sleeping lane reads GLOBAL.stop at this interval, even if it is not woken. */
 const LANE_SLEEP_MS = 60_000;
 
 export class SyncLanes {
   private readonly i32: Int32Array;
   private readonly files: Files;
   private readonly bells: Doorbell[] = [];
-  /** Error number of the last failed sync. */
+  /** The error number of the last failed sync. */
   errno = 0;
 
   constructor(memory: JournalMemory, files: Files) {
@@ -52,7 +52,7 @@ export class SyncLanes {
     return failed;
   }
 
-  /** Number of lanes that run. Requests lanes if none do. */
+  /** Returns the number of lanes that run. Requests lanes if none do. */
   private running(): number {
     const running = Atomics.load(this.i32, GLOBAL.lanesRunning);
     if (running < this.bells.length) Atomics.store(this.i32, GLOBAL.lanesWanted, 1);
@@ -90,7 +90,7 @@ function laneAt(lane: number): number {
   return GLOBAL.lanes + lane * LANE_WORDS;
 }
 
-/** DONE or an error number. */
+/** Syncs one file. Returns DONE or an error number. */
 function syncOne(files: Files, fd: number): number {
   try {
     files.syncData(fd);
@@ -100,15 +100,15 @@ function syncOne(files: Files, fd: number): number {
   }
 }
 
-/** True: a group commit could have used lanes, and none run. The caller must start them all, because from now on they get tasks. */
+/** Returns true if a group commit could have used lanes, and none run. The caller must start them all, because from now on they get tasks. */
 export function takeLaneRequest(memory: JournalMemory): boolean {
   const i32 = new Int32Array(memory.control);
   if (Atomics.exchange(i32, GLOBAL.lanesWanted, 0) === 0) return false;
-  // a lane also runs a task that it was given before it started
+  // A lane also runs a task that it was given before it started.
   return Atomics.exchange(i32, GLOBAL.lanesRunning, memory.lanes) === 0;
 }
 
-/** The loop of a lane, on its own thread. Returns when the journal thread has finished. */
+/** Runs the loop of a lane, on its own thread. Returns when the journal thread has finished. */
 export function runLane(memory: JournalMemory, lane: number, files: Files): void {
   const i32 = new Int32Array(memory.control);
   const at = laneAt(lane);

@@ -75,5 +75,5 @@ export interface ValueSink extends Structure {
  */
 export type CopyMethod = 'block' | 'whole' | ((to: Keyspace, rdbType: number, encoding: number) => CopyBuilder);
 
-/** Adds a piece to a copy whose root is 0 at first, and returns where the copy is now. There is room for it. */
+/** Adds a piece to a copy whose root is 0 at first, and returns where the copy is now. Space for it is reserved. */
 export type CopyBuilder = (from: RdbReader, copy: Structure) => Structure;

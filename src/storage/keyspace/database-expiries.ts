@@ -1,7 +1,7 @@
 /**
- * The entries of each database that have a deadline, the earliest first: one ExpiryHeap per database of a shard.
+ * The entries of each database that have an expiry time, the earliest first: one ExpiryHeap per database of a shard.
  *
- * Root word per database: root of its heap, 0 = no entry has had a deadline yet.
+ * Root word per database: root of its heap, 0 = no entry has had an expiry time yet.
  */
 import type { Arena } from '../../../native-free-shm/arena.ts';
 import { ExpiryHeap } from '../../../native-free-shm/expiry-heap.ts';
@@ -13,7 +13,7 @@ export class DatabaseExpiries {
   protected readonly roots: Int32Array;
   protected readonly firstRoot: number;
 
-  /** `positionWord`: the word of an entry that holds its position in the heap; `firstRoot`: index of database 0's root word. */
+  /** `positionWord` is the word of an entry that holds its position in the heap. `firstRoot` is the index of database 0's root word. */
   constructor(arena: Arena, positionWord: number, roots: Int32Array, firstRoot: number) {
     this.arena = arena;
     this.heap = new ExpiryHeap(arena, positionWord);
@@ -26,24 +26,24 @@ export class DatabaseExpiries {
     return root === 0 ? 0 : this.heap.count(root);
   }
 
-  /** The earliest deadline in unix ms, or Infinity. */
+  /** Returns the earliest expiry time in unix ms, or Infinity. */
   firstExpiry(db: number): number {
     const root = this.roots[this.firstRoot + db];
     return root === 0 ? Number.POSITIVE_INFINITY : this.heap.firstExpiry(root);
   }
 
-  /** The entry with the earliest deadline, or 0. */
+  /** Returns the entry with the earliest expiry time, or 0. */
   firstEntry(db: number): number {
     const root = this.roots[this.firstRoot + db];
     return root === 0 ? 0 : this.heap.firstEntry(root);
   }
 
-  /** The deadline at a position below `count`, for sampling: a smaller position is likely to have an earlier one. */
+  /** Returns the expiry time at a position below `count`, for sampling: a smaller position is likely to have an earlier one. */
   expiryAt(db: number, position: number): number {
     return this.heap.expiryAtPosition(this.roots[this.firstRoot + db], position);
   }
 
-  /** The entry at a position below `count`, for sampling. */
+  /** Returns the entry at a position below `count`, for sampling. */
   entryAt(db: number, position: number): number {
     return this.heap.entryAtPosition(this.roots[this.firstRoot + db], position);
   }
@@ -76,20 +76,20 @@ export class DatabaseExpiries {
     roots[firstRoot + b] = root;
   }
 
-  /** Forgets all deadlines of a database. */
+  /** Forgets all expiry times of a database. */
   clear(db: number): void {
     const at = this.firstRoot + db;
     if (this.roots[at] !== 0) this.heap.releaseAll(this.roots[at]);
     this.roots[at] = 0;
   }
 
-  /** Bytes of the heap. */
+  /** Returns the size of the database's heap in bytes. */
   bytes(db: number): number {
     const root = this.roots[this.firstRoot + db];
     return root === 0 ? 0 : this.heap.bytes(root);
   }
 
-  /** Throws on a broken invariant. For tests and DEBUG. */
+  /** Throws on a broken invariant. Tests and DEBUG use it. */
   check(db: number): void {
     const root = this.roots[this.firstRoot + db];
     if (root !== 0) this.heap.check(root);

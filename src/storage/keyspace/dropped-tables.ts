@@ -10,7 +10,7 @@ import type { Values } from './values.ts';
 const MAX_TABLES = 64;
 const BUCKETS_PER_STEP = 1024;
 export const DROPPED_TABLE_WORDS = 1 + 2 * MAX_TABLES;
-/** In place of a database: the keys are on no account (key-accounts.ts). */
+/** Replaces the database number when the keys are charged to no account (key-accounts.ts). */
 export const NO_DATABASE = -1;
 
 export class DroppedTables {
@@ -19,10 +19,10 @@ export class DroppedTables {
   private readonly roots: Int32Array;
   private readonly at: number;
   private readonly visit: (entry: number) => void;
-  /** Database that the entries were in. */
+  /** The database that the entries were in. */
   private db = 0;
 
-  /** `at`: index of the first root word. `release` frees an entry of a database, and its value. */
+  /** `at` is the index of the first root word. `release` frees an entry of a database, and its value. */
   constructor(
     table: HashTable,
     values: Values,
@@ -60,7 +60,7 @@ export class DroppedTables {
     return this.roots[this.at] === 0;
   }
 
-  /** Frees up to `budget` buckets with their entries; true while there is more. */
+  /** Frees up to `budget` buckets with their entries. Returns true while there is more. */
   freeStep(budget: number): boolean {
     const tables = this.roots[this.at];
     if (tables === 0) return false;
@@ -70,7 +70,7 @@ export class DroppedTables {
     return tables > 1;
   }
 
-  /** The rules have changed: the keys are on no account any more. */
+  /** Takes the dropped keys off their accounts, after the memory rules have changed. */
   leaveAccounts(): void {
     for (let table = 1; table <= this.roots[this.at]; table++) this.roots[this.at + 2 * table] = NO_DATABASE;
   }

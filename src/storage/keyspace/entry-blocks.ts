@@ -1,6 +1,6 @@
 /**
  * Creates, reads and changes the arena blocks of entries (layout: entry.ts). Knows no database: keyspace.ts links entries into
- * tables and deadline heaps.
+ * tables and expiry heaps.
  *
  * Results that are more than a number are in registers: `value` fills vBuf, vView, vStart and vEnd, `key` fills kBuf, kStart and kEnd.
  * Registers are valid until the next allocation.
@@ -33,7 +33,7 @@ import { type KeyUsage, USAGE } from './key-usage.ts';
 
 const OFFSET_MASK = 0x3ffffff;
 const TWO_32 = 4294967296;
-/** Most spare bytes that a growing string gets. */
+/** The max number of spare bytes that a growing string gets. */
 const MAX_SPARE_BYTES = 1 << 20;
 
 export class EntryBlocks {
@@ -87,7 +87,7 @@ export class EntryBlocks {
     this.kEnd = this.kStart + (meta & KEY_BYTES_MASK);
   }
 
-  /** The deadline in unix ms, or NO_EXPIRY. */
+  /** Returns the expiry time in unix ms, or NO_EXPIRY. */
   expiryOf(h: number): number {
     const i32 = this.arena.i32[h >>> 26];
     const w = (h & OFFSET_MASK) << 2;
@@ -104,15 +104,15 @@ export class EntryBlocks {
 
   // ---- usage bits (key-usage.ts). No snapshot and no undo needs the old ones, so there is no willChange.
 
-  /** A command reads the value. */
+  /** Records that a command reads the value. */
   touch(h: number): void {
     const i32 = this.arena.i32[h >>> 26];
     const w = ((h & OFFSET_MASK) << 2) + WORD_CLOCK;
-    // mostly the key was used in the same second
+    // Usually the key was already used in the same second.
     if ((i32[w] & CLOCK_MASK) !== this.clock && this.usage.mode !== USAGE.modification) this.updateUsage(i32, w);
   }
 
-  /** A command may change the value. */
+  /** Records that a command may change the value. */
   touchWritten(h: number): void {
     const i32 = this.arena.i32[h >>> 26];
     const w = ((h & OFFSET_MASK) << 2) + WORD_CLOCK;
@@ -125,7 +125,7 @@ export class EntryBlocks {
     i32[w] = (i32[w] & ~CLOCK_MASK) | (next & CLOCK_MASK);
   }
 
-  /** For an LFU policy: how often the key is used, 0 … 255 on a logarithmic scale. */
+  /** Returns how often the key is used, 0 … 255 on a logarithmic scale. It is valid only under an LFU policy. */
   frequency(h: number): number {
     return this.usage.frequencyOf(this.clockOf(h), this.clock);
   }
@@ -140,14 +140,14 @@ export class EntryBlocks {
     return this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + WORD_CLOCK] & CLOCK_MASK;
   }
 
-  /** For other policies: whole seconds since the last use or change. */
+  /** Returns the whole seconds since the last use or change. It is not valid under an LFU policy. */
   idleSeconds(h: number): number {
     return (this.clock - this.clockOf(h)) & CLOCK_MASK;
   }
 
   // ---- strings
 
-  /** Length of a string value in bytes. */
+  /** Returns the length of a string value in bytes. */
   valueBytes(h: number): number {
     return this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + WORD_VALUE];
   }
@@ -174,7 +174,7 @@ export class EntryBlocks {
     this.vEnd = this.vStart + i32[(base >> 2) + WORD_VALUE];
   }
 
-  /** Handle of the block that holds a LARGE value, else 0. */
+  /** Returns the handle of the block that holds a LARGE value, else 0. */
   largeBlock(h: number): number {
     const meta = this.meta(h);
     if ((meta & LARGE) === 0) return 0;
@@ -187,8 +187,8 @@ export class EntryBlocks {
   }
 
   /**
-   * Allocates an entry of a string with `length` value bytes, which the caller writes to the v registers. `given`: the block of a
-   * LARGE value, 0 = allocate one.
+   * Allocates an entry of a string with `length` value bytes, which the caller writes to the v registers. `given` is the block of a LARGE value, or 0
+   * to allocate one.
    */
   protected newString(
     hash: number,
@@ -232,7 +232,7 @@ export class EntryBlocks {
     return h;
   }
 
-  /** Reuses the block of `old` for a string of `length` bytes if it fits; true: the caller writes them to the v registers. */
+  /** Reuses the block of `old` for a string of `length` bytes if it fits. If it returns true, the caller writes them to the v registers. */
   protected overwrite(old: number, expiry: number, length: number, raw: boolean): boolean {
     const arena = this.arena;
     const segment = old >>> 26;
@@ -264,7 +264,7 @@ export class EntryBlocks {
     if (arena.fits(block, newBytes) && !arena.isPinned(block)) {
       arena.willChange(block);
     } else {
-      // spare bytes behind a growing string: n APPENDs copy O(n) bytes in all
+      // A growing string gets spare bytes, so that n APPENDs copy O(n) bytes in all.
       const capacity = newBytes > oldBytes ? Math.min(newBytes * 2, newBytes + MAX_SPARE_BYTES) : newBytes;
       const next = arena.allocate(capacity);
       arena.buf[block >>> 26].copy(
@@ -282,12 +282,12 @@ export class EntryBlocks {
 
   // ---- values of other types
 
-  /** Root handle of a structure. */
+  /** Returns the root handle of a structure. */
   structure(h: number): number {
     return this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + WORD_VALUE];
   }
 
-  /** Encoding number of a structure, 0 … 255. */
+  /** Returns the encoding number of a structure, 0 … 255. */
   encodingOf(h: number): number {
     return this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + WORD_CLOCK] >>> ENCODING_SHIFT;
   }
@@ -329,7 +329,7 @@ export class EntryBlocks {
 
   // ---- copies
 
-  /** Copies the entry's own block under another key and deadline. Both entries then refer to the same LARGE value or structure. */
+  /** Copies the entry's own block under another key and expiry time. Both entries then refer to the same LARGE value or structure. */
   protected copyEntry(h: number, hash: number, kBuf: Buffer, kStart: number, kEnd: number, expiry: number): number {
     const arena = this.arena;
     const meta = this.meta(h);

@@ -5,12 +5,12 @@
  *   word 1  bits 0..23 key bytes | 24..27 type | 28 HAS_EXPIRY | 29 RAW | 30 LARGE
  *   word 2  string: bytes of the value; other types: handle of the structure
  *   word 3  bits 0..23 usage (key-usage.ts) | 24..31 encoding of a structure
- *   words 4..6 (only with HAS_EXPIRY)  deadline in unix ms, low and high word; position in the deadline heap
- *   the key from byte 16 (28 with a deadline); then the value, unaligned
+ *   words 4..6 (only with HAS_EXPIRY)  expiry time in unix ms, low and high word; position in the expiry heap
+ *   the key from byte 16 (28 with an expiry time); then the value, unaligned
  *   LARGE: after the key, on the next multiple of 4, the handle of the block with the value
  *
  * Invariant 1: only the thread that holds the shard's latch writes to a block.
- * Invariant 2: the deadline heap has exactly the entries with HAS_EXPIRY, each at the position in its word 6.
+ * Invariant 2: the expiry heap has exactly the entries with HAS_EXPIRY, each at the position in its word 6.
  */
 export const WORD_HASH = 0;
 export const WORD_META = 1;
@@ -48,9 +48,9 @@ export const TYPE_SORTED_SET = 3;
 export const TYPE_HASH = 4;
 export const TYPE_STREAM = 6;
 
-/** In place of a deadline in unix ms: there is none. */
+/** The expiry time of a key that does not expire. */
 export const NO_EXPIRY = -1;
 /** The latest expiry time that a key can have, in unix ms. A later one is lowered to it: a double would round it, even beyond 64 bits. */
 export const MAX_EXPIRY_MS = Number.MAX_SAFE_INTEGER;
-/** In place of a deadline: keep that of the overwritten entry. */
+/** Pass this as the expiry time to keep that of the overwritten entry. */
 export const KEEP_EXPIRY = -2;

@@ -5,16 +5,17 @@ import { USAGE } from './key-usage.ts';
 export const CHOICE = { none: 0, usage: 1, random: 2, expiry: 3 } as const;
 
 export interface EvictionPolicy {
-  /** Of CHOICE. */
+  /** One of CHOICE. */
   readonly choice: number;
-  /** It evicts only keys with a deadline. */
+  /** It evicts only keys with an expiry time. */
   readonly onlyVolatile: boolean;
-  /** With CHOICE.usage: how the use of keys must be recorded, of USAGE. */
+  /** How the use of keys must be recorded for CHOICE.usage: one of USAGE. */
   readonly usage: number;
 }
 
 const USAGES: Readonly<Record<string, number>> = { lru: USAGE.recency, lrm: USAGE.modification, lfu: USAGE.frequency };
 
+/** Returns the meaning of a policy name such as `volatile-lru`. An unknown name evicts nothing. */
 export function evictionPolicy(name: string): EvictionPolicy {
   const [which, how = ''] = name.split('-');
   const onlyVolatile = which === 'volatile';

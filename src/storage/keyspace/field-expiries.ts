@@ -1,12 +1,12 @@
 /**
- * The hashes of each database whose fields have deadlines (encoding 2), ordered by the earliest deadline of a field.
+ * The hashes of each database whose fields have expiry times (encoding 2), ordered by the earliest expiry time of a field.
  *
  *   root block of a hash   word 2 its position in the heap, -1 = none | word 3 the entry of its key      hash-value.ts
  *
- * Under the shard's latch. The keyspace calls `attach` and `detach` when an entry is linked, unlinked or moved; commands call
- * `settle` after they have changed deadlines of fields.
+ * The shard's latch must be held. The keyspace calls `attach` and `detach` when an entry is linked, unlinked or moved; commands call
+ * `settle` after they have changed expiry times of fields.
  *
- * Invariant 1: between operations every linked hash of encoding 2 is in the heap of its database, under the earliest deadline of
+ * Invariant 1: between operations every linked hash of encoding 2 is in the heap of its database, under the earliest expiry time of
  *              its fields, and word 3 of its root is the entry of its key.
  */
 import type { Arena } from '../../../native-free-shm/arena.ts';
@@ -28,7 +28,7 @@ export class FieldExpiries extends DatabaseExpiries {
     this.hashes = hashes;
   }
 
-  /** Root of the hash in entry `h` if its fields have deadlines, else 0. */
+  /** Returns the root of the hash in entry `h` if its fields have expiry times, else 0. */
   private timedRoot(h: number): number {
     const i32 = this.arena.i32[h >>> 26];
     const w = (h & OFFSET_MASK) << 2;
@@ -36,7 +36,7 @@ export class FieldExpiries extends DatabaseExpiries {
     return i32[w + WORD_CLOCK] >>> ENCODING_SHIFT === TIMED ? i32[w + WORD_VALUE] : 0;
   }
 
-  /** Entry `h` was linked into a database. */
+  /** Adds entry `h`, which was just linked into a database, to the heap if it is a hash with expiring fields. */
   attach(db: number, h: number): void {
     const root = this.timedRoot(h);
     if (root === 0) return;
@@ -44,7 +44,7 @@ export class FieldExpiries extends DatabaseExpiries {
     this.addHash(db, h, root, this.hashes.fields.heap.firstExpiry(fieldHeap));
   }
 
-  /** Entry `h` leaves its database. */
+  /** Removes entry `h`, which leaves its database, from the heap if it is there. */
   detach(db: number, h: number): void {
     const root = this.timedRoot(h);
     if (root !== 0) this.removeHash(db, root);
@@ -66,7 +66,7 @@ export class FieldExpiries extends DatabaseExpiries {
   }
 
   /**
-   * Updates the heap after deadlines of fields of entry `h` have changed; its hash is open. A hash without deadlines gets the
+   * Updates the heap after expiry times of fields of entry `h` have changed; its hash is open. A hash without expiry times gets the
    * encoding without them: the caller stores its root and encoding in the entry.
    */
   settle(db: number, h: number): void {
@@ -84,7 +84,7 @@ export class FieldExpiries extends DatabaseExpiries {
     else if (this.expiryAt(db, position) !== expiry) this.update(db, position, expiry);
   }
 
-  /** The entry of the hash whose field is due first, or 0. */
+  /** Returns the entry of the hash whose field is due first, or 0. */
   override firstEntry(db: number): number {
     const root = super.firstEntry(db);
     return root === 0 ? 0 : this.arena.i32[root >>> 26][((root & OFFSET_MASK) << 2) + ROOT_ENTRY];

@@ -13,17 +13,18 @@ const BACKSLASH = 0x5c;
 
 /** Longer patterns are shortened. */
 const LONG_BYTES = 1024;
-/** Length of a class that lists each byte once, escaped. */
+/** The length of a class that lists each byte once, escaped. */
 const MAX_CLASS_BYTES = 2 * 256 + 2;
 
+/** A reusable glob pattern with the syntax of `globMatch`. It matches everything until `set` is called. */
 export class GlobPattern {
-  /** Matches every text: `*`, or no pattern was set. */
+  /** True if the pattern is `*` or none was set, so that every text matches. */
   isAll = true;
   private buf: Uint8Array = new Uint8Array(0);
   private start = 0;
   private end = 0;
 
-  /** The bytes must not change while the pattern is in use. */
+  /** Sets the pattern to buf[start, end). The bytes must not change while the pattern is in use. */
   set(buf: Uint8Array, start: number, end: number): void {
     this.isAll = end - start === 1 && buf[start] === STAR;
     const isLong = end - start > LONG_BYTES;
@@ -32,13 +33,13 @@ export class GlobPattern {
     this.end = isLong ? this.buf.length : end;
   }
 
-  /** As `globMatch`, case-sensitive. */
+  /** Returns true if text[start, end) matches the pattern, case-sensitively. */
   fits(text: Uint8Array, start: number, end: number): boolean {
     return this.isAll || globMatch(this.buf, this.start, this.end, text, start, end, false);
   }
 }
 
-/** A pattern that matches the same texts, without repeated stars and repeated members of classes. */
+/** Returns a pattern that matches the same texts, without repeated stars and repeated members of classes. */
 function shortened(pattern: Uint8Array): Uint8Array {
   const out = new Uint8Array(pattern.length);
   let length = 0;
@@ -46,7 +47,7 @@ function shortened(pattern: Uint8Array): Uint8Array {
     const from = p;
     if (pattern[p] === STAR) {
       while (p < pattern.length && pattern[p] === STAR) p++;
-      // not one: the pattern `*` matches the empty text, `**` does not
+      // Keep two stars, not one: the pattern `*` matches the empty text, `**` does not.
       out.fill(STAR, length, (length += Math.min(p - from, 2)));
       continue;
     }

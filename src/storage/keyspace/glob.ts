@@ -13,13 +13,13 @@ const CARET = 0x5e;
 const DASH = 0x2d;
 const BACKSLASH = 0x5c;
 
-/** ASCII lower case of a byte. */
+/** Returns the ASCII lower case of a byte. */
 function lower(byte: number): number {
   return byte >= 0x41 && byte <= 0x5a ? byte + 0x20 : byte;
 }
 
 /**
- * End of the class that begins at pattern[p] === '[': the position after its `]`. As in Redis, a class that is not closed ends
+ * Returns the end of the class that begins at pattern[p] === '[': the position after its `]`. As in Redis, a class that is not closed ends
  * with the pattern, whose last byte is then a member.
  */
 function classEnd(pattern: Uint8Array, p: number, pe: number): number {
@@ -35,7 +35,7 @@ function classEnd(pattern: Uint8Array, p: number, pe: number): number {
   return pe;
 }
 
-/** Whether `byte` is in the class that begins at pattern[p] === '['. */
+/** Returns true if `byte` is in the class that begins at pattern[p] === '['. */
 function classHas(pattern: Uint8Array, p: number, pe: number, byte: number, nocase: boolean): boolean {
   p++;
   const negated = p < pe && pattern[p] === CARET;
@@ -45,13 +45,13 @@ function classHas(pattern: Uint8Array, p: number, pe: number, byte: number, noca
   while (p < pe) {
     const member = pattern[p];
     if (member === BACKSLASH && pe - p >= 2) {
-      // an escaped member is case-sensitive, even with `nocase`
+      // An escaped member is case-sensitive, even with `nocase`.
       if (pattern[p + 1] === byte) found = true;
       p += 2;
     } else if (member === CLOSE) {
       break;
     } else if (pe - p >= 3 && pattern[p + 1] === DASH) {
-      // ranges compare signed bytes, like Redis on x86: this matters for ranges across 0x7f
+      // Ranges compare signed bytes, like Redis on x86: this matters for ranges across 0x7f.
       let from = (member << 24) >> 24;
       let to = (pattern[p + 2] << 24) >> 24;
       if (from > to) {
@@ -74,7 +74,7 @@ function classHas(pattern: Uint8Array, p: number, pe: number, byte: number, noca
   return found !== negated;
 }
 
-/** Do the bytes text[ts, te) match pattern[ps, pe)? `nocase`: ignore the case of ASCII letters. Never throws, allocates nothing. */
+/** Returns true if text[ts, te) matches pattern[ps, pe). `nocase` ignores the case of ASCII letters. Never throws and allocates nothing. */
 export function globMatch(
   pattern: Uint8Array,
   ps: number,
@@ -84,7 +84,7 @@ export function globMatch(
   te: number,
   nocase: boolean,
 ): boolean {
-  // as in Redis, the empty text matches the empty pattern and `*`, but not `**`
+  // As in Redis, the empty text matches the empty pattern and `*`, but not `**`.
   if (ts === te) return ps === pe || (pe - ps === 1 && pattern[ps] === STAR);
   let p = ps;
   let t = ts;
@@ -113,7 +113,7 @@ export function globMatch(
             stepped = true;
           }
         } else {
-          // a backslash at the end of the pattern is a literal
+          // A backslash at the end of the pattern is a literal.
           const at = token === BACKSLASH && p + 1 < pe ? p + 1 : p;
           const literal = pattern[at];
           if (literal === byte || (nocase && lower(literal) === lower(byte))) {

@@ -1,7 +1,7 @@
 /**
  * Bytes of keys by memory rule, for the keys of one shard. A rule is a key pattern or a database (src/engine/api/memory-rules.ts).
  *
- *   account 0  tables, deadline heaps and other memory that is no key's
+ *   account 0  tables, expiry heaps and other memory that is no key's
  *           1  keys without a rule
  *           2  keys of the first rule, and so on                               Float64 each, behind the root words of the shard
  *
@@ -21,38 +21,38 @@ export const FIRST_RULE = 2;
 export const ACCOUNTS_BYTES = (FIRST_RULE + MAX_RULES) * 8;
 
 export interface KeyRules {
-  /** Some rule applies to a database. */
+  /** True if some rule applies to a database. */
   readonly hasDatabases: boolean;
-  /** The number of the first rule that applies to key buf[start, end), or -1. */
+  /** Returns the number of the first rule that applies to key buf[start, end), or -1. */
   ruleOf(db: number, buf: Uint8Array, start: number, end: number): number;
 }
 
 export class KeyAccounts {
-  /** Null: nothing is charged. */
+  /** The memory rules, or null if nothing is charged. */
   rules: KeyRules | null = null;
   private readonly arena: Arena;
   private readonly bytes: Float64Array;
 
-  /** `bytes`: the accounts, in shared memory. */
+  /** `bytes` holds the accounts, in shared memory. */
   constructor(arena: Arena, bytes: Float64Array) {
     this.arena = arena;
     this.bytes = bytes;
   }
 
-  /** Each thread calls it when the rules have changed. */
+  /** Switches to new rules. Each thread calls it when the rules have changed. */
   follow(rules: KeyRules | null): void {
     this.rules = rules;
     this.arena.accounts = rules === null ? null : this.bytes;
     this.arena.account = NO_KEY;
   }
 
-  /** Call only if there are rules. */
+  /** Returns the account of key buf[start, end). Call it only if there are rules. */
   of(db: number, buf: Uint8Array, start: number, end: number): number {
     const rule = this.rules!.ruleOf(db, buf, start, end);
     return rule < 0 ? WITHOUT_RULE : FIRST_RULE + rule;
   }
 
-  /** What is allocated and released from now on belongs to key buf[start, end). */
+  /** Charges what is allocated and released from now on to key buf[start, end). */
   charge(db: number, buf: Uint8Array, start: number, end: number): void {
     if (this.rules !== null) this.arena.account = this.of(db, buf, start, end);
   }
@@ -70,7 +70,7 @@ export class KeyAccounts {
     this.bytes.fill(0);
   }
 
-  /** Bytes of the keys of a rule; -1: of those without a rule. A plain read. */
+  /** Returns the bytes of the keys of a rule, or for -1 of the keys without a rule. It is a plain read. */
   bytesOf(rule: number): number {
     return this.bytes[FIRST_RULE + rule];
   }

@@ -17,7 +17,7 @@ export interface KeyEvent {
   readonly name: string;
   /** An EVENT_CLASS bit. */
   readonly classBit: number;
-  /** Index in KEY_EVENTS: identifies the event in messages between threads. */
+  /** The index in KEY_EVENTS. It identifies the event in messages between threads. */
   readonly index: number;
 }
 

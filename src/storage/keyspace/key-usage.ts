@@ -15,15 +15,16 @@ export const USAGE_MASK = 0xffffff;
 const EVERY_USE = 1 << 24;
 const COUNTER_MASK = 255;
 const MINUTES_MASK = 0xffff;
-/** Counter of a new key, so that it is not evicted at once. */
+/** The counter of a new key, so that it is not evicted at once. */
 const FIRST_COUNT = 5;
 
+/** Computes the usage bits of entries for the current eviction policy. */
 export class KeyUsage {
-  /** Of USAGE. */
+  /** One of USAGE. */
   mode: number = USAGE.recency;
-  /** Setting lfu-log-factor. */
+  /** The setting lfu-log-factor. */
   logFactor = 10;
-  /** Setting lfu-decay-time: minutes after which the counter is reduced by 1. 0 = never. */
+  /** The setting lfu-decay-time: minutes after which the counter is reduced by 1, or 0 for never. */
   decayMinutes = 1;
   private random = 0x2545f491;
   private readonly time: Uint32Array;
@@ -47,21 +48,21 @@ export class KeyUsage {
   }
 
   /**
-   * The stamp of `seconds`, for Keyspace.clock. Its lower 24 bits are those of a new key. With `frequency` it has one more bit, so that it
-   * differs from the bits of every key: each use counts.
+   * Returns the usage value for `seconds`, for Keyspace.clock. Its lower 24 bits are those of a new key. With `frequency` it has one more bit, so
+   * that it differs from the bits of every key: each use counts.
    */
   stampAt(seconds: number): number {
     if (this.mode !== USAGE.frequency) return seconds & USAGE_MASK;
     return EVERY_USE | ((Math.floor(seconds / 60) & MINUTES_MASK) << 8) | FIRST_COUNT;
   }
 
-  /** The bits after another use. `now`: a stamp. */
+  /** Returns the usage bits after another use. `now` is a result of `stampAt`. */
   used(bits: number, now: number): number {
     const count = this.frequencyOf(bits, now);
     return (now & ~COUNTER_MASK) | (count < COUNTER_MASK && this.counts(count) ? count + 1 : count);
   }
 
-  /** The counter grows with a probability that falls with its value. */
+  /** Decides whether a use increments the counter. The probability falls as the counter grows. */
   private counts(count: number): boolean {
     let r = this.random;
     r ^= r << 13;
@@ -71,7 +72,7 @@ export class KeyUsage {
     return (r >>> 0) * (Math.max(0, count - FIRST_COUNT) * this.logFactor + 1) < 2 ** 32;
   }
 
-  /** The counter, reduced for the time since the last use. */
+  /** Returns the counter, reduced for the time since the last use. */
   frequencyOf(bits: number, now: number): number {
     const count = bits & COUNTER_MASK;
     if (this.decayMinutes === 0) return count;
@@ -80,7 +81,7 @@ export class KeyUsage {
   }
 }
 
-/** Sets the usage of a restored key. -1: unknown. Ignores what the policy does not use. */
+/** Sets the usage of a restored key; -1 means unknown. Ignores the value that the policy does not use. */
 export function setUsage(ks: EntryBlocks, h: number, idleSeconds: number, frequency: number): void {
   const isFrequency = ks.usage.mode === USAGE.frequency;
   if (isFrequency && frequency >= 0) ks.setClock(h, (ks.clock & ~COUNTER_MASK) | frequency);

@@ -6,8 +6,8 @@
  *
  *   root words (Int32), R = rootCount:
  *     R  root of the table of each database
- *     R  root of the heap of its entries with a deadline       database-expiries.ts
- *     R  root of the heap of its hashes with field deadlines   field-expiries.ts
+ *     R  root of the heap of its entries with an expiry time   database-expiries.ts
+ *     R  root of the heap of its hashes with expiring fields   field-expiries.ts
  *     …  dropped tables                                        dropped-tables.ts
  *     …  dropped values, counters of deferred cleanup          values.ts
  *     R… only in cluster mode: the entries by hash slot        slot-index.ts
@@ -49,20 +49,21 @@ import { DROPPED_WORDS, Values } from './values.ts';
 
 const OFFSET_MASK = 0x3ffffff;
 
-/** Bytes of a shard's root words. */
+/** Returns the size of a shard's root words in bytes. */
 export function rootsBytes(rootCount: number, hasSlotIndex = false): number {
   const words = rootCount * 3 + DROPPED_TABLE_WORDS + DROPPED_WORDS + (hasSlotIndex ? rootCount + SLOT_INDEX_WORDS : 0);
   return Math.ceil(words / 2) * 8 + ACCOUNTS_BYTES;
 }
 
+/** One thread's access to the databases of a shard. Entries are arena handles (`h`), and 0 means none. */
 export class Keyspace extends EntryBlocks {
   readonly shard: number;
   readonly hasher: HalfSipHash;
   readonly table: HashTable;
   readonly roots: Int32Array;
-  /** Databases that exist: for loops over tables and memory. */
+  /** The number of databases, including hidden ones. Loops over tables and memory use it. */
   readonly rootCount: number;
-  /** Databases that clients can select, at most `rootCount`. */
+  /** The number of databases that clients can select, at most `rootCount`. */
   readonly databases: number;
   /** Called for each key that did not exist before, if not null. Must not change registers. */
   onNewKey: ((ks: Keyspace, db: number, h: number) => void) | null = null;
@@ -71,11 +72,11 @@ export class Keyspace extends EntryBlocks {
   readonly expiries: DatabaseExpiries;
   readonly fieldExpiries: FieldExpiries;
   readonly accounts: KeyAccounts;
-  /** Null: cluster mode is off. */
+  /** The index of keys by hash slot, or null if cluster mode is off. */
   readonly slots: SlotIndex | null;
   private readonly dropped: DroppedTables;
 
-  /** `hasher`: the hash of keys, and of the members of structures. */
+  /** `hasher` hashes keys and the members of structures. */
   constructor(
     shard: number,
     arena: Arena,
@@ -108,24 +109,24 @@ export class Keyspace extends EntryBlocks {
     });
   }
 
-  /** Root of a database's table, or 0. */
+  /** Returns the root of a database's table, or 0. */
   root(db: number): number {
     return this.roots[db];
   }
 
-  /** Root of a database's table, which is created if needed: call `reserve` first. */
+  /** Returns the root of a database's table, and creates the table if needed. Call `reserve` first. */
   openRoot(db: number): number {
     if (this.roots[db] === 0) this.roots[db] = this.table.create();
     return this.roots[db];
   }
 
-  /** The entry of a key, or 0. Does not check the deadline: an expired entry is found until it is removed. */
+  /** Returns the entry of a key, or 0. Does not check the expiry time: an expired entry is found until it is removed. */
   find(db: number, hash: number, bytes: Buffer, start: number, end: number): number {
     const root = this.roots[db];
     return root === 0 ? 0 : this.table.find(root, hash, bytes, start, end);
   }
 
-  /** True: allocations up to `bytes` in total, none of them over `largestBytes`, will succeed (rule "nothing fails under a latch"). */
+  /** Returns true if allocations of up to `bytes` in total, none over `largestBytes`, will succeed (rule "nothing fails under a latch"). */
   reserve(bytes: number, largestBytes: number = bytes): boolean {
     return this.arena.reserve(bytes, largestBytes);
   }
@@ -177,7 +178,7 @@ export class Keyspace extends EntryBlocks {
     arena.account = account;
   }
 
-  /** Removes an entry from table and deadlines. */
+  /** Removes an entry from the table, the slot index and the expiry heaps. */
   private unlink(db: number, h: number): void {
     this.arena.account = NO_KEY;
     this.table.remove(this.roots[db], this.hashOf(h), h);
@@ -188,7 +189,7 @@ export class Keyspace extends EntryBlocks {
   // ---- values
 
   /**
-   * Creates or overwrites a string. `old` is the entry that `find` returned for this key, or 0. `expiry`: unix ms, NO_EXPIRY or
+   * Creates or overwrites a string. `old` is the entry that `find` returned for this key, or 0. `expiry` is unix ms, NO_EXPIRY or
    * KEEP_EXPIRY. The value bytes must not be in this arena. Returns the entry.
    */
   setString(
@@ -218,8 +219,8 @@ export class Keyspace extends EntryBlocks {
   }
 
   /**
-   * As `setString`, for a value of more than MAX_EMBEDDED_BYTES that is already in a private block of this arena
-   * (Arena.allocatePrivate). The entry takes over the block.
+   * Works like `setString`, for a value of more than MAX_EMBEDDED_BYTES that is already in a private block of this arena (Arena.allocatePrivate). The
+   * entry takes over the block.
    */
   setPrivate(
     db: number,
@@ -271,7 +272,7 @@ export class Keyspace extends EntryBlocks {
   }
 
   /**
-   * Makes a structure the value of a key, in place of `old` (0: none), whose value is freed. `expiry`: unix ms or NO_EXPIRY. The
+   * Makes a structure the value of a key, in place of `old` (0: none), whose value is freed. `expiry` is unix ms or NO_EXPIRY. The
    * entry takes over the structure. Returns the entry.
    */
   createStructure(
@@ -293,9 +294,9 @@ export class Keyspace extends EntryBlocks {
     return h;
   }
 
-  // ---- deadlines and names
+  // ---- expiry times and names
 
-  /** A number that falls whenever entry `h`, or a field of it, expires. 0: there is no such key at unix ms `ms`. */
+  /** Returns a number that falls whenever entry `h`, or a field of it, expires. Returns 0 if there is no such key at unix ms `ms`. */
   unexpiredParts(h: number, ms: number): number {
     if (h === 0 || (this.expiryOf(h) >= 0 && this.expiryOf(h) <= ms)) return 0;
     if (this.typeOf(h) !== TYPE_HASH) return 1;
@@ -303,7 +304,7 @@ export class Keyspace extends EntryBlocks {
     return this.values.hashes.liveFields();
   }
 
-  /** Sets (unix ms) or removes (NO_EXPIRY) the deadline. Returns the entry, which moves when its header grows or shrinks. */
+  /** Sets (unix ms) or removes (NO_EXPIRY) the expiry time. Returns the entry, which moves when its header grows or shrinks. */
   setExpiry(db: number, h: number, expiry: number): number {
     const i32 = this.arena.i32[h >>> 26];
     const w = (h & OFFSET_MASK) << 2;
@@ -317,7 +318,7 @@ export class Keyspace extends EntryBlocks {
     return has === expiry >= 0 ? h : this.reshape(db, h, expiry);
   }
 
-  /** Moves an entry to a block whose header has or lacks the deadline words. */
+  /** Moves an entry to a block whose header has or lacks the expiry words. */
   private reshape(db: number, h: number, expiry: number): number {
     const hash = this.hashOf(h);
     this.key(h);
@@ -332,7 +333,7 @@ export class Keyspace extends EntryBlocks {
   }
 
   /**
-   * Moves an entry of any type to another key or database of this shard, where that key must be absent. Value, deadline and access
+   * Moves an entry of any type to another key or database of this shard, where that key must be absent. Value, expiry time and access
    * clock stay the same. Returns the entry.
    */
   rename(dbFrom: number, h: number, dbTo: number, newHash: number, kBuf: Buffer, kStart: number, kEnd: number): number {
@@ -354,13 +355,13 @@ export class Keyspace extends EntryBlocks {
 
   // ---- whole databases
 
-  /** Keys in a database, including expired ones that are not removed yet. */
+  /** Returns the number of keys in a database, including expired ones that are not removed yet. */
   count(db: number): number {
     const root = this.roots[db];
     return root === 0 ? 0 : this.table.count(root);
   }
 
-  /** Visits one home bucket; cursor and result as HashTable.scan. */
+  /** Visits one home bucket; the cursor and the result are those of HashTable.scan. */
   scan(db: number, cursor: number, visit: (entry: number) => void): number {
     const root = this.roots[db];
     return root === 0 ? 0 : this.table.scan(root, cursor, visit);
@@ -408,7 +409,7 @@ export class Keyspace extends EntryBlocks {
     return this.dropped.add(table, db);
   }
 
-  /** Continues the growth or shrinking of the tables; true: there is more to do. */
+  /** Continues the growth or shrinking of the tables. Returns true if there is more to do. */
   rehash(steps: number): boolean {
     this.arena.account = NO_KEY;
     for (let db = 0; db < this.rootCount; db++) {
@@ -420,14 +421,14 @@ export class Keyspace extends EntryBlocks {
 
   // ---- memory
 
-  /** The account that an entry is charged to. */
+  /** Returns the account that an entry is charged to. */
   private accountOf(db: number, h: number): number {
     if (this.accounts.rules === null) return NO_KEY;
     this.key(h);
     return this.accounts.of(db, this.kBuf, this.kStart, this.kEnd);
   }
 
-  /** What is allocated and freed from now on belongs to this entry (memory rules). */
+  /** Charges what is allocated and freed from now on to this entry's account (memory rules). */
   charge(db: number, h: number): void {
     this.arena.account = this.accountOf(db, h);
   }
@@ -437,7 +438,7 @@ export class Keyspace extends EntryBlocks {
     this.forEach(db, (h) => this.accounts.add(this.accountOf(db, h), sign * this.memoryOf(h, 0)));
   }
 
-  /** After a change of the memory rules: counts the bytes of all keys. */
+  /** Counts the bytes of all keys again, after a change of the memory rules. */
   recount(): void {
     this.accounts.clear();
     this.values.leaveAccounts();
@@ -445,7 +446,7 @@ export class Keyspace extends EntryBlocks {
     if (this.accounts.rules !== null) for (let db = 0; db < this.rootCount; db++) this.countKeys(db, 1);
   }
 
-  /** Bytes of the entry's blocks and of its value; of a large structure, estimated from `samples` elements (0: all). */
+  /** Returns the bytes of the entry and its value. A large structure is estimated from `samples` elements; 0 means all. */
   memoryOf(h: number, samples: number): number {
     const type = this.typeOf(h);
     const own = this.arena.blockBytes(h);
@@ -455,12 +456,12 @@ export class Keyspace extends EntryBlocks {
     return own + (large === 0 ? 0 : this.arena.blockBytes(large));
   }
 
-  /** Memory waits for `freeDropped`. These are plain reads, which need no latch. */
+  /** True if memory waits for `freeDropped`. These are plain reads, which need no latch. */
   get hasDropped(): boolean {
     return this.values.objectsPending !== 0 || !this.dropped.isEmpty || this.slots?.hasDropped === true;
   }
 
-  /** Frees up to `budget` blocks of dropped values, or buckets of dropped tables with their entries; true while there is more. */
+  /** Frees up to `budget` blocks of dropped values, or buckets of dropped tables with their entries. Returns true while there is more. */
   freeDropped(budget: number): boolean {
     this.arena.account = NO_KEY;
     return this.values.freeStep(budget) || this.dropped.freeStep(budget) || this.slots?.freeStep(budget) === true;

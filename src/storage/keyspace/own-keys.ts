@@ -9,20 +9,27 @@ const CLOSING_BRACE = 125;
 const HISTORY_NAME = /^\{[^}]+\}:history(:|$)/;
 const HASH_TAG = /^[^{]*\{([^}]+)\}/;
 
-/** A hash tag in `session` decides the slot. The user's name is in hex, so no two pairs give the same key. */
+/**
+ * Returns the key of a CLIENT ONCE session. A hash tag in `session` decides the slot. The user's name is in hex, so no two pairs give the same key.
+ */
 export function sessionKey(session: string, user: string): Buffer {
   return Buffer.from(`${SESSION_PREFIX}${session}:${Buffer.from(user, 'latin1').toString('hex')}`, 'latin1');
 }
 
+/** Returns true if buf[start, end) has the prefix of a `sessionKey`. */
 export function isSessionKey(buf: Uint8Array, start: number, end: number): boolean {
   return beginsWith(SESSION_PREFIX, buf, start, end);
 }
 
-/** Cluster mode: while this key exists, the other keys of its slot are only a copy (src/features/cluster/slot-migration/import-marks.ts). */
+/**
+ * Returns the marker key of a slot in cluster mode. While it exists, the other keys of the slot are only a copy
+ * (src/features/cluster/slot-migration/import-marks.ts).
+ */
 export function markerKey(slot: number): Buffer {
   return Buffer.from(`${MARKER_PREFIX}{${numberInSlot(slot)}}`, 'latin1');
 }
 
+/** Returns true if buf[start, end) has the prefix of a `markerKey`. */
 export function isMarkerKey(buf: Uint8Array, start: number, end: number): boolean {
   return beginsWith(MARKER_PREFIX, buf, start, end);
 }
@@ -33,7 +40,7 @@ function beginsWith(prefix: string, buf: Uint8Array, start: number, end: number)
   return true;
 }
 
-/** The stream with the earlier values of a key. It is in the slot of the key. */
+/** Returns the name of the stream with the earlier values of a key. It is in the slot of the key. */
 export function historyKey(buf: Buffer, start: number, end: number): Buffer {
   const key = buf.toString('latin1', start, end);
   if (key !== '' && !key.includes('}')) return Buffer.from(`{${key}}:history`, 'latin1');
@@ -41,7 +48,7 @@ export function historyKey(buf: Buffer, start: number, end: number): Buffer {
   return Buffer.from(`{${tag}}:history:${key}`, 'latin1');
 }
 
-/** The reverse of `historyKey`. Null: this is no name of a history. */
+/** Reverses `historyKey`. Returns null if `name` is not the name of a history. */
 export function keyOfHistory(name: string): string | null {
   const match = HISTORY_NAME.exec(name);
   if (match === null) return null;
@@ -49,7 +56,7 @@ export function keyOfHistory(name: string): string | null {
   return historyKey(Buffer.from(key, 'latin1'), 0, key.length).toString('latin1') === name ? key : null;
 }
 
-/** False for nearly all other names, without making a string. */
+/** Checks quickly, without making a string, whether a key can be a history. Returns false for nearly all other names. */
 export function mayBeHistoryKey(buf: Buffer, start: number, end: number): boolean {
   if (buf[start] !== OPENING_BRACE || end - start > MAX_KEY_BYTES) return false;
   let at = start;
@@ -57,11 +64,12 @@ export function mayBeHistoryKey(buf: Buffer, start: number, end: number): boolea
   return beginsWith('}:history', buf, at, end);
 }
 
+/** Returns true if buf[start, end) has the form of a `historyKey`. */
 export function isHistoryKey(buf: Buffer, start: number, end: number): boolean {
   return mayBeHistoryKey(buf, start, end) && HISTORY_NAME.test(buf.toString('latin1', start, end));
 }
 
-/** By slot: the lowest positive number whose text is in it; 0: not found yet. */
+/** The lowest positive number whose text hashes to each slot, or 0 if it is not found yet. */
 let numbers: Int32Array | null = null;
 let lastNumber = 0;
 const digits = Buffer.alloc(8);

@@ -15,12 +15,13 @@ const CHECKSUM_BYTES = 8;
 /** Prepares the record of the command for bytes [start, end) of the payload. Called under the latch. */
 type OnPart = (start: number, end: number) => void;
 
+/** Verifies and decodes one payload. Call `step` until `isDone`, then `take` or `drop` the value. */
 export class PayloadBuild {
   readonly ks: Keyspace;
   readonly reader: RdbReader;
   readonly value: RdbValueReader;
   isDone = false;
-  /** The checksum is right. If it is not, nothing is read. */
+  /** True if the checksum is right. If it is not, nothing is read. */
   isWhole = false;
   private outcome: number = READ.ok;
   private isTaken = false;
@@ -34,9 +35,9 @@ export class PayloadBuild {
     this.steps = this.run(payload, onPart);
   }
 
-  /** Under the latch, like the other methods. */
+  /** Does the next step. The latch must be held, as for the other methods. */
   step(): void {
-    // the memory rules may change between steps
+    // The memory rules may change between steps.
     this.ks.arena.account = NO_KEY;
     this.isDone = this.steps.next().done === true;
   }
@@ -56,12 +57,12 @@ export class PayloadBuild {
     this.outcome = yield* this.value.readInSteps(type, this.reader, READ_BYTES_PER_STEP);
   }
 
-  /** There is a value that only `drop` would free. */
+  /** True if there is a value that only `drop` would free. */
   get hasValue(): boolean {
     return !this.isTaken && (this.value.root !== 0 || this.value.block !== 0);
   }
 
-  /** As RdbValueReader.read: the caller owns the value, and it is on the arena's current account. */
+  /** Hands the value to the caller and charges it to the arena's current account. Returns one of READ, like RdbValueReader.read. */
   take(): number {
     const { accounts, arena, values } = this.ks;
     const { type, root, encoding } = this.value;

@@ -11,18 +11,19 @@ import type { Keyspace } from './keyspace.ts';
 
 const OFFSET_MASK = 0x3ffffff;
 const NOT_STRING = TYPE_MASK << TYPE_SHIFT;
-/** Words of a cache line. */
+/** The number of words in a cache line. */
 const LINE_WORDS = 16;
 
+/** Collects keys with `add`; `run` then loads their memory into the processor's caches. */
 export class Prefetcher {
   private readonly spaces: Keyspace[] = [];
   private readonly hashes: Int32Array;
   private readonly buckets: Int32Array;
   private count = 0;
-  /** Sum of what was read: a public result, so that the compiler keeps the loads. */
+  /** The sum of what was read. It is public so that the compiler keeps the loads. */
   seen = 0;
 
-  /** After `maxKeys` calls `add` runs by itself. */
+  /** `add` calls `run` by itself when `maxKeys` keys are waiting. */
   constructor(maxKeys: number) {
     this.hashes = new Int32Array(maxKeys);
     this.buckets = new Int32Array(maxKeys);
@@ -51,7 +52,7 @@ export class Prefetcher {
       if (words !== undefined) seen += words[(bucket & OFFSET_MASK) << 2];
     }
     for (let i = 0; i < count; i++) buckets[i] = spaces[i].table.likelyIn(buckets[i], hashes[i]);
-    // a loop of loads only, so that they run in parallel; the second half of the line, as an entry may reach into the next one
+    // This loop has only loads, so they run in parallel. It reads the second half of the line, as an entry may reach into the next one.
     for (let i = 0; i < count; i++) {
       const entry = buckets[i];
       const words = spaces[i].arena.i32[entry >>> 26];
@@ -71,7 +72,7 @@ export class Prefetcher {
     this.seen = seen | 0;
   }
 
-  /** Now `buckets` has the roots of structures, 0 for strings. */
+  /** Loads the roots of structures, which `buckets` holds at this point (0 for strings). */
   private touchStructures(count: number): number {
     const { spaces, buckets } = this;
     let seen = 0;

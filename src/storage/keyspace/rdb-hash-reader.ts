@@ -1,12 +1,12 @@
 /**
- * Reads hashes of all RDB types into a shard: field by field, zipmap, ziplist, listpack, and those whose fields have deadlines
+ * Reads hashes of all RDB types into a shard: field by field, zipmap, ziplist, listpack, and those whose fields have expiry times
  * (unix ms):
  *
- *   Redis 7.4                 earliest (8 bytes) | count | per field: 0 or deadline - earliest + 1 | field | value
- *     in a listpack           earliest | listpack of field, value, deadline (0 = none)
- *   release candidates of it  count | per field: 0 or deadline | field | value
- *     in a listpack           listpack of field, value, deadline (0 = none)
- *   Valkey 9                  count | per field: field | value | deadline (8 bytes, -1 = none)
+ *   Redis 7.4                 earliest (8 bytes) | count | per field: 0 or expiry time - earliest + 1 | field | value
+ *     in a listpack           earliest | listpack of field, value, expiry time (0 = none)
+ *   release candidates of it  count | per field: 0 or expiry time | field | value
+ *     in a listpack           listpack of field, value, expiry time (0 = none)
+ *   Valkey 9                  count | per field: field | value | expiry time (8 bytes, -1 = none)
  */
 import { isSoundCompactList } from '../types/compact-element.ts';
 import type { CompactList } from '../types/compact-list.ts';
@@ -27,8 +27,8 @@ const TABLES: ReadonlySet<number> = new Set([
 ]);
 
 /**
- * Reads a value into `ks.values.hashes`, where it is the open hash then. `keepsForm`: what was a table becomes a table, however
- * small. `capacity` makes room in the shard, or throws.
+ * Reads a value into `ks.values.hashes`, where it becomes the open hash. With `keepsForm`, a table stays a table, however small. `capacity` reserves
+ * space in the shard, or throws.
  */
 export function readRdbHash(
   ks: Keyspace,
@@ -66,8 +66,8 @@ export function readRdbHash(
 }
 
 /**
- * As readRdbHash, for types that are written field by field. Yields after each; other hashes may be opened then. Calls `made` whenever root or
- * encoding may have changed: the caller frees the hash if reading fails.
+ * Works like readRdbHash, for types that are written field by field. Yields after each; other hashes may be opened then. Calls `made` whenever root
+ * or encoding may have changed: the caller frees the hash if reading fails.
  */
 export function* readHashFields(
   ks: Keyspace,
@@ -106,7 +106,7 @@ function fill(ks: Keyspace, read: () => void): void {
   }
 }
 
-/** `earliest`: the deadline that is written as 1. */
+/** Adds `count` fields with their values to the open hash. `earliest` is the expiry time that is written as 1. */
 export function readPairs(
   ks: Keyspace,
   from: RdbReader,
@@ -154,7 +154,7 @@ function readList(ks: Keyspace, source: number, isTimed: boolean, capacity: (byt
   }
 }
 
-/** A copy of the element: the text of an integer is only valid for a few reads. */
+/** Returns a copy of the element: the text of an integer is only valid for a few reads. */
 function elementOf(list: CompactList, source: number, at: number): Buffer {
   list.read(source, at);
   return Buffer.from(list.vBuf.subarray(list.vStart, list.vEnd));

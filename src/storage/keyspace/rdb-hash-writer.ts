@@ -13,17 +13,18 @@ const WORD_META = 1;
 const WORD_VALUE = 2;
 const WORD_EXPIRY_LOW = 3;
 const WORD_EXPIRY_HIGH = 4;
-/** Word of a root block: the heap of its fields. Words of a heap: expiry-heap.ts. */
+/** The word of a root block that holds the heap of its fields. The words of a heap are described in expiry-heap.ts. */
 const ROOT_HEAP = 1;
 const HEAP_DIRECTORY = 1;
 const HEAP_DIRECTORY_PAGES = 2;
 
+/** Writes one large hash at a time: `begin`, then `step` until it returns false. */
 export class RdbHashWriter {
   private readonly blocks: BlockView;
   private readonly out: RdbWriter;
   private readonly table: TableWalk;
   private isTimed = false;
-  /** The earliest deadline of a field, unix ms. */
+  /** The earliest expiry time of a field, unix ms. */
   private earliest = 0;
 
   constructor(blocks: BlockView, out: RdbWriter) {
@@ -33,7 +34,8 @@ export class RdbHashWriter {
   }
 
   /**
-   * `root`: the table of fields; with `isTimed` the root block of a hash whose fields have deadlines. `isPlain`: they are left out.
+   * Begins a hash. `root` is the table of fields or, with `isTimed`, the root block of a hash whose fields have expiry times. `isPlain` leaves these
+   * times out.
    */
   begin(root: number, isTimed: boolean, isPlain: boolean): void {
     const { blocks, out } = this;
@@ -51,7 +53,7 @@ export class RdbHashWriter {
     out.length(this.table.count);
   }
 
-  /** The earliest deadline of a heap: the first number of its first page. */
+  /** Returns the earliest expiry time of a heap: the first number of its first page. */
   private firstExpiry(heap: number): number {
     const { blocks } = this;
     blocks.open(heap);
@@ -63,7 +65,7 @@ export class RdbHashWriter {
     return blocks.view.getFloat64(blocks.byte, true);
   }
 
-  /** Writes up to `budget` more fields; true while there are more. */
+  /** Writes up to `budget` more fields. Returns true while there are more. */
   step(budget: number): boolean {
     while (budget-- > 0) {
       const entry = this.table.next();

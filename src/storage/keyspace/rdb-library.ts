@@ -2,13 +2,16 @@
 import type { RdbReader } from '../types/rdb-reader.ts';
 import { RDB_OPCODE } from './rdb-types.ts';
 
-/** The code of the library that follows this opcode, as latin1; null: it is another opcode. */
+/** Returns the code of the library that follows this opcode, as latin1, or null for any other opcode. */
 export function readRdbLibrary(opcode: number, from: RdbReader): string | null {
   if (opcode === RDB_OPCODE.function2) return from.stringText();
   return opcode === RDB_OPCODE.functionPreGa ? readPreGa(from) : null;
 }
 
-/** Release candidates of Redis 7.0 wrote name, engine and description apart from the code, whose first line has them today. */
+/**
+ * Reads a library of the release candidates of Redis 7.0. They wrote name, engine and description apart from the code, whose first line has them
+ * today.
+ */
 function readPreGa(from: RdbReader): string {
   const name = from.stringText();
   const engine = from.stringText();

@@ -15,17 +15,17 @@ import { RDB_TYPE } from './rdb-types.ts';
 const PLAIN_NODE = 1;
 const PACKED_NODE = 2;
 
-/** Makes room in the shard, or throws. */
+/** Reserves space in the shard, or throws. */
 type Reserve = (bytes: number) => void;
 
-/** Number of elements of a collection, which must not be empty. */
+/** Reads the number of elements of a collection. Throws EmptyValueError if it is 0. */
 export function countOf(from: RdbReader): number {
   const count = from.length();
   if (count === 0) throw new EmptyValueError();
   return count;
 }
 
-/** Root and encoding are in the registers of `lists` then. */
+/** Reads a list, and leaves its root and encoding in the registers of `lists`. */
 export function readRdbList(ks: Keyspace, rdbType: number, from: RdbReader, capacity: Reserve, made: () => void): void {
   const { lists } = ks.values;
   capacity(0);
@@ -49,7 +49,7 @@ export function readRdbList(ks: Keyspace, rdbType: number, from: RdbReader, capa
   lists.settleLoaded();
 }
 
-/** As readRdbList, for RDB_TYPE.listQuicklist2. Yields after each node; other lists may be opened then. */
+/** Works like readRdbList, for RDB_TYPE.listQuicklist2. Yields after each node; other lists may be opened then. */
 export function* readListNodes(ks: Keyspace, from: RdbReader, capacity: Reserve, made: () => void): Generator<void> {
   const { lists } = ks.values;
   capacity(0);
@@ -87,7 +87,7 @@ function readNode(ks: Keyspace, from: RdbReader, capacity: Reserve): void {
   const kind = from.length();
   if (kind === PLAIN_NODE) {
     pushString(ks, from, capacity);
-    // only long elements have a node of their own
+    // Only long elements have a node of their own.
     if (from.sStart === from.sEnd) throw new DamagedRdbError('empty list node');
     return;
   }
@@ -96,12 +96,12 @@ function readNode(ks: Keyspace, from: RdbReader, capacity: Reserve): void {
   const { sBuf, sStart, sEnd } = from;
   if (!isSoundCompactList(sBuf, sStart, sEnd)) throw new DamagedRdbError('damaged listpack');
   capacity(sEnd - sStart);
-  // old servers have written empty nodes
+  // Old servers have written empty nodes.
   if (!new CompactWalk().beginsWithOne(sBuf, sStart)) return;
   lists.quick.appendNode(lists.root, sBuf, sStart, sEnd);
 }
 
-/** Root and encoding are in the registers of `sets` then. `keepsForm`: a hash table stays one. */
+/** Reads a set, and leaves its root and encoding in the registers of `sets`. With `keepsForm`, a hash table stays one. */
 export function readRdbSet(
   ks: Keyspace,
   rdbType: number,
@@ -132,7 +132,7 @@ export function readRdbSet(
   else readListpack(ks, sBuf, sStart, sEnd, made);
 }
 
-/** As readRdbSet, for RDB_TYPE.set. Yields after each member; other sets may be used then. */
+/** Works like readRdbSet, for RDB_TYPE.set. Yields after each member; other sets may be used then. */
 export function* readSetMembers(ks: Keyspace, from: RdbReader, capacity: Reserve, made: () => void): Generator<void> {
   const { sets } = ks.values;
   const count = countOf(from);

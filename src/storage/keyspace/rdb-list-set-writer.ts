@@ -10,14 +10,15 @@ import { SET_ENCODING } from '../types/set-value.ts';
 import { RDB_TYPE } from './rdb-types.ts';
 
 const MEMBER_BYTES_MASK = 0xffffff;
-/** Byte of a set's entry at which the member begins; see set-value.ts. */
+/** The offset of the member in a set's entry; see set-value.ts. */
 const MEMBER_AT = 8;
-/** Kind of a list node: a compact list. */
+/** The kind of list node that holds a compact list. */
 const PACKED_NODE = 2;
 const INT_SET_HEADER_BYTES = 8;
-/** The header of a compact list does not know the number of elements. */
+/** This count in the header of a compact list means that the number of elements is unknown. */
 const MANY = 65535;
 
+/** Writes one list or set at a time: a `begin` method, then its `step` method until that returns false. */
 export class RdbListSetWriter {
   private readonly blocks: BlockView;
   private readonly out: RdbWriter;
@@ -32,7 +33,7 @@ export class RdbListSetWriter {
     this.table = new TableWalk(blocks.another());
   }
 
-  /** Begins a list; true: call `listStep` for its nodes. */
+  /** Begins a list. Returns true if `listStep` must write its nodes. */
   beginList(root: number, encoding: number): boolean {
     const { blocks, out } = this;
     if (encoding === LIST_ENCODING.compact) {
@@ -55,7 +56,7 @@ export class RdbListSetWriter {
     out.string(blocks.buf, start, start + blocks.view.getUint32(start, true));
   }
 
-  /** Writes nodes with about `budget` elements; true while there are more. */
+  /** Writes nodes with about `budget` elements. Returns true while there are more. */
   listStep(budget: number): boolean {
     const { blocks } = this;
     for (; this.node !== 0 && budget > 0; budget -= 16) {
@@ -71,7 +72,7 @@ export class RdbListSetWriter {
     return encoding === SET_ENCODING.integers ? RDB_TYPE.setIntset : RDB_TYPE.set;
   }
 
-  /** Begins a set; true: call `setStep` for its members. */
+  /** Begins a set. Returns true if `setStep` must write its members. */
   beginSet(root: number, encoding: number): boolean {
     const { blocks, out, table } = this;
     if (encoding === SET_ENCODING.table) {
@@ -87,7 +88,7 @@ export class RdbListSetWriter {
       out.string(blocks.buf, start, start + INT_SET_HEADER_BYTES + width * count);
       return false;
     }
-    // Redis before 7.2 cannot read sets as listpacks
+    // Redis before 7.2 cannot read sets as listpacks.
     const { walk } = this;
     let count = walk.begin(blocks.buf, start);
     if (count === MANY) for (count = 0; walk.next(); ) count++;

@@ -6,7 +6,7 @@ import type { Keyspace } from './keyspace.ts';
 import { isKnownRdbVersion, isValkeyVersion, RDB_VERSION, rdbTypeOf } from './rdb-types.ts';
 import { RdbValueWriter } from './rdb-value-writer.ts';
 
-/** Version and checksum. */
+/** The bytes of the version and the checksum. */
 export const PAYLOAD_TAIL_BYTES = 10;
 const ELEMENTS_PER_STEP = 1024;
 
@@ -25,7 +25,7 @@ function writerOf(ks: Keyspace): RdbValueWriter {
 }
 
 /**
- * The payload of entry `h`: buf[0, pos) of the result, valid until the next call. `packs`: compress long strings. `reader`: see
+ * Returns a writer whose buf[0, pos) is the payload of entry `h`, valid until the next call. `packs` compresses long strings. For `reader`, see
  * `forSkein` and `forStock` of RdbValueWriter.
  */
 export function payloadOf(
@@ -47,29 +47,29 @@ export function payloadOf(
   return out;
 }
 
-/** Is bytes[start, end) a payload of a known version, with the right checksum? */
+/** Returns true if bytes[start, end) is a payload of a known version, with the right checksum. */
 export function isPayload(bytes: Buffer, start: number, end: number, minBodyBytes = 1): boolean {
   return hasPayloadForm(bytes, start, end, minBodyBytes) && isWholePayload(bytes, start, end);
 }
 
-/** Is bytes[start, end) long enough for a payload, and of a known version? */
+/** Returns true if bytes[start, end) is long enough for a payload, and of a known version. */
 export function hasPayloadForm(bytes: Buffer, start: number, end: number, minBodyBytes = 1): boolean {
   if (end - start < PAYLOAD_TAIL_BYTES + minBodyBytes) return false;
   const version = payloadVersion(bytes, end);
   return isKnownRdbVersion(version, isValkeyVersion(version));
 }
 
-/** The RDB version of the payload that ends at `end`. */
+/** Returns the RDB version of the payload that ends at `end`. */
 export function payloadVersion(bytes: Buffer, end: number): number {
   return bytes.readUInt16LE(end - PAYLOAD_TAIL_BYTES);
 }
 
-/** The RDB_TYPE of its value. */
+/** Returns the RDB_TYPE of the payload's value. */
 export function payloadType(bytes: Buffer, start: number, end: number): number {
   return rdbTypeOf(bytes[start], isValkeyVersion(payloadVersion(bytes, end)));
 }
 
-/** Is the checksum right? */
+/** Returns true if the payload's checksum is right. */
 export function isWholePayload(bytes: Buffer, start: number, end: number): boolean {
   crc.reset();
   crc.update(bytes, start, end - 8);

@@ -47,7 +47,7 @@ function addScored(sink: ValueSink, buf: Buffer, start: number, end: number, sco
   if (outcome !== ADD_RESULT.added) throw new DamagedRdbError('duplicate member');
 }
 
-/** A member of a listpack or ziplist. */
+/** Adds a member of a listpack or ziplist. */
 function addListed(sink: ValueSink, member: Buffer, score: number): void {
   addScored(sink, member, 0, member.length, score);
   if (!Object.is(score, -0)) return;

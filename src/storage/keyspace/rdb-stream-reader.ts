@@ -18,7 +18,7 @@ import { RDB_TYPE } from './rdb-types.ts';
 
 const ID_BYTES = 16;
 
-/** Makes room in the shard, or throws. */
+/** Reserves space in the shard, or throws. */
 type Reserve = (bytes: number) => void;
 
 /** Calls `made` with the root of the new stream before it reads: the caller frees it if reading fails. Yields after each part. */
@@ -59,14 +59,14 @@ class StreamRead {
     const { streams } = this.ks.values;
     const { from, root } = this;
     for (let left = from.length(); left > 0; left--) yield this.node();
-    // the number of entries: ignored, as some servers wrote a wrong one
+    // The number of entries is ignored, as some servers wrote a wrong one.
     from.length();
     this.idNumbers();
     streams.setId(root, STREAM_LAST_ID, this.id);
     if (this.rdbType === RDB_TYPE.streamListpacks) {
       streams.setEntriesAdded(root, BigInt(streams.length(root)));
     } else {
-      // the first id is known from the entries
+      // The first id is known from the entries.
       this.idNumbers();
       this.idNumbers();
       streams.setId(root, STREAM_MAX_DELETED_ID, this.id);
@@ -115,7 +115,7 @@ class StreamRead {
     from.pos += ID_BYTES;
   }
 
-  /** Reads the name of a group or consumer, and makes room for it. */
+  /** Reads the name of a group or consumer, and reserves space for it. */
   private name(): Buffer {
     const { from } = this;
     from.string();
@@ -133,7 +133,7 @@ class StreamRead {
     const table = streams.openGroups(root);
     if (groups.findGroup(table, name, 0, name.length) !== 0) throw new DamagedRdbError('duplicate group');
     this.idNumbers();
-    // Redis before 7.0 did not count the entries that a group had read
+    // Redis before 7.0 did not count the entries that a group had read.
     const isOld = this.rdbType === RDB_TYPE.streamListpacks;
     const read = isOld ? entriesUpTo(streams, root, this.id) : BigInt.asIntN(64, from.bigLength());
     const group = groups.createGroup(table, name, 0, name.length, this.id, read);
@@ -143,7 +143,7 @@ class StreamRead {
       this.rawId();
       if (pending.find(pending.treeOf(group), this.id) !== 0) throw new DamagedRdbError('duplicate pending entry');
       this.capacity(0);
-      // both may exceed the range of stream-pending.ts, which limits them
+      // Both may exceed the range of stream-pending.ts, which limits them.
       pending.addUnassigned(group, this.id, Math.max(from.millis(), 0), Number(from.bigLength()));
       yield;
     }
@@ -162,7 +162,7 @@ class StreamRead {
     for (let left = count; left > 0; left--) yield pending.assignNacked(group, this.take(group));
   }
 
-  /** Reads an id, and makes room to assign its pending entry. Returns that. */
+  /** Reads an id and returns its pending entry, after reserving space to assign that entry. */
   private take(group: number): number {
     this.rawId();
     const entry = this.ks.values.streams.groups.pending.findUnassigned(group, this.id);
@@ -179,7 +179,7 @@ class StreamRead {
     if (groups.findConsumer(group, name, 0, name.length) !== 0) throw new DamagedRdbError('duplicate consumer');
     const seenMs = from.millis();
     const consumer = groups.createConsumer(group, name, 0, name.length, seenMs);
-    // Redis before 7.2 did not write the active time
+    // Redis before 7.2 did not write the active time.
     groups.setActiveMs(consumer, this.rdbType >= RDB_TYPE.streamListpacks3 ? from.millis() : seenMs);
     for (let left = from.length(); left > 0; left--)
       yield groups.pending.assign(this.take(group), groups.ownOf(consumer), consumer);

@@ -52,10 +52,11 @@ import { RDB_TYPE } from './rdb-types.ts';
 const NAME_BYTES_MASK = 0xffffff;
 const ID_BYTES = 16;
 const TWO_32 = 4294967296;
-/** Elements of the budget that a node uses. */
+/** How many elements of the budget a node uses. */
 const ELEMENTS_PER_NODE = 32;
 const MAX_I64 = 2n ** 63n - 1n;
 
+/** Writes one stream at a time: `begin`, then `step` until it returns false. */
 export class RdbStreamWriter {
   private readonly blocks: BlockView;
   private readonly out: RdbWriter;
@@ -65,7 +66,7 @@ export class RdbStreamWriter {
   private readonly id = Buffer.alloc(ID_BYTES);
   private root = 0;
   private form: number = RDB_TYPE.streamListpacks2;
-  /** Null: there are nodes to write. */
+  /** Writes what follows the nodes. It is null while there are nodes to write. */
   private rest: Generator<void> | null = null;
 
   constructor(blocks: BlockView, out: RdbWriter) {
@@ -76,7 +77,7 @@ export class RdbStreamWriter {
     this.consumers = new TableWalk(blocks.another());
   }
 
-  /** The RDB_TYPE that has all of a stream. `withActive`: also the active time of consumers, which Redis 7.0 does not know. */
+  /** Returns the RDB_TYPE that can hold all of a stream. `withActive` includes the active time of consumers, which Redis 7.0 does not know. */
   rdbType(root: number, withActive: boolean): number {
     const { blocks, groups } = this;
     blocks.open(root);
@@ -89,7 +90,7 @@ export class RdbStreamWriter {
     return withActive ? RDB_TYPE.streamListpacks3 : RDB_TYPE.streamListpacks2;
   }
 
-  /** `form`: what `rdbType` has returned. */
+  /** Begins a stream. `form` is what `rdbType` has returned. */
   begin(root: number, form: number): void {
     this.root = root;
     this.form = form;
@@ -99,7 +100,7 @@ export class RdbStreamWriter {
     this.out.length(this.tree.count);
   }
 
-  /** Writes nodes, and after the last one everything else; true while there is more. */
+  /** Writes nodes, and after the last one everything else. Returns true while there is more. */
   step(budget: number): boolean {
     const { blocks, out, tree } = this;
     for (; budget > 0 && this.rest === null; budget -= ELEMENTS_PER_NODE) {
@@ -118,7 +119,7 @@ export class RdbStreamWriter {
     return true;
   }
 
-  /** A word of the open block. */
+  /** Returns a word of the open block. */
   private word(index: number): number {
     return this.blocks.i32[(this.blocks.byte >> 2) + index];
   }
@@ -172,7 +173,7 @@ export class RdbStreamWriter {
     const byTime = this.word(GROUP_BY_TIME);
     const nacked = this.word(GROUP_NACKED);
     yield* this.pending(pending, true);
-    // older forms have no pending entry without a consumer
+    // Older forms have no pending entry without a consumer.
     const keeper = nacked > 0 && this.form === RDB_TYPE.streamListpacks2 ? this.unusedName(table) : null;
     consumers.start(table);
     out.length(consumers.count + (keeper === null ? 0 : 1));
@@ -193,7 +194,7 @@ export class RdbStreamWriter {
     if (this.form === RDB_TYPE.streamListpacks5) yield* this.nacked(byTime, nacked);
   }
 
-  /** A name that no consumer in the table has. */
+  /** Returns a name that no consumer in the table has. */
   private unusedName(table: number): string {
     const { blocks, consumers } = this;
     const names = new Set<string>();
@@ -261,7 +262,7 @@ export class RdbStreamWriter {
     return next;
   }
 
-  /** Writes the ids of pending entries; `whole`: with time and number of deliveries. */
+  /** Writes the ids of pending entries; with `whole`, also their delivery times and counts. */
   private *pending(root: number, whole: boolean): Generator<void> {
     const { blocks, out, tree } = this;
     tree.start(root);
@@ -275,7 +276,7 @@ export class RdbStreamWriter {
     }
   }
 
-  /** Of the open pending entry. */
+  /** Writes the delivery time and count of the open pending entry. */
   private delivery(): void {
     const { out } = this;
     const highs = this.word(PENDING_HIGHS);

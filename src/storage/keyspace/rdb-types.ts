@@ -8,7 +8,7 @@
 export const RDB_VERSION = 10;
 /** The newest version of Redis that can be read. */
 const MAX_REDIS_VERSION = 14;
-/** Valkey 9.0 and 9.2. Older ones write the versions of Redis. */
+/** The versions of Valkey 9.0 and 9.2. Older ones write the versions of Redis. */
 const MIN_VALKEY_VERSION = 80;
 const MAX_VALKEY_VERSION = 81;
 /** From this number on the types of Redis and Valkey differ. */
@@ -23,7 +23,7 @@ export const RDB_TYPE = {
   sortedSet: 3,
   hash: 4,
   sortedSet2: 5,
-  /** Not read: only the name of the module is shown. */
+  /** This type is not read: only the name of the module is shown. */
   moduleValue: 7,
   hashZipmap: 9,
   listZiplist: 10,
@@ -38,17 +38,17 @@ export const RDB_TYPE = {
   streamListpacks2: 19,
   setListpack: 20,
   streamListpacks3: 21,
-  /** With deadlines of fields, from release candidates of Redis 7.4. */
+  /** Release candidates of Redis 7.4 write these, with expiry times of fields. */
   hashWithPlainExpiries: 22,
   hashListpackWithPlainExpiries: 23,
-  /** From Redis 7.4 and later. */
+  /** Redis 7.4 and later write these. */
   hashWithExpiries: 24,
   hashListpackWithExpiries: 25,
-  /** From Redis 8.6: with ids of idempotent producers. */
+  /** Redis 8.6 added this form, with the ids of idempotent producers. */
   streamListpacks4: 26,
-  /** From Redis 8.8: with nacked entries as well. */
+  /** Redis 8.8 added this form, which has nacked entries as well. */
   streamListpacks5: 27,
-  /** From Valkey 9. */
+  /** Valkey 9 writes this form. */
   hashOfValkey: VALKEY_FORM + 22,
 } as const;
 
@@ -70,18 +70,19 @@ export const RDB_OPCODE = {
   eof: 255,
 } as const;
 
+/** Returns true if files and payloads of this RDB version can be read. */
 export function isKnownRdbVersion(version: number, isValkey: boolean): boolean {
   return isValkey
     ? version >= MIN_VALKEY_VERSION && version <= MAX_VALKEY_VERSION
     : version >= 1 && version <= MAX_REDIS_VERSION;
 }
 
-/** Payloads of DUMP have no signature: only their version identifies Valkey. */
+/** Returns true for an RDB version of Valkey. Payloads of DUMP have no signature, so only their version identifies Valkey. */
 export function isValkeyVersion(version: number): boolean {
   return version >= MIN_VALKEY_VERSION;
 }
 
-/** The RDB_TYPE for a type number in a file or payload. */
+/** Returns the RDB_TYPE for a type number in a file or payload. */
 export function rdbTypeOf(code: number, isValkey: boolean): number {
   return isValkey && code >= FIRST_OWN_TYPE ? VALKEY_FORM + code : code;
 }

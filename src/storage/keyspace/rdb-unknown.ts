@@ -2,6 +2,7 @@
 import { DamagedRdbError, type RdbReader } from '../types/rdb-reader.ts';
 import { RDB_TYPE, VALKEY_FORM } from './rdb-types.ts';
 
+/** Thrown for RDB data of an unknown type, version or feature. `advice` tells the operator what to do. */
 export class UnknownRdbError extends DamagedRdbError {
   /** What the operator can do: a sentence. */
   readonly advice: string;
@@ -20,7 +21,7 @@ export const ADVICE_FOR_MODULES =
 
 const MAX_KEY_SHOWN = 100;
 
-/** Throws the error for a value whose type is not known; the reader is at its begin. `key`: its key, if known. */
+/** Throws the error for a value whose type is not known; the reader is at its start. `key` is its key, if known. */
 export function refuseRdbType(rdbType: number, from: RdbReader, key = ''): never {
   const whose = key === '' ? '' : ` (key '${key.slice(0, MAX_KEY_SHOWN)}')`;
   if (rdbType === RDB_TYPE.moduleValue)
@@ -32,7 +33,7 @@ export function refuseRdbType(rdbType: number, from: RdbReader, key = ''): never
 const MODULE_NAME_BYTES = 9;
 const MODULE_NAME_CHARACTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
 
-/** The name of a module type: nine characters of six bits, then ten bits of version. */
+/** Returns the name of a module type: nine characters of six bits, then ten bits of version. */
 export function moduleName(id: bigint): string {
   const character = (i: number): string => MODULE_NAME_CHARACTERS[Number((id >> BigInt(58 - 6 * i)) & 63n)];
   return Array.from({ length: MODULE_NAME_BYTES }, (_, i) => character(i)).join('');

@@ -1,5 +1,5 @@
 /**
- * Reads values of all RDB types: those of Redis 2.6 to 7.2, hashes with field deadlines of Redis 7.4 and Valkey 9, and streams of Redis 8. The
+ * Reads values of all RDB types: those of Redis 2.6 to 7.2, hashes with field expiry times of Redis 7.4 and Valkey 9, and streams of Redis 8. The
  * result is a structure of the shard that has no key yet; after an error everything is freed.
  */
 
@@ -10,7 +10,7 @@ import { TYPE_STRING } from './entry.ts';
 import type { Keyspace } from './keyspace.ts';
 import { RDB_TYPE } from './rdb-types.ts';
 
-/** Room that an element may need besides its bytes: headers, index, growth of tables. */
+/** The space that an element may need besides its bytes: headers, index, growth of tables. */
 const ELEMENT_SLACK_BYTES = 512 * 1024;
 
 /** Outcomes of `read`. */
@@ -18,6 +18,7 @@ export const READ = { ok: 0, damaged: 1, outOfMemory: 2, empty: 3 } as const;
 
 class OutOfMemoryError extends Error {}
 
+/** Decodes RDB values into the arena of one shard, and leaves each result in its registers. */
 export class RdbValueReader implements ValueSink {
   /** Registers of `read`: the type; root and encoding of a structure. A string is sBuf[sStart, sEnd) of the RdbReader. */
   type = TYPE_STRING;
@@ -27,7 +28,7 @@ export class RdbValueReader implements ValueSink {
   block = 0;
   /** Why the value could not be read. */
   damage: DamagedRdbError | null = null;
-  /** Keep large encodings even if the value is small: for exact copies of Skein's own values. */
+  /** If true, large encodings stay even if the value is small. Exact copies of Skein's own values need that. */
   keepsForm = false;
   readonly ks: Keyspace;
 
@@ -46,7 +47,7 @@ export class RdbValueReader implements ValueSink {
     }
   }
 
-  /** As `read`, but yields after about `stepBytes` bytes. Other commands may run then, and the caller may drop what the registers name. */
+  /** Works like `read`, but yields after about `stepBytes` bytes. Other commands may run then, and the caller may drop what the registers name. */
   *readInSteps(rdbType: number, from: RdbReader, stepBytes: number): Generator<void, number> {
     this.root = 0;
     try {

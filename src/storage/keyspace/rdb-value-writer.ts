@@ -2,7 +2,7 @@
  * Writes values as RDB, for DUMP, snapshots and effects. Reads the blocks through a view, so that it can write the present value or that
  * of a snapshot; and in steps, so that a huge value does not hold the latch for long.
  *
- * Redis 7.0 can read all of it, except hashes whose fields have deadlines, and streams with nacked entries or idempotent producers.
+ * Redis 7.0 can read all of it, except hashes whose fields have expiry times, and streams with nacked entries or idempotent producers.
  */
 
 import type { Arena } from '../../../native-free-shm/arena.ts';
@@ -15,15 +15,16 @@ import { LARGE, TYPE_STRING } from './entry.ts';
 import { RDB_TYPE } from './rdb-types.ts';
 import { ViewedEntry } from './viewed-entry.ts';
 
+/** Writes one value at a time to `out`: call `entry`, `rdbType` and `begin`, then `step` until it returns false. */
 export class RdbValueWriter extends ViewedEntry implements RdbAudience {
   readonly out: RdbWriter;
   /** Only Skein will read the result: types that Redis 7.0 does not know are allowed. */
   forSkein = false;
-  /** Redis 7.0 must be able to read the result: deadlines of hash fields and ids of stream producers are left out. */
+  /** Redis 7.0 must be able to read the result: expiry times of hash fields and ids of stream producers are left out. */
   forStock = false;
-  /** By the id of their type. They are created on first use. */
+  /** The writers, indexed by the id of their type. They are created on first use. */
   private readonly writers: (StructureWriter | undefined)[] = [];
-  /** It is null if `step` has nothing to write. */
+  /** The writer of the current value, or null if `step` has nothing to write. */
   private running: StructureWriter | null = null;
 
   constructor(blocks: BlockView, out: RdbWriter) {
@@ -63,12 +64,12 @@ export class RdbValueWriter extends ViewedEntry implements RdbAudience {
   stringEnd = 0;
   private pinnedBlock = 0;
 
-  /** Is the value a LARGE string of more than `bytes` bytes? */
+  /** Returns true if the value is a LARGE string of more than `bytes` bytes. */
   isLongString(bytes: number): boolean {
     return this.type === TYPE_STRING && (this.meta & LARGE) !== 0 && this.word > bytes;
   }
 
-  /** Fills the registers with the bytes of the string, which do not change until `unpinString`. Under the latch. */
+  /** Fills the registers with the bytes of the string, which do not change until `unpinString`. The latch must be held. */
   pinString(arena: Arena, snapshot: CopyOnWriteStore): void {
     const { blocks } = this;
     const block = blocks.i32[(this.keyEnd + 3) >> 2];
@@ -83,7 +84,7 @@ export class RdbValueWriter extends ViewedEntry implements RdbAudience {
     this.stringEnd = blocks.byte + this.word;
   }
 
-  /** With or without the latch. */
+  /** Releases the block that `pinString` has pinned. It needs no latch. */
   unpinString(arena: Arena): void {
     if (this.pinnedBlock !== 0) arena.unpin(this.pinnedBlock);
     this.pinnedBlock = 0;

@@ -18,12 +18,12 @@ const OFFSET_MASK = 0x3ffffff;
 const NEXT_DROPPED = SLOTS;
 const FREED_SLOTS = SLOTS + 1;
 const DIRECTORY_BYTES = (SLOTS + 2) * 4;
-/** A table with its first bucket, or an overflow bucket. */
+/** The bytes of a table with its first bucket, or of an overflow bucket. */
 const SMALL_GROWTH_BYTES = 256;
 /** Root words besides the one of each database. One may be needed to align the Float64. */
 export const SLOT_INDEX_WORDS = 4;
 
-/** The table of the database frees the entries. */
+/** Does nothing, because the table of the database frees the entries. */
 function keepEntry(): void {}
 
 export class SlotIndex {
@@ -36,7 +36,7 @@ export class SlotIndex {
   private keyAccounts: Float64Array | null = null;
   private keyAccount = 0;
 
-  /** `firstRoot`: index of database 0's root word. */
+  /** `firstRoot` is the index of database 0's root word. */
   constructor(arena: Arena, table: HashTable, roots: Int32Array, firstRoot: number, databases: number) {
     this.arena = arena;
     this.table = table;
@@ -46,37 +46,37 @@ export class SlotIndex {
     this.ownAccount = new Float64Array(roots.buffer, Math.ceil((this.droppedRoot + 1) / 2) * 8, 1);
   }
 
-  /** Bytes of all directories and tables. */
+  /** The bytes of all directories and tables. */
   get bytes(): number {
     return this.ownAccount[0];
   }
 
-  /** Upper bound of what `keys` new keys in any slots allocate. A table at most doubles. */
+  /** Returns an upper bound of what `keys` new keys in any slots allocate. A table at most doubles. */
   growthBytes(keys: number): number {
     const tables = Math.min(keys * this.table.growthBytes(0, 1), 2 * this.bytes + keys * SMALL_GROWTH_BYTES);
     return DIRECTORY_BYTES + tables;
   }
 
-  /** Root of the slot's HashTable, or 0. A snapshot can walk it like the table of a database. */
+  /** Returns the root of the slot's HashTable, or 0. A snapshot can walk it like the table of a database. */
   root(db: number, slot: number): number {
     const directory = this.roots[this.firstRoot + db];
     return directory === 0 ? 0 : this.word(directory, slot);
   }
 
-  /** Keys of a slot, including expired ones that are not removed yet. */
+  /** Returns the number of keys in a slot, including expired ones that are not removed yet. */
   count(db: number, slot: number): number {
     const root = this.root(db, slot);
     return root === 0 ? 0 : this.table.count(root);
   }
 
-  /** Visits one home bucket; cursor and result as HashTable.scan. */
+  /** Visits one home bucket; the cursor and the result are those of HashTable.scan. */
   scan(db: number, slot: number, cursor: number, visit: (entry: number) => void): number {
     const root = this.root(db, slot);
     return root === 0 ? 0 : this.table.scan(root, cursor, visit);
   }
 
   /**
-   * Up to `max` entries of a slot, from the bucket that `random` picks. A caller that removes them and asks again would pass more and more
+   * Returns up to `max` entries of a slot, from the bucket that `random` picks. A caller that removes them and asks again would pass more and more
    * empty buckets if each call began with the first.
    */
   entries(db: number, slot: number, max: number, random: number): Int32Array {
@@ -94,7 +94,7 @@ export class SlotIndex {
     this.endCharging();
   }
 
-  /** A key has moved to another block. */
+  /** Replaces entry `old` with `h` after a key has moved to another block. */
   replace(db: number, hash: number, old: number, h: number): void {
     this.table.replace(this.root(db, this.slotOfEntry(h)), hash, old, h);
   }
@@ -109,7 +109,7 @@ export class SlotIndex {
       table.releaseStep(root, table.bucketCount(root), keepEntry);
       this.setWord(this.roots[this.firstRoot + db], slot, 0);
     } else if (table.rehashing(root)) {
-      // maintenance does not visit thousands of tables
+      // Rehash here, because maintenance does not visit thousands of tables.
       table.rehashStep(root, 1);
     }
     this.endCharging();
@@ -131,12 +131,12 @@ export class SlotIndex {
     roots[this.droppedRoot] = directory;
   }
 
-  /** Tables of flushed databases wait to be freed. */
+  /** True if tables of flushed databases wait to be freed. */
   get hasDropped(): boolean {
     return this.roots[this.droppedRoot] !== 0;
   }
 
-  /** Frees about `budget` buckets of flushed databases; true while there is more. */
+  /** Frees about `budget` buckets of flushed databases. Returns true while there is more. */
   freeStep(budget: number): boolean {
     const { roots, table } = this;
     const directory = roots[this.droppedRoot];
@@ -158,7 +158,7 @@ export class SlotIndex {
     return roots[this.droppedRoot] !== 0;
   }
 
-  /** Throws on a broken invariant. `entries`: those of the database's table. For tests and DEBUG. */
+  /** Throws on a broken invariant. `entries` are those of the database's table. Tests and DEBUG use it. */
   check(db: number, entries: Set<number>): void {
     for (let slot = 0; slot < SLOTS; slot++) {
       if (this.root(db, slot) === 0) continue;
@@ -170,7 +170,7 @@ export class SlotIndex {
     if (entries.size > 0) throw new Error(`${entries.size} keys are missing in the index by slot`);
   }
 
-  /** Does not use Keyspace.key, because callers of Keyspace rely on its registers. */
+  /** Returns the slot of an entry's key. It does not use Keyspace.key, because callers of Keyspace rely on its registers. */
   private slotOfEntry(h: number): number {
     const meta = this.word(h, WORD_META);
     const start = ((h & OFFSET_MASK) << 4) + ((meta & HAS_EXPIRY) !== 0 ? HEADER_BYTES_WITH_EXPIRY : HEADER_BYTES);
@@ -186,7 +186,7 @@ export class SlotIndex {
     this.arena.i32[directory >>> 26][((directory & OFFSET_MASK) << 2) + at] = value;
   }
 
-  /** Until `endCharging` the arena charges `bytes`, and no key. */
+  /** Makes the arena charge the index's own account (`bytes`), and no key, until `endCharging`. */
   private beginCharging(): void {
     const { arena } = this;
     this.keyAccounts = arena.accounts;

@@ -19,7 +19,7 @@ const ZERO = 0x30;
 /** Sets are never changed, so their texts stay right. */
 const texts = new WeakMap<Ranges, string>();
 
-/** As in CLUSTER NODES. */
+/** Formats a set of slots as in CLUSTER NODES. */
 export function slotsText(set: Ranges): string {
   let text = texts.get(set);
   if (text === undefined) {
@@ -29,7 +29,7 @@ export function slotsText(set: Ranges): string {
   return text;
 }
 
-/** Only for texts from `slotsText`. */
+/** Parses a text from `slotsText`, without validating it. */
 function parseSlots(text: string): Ranges {
   const set: [number, number][] = [];
   let at = 0;
@@ -47,14 +47,15 @@ function parseSlots(text: string): Ranges {
   return set;
 }
 
+/** Returns a copy of the node list in which each set of slots is a text. */
 export function packNodes(list: NodeList): PackedNodes {
   return { ...list, nodes: list.nodes.map((node) => ({ ...node, slots: slotsText(node.slots) })) };
 }
 
-/** For a series of node lists that go from one thread to another. */
+/** Encodes and decodes a series of node lists that go from one thread to another. */
 export class NodeListCodec<T extends NodeList> implements JsonCodec<T, PackedNodes> {
   readonly encode = packNodes;
-  /** Those of the last list, by their texts. */
+  /** The sets of the last list, by their texts. */
   private sets = new Map<string, Ranges>();
 
   decode(packed: PackedNodes): T {

@@ -32,13 +32,13 @@ export function crc16(bytes: Uint8Array, start: number, end: number): number {
   return crc;
 }
 
-/** The slot of the key bytes[start, end). */
+/** Returns the slot of the key bytes[start, end). */
 export function slotOf(bytes: Uint8Array, start: number, end: number): number {
   for (let open = start; open < end; open++) {
     if (bytes[open] !== 123) continue;
     let close = open + 1;
     while (close < end && bytes[close] !== 125) close++;
-    // only the first '{' counts, and only with a '}' behind a tag that is not empty
+    // Only the first '{' counts, and only with a '}' behind a tag that is not empty.
     if (close < end && close > open + 1) return crc16(bytes, open + 1, close) & (SLOTS - 1);
     break;
   }
@@ -46,8 +46,8 @@ export function slotOf(bytes: Uint8Array, start: number, end: number): number {
 }
 
 /**
- * The shard of each slot, one byte per slot: contiguous ranges of equal size, as `redis-cli --cluster create` assigns them to nodes. The
- * journals of a data set are divided by this map. `isStriped`: the slots take turns instead, so the range of a cluster node uses all shards.
+ * Returns the shard of each slot, one byte per slot: contiguous ranges of equal size, as `redis-cli --cluster create` assigns them to nodes. The
+ * journals of a data set are divided by this map. With `isStriped` the slots take turns instead, so the range of a cluster node uses all shards.
  */
 export function createSlotMap(shards: number, isStriped = false): SharedArrayBuffer {
   const memory = new SharedArrayBuffer(SLOTS);
@@ -56,7 +56,7 @@ export function createSlotMap(shards: number, isStriped = false): SharedArrayBuf
   return memory;
 }
 
-/** For a map of ranges. Raft and `cluster-ports` have no other. */
+/** Returns the shard of a slot in a map of contiguous ranges. Raft and `cluster-ports` use no other map. */
 export function shardOfSlot(slot: number, shards: number): number {
   return Math.floor((slot * shards) / SLOTS);
 }

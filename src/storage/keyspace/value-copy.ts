@@ -16,7 +16,7 @@ import { ViewedEntry } from './viewed-entry.ts';
 const OFFSET_MASK = 0x3ffffff;
 const ELEMENTS_PER_STEP = 64;
 const BYTES_PER_STEP = 32 * 1024;
-/** Room besides the bytes of a piece: headers, growth of tables. */
+/** The space reserved besides the bytes of a piece, for headers and the growth of tables. */
 const SLACK_BYTES = 1 << 20;
 
 /** A value without a key: a string, or a structure of the private keyspace. */
@@ -30,16 +30,18 @@ export interface LooseValue {
   encoding: number;
 }
 
-/** The private keyspace is full. */
+/** Thrown when the private keyspace is full. */
 export class CopyTooLargeError extends Error {}
 
+/** Reserves `bytes` and some slack in the private keyspace, or throws CopyTooLargeError. */
 export function requireCapacity(ks: Keyspace, bytes: number): void {
   if (!ks.reserve(bytes + SLACK_BYTES)) throw new CopyTooLargeError();
 }
 
+/** The copy of one value. Call `read` and `build` in turn until `isRead`; the result is `value`. */
 export class ValueCopy {
   readonly value: LooseValue;
-  /** `read` has taken the last piece. */
+  /** True once `read` has taken the last piece. */
   isRead = false;
   private readonly to: Keyspace;
   private readonly view: VersionView;
@@ -48,10 +50,10 @@ export class ValueCopy {
   private writer: RdbValueWriter | null = null;
   private rdbType = 0;
   private copiedBytes = 0;
-  /** It is null if the writer's output is read at once. */
+  /** Adds each piece to the copy. It is null if the writer's output is read at once. */
   private builder: CopyBuilder | null = null;
 
-  /** Under the latch. `h`: the entry in the view. */
+  /** The latch must be held. `h` is the entry in the view. */
   constructor(view: VersionView, h: number, to: Keyspace) {
     this.to = to;
     this.view = view;
@@ -102,7 +104,7 @@ export class ValueCopy {
     return writer;
   }
 
-  /** After each `read`. Throws CopyTooLargeError, as `read` does. */
+  /** Adds the last piece to the copy; call it after each `read`. Throws CopyTooLargeError, as `read` does. */
   build(): void {
     if (this.writer === null) return;
     const { out } = this.writer;

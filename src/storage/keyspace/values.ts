@@ -25,7 +25,7 @@ const MAX_BLOCKS_AT_ONCE = 64;
 const NODE_BYTES = 16;
 const TYPE_BITS = 255;
 const ACCOUNT_SHIFT = 8;
-/** Root words of a shard that this file uses. */
+/** The number of root words of a shard that this file uses. */
 export const DROPPED_WORDS = 3;
 const PENDING = 1;
 const FREED = 2;
@@ -43,7 +43,7 @@ export class Values {
   private readonly firstDropped: number;
   private readonly kinds: readonly (ValueKind | null)[];
 
-  /** `hasher`: the hash of members; `firstDropped`: index of the first root word. */
+  /** `hasher` hashes members. `firstDropped` is the index of the first root word. */
   constructor(arena: Arena, hasher: HalfSipHash, limits: SizeLimits, roots: Int32Array, firstDropped: number) {
     this.limits = limits;
     this.arena = arena;
@@ -74,7 +74,7 @@ export class Values {
     this.roots[this.firstDropped + FREED]++;
   }
 
-  /** Keys of flushed databases, and large values, still to be freed. A plain read, like `objectsFreed`. */
+  /** The number of keys of flushed databases, and of large values, that are still to be freed. A plain read, like `objectsFreed`. */
   get objectsPending(): number {
     return this.roots[this.firstDropped + PENDING];
   }
@@ -88,7 +88,7 @@ export class Values {
   drop(type: number, root: number, encoding: number): void {
     const kind = this.kind(type);
     const isSmall = kind.freeEffort(root, encoding) <= MAX_BLOCKS_AT_ONCE;
-    // in a full shard, freeing the first blocks makes room for the node that lists the rest
+    // In a full shard, freeing the first blocks makes space for the node that lists the rest.
     while (isSmall || !this.arena.reserve(NODE_BYTES)) {
       if (!kind.releaseStep(root, encoding, MAX_BLOCKS_AT_ONCE)) return;
     }
@@ -106,7 +106,7 @@ export class Values {
     this.countDropped(1);
   }
 
-  /** Frees up to about `budget` blocks of dropped values; true while there is more. */
+  /** Frees up to about `budget` blocks of dropped values. Returns true while there is more. */
   freeStep(budget: number): boolean {
     const node = this.roots[this.firstDropped];
     if (node === 0) return false;
@@ -123,7 +123,7 @@ export class Values {
     return this.roots[this.firstDropped] !== 0;
   }
 
-  /** The rules have changed: dropped values are on no account any more (key-accounts.ts). */
+  /** Takes the dropped values off their accounts (key-accounts.ts), after the memory rules have changed. */
   leaveAccounts(): void {
     for (let node = this.roots[this.firstDropped]; node !== 0; ) {
       const i32 = this.arena.i32[node >>> 26];

@@ -21,17 +21,18 @@ import {
 
 const TWO_32 = 4294967296;
 
+/** Decodes the header and key of an entry from a BlockView, which may show an earlier moment. */
 export class ViewedEntry {
   keyBuf: Buffer;
   keyStart = 0;
   keyEnd = 0;
   type = 0;
   encoding = 0;
-  /** Unix ms, or NO_EXPIRY. */
+  /** The expiry time in unix ms, or NO_EXPIRY. */
   expiry = NO_EXPIRY;
-  /** Usage bits. */
+  /** The usage bits (key-usage.ts). */
   clock = 0;
-  /** Bytes of a string, or the root of a structure. */
+  /** The length of a string in bytes, or the root of a structure. */
   word = 0;
   protected meta = 0;
   protected readonly blocks: BlockView;
@@ -67,7 +68,7 @@ export class ViewedEntry {
     return this.expiry !== NO_EXPIRY && this.expiry <= ms;
   }
 
-  /** Once after `entry`: opens the block with the bytes of a string. Returns where they begin in the view's buffer. */
+  /** Opens the block with the bytes of a string, and returns their offset in the view's buffer. Call it only once after `entry`. */
   protected openString(): number {
     const { blocks } = this;
     if ((this.meta & LARGE) === 0) return this.keyEnd;
@@ -75,7 +76,7 @@ export class ViewedEntry {
     return blocks.byte;
   }
 
-  /** Once after `entry`: the bytes of a string, not a copy. */
+  /** Returns the bytes of a string without copying them. Call it only once after `entry`. */
   stringBytes(): Buffer {
     const start = this.openString();
     return this.blocks.buf.subarray(start, start + this.word);

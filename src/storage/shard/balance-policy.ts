@@ -5,7 +5,7 @@
  * A load is the share of the time in which commands ran on a shard.
  */
 
-/** Measurements for one decision. Their median ignores bursts, and samples during which the system ran another thread. */
+/** The number of measurements for one decision. Their median ignores bursts, and samples during which the system ran another thread. */
 export const ROUNDS = 5;
 /** Below this load of all shards together nothing moves. */
 const MIN_LOAD = 0.01;
@@ -16,8 +16,9 @@ const HOT = 1.3;
 /** When workers come or go, each shard counts as this much more load, so that idle shards are spread too. */
 const UPKEEP = 0.001;
 
+/** Keeps the recent loads of the shards, and computes new owners from them. */
 export class BalancePolicy {
-  /** The loads of the last rounds, each by shard. */
+  /** The loads of the last rounds, each indexed by shard. */
   private rounds: (readonly number[])[] = [];
   private roundsSinceMove = 0;
 
@@ -35,12 +36,12 @@ export class BalancePolicy {
     return plan.owners;
   }
 
-  /** The owners for a new number of workers. */
+  /** Returns the owners for a new number of workers. */
   resize(owners: readonly number[], workers: number): number[] {
     const weights = this.lastingLoads(owners.length).map((load) => load + UPKEEP);
     const plan = new Plan(owners, weights, workers);
     for (const shard of plan.heaviestFirst) if (owners[shard] >= workers) plan.move(shard, plan.idlest());
-    // not 0: rounding errors must not count as a gain
+    // The min gain is not 0, because rounding errors must not count as a gain.
     plan.level(1e-9);
     this.roundsSinceMove = 0;
     return plan.owners;
@@ -62,7 +63,7 @@ class Plan {
   readonly owners: number[];
   readonly heaviestFirst: number[];
   private readonly loads: readonly number[];
-  /** By worker in service: the load of its shards. */
+  /** The load of the shards of each worker in service. */
   private readonly totals: number[];
 
   constructor(owners: readonly number[], loads: readonly number[], workers: number) {
@@ -83,7 +84,9 @@ class Plan {
     this.owners[shard] = to;
   }
 
-  /** A hot shard stays with its connections, and the others leave. The idlest worker has at most the fair share, so it has no hot shard. */
+  /**
+   * Moves other shards away from a hot one, which stays with its connections. The idlest worker has at most the fair share, so it has no hot shard.
+   */
   isolateHotShards(): void {
     const { owners, loads, heaviestFirst } = this;
     const hotLoad = (HOT * sum(loads)) / this.totals.length;
@@ -100,7 +103,7 @@ class Plan {
       const to = this.idlest();
       const gains = owners.map((from, shard) => {
         const gain = Math.min(loads[shard], totals[from] - totals[to] - loads[shard]);
-        // many small shards may each gain little; together they close half of the gap
+        // Many small shards may each gain little; together they close half of the gap.
         const isWorth = (totals[from] - totals[to]) / 2 > minGain * Math.max(totals[from], fair);
         const isClear = gain > minGain * Math.max(2 * loads[shard], fair / owners.length);
         return isWorth && isClear ? gain * totals[from] : 0;

@@ -12,6 +12,7 @@ type Ranges = readonly (readonly [first: number, last: number])[];
 const SUM = SLOTS;
 export const HIDDEN_SLOTS_BYTES = (SLOTS + 1) * 4;
 
+/** Counts in shared memory how often each slot is hidden. Each `add` needs a `remove`. */
 export class HiddenSlots {
   private readonly counts: Int32Array;
 
@@ -19,7 +20,7 @@ export class HiddenSlots {
     this.counts = new Int32Array(memory);
   }
 
-  /** For any thread, without latches. */
+  /** Hides the slots once more. Any thread may call it, without latches. */
   add(slots: Ranges, step = 1): void {
     for (const [first, last] of slots) {
       for (let slot = first; slot <= last; slot++) Atomics.add(this.counts, slot, step);
@@ -31,14 +32,14 @@ export class HiddenSlots {
     this.add(slots, -1);
   }
 
-  /** Under the latch. May load the key of the entry into the registers of `ks`. */
+  /** Returns true if the entry's slot is hidden. The latch must be held. May load the key of the entry into the registers of `ks`. */
   hasEntry(ks: Keyspace, h: number): boolean {
     if (this.counts[SUM] === 0) return false;
     ks.key(h);
     return this.counts[slotOf(ks.kBuf, ks.kStart, ks.kEnd)] !== 0;
   }
 
-  /** Under all latches. */
+  /** Returns the number of keys in hidden slots. All latches must be held. */
   countKeys(spaces: readonly Keyspace[], shardOfSlot: Uint8Array): number {
     if (this.counts[SUM] === 0) return 0;
     let keys = 0;

@@ -1,7 +1,7 @@
 /** The shared memory for watches and blocked clients of a shard; interest-table.ts and waiter-queues.ts use it. */
 import { type ArenaMemory, createArenaMemory } from '../../../native-free-shm/arena.ts';
 
-/** Address space per shard; committed as it is used. */
+/** The address space per shard. It is committed as it is used. */
 const INTEREST_ARENA_BYTES = 64 << 20;
 /** Root words after those of the databases: numbers of watches, of waiters, of keys with waiters, of keys with `group` waiters, of watched keys, of locks. */
 const COUNTS = 6;

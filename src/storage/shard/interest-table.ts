@@ -7,7 +7,7 @@
  *                   watched keys | locks]
  *   entry           word 0 hash | 1 key bytes | 2 database | 3 first watch | 4 first waiter | 5 last waiter | 6 locks
  *                   7 bit 0: served at the end of this operation, above: number of `group` waiters | key
- *   watch           word 0 entry | 1 next | 2 previous | 3 place of the client's watch word | 4 its ticket | 5 the key was expired
+ *   watch           word 0 entry | 1 next | 2 previous | 3 index of the client's watch word | 4 its ticket | 5 the key was expired
  *
  * A client's watch word holds an even *ticket* until a watched key changes, then the ticket plus one. To end its watches the client takes
  * a new ticket: watches with the old one have no effect, and are removed when the latch is free.
@@ -33,7 +33,7 @@ export const LARGEST_BLOCK_BYTES = 128 * 1024;
 const KEY_BYTES = 1;
 export const DB = 2;
 const FIRST_WATCH = 3;
-/** For waiter-queues.ts, as is ENTRY_STATE. */
+/** This word and ENTRY_STATE belong to waiter-queues.ts, as does LAST_WAITER. */
 export const FIRST_WAITER = 4;
 export const LAST_WAITER = 5;
 const LOCKS = 6;
@@ -46,6 +46,7 @@ const PLACE = 3;
 const TICKET = 4;
 const WAS_EXPIRED = 5;
 
+/** One thread's access to the watches, waiters and MIGRATE locks of a shard's keys. The shard's latch must be held. */
 export class InterestTable {
   readonly arena: Arena;
   private readonly table: HashTable;
@@ -59,7 +60,7 @@ export class InterestTable {
   private readonly locksRoot: number;
   readonly found: number[] = [];
 
-  /** `ks`: the keyspace of the same shard; `header`: its Int32 words; `watchWords`: the watch words of all clients. */
+  /** `ks` is the keyspace of the same shard, and `header` the Int32 words of its header. `watchWords` are the watch words of all clients. */
   constructor(memory: InterestMemory, ks: Keyspace, header: Int32Array, watchWords: Int32Array) {
     this.arena = new Arena(memory.arena);
     this.table = new HashTable(this.arena, ENTRY_BYTES, ENTRY_BYTES);
@@ -82,13 +83,13 @@ export class InterestTable {
 
   // ---- entries
 
-  /** The entry of a key, 0 = none. */
+  /** Returns the entry of a key, or 0 if there is none. */
   find(db: number, hash: number, buf: Buffer, start: number, end: number): number {
     const root = this.roots[db];
     return root === 0 ? 0 : this.table.find(root, hash, buf, start, end);
   }
 
-  /** As find, but creates a missing entry. 0: no room. */
+  /** Works like `find`, but creates a missing entry. Returns 0 if the arena is full. */
   open(db: number, hash: number, buf: Buffer, start: number, end: number): number {
     const { arena, table, roots } = this;
     const old = this.find(db, hash, buf, start, end);
@@ -115,7 +116,7 @@ export class InterestTable {
     this.arena.release(h);
   }
 
-  /** The key in the keyspace, 0 = absent. */
+  /** Returns the keyspace entry of the same key in database `db`, or 0 if it is absent. */
   keyOf(h: number, db: number): number {
     const start = ((h & OFFSET_MASK) << 4) + ENTRY_BYTES;
     const end = start + (this.word(h, KEY_BYTES) & KEY_BYTES_MASK);
@@ -130,7 +131,7 @@ export class InterestTable {
 
   // ---- locks of MIGRATE. They are entries of database 0 and apply to all, so SELECT, MOVE and COPY need no special case.
 
-  /** Returns the lock; 0: no room. */
+  /** Locks a key. Returns the lock, or 0 if the arena is full. */
   lock(key: Buffer): number {
     const h = this.open(0, this.ks.hasher.hash(key, 0, key.length), key, 0, key.length);
     if (h === 0) return 0;
@@ -153,7 +154,10 @@ export class InterestTable {
 
   // ---- watches
 
-  /** Adds a watch of the client whose watch word, at `place`, holds `ticket`. Returns its handle; 0: no room; -1: it exists. */
+  /**
+   * Adds a watch of the client whose watch word, at index `place`, holds `ticket`. Returns its handle, 0 if the arena is full, or -1 if the watch
+   * exists.
+   */
   watch(
     db: number,
     hash: number,
@@ -203,7 +207,7 @@ export class InterestTable {
     if (--this.roots[this.watchesRoot] === 0) this.header[SHARD.interest] &= ~INTEREST.watches;
   }
 
-  /** Has the watched key expired since the watch began, without being removed yet? */
+  /** Returns true if the watched key has expired since the watch began, without being removed yet. */
   watchExpired(watch: number, nowMs: number): boolean {
     if (this.word(watch, WAS_EXPIRED) !== 0) return false;
     const h = this.word(watch, ENTRY);
@@ -218,7 +222,7 @@ export class InterestTable {
     return this.roots[this.watchedKeysRoot];
   }
 
-  /** Number of entries. For tests. */
+  /** Returns the number of entries. Tests use it. */
   liveEntries(): number {
     let entries = 0;
     for (let db = 0; db < this.ks.databases; db++)
@@ -231,7 +235,7 @@ export class InterestTable {
     Atomics.compareExchange(this.watchWords, this.word(watch, PLACE), ticket, (ticket + 1) | 0);
   }
 
-  /** A key has changed: marks its watches. Removing a key that was expired when the watch began does not count. */
+  /** Marks the watches of a key that has changed. Removing a key that was expired when the watch began does not count. */
   touched(db: number, hash: number, buf: Buffer, start: number, end: number): void {
     const h = this.find(db, hash, buf, start, end);
     if (h === 0) return;
@@ -242,7 +246,7 @@ export class InterestTable {
     }
   }
 
-  /** A database is about to be emptied. */
+  /** Marks the watches of existing keys, before their database is emptied. */
   flushing(db: number): void {
     if (this.roots[db] === 0) return;
     this.collect(db);
@@ -255,13 +259,13 @@ export class InterestTable {
     }
   }
 
-  /** Databases `a` and `b` are about to be swapped. */
+  /** Marks the watches that are affected, before databases `a` and `b` are swapped. */
   swapping(a: number, b: number, nowMs: number): void {
     this.swappingOne(a, b, nowMs);
     if (b < this.ks.databases) this.swappingOne(b, a, nowMs);
   }
 
-  /** The keys of `db` are replaced by those of `other`. */
+  /** Marks the watches of `db`, whose keys are replaced by those of `other`. */
   private swappingOne(db: number, other: number, nowMs: number): void {
     if (this.roots[db] === 0) return;
     this.collect(db);
@@ -275,7 +279,7 @@ export class InterestTable {
     }
   }
 
-  /** A key that is expired in both databases, or absent in one and expired in the other, does not change. */
+  /** Updates one watch for a swap. A key that is expired in both databases, or absent in one and expired in the other, does not change. */
   private swapWatched(watch: number, before: number, after: number, afterExpired: boolean): void {
     if (this.word(watch, WAS_EXPIRED) !== 0) {
       if (after === 0) this.setWord(watch, WAS_EXPIRED, 0);

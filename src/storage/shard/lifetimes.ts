@@ -1,8 +1,8 @@
-/** Estimates `avg_ttl` of INFO: ShardMaintenance samples deadlines under the latch, INFO reads the results in the shard headers. */
+/** Estimates `avg_ttl` of INFO: ShardMaintenance samples expiry times under the latch, INFO reads the results in the shard headers. */
 import type { Keyspace } from '../keyspace/keyspace.ts';
 import { SHARD_F64, type ShardHeader } from './shared-memory.ts';
 
-/** Deadlines sampled in each database; with no more than these the average is exact. */
+/** The number of expiry times sampled in each database. With no more than these the average is exact. */
 const SAMPLES = 16;
 const PAUSE_MS = 100;
 
@@ -19,14 +19,14 @@ function averageLifetime(ks: Keyspace, db: number, nowMs: number): number {
   const samples = Math.min(keys, SAMPLES);
   let sum = 0;
   for (let i = 0; i < samples; i++) {
-    // spread over the heap, in which the earlier deadlines come first
+    // The samples are spread over the heap, in which the earlier expiry times come first.
     const expiry = ks.expiries.expiryAt(db, Math.floor(((i + 0.5) * keys) / samples));
     sum += Math.max(0, expiry - nowMs);
   }
   return sum / samples;
 }
 
-/** The average over all shards in ms; 0: no key has a deadline. */
+/** Returns the average time to live in a database over all shards, in ms, or 0 if no key has an expiry time. */
 export function lifetimeOf(db: number, spaces: readonly Keyspace[], headers: readonly ShardHeader[]): number {
   let keys = 0;
   let sum = 0;

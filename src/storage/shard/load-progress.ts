@@ -2,21 +2,21 @@
 import { SHARD_F64, type ShardHeader } from './shared-memory.ts';
 
 export interface LoadProgress {
-  /** Start of loading, monotonic ms. */
+  /** The start of loading, monotonic ms. */
   beganMs: number;
   /** Bytes of files to load, and bytes loaded so far. */
   totalBytes: number;
   loadedBytes: number;
 }
 
-/** Called before the owner loads a shard from `totalBytes` bytes of files. */
+/** Resets the progress, before the owner loads a shard from `totalBytes` bytes of files. */
 export function beginShardLoad(header: ShardHeader, nowMs: number, totalBytes: number): void {
   header.f64[SHARD_F64.loadBeganMs] = nowMs;
   header.f64[SHARD_F64.loadTotalBytes] = totalBytes;
   header.f64[SHARD_F64.loadedBytes] = 0;
 }
 
-/** The owner has loaded `bytes` more bytes. */
+/** Notes that the owner has loaded `bytes` more bytes. */
 export function noteLoaded(header: ShardHeader, bytes: number): void {
   header.f64[SHARD_F64.loadedBytes] += bytes;
 }

@@ -21,11 +21,12 @@ function textBytes(process: Int32Array, place: RulesPlace): Buffer {
   return Buffer.from(process.buffer, process.byteOffset + (place.text + 1) * 4, RULES_TEXT_BYTES);
 }
 
+/** Returns the text of the active rules. A latch must be held; otherwise use `rulesTextOf`. */
 export function rulesText(process: Int32Array, place: RulesPlace): string {
   return textBytes(process, place).toString('latin1', 0, process[place.text]);
 }
 
-/** For use without a latch: the rules of this version; null: they have changed, or are changing. */
+/** Returns the rules of this version without a latch, or null if they have changed or are changing. */
 export function rulesTextOf(process: Int32Array, place: RulesPlace, version: number): string | null {
   if ((version & CHANGING) !== 0) return null;
   const text = rulesText(process, place);

@@ -26,6 +26,7 @@ import {
   STATE_GENERATION,
 } from './shared-memory.ts';
 
+/** Opens the shared memory for one thread. Its arrays are indexed by shard, unless they say otherwise. */
 export class ShardAccess {
   readonly process: Int32Array;
   /** PROCESS.pauseEndMs as an array of one. */
@@ -36,13 +37,13 @@ export class ShardAccess {
   /** The shard of each hash slot. */
   readonly shardOfSlot: Uint8Array;
   readonly owners: ShardOwners;
-  /** By shard: old bytes that a snapshot needs. */
+  /** The old bytes that a snapshot needs, for each shard. */
   readonly snapshots: readonly CopyOnWriteStore[];
-  /** By shard: for OBJECT VERSION and the snapshots of connections. */
+  /** The versions of each shard's keys, for OBJECT VERSION and the snapshots of connections. */
   readonly versions: readonly ShardVersions[];
   /** Memory used by all snapshots. */
   readonly snapshotMemory: SnapshotMemoryGauge;
-  /** By thread number. */
+  /** The doorbells, indexed by thread number. */
   readonly doorbells: readonly Doorbell[];
   readonly heartbeats: Heartbeats;
   readonly latchPriority: LatchPriority;
@@ -51,7 +52,7 @@ export class ShardAccess {
   /** How the use of keys is recorded. Each thread updates it when settings change. */
   readonly usage: KeyUsage;
 
-  /** `thread`: number of this thread; `threads`: the highest thread number in use. */
+  /** `thread` is the number of this thread, and `threads` the highest thread number in use. */
   constructor(shared: SharedMemory, thread: number, threads: number) {
     this.process = new Int32Array(shared.process);
     this.usage = new KeyUsage(new Uint32Array(shared.process, PROCESS.usageSeconds * 4, 1));
@@ -92,21 +93,21 @@ export class ShardAccess {
     this.latchPriority = new LatchPriority(this.process, PROCESS.latchPriority, thread, this.doorbells);
   }
 
-  /** Live bytes of all shards: data and their tables. */
+  /** Returns the live bytes of all shards: data and their tables. */
   liveBytes(): number {
     let sum = 0;
     for (const space of this.spaces) sum += space.arena.liveBytes();
     return sum;
   }
 
-  /** The active CLIENT PAUSE: monotonic ms of its end (0: none), and whether it pauses all commands. */
+  /** Returns the active CLIENT PAUSE: monotonic ms of its end (0 if there is none), and whether it pauses all commands. */
   pauseState(): { endMs: number; all: boolean } {
     const bits = this.stateBits();
     const endMs = (bits & PAUSE_BITS) === 0 ? 0 : this.pauseEnd[0];
     return { endMs, all: (bits & STATE.pausedAll) !== 0 };
   }
 
-  /** The interest table of each shard. `watchWords`: the watch words of all clients (ClientRecords). */
+  /** Creates the interest table of each shard. `watchWords` are the watch words of all clients (ClientRecords). */
   interestTables(shared: SharedMemory, watchWords: Int32Array): InterestTable[] {
     return shared.shards.map(
       (shard, i) => new InterestTable(shard.interest, this.spaces[i], this.headers[i].i32, watchWords),
@@ -114,7 +115,7 @@ export class ShardAccess {
   }
 
   /**
-   * Called where this thread must not hold a latch. Throws if it does: the latch was never released, the shard is unusable, and the process
+   * Checks that this thread holds no latch. Throws if it does: the latch was never released, the shard is unusable, and the process
    * must end (rule "half a change ends the process").
    */
   mustHoldNothing(): void {
@@ -131,12 +132,12 @@ export class ShardAccess {
     else Atomics.and(this.process, PROCESS.state, ~bit);
   }
 
-  /** Commands that have not begun pass the gate again, in all threads. */
+  /** Makes the commands that have not begun pass the gate again, in all threads. */
   renewGeneration(): void {
     Atomics.add(this.process, PROCESS.state, STATE_GENERATION);
   }
 
-  /** Resumes writes that wait for snapshot memory, if there is room again. Call after freeing such memory. */
+  /** Resumes writes that wait for snapshot memory, if there is free space again. Call after freeing such memory. */
   admitWrites(): void {
     if ((this.stateBits() & STATE.snapshotFull) === 0 || !this.snapshotMemory.hasCapacity()) return;
     this.setState(STATE.snapshotFull, false);

@@ -15,7 +15,7 @@ const MOVES = 2;
 const RUNNING = 16;
 const FIRST_OWNER = RUNNING + 64;
 
-/** At the start the shards go to the workers in turn. */
+/** Creates the table of owners. At the start the shards go to the workers in turn. */
 export function createShardOwners(shards: number, workers: number): SharedArrayBuffer {
   const memory = new SharedArrayBuffer((FIRST_OWNER + shards) * 4);
   const words = new Int32Array(memory);
@@ -25,8 +25,9 @@ export function createShardOwners(shards: number, workers: number): SharedArrayB
   return memory;
 }
 
+/** One thread's view of the table from `createShardOwners`. It needs no latch. */
 export class ShardOwners {
-  /** By shard: the worker that owns it. Read only. */
+  /** The worker that owns each shard. Do not write to it. */
   readonly ofShard: Int32Array;
   private readonly words: Int32Array;
 
@@ -53,7 +54,7 @@ export class ShardOwners {
     return worker >= 0 && this.words[RUNNING + worker] === 1;
   }
 
-  /** The workers in service, then those that retire. */
+  /** Returns the workers in service, then those that retire. */
   running(): number[] {
     const workers = [];
     for (let worker = 0; worker < FIRST_OWNER - RUNNING; worker++) if (this.isRunning(worker)) workers.push(worker);
@@ -67,7 +68,7 @@ export class ShardOwners {
   /** Sets the owner of each shard and the number of workers in service. */
   change(owners: ArrayLike<number>, inService = this.inService): void {
     const { words, ofShard } = this;
-    // this order keeps invariant 1 for threads that read meanwhile
+    // This order keeps invariant 1 for threads that read meanwhile.
     Atomics.store(words, IN_SERVICE, Math.max(inService, this.inService));
     for (let shard = 0; shard < ofShard.length; shard++)
       if (Atomics.exchange(ofShard, shard, owners[shard]) !== owners[shard]) words[MOVES]++;

@@ -1,5 +1,5 @@
 /**
- * Tells whether keys of a shard have changed: for OBJECT VERSION, and for the snapshots of connections. Under the shard's latch.
+ * Tells whether keys of a shard have changed: for OBJECT VERSION, and for the snapshots of connections. The shard's latch must be held.
  *
  *   Float64 words   words of BlockVersions │ era │ last epoch │ epoch of the last change of all keys │ … │ PLACES counters, by key hash
  *
@@ -11,16 +11,16 @@ import { BLOCK_VERSION_WORDS, BlockVersions } from '../../../native-free-shm/blo
 import type { CopyOnWriteStore } from '../../../native-free-shm/copy-on-write-store.ts';
 import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
 
-/** A power of two. Keys that share a place share their version. */
+/** The number of counters, a power of two. Keys that share a counter share their version. */
 const PLACES = 64 * 1024;
-/** 0: no client knows a version, so changes are not counted. */
+/** The word of the era. It is 0 while no client knows a version, and then changes are not counted. */
 const ERA = BLOCK_VERSION_WORDS;
 const LAST_EPOCH = ERA + 1;
 const ALL_CHANGED = ERA + 2;
 const FIRST_PLACE = 16;
 const WORDS = FIRST_PLACE + PLACES;
 
-/** The words of all shards. The system commits their pages when they are first written. */
+/** Creates the words of all shards. The system commits their pages when they are first written. */
 export function createVersionMemory(shards: number): SharedArrayBuffer {
   return sparseBytes(shards * WORDS * 8);
 }
@@ -36,11 +36,12 @@ export function attachVersions(
   );
 }
 
-/** A random number from 1 to 2^52. */
+/** Returns a random number from 1 to 2^52. */
 export function newEra(random32: () => number): number {
   return (random32() >>> 12) * 2 ** 32 + random32() + 1;
 }
 
+/** Counts the changes of one shard's keys by key hash, and tracks which keys have changed since each open snapshot began. */
 export class ShardVersions {
   readonly blocks: BlockVersions;
   private readonly words: Float64Array;
@@ -60,7 +61,7 @@ export class ShardVersions {
     this.words[ALL_CHANGED] = this.words[LAST_EPOCH];
   }
 
-  /** The data is replaced by a load: all versions change, and all snapshots end. */
+  /** Changes all versions and ends all snapshots, because a load replaces the data. */
   reset(): void {
     this.noteAllKeys();
     this.blocks.endAll();
@@ -72,7 +73,7 @@ export class ShardVersions {
     return `${words[ERA].toString(36)}-${words[FIRST_PLACE + (hash & (PLACES - 1))]}`;
   }
 
-  /** That of the newest snapshot so far. */
+  /** The epoch of the newest snapshot so far. */
   get lastEpoch(): number {
     return this.words[LAST_EPOCH];
   }
@@ -83,7 +84,7 @@ export class ShardVersions {
     return this.blocks.begin(epoch, limitBytes);
   }
 
-  /** May a key with this hash, in any database, have changed since an open snapshot began? */
+  /** Returns true if a key with this hash, in any database, may have changed since an open snapshot began. */
   hasChanged(hash: number, epoch: number): boolean {
     return this.words[ALL_CHANGED] >= epoch || this.blocks.isMarked(hash, epoch);
   }

@@ -24,10 +24,10 @@ import { createInterestMemory, type InterestMemory } from './interest-memory.ts'
 import { createShardOwners } from './shard-owners.ts';
 import { createVersionMemory } from './shard-versions.ts';
 
-/** Thread numbers are 1..63; areas with a place per thread have this many. */
+/** Thread numbers are 1..63; areas with an entry per thread have this many. */
 const THREAD_NUMBERS = 64;
 
-/** Maximum length of the durability rules, and of the memory rules. */
+/** The max length of the text of each kind of rules. */
 export const RULES_TEXT_BYTES = 4092;
 const RULES_WORDS = 1 + RULES_TEXT_BYTES / 4;
 const RULES_AT =
@@ -37,29 +37,29 @@ const RULES_AT =
 export const PROCESS = {
   /** Bits of STATE, which refuse or delay commands. Read by the gate and again under the latch (rule "decide under the latch"). */
   state: 0,
-  /** 1: DEBUG SET-SKIP-CHECKSUM-VALIDATION 1 is active. */
+  /** It is 1 if DEBUG SET-SKIP-CHECKSUM-VALIDATION 1 is active. */
   checksumsSkipped: 1,
-  /** 1: DEBUG SET-ACTIVE-EXPIRE 0 is active. */
+  /** It is 1 if DEBUG SET-ACTIVE-EXPIRE 0 is active. */
   expiryPaused: 2,
   /** Bits of NOTIFY: there are listeners for changes of any key. Changed under all latches. */
   notify: 3,
   /** Version of the durability rules (rule "durability by key"), and whether there are any. Changed under all latches. */
   durabilityRules: 6,
-  /** The same for the memory rules. */
+  /** The same as `durabilityRules`, for the memory rules. */
   memoryRules: 9,
   /** The data set directory that this process claimed last (src/server/persistence/directory-claim.ts), 0 = none. */
   claimedPlace: 7,
   /** The work on all files of the data set that is in progress (src/server/persistence/data-set-lock.ts), 0 = none. Taken by compare-exchange. */
   dataSetTurn: 8,
-  /** 1: a thread rests, because no commands come (src/server/threads/idle-mode.ts). */
+  /** It is 1 if a thread is in idle mode, because no commands come (src/server/threads/idle-mode.ts). */
   resting: 10,
   /** The monotonic time in seconds that the use of keys is recorded by (keyspace/key-usage.ts). */
   usageSeconds: 13,
-  /** 1: OBJECT VERSION, CLIENT SNAPSHOT or a history rule has been used (rule "versions miss no change"). */
+  /** It is 1 if OBJECT VERSION, CLIENT SNAPSHOT or a history rule has been used (rule "versions miss no change"). */
   versioning: 14,
-  /** As `durabilityRules`, for the history rules. */
+  /** The same as `durabilityRules`, for the history rules. */
   historyRules: 15,
-  /** Float64 in two words: end of CLIENT PAUSE in monotonic ms, 0 = none. Written by the acceptor. */
+  /** The end of CLIENT PAUSE in monotonic ms, or 0: a Float64 in two words. The acceptor writes it. */
   pauseEndMs: 4,
   /** Priority of operations that could not get their latches (rule "wait without latches"). */
   latchPriority: 16,
@@ -71,7 +71,7 @@ export const PROCESS = {
   finished: 16 + LATCH_PRIORITY_WORDS + (DOORBELL_WORDS + HEARTBEAT_WORDS) * THREAD_NUMBERS,
   /** Memory that snapshots use, see native-free-shm/snapshot-memory-gauge.ts. */
   snapshotMemory: 16 + LATCH_PRIORITY_WORDS + (DOORBELL_WORDS + HEARTBEAT_WORDS + 1) * THREAD_NUMBERS,
-  /** Length and text of the durability rules, see rules-text.ts. */
+  /** The length and text of the durability rules, see rules-text.ts. */
   rulesText: RULES_AT,
   /** The same for the memory rules. */
   memoryRulesText: RULES_AT + RULES_WORDS,
@@ -83,7 +83,7 @@ export const PROCESS = {
 export const CLAIMS = 64;
 const PROCESS_WORDS = PROCESS.claims + CLAIMS;
 
-/** Thread number of the acceptor. Worker i has FIRST_WORKER + i, the journal thread the number after the workers. */
+/** The thread number of the acceptor. Worker i has FIRST_WORKER + i, the journal thread the number after the workers. */
 export const ACCEPTOR = 1;
 export const FIRST_WORKER = 2;
 
@@ -104,7 +104,7 @@ export const STATE = {
   /** Another thread has run a script or function for longer than busy-reply-threshold. Each worker detects this itself. */
   scriptBusy: 128,
   functionBusy: 256,
-  /** min-replicas-to-write: writes are refused with NOREPLICAS. */
+  /** There are fewer good replicas than min-replicas-to-write: writes are refused with NOREPLICAS. */
   fewReplicas: 512,
   /** This server is a replica: keys expire when its master says so. */
   replica: 1024,
@@ -144,17 +144,17 @@ export const PROCESS_BITS =
   STATE.briefLoad |
   GENERATION_BITS;
 export const LOADING_BITS = STATE.loading | STATE.asyncLoading;
-/** They can stay set for ever. */
+/** The bits that can stay set for ever. */
 export const ROLE_BITS = STATE.replica | STATE.readOnly | STATE.raft;
-/** Most commands get BUSY. */
+/** With one of these bits most commands get BUSY. */
 export const BUSY_BITS = STATE.scriptBusy | STATE.functionBusy;
-/** Some or all commands wait, and keys do not expire. */
+/** With one of these bits some or all commands wait, and keys do not expire. */
 export const PAUSE_BITS = STATE.pausedWrites | STATE.pausedAll;
-/** Some commands wait. */
+/** With one of these bits some commands wait. */
 export const WAIT_BITS = PAUSE_BITS | STATE.snapshotFull | STATE.briefLoad;
 /** With one of these bits the gate refuses or delays some commands (src/engine/dispatch/gate.ts). */
 export const GATE_BITS = STATE_GENERATION - 1;
-/** The same for commands that only read. */
+/** The same as GATE_BITS, for commands that only read. */
 export const READ_GATE_BITS = STATE.loading | STATE.briefLoad | STATE.pausedAll | STATE.stale | STATE.raft | BUSY_BITS;
 
 /**
@@ -163,36 +163,39 @@ export const READ_GATE_BITS = STATE.loading | STATE.briefLoad | STATE.pausedAll 
  * has locked a key (rule "a moving key does not change").
  */
 export const INTEREST = { waiters: 1, watches: 2, tracking: 4, settling: 32, locks: 256 } as const;
-/** Bits of PROCESS.notify, apart from those of INTEREST: an operation reads both as one number. `localWrites`: a writable replica. */
+/** Bits of PROCESS.notify, apart from those of INTEREST: an operation reads both as one number. `localWrites` marks a writable replica. */
 export const NOTIFY = { keyspaceEvents: 8, monitors: 16, stream: 64, localWrites: 128 } as const;
 
 /** Int32 words of a shard header. */
 export const SHARD = {
   /** The latch, see native-free-shm/latch.ts: 16 words, a cache line. */
   latch: 0,
-  /** 1: an operation failed after its first change (rule "half a change ends the process"). Its latch stays taken. */
+  /** It is 1 if an operation failed after its first change (rule "half a change ends the process"). Its latch stays taken. */
   poisoned: 32,
   /** Bits of INTEREST, set with the first registration and cleared with the last; both under the latch. */
   interest: 48,
-  /** Number of threads that have blocked clients to serve here while INTEREST.settling is set. Under the latch. */
+  /** The number of threads that have blocked clients to serve here while INTEREST.settling is set. It is used under the latch. */
   settlers: 49,
 } as const;
 const SHARD_INT_WORDS = 256;
 /** Float64 words of a shard header, after the Int32 words. */
 export const SHARD_F64 = {
-  /** Newest time of any operation, unix ms (rule "time per shard"). */
+  /** The newest time of any operation, unix ms (rule "time per shard"). */
   newestMs: 0,
   /** Loading of the shard: start in monotonic ms, bytes to load, bytes loaded. Written by the acceptor, the last one by the owner. */
   loadBeganMs: 1,
   loadTotalBytes: 2,
   loadedBytes: 3,
-  /** Unix ms of the last estimate of average lifetimes, and from `firstLifetime` on that of each database in ms (lifetimes.ts). Under the latch. */
+  /**
+   * The unix ms of the last estimate of average lifetimes. From `firstLifetime` on follows that of each database, in ms (lifetimes.ts). They are
+   * written under the latch.
+   */
   lifetimesMs: 4,
-  /** While the shard of a replica or follower is ahead of the clock: steady ms until which it waits for deletions, else 0 (shard-time.ts). */
+  /** The uptime in ms until which the shard of a replica or follower waits for deletions while it is ahead of the clock, else 0 (shard-time.ts). */
   deletionTimeoutMs: 5,
   /** How many ms the Raft leader's clock was ahead of this node's in the last round. The thread that applies rounds writes it. */
   leaderOffsetMs: 6,
-  /** Unix ms to which the time was last set back by so much that histories began anew; 0: never. */
+  /** The unix ms to which the time was last set back by so much that histories began anew, or 0 if never. */
   setBackToMs: 7,
   firstLifetime: 8,
 } as const;
@@ -210,9 +213,9 @@ export interface ShardMemory {
 export interface SharedMemory {
   process: SharedArrayBuffer;
   shards: ShardMemory[];
-  /** Key of the keyspace hash. */
+  /** The key of the keyspace hash. */
   hashKey: [number, number];
-  /** Memory with a place per worker has this many. `owners` says which of them run. */
+  /** The number of entries in memory that has one per worker. `owners` says which workers run. */
   maxWorkers: number;
   databases: number;
   /** The shard of each hash slot, one byte per slot. */
@@ -227,30 +230,30 @@ export interface SharedMemory {
 
 const GIB = 2 ** 30;
 
-/** Address space of a shard's arena on a machine with `memoryBytes` of memory: one shard may hold almost all data. */
+/** Returns the address space of a shard's arena on a machine with `memoryBytes` of memory: one shard may hold almost all data. */
 export function arenaCapacity(memoryBytes: number): number {
   return Math.min(64, Math.ceil(memoryBytes / GIB) + 1) * GIB;
 }
 
 export interface SharedMemoryOptions {
   shards: number;
-  /** At the start. */
+  /** The number of workers at the start. */
   workers: number;
-  /** Without it no more workers can start. */
+  /** The max number of workers. Without it no more workers can start. */
   maxWorkers?: number;
-  /** Databases that clients can select. */
+  /** The number of databases that clients can select. */
   databases: number;
-  /** Databases that exist, hidden ones included (keyspace.ts); without it as many as clients can select. */
+  /** The number of databases including hidden ones (keyspace.ts). The default is `databases`. */
   rootCount?: number;
   /** See createSlotMap. */
   isStriped?: boolean;
-  /** Address space of one shard's arena in bytes. */
+  /** The address space of one shard's arena in bytes. */
   arenaBytes: number;
   hasSlotIndex?: boolean;
   hashKey: [number, number];
 }
 
-/** The system commits memory as it is used, so its size costs nothing. */
+/** Creates the memory of all shards and the process words. The system commits memory as it is used, so its size costs nothing. */
 export function createSharedMemory(options: SharedMemoryOptions): SharedMemory {
   const shards: ShardMemory[] = [];
   for (let i = 0; i < options.shards; i++) {

@@ -8,64 +8,66 @@ export type SlotRange = [first: number, last: number];
 export interface ClusterNode {
   /** 40 hexadecimal digits. */
   id: string;
-  /** A master and its replicas have the same. Redis calls such a group a shard. */
+  /** The id that a master and its replicas share. Redis calls such a group a shard. */
   groupId: string;
-  /** '': the address to which the client has connected. In cluster mode: unknown. */
+  /** The address. '' means the one to which the client has connected or, in cluster mode, that it is unknown. */
   ip: string;
-  /** '': none. */
+  /** The host name, or '' if there is none. */
   hostname: string;
-  /** Ports; 0: none. */
+  /** The ports; 0 means none. */
   port: number;
   tlsPort: number;
-  /** For the other nodes of a cluster or Raft group. */
+  /** The port for the other nodes of a cluster or Raft group. */
   busPort?: number;
-  /** The id of its master. Null: it is a master. */
+  /** The id of its master, or null if it is a master. */
   master: string | null;
   health: 'online' | 'fail';
-  /** In cluster mode: as CLUSTER NODES shows them. */
+  /** The flags as CLUSTER NODES shows them, only in cluster mode. */
   flags?: string[];
   /** The epoch in which its slots last changed. */
   epoch: number;
-  /** Ascending. A replica has none. */
+  /** Its slots in ascending order. A replica has none. */
   slots: SlotRange[];
 }
 
-/** Which keys a node reports, if several nodes share the keys of one process. Both lists are by shard. See README.md. */
+/** Which keys a node reports, if several nodes share the keys of one process. Both lists are indexed by shard. See README.md. */
 export interface NodeShare {
-  /** Exactly one node counts each shard, always the same. */
+  /** True if this node counts the shard. Exactly one node counts each shard, always the same. */
   counts: boolean[];
-  /** The node has or had its slots, so a client may look for its keys here. */
+  /** True if the node has or had the shard's slots, so a client may look for its keys here. */
   hasOwned: boolean[];
 }
 
-/** Of a new node whose port is open a moment before the table names it. */
+/** The share of a new node whose port is open a moment before the table names it. */
 export const NO_SHARE: NodeShare = { counts: [], hasOwned: [] };
 
 export interface Topology {
-  /** Rises when slots move. */
+  /** A counter that rises when slots move. */
   epoch: number;
   /** The nodes of this process come first, in the order of Session.nodePort. */
   nodes: ClusterNode[];
-  /** By Session.nodePort. */
+  /** The share of each node, indexed by Session.nodePort. */
   shares: NodeShare[];
-  /** By Session.nodePort: the worker that serves the connections of the node. */
+  /** The worker that serves the connections of each node, indexed by Session.nodePort. */
   workers: number[];
-  /** In cluster mode: the state of the cluster, and this node's open slots with the nodes at their other ends. */
+  /** The state of the cluster, and this node's open slots with the nodes at their other ends. It is set only in cluster mode. */
   bus?: { isUp: boolean; migrating: [number, string][]; importing: [number, string][] };
 }
 
-/** Has no value while the server is no cluster. */
+/** The shared table. It has no value while the server is no cluster. */
 export type TopologyTable = SharedJson<Topology>;
 
-/** 60 nodes with 256 shards and the longest names need a quarter of it. */
+/** The size of the table. 60 nodes with 256 shards and the longest names need a quarter of it. */
 const TABLE_BYTES = 1 << 20;
-/** Enough for 16 384 nodes with the longest names. */
+/** The size in cluster mode, enough for 16 384 nodes with the longest names. */
 const CLUSTER_TABLE_BYTES = 1 << 24;
 
+/** Returns one thread's view of the table in memory from `createTopologyMemory`. */
 export function openTopology(memory: SharedArrayBuffer): TopologyTable {
   return new SharedJson<Topology>(memory, new NodeListCodec());
 }
 
+/** Creates the shared memory of an empty topology table. The system commits it as it is used. */
 export function createTopologyMemory(isCluster = false): SharedArrayBuffer {
   return sparseBytes(isCluster ? CLUSTER_TABLE_BYTES : TABLE_BYTES);
 }

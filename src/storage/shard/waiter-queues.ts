@@ -1,9 +1,9 @@
 /**
  * The blocked clients of one shard (BLPOP and similar commands), in order of arrival. In the arena of the interest table, under the
  * shard's latch (rule "serve before release"). A *request* holds the whole blocked command, so any thread can serve it; a *waiter* is
- * its place in the queue of one key.
+ * its position in the queue of one key.
  *
- *   request   word 0 first waiter | 1 place of the client's claim word | 2 its ticket | 3 its worker | 4 command id | 5 database
+ *   request   word 0 first waiter | 1 index of the client's claim word | 2 its ticket | 3 its worker | 4 command id | 5 database
  *             6 options | 7 client record | 8..9 session id, low and high | 10 arguments | lengths of the arguments | their bytes
  *   waiter    word 0 entry | 1 next | 2 previous | 3 request | 4 next waiter of the request | 5 kind | 6 it is in the queue | 7 free
  *
@@ -29,7 +29,7 @@ import {
 } from './interest-table.ts';
 import { INTEREST, SHARD } from './shared-memory.ts';
 
-/** Type of value that the client waits for. `group`: a stream; the client gets an error if the key is removed or has another type. */
+/** The type of value that the client waits for. `group` is a stream; the client gets an error if the key is removed or has another type. */
 export const WAITER_KIND = { list: 1, sortedSet: 2, stream: 3, group: 4 } as const;
 export const REQUEST_OPTION = { resp3: 1, noTouch: 2, tracks: 4 } as const;
 
@@ -40,7 +40,7 @@ const READY = 1;
 const ONE_GROUP_WAITER = 2;
 const TWO_32 = 2 ** 32;
 
-// request
+// These are the words of a request.
 const FIRST_OF_REQUEST = 0;
 const PLACE = 1;
 const TICKET = 2;
@@ -53,7 +53,7 @@ const ID_LOW = 8;
 const ID_HIGH = 9;
 const ARGC = 10;
 
-// waiter
+// These are the words of a waiter.
 const ENTRY = 0;
 const NEXT = 1;
 const PREVIOUS = 2;
@@ -64,7 +64,7 @@ const QUEUED = 6;
 
 /** A request without its arguments. */
 export interface WaiterRequest {
-  /** Place and ticket of the claim word. */
+  /** The index and the ticket of the claim word. */
   place: number;
   ticket: number;
   worker: number;
@@ -76,10 +76,11 @@ export interface WaiterRequest {
   sessionId: number;
 }
 
+/** One thread's access to the queues of a shard's blocked clients. Requests, waiters and entries are arena handles; 0 means none. */
 export class WaiterQueues {
   readonly table: InterestTable;
   private readonly arena: Arena;
-  /** Index of the first of three root words: numbers of waiters, of keys with waiters, of keys with `group` waiters. */
+  /** The index of the first of three root words: numbers of waiters, of keys with waiters, of keys with `group` waiters. */
   private readonly countsRoot: number;
 
   constructor(table: InterestTable) {
@@ -94,19 +95,19 @@ export class WaiterQueues {
     return this.table.roots[this.countsRoot];
   }
 
-  /** Keys with waiters. */
+  /** Returns the number of keys with waiters. */
   keyCount(): number {
     return this.table.roots[this.countsRoot + 1];
   }
 
-  /** Keys with waiters that stop waiting when the key is removed. */
+  /** Returns the number of keys with waiters that stop waiting when the key is removed. */
   endCount(): number {
     return this.table.roots[this.countsRoot + 2];
   }
 
   // ---- for the client's thread
 
-  /** Creates a request; 0: no room. */
+  /** Creates a request. Returns 0 if the arena is full. */
   request(details: WaiterRequest, args: Args): number {
     const { table, arena } = this;
     let bytes = (HEADER_WORDS + args.count) * 4;
@@ -133,7 +134,7 @@ export class WaiterQueues {
     return h;
   }
 
-  /** Adds the request to the end of a key's queue; false: no room. */
+  /** Adds the request to the end of a key's queue. Returns false if the arena is full. */
   wait(request: number, db: number, hash: number, buf: Buffer, start: number, end: number, kind: number): boolean {
     const { table, arena } = this;
     const entry = table.open(db, hash, buf, start, end);
@@ -160,7 +161,7 @@ export class WaiterQueues {
     return true;
   }
 
-  /** Updates the numbers for a waiter that joins (by = 1) or leaves (-1). `alone`: there is no other waiter in the queue. */
+  /** Updates the numbers for a waiter that joins (by = 1) or leaves (-1). `alone` means that there is no other waiter in the queue. */
   private count(entry: number, kind: number, alone: boolean, by: number): void {
     const { table, countsRoot } = this;
     table.roots[countsRoot] += by;
@@ -187,7 +188,7 @@ export class WaiterQueues {
     table.closeIfIdle(entry);
   }
 
-  /** Frees a finished request, or up to `max` of its waiters. False: there are more. */
+  /** Frees a finished request, or up to `max` of its waiters. Returns false if there are more. */
   drop(request: number, max = Number.POSITIVE_INFINITY): boolean {
     const { table, arena } = this;
     let waiter = table.word(request, FIRST_OF_REQUEST);
@@ -207,13 +208,13 @@ export class WaiterQueues {
 
   // ---- for the thread that serves
 
-  /** The entry of a key with waiters, 0 = none. */
+  /** Returns the entry of a key with waiters, or 0 if there is none. */
   entryOf(db: number, hash: number, buf: Buffer, start: number, end: number): number {
     const entry = this.table.find(db, hash, buf, start, end);
     return entry === 0 || this.table.word(entry, FIRST_WAITER) === 0 ? 0 : entry;
   }
 
-  /** Marks an entry to be served; false: it is marked already. */
+  /** Marks an entry to be served. Returns false if it is marked already. */
   markReady(entry: number): boolean {
     const state = this.table.word(entry, ENTRY_STATE);
     if ((state & READY) !== 0) return false;
@@ -226,12 +227,12 @@ export class WaiterQueues {
     this.table.closeIfIdle(entry);
   }
 
-  /** Does a client stop waiting when the key is removed? */
+  /** Returns true if some client stops waiting when the key is removed. */
   isEndAwaited(entry: number): boolean {
     return this.table.word(entry, ENTRY_STATE) >= ONE_GROUP_WAITER;
   }
 
-  /** The key in the keyspace, 0 = absent or expired. */
+  /** Returns the keyspace entry of the key, or 0 if it is absent or expired. */
   keyOf(entry: number, nowMs: number): number {
     const { ks } = this.table;
     const h = this.table.keyOf(entry, this.databaseOf(entry));
@@ -248,7 +249,7 @@ export class WaiterQueues {
     return this.table.word(entry, FIRST_WAITER);
   }
 
-  /** The next waiter of another request in the queue. */
+  /** Returns the next waiter of another request in the queue. */
   next(waiter: number): number {
     const { table } = this;
     const request = table.word(waiter, REQUEST);

@@ -17,7 +17,7 @@ export const OVERFLOW = {
 } as const;
 export type Overflow = (typeof OVERFLOW)[keyof typeof OVERFLOW];
 
-/** The unsigned field of `bits` (1 … 53) bits at `bitOffset` from buf[start]; bytes from `end` on read as zero. */
+/** Returns the unsigned field of `bits` (1 … 53) bits at `bitOffset` from buf[start]; bytes from `end` on read as zero. */
 function readUnsigned(buf: Buffer, start: number, end: number, bitOffset: number, bits: number): number {
   let at = start + Math.floor(bitOffset / 8);
   let skip = bitOffset & 7;
@@ -49,7 +49,7 @@ function writeUnsigned(buf: Buffer, start: number, bitOffset: number, bits: numb
   }
 }
 
-/** The field as a number; bits <= EXACT_BITS. */
+/** Returns the field as a number. `bits` must be at most EXACT_BITS. */
 export function readField(
   buf: Buffer,
   start: number,
@@ -62,12 +62,12 @@ export function readField(
   return signed && value >= 2 ** (bits - 1) ? value - 2 ** bits : value;
 }
 
-/** Writes a value that fits the field; bits <= EXACT_BITS. */
+/** Writes a value that fits the field. `bits` must be at most EXACT_BITS. */
 export function writeField(buf: Buffer, start: number, bitOffset: number, bits: number, value: number): void {
   writeUnsigned(buf, start, bitOffset, bits, value < 0 ? value + 2 ** bits : value);
 }
 
-/** The field as a bigint, of any width. */
+/** Returns a field of any width as a bigint. */
 export function readBigField(
   buf: Buffer,
   start: number,
@@ -91,7 +91,7 @@ export function writeBigField(buf: Buffer, start: number, bitOffset: number, bit
   if (bits > lowBits) writeUnsigned(buf, start, bitOffset, bits - lowBits, Number(unsigned >> 32n));
 }
 
-/** What to store in the field for `value`, which is exact; NaN: nothing, as it overflows. bits <= EXACT_BITS. */
+/** Returns what to store in the field for the exact `value`, or NaN if it overflows and must fail. `bits` must be at most EXACT_BITS. */
 export function fitField(value: number, bits: number, signed: boolean, overflow: Overflow): number {
   const size = 2 ** bits;
   const min = signed ? -size / 2 : 0;
@@ -103,7 +103,7 @@ export function fitField(value: number, bits: number, signed: boolean, overflow:
   return low > max ? low - size : low;
 }
 
-/** The same for any width; null: nothing. */
+/** Works like `fitField` for any width, but returns null instead of NaN. */
 export function fitBigField(value: bigint, bits: number, signed: boolean, overflow: Overflow): bigint | null {
   const wrapped = signed ? BigInt.asIntN(bits, value) : BigInt.asUintN(bits, value);
   if (wrapped === value) return value;

@@ -13,13 +13,13 @@ export const BIT_OPERATION = {
   or: 1,
   xor: 2,
   not: 3,
-  /** In X and in no Y. */
+  /** Keeps the bits that are in X and in no Y. */
   diff: 4,
-  /** In some Y and not in X. */
+  /** Keeps the bits that are in some Y and not in X. */
   diff1: 5,
-  /** In X and in some Y. */
+  /** Keeps the bits that are in X and in some Y. */
   andor: 6,
-  /** In exactly one of all sources. */
+  /** Keeps the bits that are in exactly one of all sources. */
   one: 7,
 } as const;
 export type BitOperation = (typeof BIT_OPERATION)[keyof typeof BIT_OPERATION];
@@ -52,7 +52,7 @@ export class ByteRanges {
     this.ends[this.count++] = end;
   }
 
-  /** Length of the longest range. */
+  /** Returns the length of the longest range. */
   longest(): number {
     let bytes = 0;
     for (let i = 0; i < this.count; i++) bytes = Math.max(bytes, this.ends[i] - this.starts[i]);
@@ -60,7 +60,7 @@ export class ByteRanges {
   }
 }
 
-/** Bytes [at, at + length) of range i, zeros after its end. */
+/** Copies bytes [at, at + length) of range i to `target`, padded with zeros after its end. */
 function load(target: Buffer, sources: ByteRanges, i: number, at: number, length: number): void {
   const from = sources.starts[i] + at;
   const there = Math.max(0, Math.min(length, sources.ends[i] - from));
@@ -81,7 +81,7 @@ function combine(operation: BitOperation, count: number): void {
   } else for (let i = 0; i < count; i++) other[i] |= next[i];
 }
 
-/** The last step, after all sources are combined. */
+/** Runs the last step, after all sources are combined. */
 function finish(operation: BitOperation, count: number): void {
   if (operation === not) for (let i = 0; i < count; i++) sum[i] = ~sum[i];
   else if (operation === diff || operation === one) for (let i = 0; i < count; i++) sum[i] &= ~other[i];
@@ -89,7 +89,7 @@ function finish(operation: BitOperation, count: number): void {
   else if (operation === andor) for (let i = 0; i < count; i++) sum[i] &= other[i];
 }
 
-/** Writes the operation's result over all of `sources` (at least one; `not`: exactly one) to result[0, length). */
+/** Writes the operation's result over all of `sources` (at least one; exactly one for `not`) to result[0, length). */
 export function combineBits(operation: BitOperation, sources: ByteRanges, result: Buffer, length: number): void {
   for (let at = 0; at < length; at += PIECE_BYTES) {
     const bytes = Math.min(PIECE_BYTES, length - at);

@@ -10,7 +10,7 @@ const SHORT_BYTES = 48;
 const words = new Int32Array(PIECE_BYTES >> 2);
 const bytes = Buffer.from(words.buffer);
 
-/** Set bits of each byte value. */
+/** The number of set bits of each byte value. */
 const ONES = Uint8Array.from({ length: 256 }, (_, byte) => {
   let count = 0;
   for (let rest = byte; rest !== 0; rest &= rest - 1) count++;
@@ -25,7 +25,7 @@ function loadPiece(buf: Buffer, start: number, length: number, padding: number):
   return padded >> 2;
 }
 
-/** Set bits in words[0, count), count a multiple of four. Four words are summed together: no byte of the sum overflows. */
+/** Counts the set bits in words[0, count), where count is a multiple of four. Four words are summed together: no byte of the sum overflows. */
 function onesInWords(count: number): number {
   let ones = 0;
   for (let i = 0; i < count; i += 4) {
@@ -45,7 +45,7 @@ function onesInWords(count: number): number {
   return ones;
 }
 
-/** Set bits in the bytes buf[start, end). */
+/** Counts the set bits in the bytes buf[start, end). */
 function onesInBytes(buf: Buffer, start: number, end: number): number {
   let ones = 0;
   if (end - start <= SHORT_BYTES) {
@@ -58,7 +58,7 @@ function onesInBytes(buf: Buffer, start: number, end: number): number {
   return ones;
 }
 
-/** Set bits among the bits `firstBit` to `lastBit` (both included, counted from buf[start]). */
+/** Counts the set bits among the bits `firstBit` to `lastBit` (both included, counted from buf[start]). */
 export function countBits(buf: Buffer, start: number, firstBit: number, lastBit: number): number {
   if (firstBit > lastBit) return 0;
   const first = start + Math.floor(firstBit / 8);
@@ -73,7 +73,7 @@ export function countBits(buf: Buffer, start: number, firstBit: number, lastBit:
 const ZEROS = Buffer.alloc(PIECE_BYTES);
 const ALL_ONES = Buffer.alloc(PIECE_BYTES, 0xff);
 
-/** Index of the first byte of buf[start, end) that is not `skipped` (0 or 255), or `end`. */
+/** Returns the index of the first byte of buf[start, end) that is not `skipped` (0 or 255), or `end`. */
 function firstOther(buf: Buffer, start: number, end: number, skipped: number): number {
   const shortEnd = Math.min(end, start + SHORT_BYTES);
   for (let i = start; i < shortEnd; i++) if (buf[i] !== skipped) return i;
@@ -95,12 +95,12 @@ function firstOther(buf: Buffer, start: number, end: number, skipped: number): n
 }
 
 /**
- * Position of the first bit that is `bit` (0 or 1) among the bits `firstBit` to `lastBit` (both included, counted from
+ * Returns the position of the first bit that is `bit` (0 or 1) among the bits `firstBit` to `lastBit` (both included, counted from
  * buf[start]), or -1.
  */
 export function findBit(buf: Buffer, start: number, firstBit: number, lastBit: number, bit: number): number {
   if (firstBit > lastBit) return -1;
-  // a clear bit is a set bit of the complement
+  // A clear bit is a set bit of the complement.
   const flip = bit === 1 ? 0 : 0xff;
   const first = start + Math.floor(firstBit / 8);
   const last = start + Math.floor(lastBit / 8);

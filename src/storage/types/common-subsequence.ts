@@ -11,7 +11,7 @@ export interface ByteRange {
   end: number;
 }
 
-/** Length of the longest common subsequence. Time a × b, memory b. */
+/** Returns the length of the longest common subsequence. Takes O(a × b) time and O(b) memory. */
 export function commonLength(a: ByteRange, b: ByteRange): number {
   const width = b.end - b.start;
   const row = new Uint32Array(width + 1);
@@ -32,7 +32,7 @@ function fillRow(row: Uint32Array, byte: number, b: ByteRange, width: number): v
   }
 }
 
-/** As fillRow, and sets the bit of each cell whose upper neighbour is longer than its left one, from up[upStart] on. */
+/** Works like fillRow, and sets the bit of each cell whose upper neighbour is longer than its left one, from up[upStart] on. */
 function fillRowAndBits(row: Uint32Array, byte: number, b: ByteRange, width: number, up: Uint8Array, upStart: number) {
   const { buf, start } = b;
   let diagonal = 0;
@@ -53,13 +53,13 @@ function fillRowAndBits(row: Uint32Array, byte: number, b: ByteRange, width: num
 /** A common subsequence as runs of consecutive bytes, the last run first. */
 export interface CommonRuns {
   length: number;
-  /** Per run three numbers: begin in a, begin in b, length. */
+  /** Three numbers for each run: its start in a, its start in b, and its length. */
   runs: number[];
 }
 
 /**
- * A longest common subsequence. Of several, the one found from the end of the table, moving left (in b) if both neighbours are equally
- * long, as Redis does. Time a × b, memory a × b / 8.
+ * Returns a longest common subsequence. If there are several, it is the one found from the end of the table, moving left (in b) if both
+ * neighbours are equally long, as Redis does. Takes O(a × b) time and a × b / 8 bytes of memory.
  */
 export function commonRuns(a: ByteRange, b: ByteRange): CommonRuns {
   const height = a.end - a.start;

@@ -22,7 +22,7 @@ const ZERO = 48;
 /** Bytes of an empty list. */
 export const EMPTY_COMPACT_BYTES = HEADER_BYTES + 1;
 
-/** Bytes of the whole element that begins at u8[p]. */
+/** Returns the size of the whole element that begins at u8[p]. */
 export function elementBytes(u8: Uint8Array, p: number): number {
   const first = u8[p];
   if (first < 0x80) return 2;
@@ -30,7 +30,7 @@ export function elementBytes(u8: Uint8Array, p: number): number {
   return size + backBytes(size);
 }
 
-/** Bytes of encoding and data of the element that begins at u8[p]. */
+/** Returns the size of the encoding and data of the element that begins at u8[p]. */
 function encodedBytes(u8: Uint8Array, p: number): number {
   const first = u8[p];
   if (first < 0x80) return 1;
@@ -52,7 +52,7 @@ function encodedBytes(u8: Uint8Array, p: number): number {
   throw new Error(`compact list: invalid first byte ${first}`);
 }
 
-/** Bytes of the length that follows an element of `size` bytes. */
+/** Returns the size of the length field that follows an element of `size` bytes. */
 export function backBytes(size: number): number {
   if (size < 128) return 1;
   if (size < 16384) return 2;
@@ -66,7 +66,7 @@ export function sameBytes(a: Buffer, aStart: number, b: Buffer, bStart: number, 
   return true;
 }
 
-/** Are these bytes a valid list? Checks every element. */
+/** Returns true if these bytes are a valid list. Checks every element. */
 export function isSoundCompactList(bytes: Buffer, start: number, end: number): boolean {
   if (end - start < EMPTY_COMPACT_BYTES || bytes.readUInt32LE(start) !== end - start) return false;
   if (bytes[end - 1] !== END) return false;
@@ -83,7 +83,7 @@ export function isSoundCompactList(bytes: Buffer, start: number, end: number): b
   return p === last && (expected === MANY || expected === count);
 }
 
-/** Bytes of the element at p; 0: it is invalid or does not end before `last`. */
+/** Returns the size of the element at p, or 0 if it is invalid or does not end before `last`. */
 function soundElement(bytes: Buffer, p: number, last: number): number {
   const first = bytes[p];
   const header = first === STRING_32 ? 5 : first >= STRING_12 ? 2 : 1;
@@ -100,7 +100,7 @@ function soundElement(bytes: Buffer, p: number, last: number): number {
   return length === data ? data + back : 0;
 }
 
-/** Is this a short string that cannot be an integer? Most elements are. */
+/** Returns true if this is a short string that cannot be an integer. Most elements are. */
 export function isShortText(bytes: Buffer, start: number, end: number): boolean {
   const length = end - start;
   const first = bytes[start];

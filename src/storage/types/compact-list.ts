@@ -5,7 +5,7 @@
  *   block:    | lead: bytes of the owner | gap | total bytes u32 | elements u16 | element | element | … | 0xff |
  *   element:  encoding and data, then its length (1 to 5 bytes) for reading backwards                   compact-element.ts
  *
- * A list is the handle of its block. Methods that change it return the handle, which may be another one. Places (`at`) are byte
+ * A list is the handle of its block. Methods that change it return the handle, which may be another one. Positions (`at`) are byte
  * offsets from `total bytes`; 0 means none.
  *
  * Invariant 1: total bytes counts from its own word to the 0xff inclusive; the block may be longer.
@@ -45,6 +45,7 @@ const MAX_INTEGER_TEXT = 20;
 const TEXT_SLOTS = 8;
 const TEXT_SLOT_BYTES = 24;
 
+/** Reads and changes the compact lists (listpacks) of one arena. The caller holds the latch and reserves memory before a change. */
 export class CompactList {
   readonly arena: Arena;
   /** Bytes before the list in its block. */
@@ -60,7 +61,7 @@ export class CompactList {
   /** The value of an integer. Beyond ±2^53 it is rounded, and `bigValue` is exact. */
   value = 0;
   bigValue = 0n;
-  /** Register of `insert`, `append` and `replace`: the place of the new element. */
+  /** The offset of the new element, set by `insert`, `append` and `replace`. */
   placed = 0;
 
   // ---- registers of `measure`: the element to be written
@@ -80,7 +81,7 @@ export class CompactList {
     this.vBuf = this.texts;
   }
 
-  /** A new, empty list with room for `bytes`. Its lead is undefined. */
+  /** Creates an empty list with space for `bytes`. Its lead is undefined. */
   create(bytes: number = EMPTY_COMPACT_BYTES): number {
     const h = this.arena.allocate(this.lead + Math.max(bytes, EMPTY_COMPACT_BYTES));
     const view = this.arena.view[h >>> 26];
@@ -91,32 +92,32 @@ export class CompactList {
     return h;
   }
 
-  /** A new list from the bytes of one, which must be valid (`isSoundCompactList`). */
+  /** Creates a list from the bytes of one, which must be valid (`isSoundCompactList`). */
   createFrom(bytes: Buffer, start: number, end: number): number {
     const h = this.arena.allocate(this.lead + end - start);
     bytes.copy(this.arena.buf[h >>> 26], this.firstBase(h), start, end);
     return h;
   }
 
-  /** Byte position of the list in its segment's buffer. */
+  /** Returns the byte position of the list in its segment's buffer. */
   base(h: number): number {
     const base = ((h & OFFSET_MASK) << 4) + this.lead;
     return this.hasGap ? base + this.arena.i32[h >>> 26][(base >> 2) - 1] : base;
   }
 
-  /** As base, for a new block: removes the gap. */
+  /** Removes the gap of a new block, and returns its `base`. */
   private firstBase(h: number): number {
     const base = ((h & OFFSET_MASK) << 4) + this.lead;
     if (this.hasGap) this.arena.i32[h >>> 26][(base >> 2) - 1] = 0;
     return base;
   }
 
-  /** Bytes of the block from `base` on. */
+  /** Returns the bytes of the block from `base` on. */
   protected capacityFrom(h: number, base: number): number {
     return this.arena.blockBytes(h) - (base - ((h & OFFSET_MASK) << 4));
   }
 
-  /** Bytes of the list without its lead. */
+  /** Returns the bytes of the list without its lead. */
   bytes(h: number): number {
     return this.arena.view[h >>> 26].getUint32(this.base(h), true);
   }
@@ -129,7 +130,7 @@ export class CompactList {
     return elements;
   }
 
-  /** Place of the first element; 0: the list is empty. */
+  /** Returns the offset of the first element, or 0 if the list is empty. */
   first(h: number): number {
     return this.arena.u8[h >>> 26][this.base(h) + HEADER_BYTES] === END ? 0 : HEADER_BYTES;
   }
@@ -138,7 +139,7 @@ export class CompactList {
     return this.before(h, this.bytes(h) - 1);
   }
 
-  /** Place of the next element; 0: there is none. */
+  /** Returns the offset of the next element, or 0 if there is none. */
   next(h: number, at: number): number {
     const u8 = this.arena.u8[h >>> 26];
     const base = this.base(h);
@@ -150,7 +151,7 @@ export class CompactList {
     return this.before(h, at);
   }
 
-  /** Place of the element that ends at `at`; 0: there is none. */
+  /** Returns the offset of the element that ends at `at`, or 0 if there is none. */
   private before(h: number, at: number): number {
     if (at === HEADER_BYTES) return 0;
     const u8 = this.arena.u8[h >>> 26];
@@ -164,7 +165,7 @@ export class CompactList {
     return at - length - backBytes(length);
   }
 
-  /** Place of element `index`, from the end if negative; 0: there is none. */
+  /** Returns the offset of element `index`, counted from the end if negative, or 0 if there is none. */
   seek(h: number, index: number): number {
     const count = this.arena.view[h >>> 26].getUint16(this.base(h) + 4, true);
     if (count !== MANY) {
@@ -250,12 +251,12 @@ export class CompactList {
     return this.textView;
   }
 
-  /** The exact value of the last integer. */
+  /** Returns the exact value of the last integer. */
   exactValue(): bigint {
     return Number.isSafeInteger(this.value) ? BigInt(this.value) : this.bigValue;
   }
 
-  /** Is the element at `at` equal to bytes[start, end)? */
+  /** Returns true if the element at `at` equals bytes[start, end). Overwrites the registers of `read`. */
   equals(h: number, at: number, bytes: Buffer, start: number, end: number): boolean {
     this.read(h, at);
     const length = end - start;
@@ -263,7 +264,7 @@ export class CompactList {
     return sameBytes(this.vBuf, this.vStart, bytes, start, length);
   }
 
-  /** Place of the first element from `at` on that equals bytes[start, end), or 0. Skips `skip` elements after each: 1 for pairs. */
+  /** Returns the offset of the first element from `at` on that equals bytes[start, end), or 0. Skips `skip` elements after each (1 for pairs). */
   find(h: number, at: number, bytes: Buffer, start: number, end: number, skip: number): number {
     if (at === 0) return 0;
     const u8 = this.arena.u8[h >>> 26];
@@ -271,7 +272,7 @@ export class CompactList {
     this.measure(bytes, start, end);
     const encoding = this.encoding;
     const length = end - start;
-    // equal elements have equal first bytes, most others have not
+    // Equal elements have equal first bytes, and most others do not.
     const firstByte = this.firstByte();
     let p = base + at;
     for (;;) {
@@ -282,7 +283,7 @@ export class CompactList {
     }
   }
 
-  /** As `find` over all pairs, but tries place `near` first: if fields are set in their order, each is found at once. */
+  /** Searches all pairs like `find`, but tries offset `near` first: if fields are set in their order, each is found at once. */
   findNear(h: number, near: number, bytes: Buffer, start: number, end: number): number {
     if (near !== 0) {
       this.measure(bytes, start, end);
@@ -334,19 +335,19 @@ export class CompactList {
       case INT_64:
         return this.arena.view[h >>> 26].getBigInt64(p + 1, true) === this.bigInteger;
     }
-    // 16, 24 or 32 bits
+    // The integer has 16, 24 or 32 bits.
     const view = this.arena.view[h >>> 26];
     if (encoding === INT_16) return view.getInt16(p + 1, true) === this.integer;
     if (encoding === INT_32) return view.getInt32(p + 1, true) === this.integer;
     return (view.getUint16(p + 1, true) | (view.getInt8(p + 3) << 16) | 0) === this.integer;
   }
 
-  /** Bytes that an element with these bytes needs in a list. */
+  /** Returns the size that an element with these bytes needs in a list. */
   elementBytes(bytes: Buffer, start: number, end: number): number {
     return this.measure(bytes, start, end);
   }
 
-  /** Inserts bytes[start, end), which must not be in this list, before place `at`; 0: at the end. Returns the list. */
+  /** Inserts bytes[start, end), which must not be in this list, before offset `at`, or at the end if that is 0. Returns the list. */
   insert(h: number, at: number, bytes: Buffer, start: number, end: number): number {
     if (this.insertShort(h, at, bytes, start, end)) return h;
     const size = this.measure(bytes, start, end);
@@ -356,7 +357,7 @@ export class CompactList {
     return h;
   }
 
-  /** Fast path of `insert`: a short string, in a block with room for it. False: nothing was done. */
+  /** Inserts a short string if the block has space for it: the fast path of `insert`. Returns false if it did nothing. */
   private insertShort(h: number, at: number, bytes: Buffer, start: number, end: number): boolean {
     if (!isShortText(bytes, start, end)) return false;
     const length = end - start;
@@ -387,7 +388,7 @@ export class CompactList {
     return this.insert(h, HEADER_BYTES, bytes, start, end);
   }
 
-  /** Inserts an integer (within ±2^53) before place `at`; 0: at the end. Returns the list. */
+  /** Inserts an integer (within ±2^53) before offset `at`, or at the end if that is 0. Returns the list. */
   insertInteger(h: number, at: number, value: number): number {
     const size = this.measureInteger(value);
     h = this.open(h, at, size);
@@ -402,7 +403,7 @@ export class CompactList {
     return this.exchange(h, at, size, bytes, start, end);
   }
 
-  /** As replace, with an integer within ±2^53. */
+  /** Replaces the element at `at` by an integer within ±2^53. Returns the list. */
   replaceInteger(h: number, at: number, value: number): number {
     const size = this.measureInteger(value);
     return this.exchange(h, at, size, this.texts, 0, 0);
@@ -421,7 +422,7 @@ export class CompactList {
     return h;
   }
 
-  /** Removes up to `count` elements from place `at` on. Returns the list; `at` is the place of the next element, unless `atEnd`. */
+  /** Removes up to `count` elements from offset `at` on. Returns the list; `at` is then the offset of the next element, unless `atEnd`. */
   remove(h: number, at: number, count = 1): number {
     const u8 = this.arena.u8[h >>> 26];
     const base = this.base(h);
@@ -440,12 +441,12 @@ export class CompactList {
     return this.shrunk(h);
   }
 
-  /** Is `at` the end of the list? */
+  /** Returns true if `at` is the end of the list. */
   atEnd(h: number, at: number): boolean {
     return this.arena.u8[h >>> 26][this.base(h) + at] === END;
   }
 
-  /** Makes room for `size` bytes at `at` (0: at the end), in a new block if necessary. Returns the list. */
+  /** Makes space for `size` bytes at `at` (0 means the end), in a new block if necessary. Returns the list. */
   protected open(h: number, at: number, size: number): number {
     const arena = this.arena;
     const base = this.base(h);
@@ -635,14 +636,14 @@ export class CompactList {
     }
   }
 
-  /** Bytes of the element at `at`. */
+  /** Returns the size of the element at `at`. */
   sizeAt(h: number, at: number): number {
     return elementBytes(this.arena.u8[h >>> 26], this.base(h) + at);
   }
 
   /**
-   * Moves the elements from place `at` on to a new list, whose handle is in `placed` then and whose lead is undefined. Returns the old
-   * list. `at` must be neither 0 nor the first place.
+   * Moves the elements from offset `at` on to a new list, whose handle is in `placed` then and whose lead is undefined. Returns the old
+   * list. `at` must be neither 0 nor the first offset.
    */
   split(h: number, at: number): number {
     const arena = this.arena;

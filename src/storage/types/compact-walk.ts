@@ -6,32 +6,33 @@ const HEADER_BYTES = 6;
 const END = 0xff;
 const NUMBER_BYTES = 24;
 
+/** Iterates forwards over a listpack. Call `begin`, then `next`, which leaves each element in the fields. */
 export class CompactWalk {
-  /** Registers of `next`: the bytes of the element; of an integer its text, valid until the next call. */
+  /** The bytes of the element that `next` read. For an integer they are its text, valid until the next call. */
   vBuf: Buffer = Buffer.alloc(0);
   vStart = 0;
   vEnd = 0;
-  /** The element is an integer: its value, rounded beyond ±2^53. */
+  /** True if the element is an integer. `value` is then its value, rounded beyond ±2^53. */
   isInteger = false;
   value = 0;
   private buf: Buffer = Buffer.alloc(0);
   private at = 0;
   private readonly number = Buffer.alloc(NUMBER_BYTES);
 
-  /** Begins with the list at buf[start]; returns the number of elements in its header (65535: or more). */
+  /** Begins with the list at buf[start]; returns the number of elements in its header (65535 means that many or more). */
   begin(buf: Buffer, start: number): number {
     this.buf = buf;
     this.at = start + HEADER_BYTES;
     return buf.readUInt16LE(start + 4);
   }
 
-  /** Has the list an element? */
+  /** Begins with the list at buf[start] and reads its first element. Returns false if the list is empty. */
   beginsWithOne(buf: Buffer, start: number): boolean {
     this.begin(buf, start);
     return this.next();
   }
 
-  /** Reads the next element; false at the end. */
+  /** Reads the next element. Returns false at the end. */
   next(): boolean {
     const { buf, at } = this;
     const first = buf[at];

@@ -31,6 +31,7 @@ POWER_HIGH[0] = 1 << 23;
 const POLYNOMIAL_LOW = Number(BigInt.asIntN(32, POLYNOMIAL));
 const POLYNOMIAL_HIGH = Number(BigInt.asIntN(32, POLYNOMIAL >> 32n));
 
+/** A running CRC-64 checksum. `update` adds bytes, and `low` and `high` are the halves of the result. */
 export class Crc64 {
   low = 0;
   high = 0;
@@ -70,7 +71,7 @@ export class Crc64 {
   }
 
   /**
-   * As an update with this many zero bytes, in logarithmic time. With it checksums of parts can be combined: each part is followed by
+   * Adds this many zero bytes, in logarithmic time. With this, checksums of parts can be combined: each part is followed by
    * zeros instead of the later parts, and the checksum of the whole is the exclusive or.
    */
   skip(zeros: number): void {
@@ -103,7 +104,7 @@ export class Crc64 {
     bytes.writeInt32LE(this.high, at + 4);
   }
 
-  /** Does bytes[at, at + 8) hold this checksum? */
+  /** Returns true if bytes[at, at + 8) holds this checksum. */
   equals(bytes: Buffer, at: number): boolean {
     return bytes.readInt32LE(at) === this.low && bytes.readInt32LE(at + 4) === this.high;
   }

@@ -16,6 +16,7 @@ const INT_24 = 0xf2;
 const INT_32 = 0xf3;
 const INT_64 = 0xf4;
 
+/** A cursor over the elements of a compact list in an arena. `open` takes a segment and the byte position of an element in it. */
 export class ElementReader {
   buf: Buffer;
   view: DataView;
@@ -23,12 +24,12 @@ export class ElementReader {
   p = 0;
 
   // ---- registers
-  /** The element is an integer: `integer` (rounded beyond ±2^53), or exactly `high` and `low` in two's complement. */
+  /** True if the element is an integer. Its value is `integer` (rounded beyond ±2^53), or exactly `high` and `low` in two's complement. */
   isInteger = false;
   integer = 0;
   high = 0;
   low = 0;
-  /** Else it is buf[vStart, vEnd). */
+  /** A string element is buf[vStart, vEnd). */
   vStart = 0;
   vEnd = 0;
 
@@ -112,7 +113,7 @@ export class ElementReader {
     this.p = this.vEnd + backBytes(this.vEnd - this.p);
   }
 
-  /** Text of the last integer. */
+  /** Returns the text of the last integer. */
   integerText(): string {
     if (Number.isSafeInteger(this.integer)) return String(this.integer);
     return BigInt.asIntN(64, (BigInt(this.high) << 32n) + BigInt(this.low)).toString();

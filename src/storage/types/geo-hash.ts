@@ -30,7 +30,7 @@ function spread(n: number): number {
   return (bits | (bits << 1)) & 0x55555555;
 }
 
-/** The even bits of 32 as 16 bits. */
+/** Packs the even bits of 32 into 16 bits. */
 function gather(n: number): number {
   let bits = n & 0x55555555;
   bits = (bits | (bits >>> 1)) & 0x33333333;
@@ -39,23 +39,24 @@ function gather(n: number): number {
   return (bits | (bits >>> 8)) & 0xffff;
 }
 
-/** Latitude index in the even bits, longitude index in the odd ones; both up to 2^26. */
+/** Puts the latitude index into the even bits and the longitude index into the odd ones. Both can be up to 2^26. */
 export function interleave(latitudeIndex: number, longitudeIndex: number): number {
   const low = spread(latitudeIndex & 0x1fff) | (spread(longitudeIndex & 0x1fff) << 1);
   const high = spread(latitudeIndex >>> 13) | (spread(longitudeIndex >>> 13) << 1);
   return (high >>> 0) * HALF_BITS + low;
 }
 
-/** Index of the cell of step `step` that contains `value`, in a range from -`limit` to `limit`. */
+/** Returns the index of the cell of step `step` that contains `value`, in a range from -`limit` to `limit`. */
 export function cellIndex(value: number, limit: number, step: number): number {
   return Math.trunc(((value + limit) / (limit + limit)) * 2 ** step);
 }
 
-/** Lower bound of a cell. */
+/** Returns the lower bound of a cell. */
 export function cellStart(index: number, limit: number, step: number): number {
   return -limit + (index / 2 ** step) * (limit + limit);
 }
 
+/** Returns the score of a position in degrees: the number of its cell in the finest grid. */
 export function scoreOf(longitude: number, latitude: number): number {
   return interleave(cellIndex(latitude, MAX_LATITUDE, SCORE_STEP), cellIndex(longitude, MAX_LONGITUDE, SCORE_STEP));
 }
@@ -77,7 +78,8 @@ export class GeoPoint {
   }
 
   /**
-   * A score that was not made from a position. Like Redis on x86, which converts it to 64 bits: beyond them it is 0 or the lowest number.
+   * Decodes a score that was not made from a position. Like Redis on x86 it converts the score to 64 bits; one that does not fit becomes 0
+   * or the lowest number.
    */
   private decodeFar(score: number): void {
     let bits = 0n;
@@ -99,11 +101,12 @@ function middle(index: number, limit: number): number {
   return Math.min(limit, Math.max(-limit, value));
 }
 
+/** Returns true if the coordinates, in degrees, are in the range that a geo set can store. */
 export function isPlace(longitude: number, latitude: number): boolean {
   return Math.abs(longitude) <= MAX_LONGITUDE && Math.abs(latitude) <= MAX_LATITUDE;
 }
 
-/** Great-circle distance in meters. */
+/** Returns the great-circle distance in meters. */
 export function distanceMeters(longitude1: number, latitude1: number, longitude2: number, latitude2: number): number {
   const v = Math.sin((longitude2 * DEGREE - longitude1 * DEGREE) / 2);
   if (v === 0) return latitudeDistanceMeters(latitude1, latitude2);
@@ -117,7 +120,7 @@ export function latitudeDistanceMeters(latitude1: number, latitude2: number): nu
   return EARTH_RADIUS_METERS * Math.abs(latitude2 * DEGREE - latitude1 * DEGREE);
 }
 
-/** Meters along a great circle in degrees. */
+/** Converts meters along a great circle to degrees. */
 export function degreesOf(meters: number): number {
   return meters / EARTH_RADIUS_METERS / DEGREE;
 }
@@ -126,7 +129,7 @@ export function cosine(degrees: number): number {
   return Math.cos(degrees * DEGREE);
 }
 
-/** The standard geohash of a position: 11 characters, latitudes up to 90. */
+/** Returns the standard geohash of a position: 11 characters, latitudes up to 90. */
 export function geohashText(place: GeoPoint): string {
   const bits = BigInt(
     interleave(
@@ -136,11 +139,11 @@ export function geohashText(place: GeoPoint): string {
   );
   let text = '';
   for (let i = 1; i < TEXT_CHARACTERS; i++) text += ALPHABET[Number((bits >> BigInt(52 - i * 5)) & 31n)];
-  // 52 bits are ten characters; Redis writes 0 for the last one
+  // The 52 bits fill ten characters. Redis writes 0 for the last one.
   return text + ALPHABET[0];
 }
 
-/** A coordinate with up to 17 decimals, as in Redis: ties are rounded to the even digit. */
+/** Formats a coordinate with up to 17 decimals, as in Redis: ties are rounded to the even digit. */
 export function coordinateText(degrees: number): string {
   let text = degrees.toFixed(17);
   const exact = degrees.toFixed(25);

@@ -2,6 +2,7 @@
 
 const RADIANS = Math.PI / 180;
 
+/** A polygon with its bounding box, in degrees. */
 export class GeoPolygon {
   /** Longitude and latitude of each vertex. */
   private readonly vertices: Float64Array;
@@ -20,7 +21,7 @@ export class GeoPolygon {
     }
   }
 
-  /** The middle of the vertices on the globe, from which distances are measured. */
+  /** Returns the middle of the vertices on the globe, from which distances are measured. */
   middle(): [longitude: number, latitude: number] {
     let [x, y, z] = [0, 0, 0];
     for (let i = 0; i < this.vertices.length; i += 2) {
@@ -33,7 +34,7 @@ export class GeoPolygon {
     return [Math.atan2(y, x) / RADIANS, Math.atan2(z, Math.hypot(x, y)) / RADIANS];
   }
 
-  /** Does a line from the point to the east cross an odd number of edges? */
+  /** Returns true if the point is inside: a line from it to the east crosses an odd number of edges. */
   contains(longitude: number, latitude: number): boolean {
     const { vertices } = this;
     let isInside = false;

@@ -43,21 +43,21 @@ export class GeoShape {
   longitude = 0;
   latitude = 0;
   isBox = false;
-  /** Null: a circle or box. */
+  /** The polygon, or null for a circle or box. */
   polygon: GeoPolygon | null = null;
-  /** In the unit of the command. */
+  /** The dimensions, in the unit of the command. */
   radius = 0;
   width = 0;
   height = 0;
-  /** Meters of the unit. */
+  /** The length of that unit in meters. */
   meters = 1;
-  /** Register of `contains`: meters from the centre. */
+  /** The distance from the centre in meters, set by `contains`. */
   distance = 0;
   readonly place = new GeoPoint();
-  /** Register of `cover`: the ranges of scores to read, in this order. */
+  /** The ranges of scores to read, in this order. Set by `cover`. */
   readonly ranges: ScoreRange[] = [];
 
-  /** Is the position of this score inside? Fills `place` and, if so, `distance`. */
+  /** Returns true if the position of this score is inside. Fills `place` and, if it is inside, `distance`. */
   contains(score: number): boolean {
     const { place, longitude, latitude, meters } = this;
     place.decode(score);
@@ -71,14 +71,14 @@ export class GeoShape {
     return this.isBox || this.polygon !== null || this.distance <= this.radius * meters;
   }
 
-  /** Fills `ranges`. */
+  /** Fills `ranges` with the cells that cover the area. */
   cover(): void {
     if (this.polygon !== null) return this.coverPolygon(this.polygon);
     const { longitude, latitude, meters } = this;
     const halfHeight = (this.isBox ? this.height / 2 : this.radius) * meters;
     const halfWidth = (this.isBox ? this.width / 2 : this.radius) * meters;
     const up = degreesOf(halfHeight);
-    // the edge nearer to a pole has more degrees
+    // The edge nearer to a pole spans more degrees.
     const aside = degreesOf(halfWidth) / cosine(latitude < 0 ? latitude - up : latitude + up);
     const reach = this.isBox ? Math.sqrt((this.width / 2) ** 2 + (this.height / 2) ** 2) : this.radius;
     const bounds = [longitude - aside, latitude - up, longitude + aside, latitude + up] as const;
@@ -90,7 +90,7 @@ export class GeoShape {
   private coverPolygon({ west, south, east, north }: GeoPolygon): void {
     const { longitude, latitude } = this;
     const bounds = [west, south, east, north] as const;
-    // the middle of a polygon around half of the globe can be on its other side
+    // The middle of a polygon around half of the globe can be on its other side.
     if (longitude < west || longitude >= east || latitude < south || latitude >= north) return this.coverAll();
     const reach = Math.max(
       distanceMeters(longitude, latitude, west, south),
@@ -123,7 +123,7 @@ export class GeoShape {
     NEIGHBOURS.forEach(([dx, dy], i) => {
       if ((dx < 0 && skipsWest) || (dx > 0 && skipsEast) || (dy < 0 && skipsSouth) || (dy > 0 && skipsNorth)) return;
       const cell = interleave(moved(north, dy, step), moved(east, dx, step));
-      // the grid wraps around: two neighbours of a large cell may be the same cell
+      // The grid wraps around, so two neighbours of a large cell may be the same cell.
       if (cell === last) return;
       if (i > 0) last = cell;
       const range = new ScoreRange();
@@ -142,7 +142,7 @@ function moved(index: number, by: number, step: number): number {
   return by === 0 ? index : (index + by) & (2 ** step - 1);
 }
 
-/** An estimate of the finest step at which nine cells cover the circle. */
+/** Estimates the finest step at which nine cells cover the circle. */
 function estimateStep(meters: number, latitude: number): number {
   if (meters === 0) return SCORE_STEP;
   let step = 1;
@@ -154,7 +154,7 @@ function estimateStep(meters: number, latitude: number): number {
   return Math.min(SCORE_STEP, Math.max(1, step));
 }
 
-/** Do the neighbours of the centre cell reach the bounds on all four sides? */
+/** Returns true if the neighbours of the centre cell reach the bounds on all four sides. */
 function cellsReach(longitude: number, latitude: number, step: number, bounds: Bounds): boolean {
   const east = cellIndex(longitude, MAX_LONGITUDE, step);
   const north = cellIndex(latitude, MAX_LATITUDE, step);

@@ -1,11 +1,11 @@
 /**
- * The fields of a large hash: a table finds them by name, a heap orders those that have a deadline.
+ * The fields of a large hash: a table finds them by name, a heap orders those that have an expiry time.
  *
  *   entry   | hash | bits 0..23 field bytes, 28 HAS_EXPIRY, 30 LARGE | value bytes | field from byte 12, then the value |
- *   with a deadline   words 3..5 are deadline low, high (unix ms) and position in the heap; the field begins at byte 24
+ *   with an expiry time   words 3..5 are its low and high half (unix ms) and the position in the heap; the field begins at byte 24
  *   LARGE   after the field, on the next multiple of 4, the handle of the block with the value
  *
- * Under the shard's latch, except reads of pinned blocks.
+ * Everything runs under the shard's latch, except reads of pinned blocks.
  *
  * Invariant 1: the heap has exactly the entries with HAS_EXPIRY, each at the position in its word 5.
  * Invariant 2: a method that moves an entry updates table and heap, and returns the new handle.
@@ -28,23 +28,23 @@ const HAS_EXPIRY = 1 << 28;
 const LARGE = 1 << 30;
 const FIELD_AT = 12;
 const TIMED_FIELD_AT = 24;
-/** Longer values have a separate block, so that setting a deadline does not copy them. */
+/** Longer values have a separate block, so that setting an expiry time does not copy them. */
 export const MAX_EMBEDDED_BYTES = 4096;
 
 /** The longest field, in bytes. */
 export const MAX_FIELD_BYTES = 0xfffffe;
-/** In place of a deadline in unix ms: there is none. */
+/** Stands for the expiry time of a field that has none. */
 export const NO_FIELD_EXPIRY = -1;
 
 export class HashFields {
   readonly table: HashTable;
   readonly heap: ExpiryHeap;
-  /** Registers of `loadField`. */
+  /** The name of a field, set by `loadField`. */
   fBuf: Buffer;
   fView: DataView;
   fStart = 0;
   fEnd = 0;
-  /** Registers of `loadValue`; `block`: handle of the block of a LARGE value, else 0. */
+  /** The value of a field, set by `loadValue`. `block` is the handle of the block of a LARGE value, else 0. */
   vBuf: Buffer;
   vView: DataView;
   vStart = 0;
@@ -66,13 +66,13 @@ export class HashFields {
 
   // ---- reading
 
-  /** The entry of a field, or 0. */
+  /** Returns the entry of a field, or 0. */
   find(table: number, buf: Buffer, start: number, end: number): number {
     this.hash = this.hasher.hash(buf, start, end);
     return this.table.find(table, this.hash, buf, start, end);
   }
 
-  /** Deadline in unix ms, or NO_FIELD_EXPIRY. */
+  /** Returns the expiry time in unix ms, or NO_FIELD_EXPIRY. */
   expiryOf(entry: number): number {
     const i32 = this.arena.i32[entry >>> 26];
     const w = (entry & OFFSET_MASK) << 2;
@@ -80,7 +80,7 @@ export class HashFields {
     return i32[w + WORD_EXPIRY_HIGH] * TWO_32 + (i32[w + WORD_EXPIRY_LOW] >>> 0);
   }
 
-  /** Position in the heap, for an entry with a deadline. */
+  /** Returns the position in the heap of an entry that has an expiry time. */
   heapPosition(entry: number): number {
     return this.arena.i32[entry >>> 26][((entry & OFFSET_MASK) << 2) + WORD_POSITION];
   }
@@ -116,7 +116,7 @@ export class HashFields {
   // ---- changing
 
   /**
-   * Adds the field that the last `find` did not find, without a deadline. `given`: a private block (Arena.allocatePrivate) that
+   * Adds the field that the last `find` did not find, without an expiry time. `given` is a private block (Arena.allocatePrivate) that
    * already has the value, or 0.
    */
   insertMissing(
@@ -134,7 +134,7 @@ export class HashFields {
     return entry;
   }
 
-  /** Changes the value of a field, and removes its deadline unless `keeps`. `heap`: 0 if no field has a deadline. Returns the entry. */
+  /** Changes the value of a field, and removes its expiry time unless `keeps`. `heap` is 0 if no field has one. Returns the entry. */
   setValue(
     table: number,
     heap: number,
@@ -159,7 +159,7 @@ export class HashFields {
     return next;
   }
 
-  /** Changes the value without moving the entry, if possible. */
+  /** Changes the value without moving the entry, if possible. Returns false otherwise. */
   private overwrite(entry: number, vBuf: Buffer, vStart: number, vEnd: number, given: number): boolean {
     const { arena } = this;
     const segment = entry >>> 26;
@@ -185,7 +185,7 @@ export class HashFields {
     return true;
   }
 
-  /** Sets the deadline in unix ms; returns the entry. */
+  /** Sets the expiry time in unix ms; returns the entry. */
   setExpiry(table: number, heap: number, entry: number, expiry: number): number {
     const i32 = this.arena.i32[entry >>> 26];
     const w = (entry & OFFSET_MASK) << 2;
@@ -200,13 +200,13 @@ export class HashFields {
     return next;
   }
 
-  /** Removes the deadline, which the field must have; returns the entry. */
+  /** Removes the expiry time, which the field must have; returns the entry. */
   clearExpiry(table: number, heap: number, entry: number): number {
     this.heap.remove(heap, this.arena.i32[entry >>> 26][((entry & OFFSET_MASK) << 2) + WORD_POSITION]);
     return this.reshape(table, entry, NO_FIELD_EXPIRY);
   }
 
-  /** Moves an entry to a block whose header has or lacks the deadline words. Does not change the heap. */
+  /** Moves an entry to a block whose header has or lacks the words for an expiry time. Does not change the heap. */
   private reshape(table: number, entry: number, expiry: number): number {
     const i32 = this.arena.i32[entry >>> 26];
     const hash = i32[(entry & OFFSET_MASK) << 2];
@@ -247,7 +247,7 @@ export class HashFields {
     return entry;
   }
 
-  /** The block of a LARGE value: the given private one, which is adopted, or a new one. */
+  /** Returns the block of a LARGE value: the given private one, which is adopted, or a new one. */
   private valueBlock(vBuf: Buffer, vStart: number, vEnd: number, given: number): number {
     if (given !== 0) {
       this.arena.adopt(given);
@@ -299,7 +299,7 @@ export class HashFields {
     this.arena.release(entry);
   };
 
-  /** Bytes of the entry's blocks. */
+  /** Returns the bytes of the entry's blocks. */
   entryBytes(entry: number): number {
     const i32 = this.arena.i32[entry >>> 26];
     const w = (entry & OFFSET_MASK) << 2;
@@ -307,15 +307,15 @@ export class HashFields {
     return (i32[w + WORD_META] & LARGE) === 0 ? own : own + this.arena.blockBytes(i32[largeWord(i32, w)]);
   }
 
-  /** Most bytes that adding fields may allocate; `bytes`: of their names and values in all. `table` 0: a new one. */
+  /** Returns an upper bound of the bytes that adding fields allocates. `bytes` counts their names and values. `table` 0 means a new table. */
   growthBytes(table: number, fields: number, bytes: number): number {
-    // blocks come in steps of 16 up to 512 bytes, then of an eighth, then of pages; a large value has two blocks
+    // Blocks come in steps of 16 up to 512 bytes, then of an eighth, then of pages. A large value has two blocks.
     const blocks = fields * (TIMED_FIELD_AT + 40) + bytes * 1.25 + Math.min(fields, bytes / MAX_EMBEDDED_BYTES) * 4096;
     return Math.ceil(blocks) + this.table.growthBytes(table, fields);
   }
 }
 
-/** Index of the word with the block of a LARGE value; `w`: first word of the entry. */
+/** Returns the index of the word with the block of a LARGE value. `w` is the first word of the entry. */
 function largeWord(i32: Int32Array, w: number): number {
   const meta = i32[w + WORD_META];
   const header = (meta & HAS_EXPIRY) !== 0 ? TIMED_FIELD_AT : FIELD_AT;

@@ -3,15 +3,15 @@
  *
  *   encoding 0, "listpack"    root = a compact list of field, value, field, value …, up to the size limits of the settings
  *   encoding 1, "hashtable"   root = a hash table of fields                                      hash-fields.ts
- *   encoding 2, "hashtable"   some field has a deadline; the root is a block of four words:
- *                             | hash table | heap of the fields with deadlines | position in the database's heap, -1 = none | key's entry |
+ *   encoding 2, "hashtable"   some field has an expiry time; the root is a block of four words:
+ *                             | hash table | heap of the fields with expiry times | position in the database's heap, -1 = none | key's entry |
  *
  * One hash is open at a time (`open`, `create`). After a change, `root` and `encoding` are its new root and encoding, which the caller
- * stores in the entry. A *place* identifies a field: offset in the list, or entry; it is valid until the next change.
+ * stores in the entry. A `place` is a field's offset in the list, or its entry handle, until the next change.
  *
  * Invariant 1: encoding 0 changes to 1 or 2, and never back to 0.
  * Invariant 2: only field-expiries.ts of the keyspace uses words 2 and 3 of an encoding-2 root.
- * Invariant 3: a field is *lapsed* from its deadline until it is removed: `locate` finds it, `find` and the cursor do not.
+ * Invariant 3: a field is *lapsed* from its expiry time until it is removed: `locate` finds it, `find` and the cursor do not.
  */
 import type { Arena } from '../../../native-free-shm/arena.ts';
 import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
@@ -29,35 +29,36 @@ const TIMED = 2;
 const ROOT_BYTES = 16;
 const WORD_HEAP = 1;
 const WORD_POSITION = 2;
-/** Longest compact list. */
+/** The maximum size of a compact list in bytes. */
 const MAX_LIST_BYTES = 2 ** 30;
-/** Most bytes of a pair besides its data; bytes of an empty list. */
+/** The maximum overhead of a pair, and the size of an empty list, in bytes. */
 const LIST_PAIR_BYTES = 20;
 const LIST_OWN_BYTES = 7;
 
 /** Size of the filter for fields of a new hash. */
 const FILTER_SLOTS = 256;
 
+/** Reads and changes the hashes of a shard, one at a time. The caller holds the latch, and stores `root` and `encoding` after a change. */
 export class Hashes implements ValueKind {
   readonly fields: HashFields;
   readonly list: CompactList;
   /** The open hash. */
   root = 0;
   encoding = LIST;
-  /** Unix ms: decides which fields are lapsed. */
+  /** The time in unix ms that decides which fields are lapsed. */
   nowMs = 0;
-  /** Registers of `loadField`. */
+  /** The name of a field, set by `loadField`. */
   fBuf: Buffer;
   fView: DataView;
   fStart = 0;
   fEnd = 0;
-  /** Registers of `loadValue`; `block`: handle of the block of a LARGE value, else 0. */
+  /** The value of a field, set by `loadValue`. `block` is the handle of the block of a LARGE value, else 0. */
   vBuf: Buffer;
   vView: DataView;
   vStart = 0;
   vEnd = 0;
   block = 0;
-  /** Place of the cursor. */
+  /** The `place` of the field at the cursor. */
   at = 0;
 
   private readonly arena: Arena;
@@ -67,9 +68,9 @@ export class Hashes implements ValueKind {
   private bucketAt = 0;
   private scanCursor = 0;
   private begun = false;
-  /** In a list, the place after the last pair that was set, where `set` searches first; 0: unknown. */
+  /** The offset in a list after the last pair that was set, or 0 if unknown. `set` searches there first. */
   private nextPair = 0;
-  /** The open hash was created, not opened. Then the slots of all its fields in `filter` have the value `freshStamp`. */
+  /** True if the open hash was created, not opened. Then the slots of all its fields in `filter` have the value `freshStamp`. */
   private isFresh = false;
   private freshStamp = 0;
   private readonly filter = new Int32Array(FILTER_SLOTS);
@@ -89,7 +90,7 @@ export class Hashes implements ValueKind {
     return encoding === LIST ? 'listpack' : 'hashtable';
   }
 
-  /** Fields, lapsed ones included. */
+  /** Returns the number of fields, lapsed ones included. */
   count(root: number, encoding: number): number {
     if (encoding === LIST) return this.list.count(root) >> 1;
     return this.fields.table.count(this.tableOf(root, encoding));
@@ -101,7 +102,7 @@ export class Hashes implements ValueKind {
 
   releaseStep(root: number, encoding: number, budget: number): boolean {
     if (encoding !== LIST) {
-      // a bucket has about nine entries
+      // A bucket has about nine entries.
       const { table, heap, releaseEntry } = this.fields;
       if (table.releaseStep(this.tableOf(root, encoding), Math.ceil(budget / 8), releaseEntry)) return true;
       if (encoding === TABLE) return false;
@@ -173,8 +174,8 @@ export class Hashes implements ValueKind {
   }
 
   /**
-   * Opens a new, empty hash in the encoding for `fields` fields. `longestBytes`: of a field or value. `listBytes`: sum of
-   * `elementBytes`, so that a list does not have to grow.
+   * Opens a new, empty hash in the encoding for `fields` fields. `longestBytes` is the length of the longest field or value. `listBytes` is
+   * the sum of `elementBytes`, so that a list does not have to grow.
    */
   create(fields: number, longestBytes: number, listBytes: number, nowMs: number): void {
     const { limits } = this;
@@ -190,12 +191,12 @@ export class Hashes implements ValueKind {
     this.freshStamp++;
   }
 
-  /** Bytes of a field or value in a list. */
+  /** Returns the bytes that a field or value needs in a list. */
   elementBytes(buf: Buffer, start: number, end: number): number {
     return this.list.elementBytes(buf, start, end);
   }
 
-  /** Most bytes that setting fields in the open hash may allocate, including a change of encoding. */
+  /** Returns the maximum bytes that setting fields in the open hash may allocate, including a change of encoding. */
   growthBytes(fields: number, bytes: number): number {
     if (this.encoding !== LIST) {
       const heap = this.encoding === TIMED ? this.word(this.root, WORD_HEAP) : 0;
@@ -208,28 +209,28 @@ export class Hashes implements ValueKind {
     return asTable + (listBytes + bytes + fields * LIST_PAIR_BYTES) * 2 + ROOT_BYTES;
   }
 
-  /** Most bytes that moving entries may copy: LARGE values are not copied. */
+  /** Returns the maximum bytes that moving entries may copy. LARGE values are not copied. */
   embeddedBytes(fields: number): number {
     return this.encoding === LIST ? 0 : fields * MAX_EMBEDDED_BYTES;
   }
 
-  /** Bytes that moving the entry of this field copies. */
+  /** Returns the bytes that moving the entry of this field copies. */
   entryBytes(buf: Buffer, start: number, end: number): number {
     const entry = this.encoding === LIST ? 0 : this.locate(buf, start, end);
     return entry === 0 ? 0 : this.arena.blockBytes(entry);
   }
 
-  /** As `growthBytes`, for a new hash. */
+  /** Works like `growthBytes`, for a new hash. */
   newBytes(fields: number, bytes: number): number {
     return this.fields.growthBytes(0, fields, bytes) + (bytes + fields * LIST_PAIR_BYTES) * 2;
   }
 
-  /** Fields of the open hash, lapsed ones included. */
+  /** Counts the fields of the open hash, lapsed ones included. */
   allFields(): number {
     return this.count(this.root, this.encoding);
   }
 
-  /** Fields of the open hash that are not lapsed. */
+  /** Counts the fields of the open hash that are not lapsed. */
   liveFields(): number {
     const all = this.count(this.root, this.encoding);
     return this.encoding === TIMED ? all - this.lapsedFrom(this.word(this.root, WORD_HEAP), 0) : all;
@@ -239,7 +240,7 @@ export class Hashes implements ValueKind {
     return this.encoding === TIMED && this.firstExpiry() <= this.nowMs;
   }
 
-  /** Number of lapsed fields in the heap at and below a position; visits only them. */
+  /** Counts the lapsed fields in the heap at and below a position; visits only them. */
   private lapsedFrom(heapRoot: number, position: number): number {
     const { heap } = this.fields;
     if (position >= heap.count(heapRoot) || heap.expiryAtPosition(heapRoot, position) > this.nowMs) return 0;
@@ -250,7 +251,7 @@ export class Hashes implements ValueKind {
 
   // ---- fields
 
-  /** The place of a field, even if it is lapsed, or 0. */
+  /** Returns the `place` of a field, even if it is lapsed, or 0. */
   locate(buf: Buffer, start: number, end: number): number {
     if (this.encoding !== LIST) {
       return this.fields.find(this.tableOf(this.root, this.encoding), buf, start, end);
@@ -259,7 +260,7 @@ export class Hashes implements ValueKind {
     return list.find(root, list.first(root), buf, start, end, 1);
   }
 
-  /** The place of a field that is not lapsed, or 0. */
+  /** Returns the `place` of a field that is not lapsed, or 0. */
   find(buf: Buffer, start: number, end: number): number {
     const place = this.locate(buf, start, end);
     return place !== 0 && this.encoding === TIMED && this.isLapsed(place) ? 0 : place;
@@ -270,7 +271,7 @@ export class Hashes implements ValueKind {
     return expiry !== NO_FIELD_EXPIRY && expiry <= this.nowMs;
   }
 
-  /** Deadline in unix ms, or NO_FIELD_EXPIRY. */
+  /** Returns the expiry time in unix ms, or NO_FIELD_EXPIRY. */
   expiryAt(place: number): number {
     return this.encoding === TIMED ? this.fields.expiryOf(place) : NO_FIELD_EXPIRY;
   }
@@ -321,8 +322,8 @@ export class Hashes implements ValueKind {
   }
 
   /**
-   * Sets a field; true: it was absent or lapsed. Removes its deadline, unless `keeps` and it is not lapsed. `given`: a private block
-   * that already has the value, or 0. The bytes must not be in the arena.
+   * Sets a field, and returns true if it was absent or lapsed. Removes its expiry time, unless `keeps` is true and it is not lapsed.
+   * `given` is a private block that already has the value, or 0. The bytes must not be in the arena.
    */
   set(
     fBuf: Buffer,
@@ -364,7 +365,7 @@ export class Hashes implements ValueKind {
     return true;
   }
 
-  /** True: the hash is new, and no field in it has the filter slot of this one. */
+  /** Returns true if the hash is new and no field in it has the filter slot of this one. Marks the slot as taken. */
   private surelyAbsent(buf: Buffer, start: number, end: number): boolean {
     if (!this.isFresh || end === start) return false;
     const slot = (end - start + buf[start] * 5 + buf[end - 1] * 31) & (FILTER_SLOTS - 1);
@@ -397,7 +398,7 @@ export class Hashes implements ValueKind {
     return lapsed;
   }
 
-  /** Removes the field at a place. If the hash is empty then, the caller removes its key. */
+  /** Removes the field at `place`. If the hash is empty then, the caller removes its key. */
   remove(place: number): void {
     if (this.encoding === LIST) {
       this.nextPair = 0;
@@ -425,9 +426,9 @@ export class Hashes implements ValueKind {
     this.encoding = TABLE;
   }
 
-  // ---- deadlines
+  // ---- expiry times
 
-  /** Changes the open hash to the encoding with deadlines; places become invalid. */
+  /** Changes the open hash to the encoding with expiry times. Every `place` becomes invalid. */
   makeTimed(): void {
     if (this.encoding === TIMED) return;
     if (this.encoding === LIST) this.toTable();
@@ -442,7 +443,7 @@ export class Hashes implements ValueKind {
     this.encoding = TIMED;
   }
 
-  /** Changes the open hash, without any deadline now, to the encoding without. The root must not be in a heap. */
+  /** Changes the open hash, in which no field has an expiry time now, to the plain table encoding. The root must not be in a heap. */
   makeUntimed(): void {
     const { root } = this;
     this.root = this.word(root, 0);
@@ -451,12 +452,12 @@ export class Hashes implements ValueKind {
     this.arena.release(root);
   }
 
-  /** Does the open hash have the encoding with deadlines? */
+  /** Returns true if the open hash has the encoding with expiry times. */
   canBeTimed(): boolean {
     return this.encoding === TIMED;
   }
 
-  /** Sets the deadline of a field in unix ms, or removes it (NO_FIELD_EXPIRY). Requires `makeTimed`. Places become invalid. */
+  /** Sets the expiry time of a field in unix ms, or removes it (NO_FIELD_EXPIRY). Requires `makeTimed`. Every `place` becomes invalid. */
   setExpiry(place: number, expiry: number): void {
     const table = this.word(this.root, 0);
     const heap = this.word(this.root, WORD_HEAP);
@@ -464,13 +465,13 @@ export class Hashes implements ValueKind {
     else if (this.fields.expiryOf(place) >= 0) this.fields.clearExpiry(table, heap, place);
   }
 
-  /** The earliest deadline of a field in unix ms, or Infinity. */
+  /** Returns the earliest expiry time of a field in unix ms, or Infinity. */
   firstExpiry(): number {
     if (this.encoding !== TIMED) return Number.POSITIVE_INFINITY;
     return this.fields.heap.firstExpiry(this.word(this.root, WORD_HEAP));
   }
 
-  /** Fills `out` with the places of up to `max` lapsed fields, in any order. */
+  /** Fills `out` with the entries of up to `max` lapsed fields, in any order. */
   collectLapsed(max: number, out: number[]): void {
     out.length = 0;
     if (this.encoding === TIMED) this.collectLapsedFrom(this.word(this.root, WORD_HEAP), 0, max, out);
@@ -496,7 +497,7 @@ export class Hashes implements ValueKind {
     this.scanCursor = 0;
   }
 
-  /** Moves `at` to the next field; false: there is none. */
+  /** Moves `at` to the next field. Returns false if there is none. */
   next(): boolean {
     if (this.encoding === LIST) return this.nextInList();
     for (;;) {
@@ -523,7 +524,7 @@ export class Hashes implements ValueKind {
     this.bucket.push(entry);
   };
 
-  /** The place of a random field, perhaps a lapsed one; 0: the hash is empty. */
+  /** Returns the `place` of a random field, perhaps a lapsed one, or 0 if the hash is empty. */
   randomPlace(random32: () => number): number {
     const { list, root } = this;
     if (this.encoding !== LIST) return this.fields.table.randomEntry(this.tableOf(root, this.encoding), random32);
@@ -531,7 +532,7 @@ export class Hashes implements ValueKind {
     return count === 0 ? 0 : list.seek(root, 2 * Math.floor((random32() / 2 ** 32) * count));
   }
 
-  /** Only in a table: visits the fields of a bucket, lapsed ones included; cursor as HashTable.scan. */
+  /** Visits the fields of a bucket, lapsed ones included. The hash must be a table. The cursor is that of HashTable.scan. */
   scan(cursor: number, visit: (place: number) => void): number {
     return this.fields.table.scan(this.tableOf(this.root, this.encoding), cursor, visit);
   }

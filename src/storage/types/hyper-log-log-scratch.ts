@@ -15,6 +15,7 @@ import { MAX_SPARSE_BYTES, RAISE, raiseToSparse, SparseEditor, writeEmptyBody } 
 
 const CAPACITY_BYTES = MAX_SPARSE_BYTES + 16;
 
+/** A private, editable HyperLogLog. Start with `clear` or `load`; the result is buf[0, length). */
 export class HyperLogLogScratch {
   /** The value is buf[0, length). */
   readonly buf = Buffer.alloc(CAPACITY_BYTES);
@@ -22,13 +23,13 @@ export class HyperLogLogScratch {
   private readonly editor = new SparseEditor();
   private readonly heights = new Uint8Array(REGISTERS);
 
-  /** Makes it empty. */
+  /** Resets the value to an empty, sparse one. */
   clear(): void {
     writeHeader(this.buf, 0, HLL_ENCODING.sparse);
     this.length = writeEmptyBody(this.buf);
   }
 
-  /** Copies a value; false: it is longer than any valid one. */
+  /** Copies a value. Returns false if it is longer than any valid one. */
   load(bytes: Buffer, start: number, end: number): boolean {
     if (end - start > MAX_SPARSE_BYTES) return false;
     bytes.copy(this.buf, 0, start, end);
@@ -54,7 +55,7 @@ export class HyperLogLogScratch {
     return RAISE.raised;
   }
 
-  /** Changes the encoding to dense; false: the value is damaged. */
+  /** Changes the encoding to dense. Returns false if the value is damaged. */
   makeDense(): boolean {
     if (this.isDense) return true;
     const { heights, buf } = this;

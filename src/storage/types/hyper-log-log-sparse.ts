@@ -44,7 +44,7 @@ export class RunWalk {
     this.length = 0;
   }
 
-  /** Goes to the next run; false: there is none, or it is incomplete. */
+  /** Goes to the next run. Returns false if there is none, or it is incomplete. */
   next(): boolean {
     const at = (this.at += this.bytes);
     this.first += this.length;
@@ -68,7 +68,7 @@ export class RunWalk {
     return true;
   }
 
-  /** After `next` returned false: do the runs cover exactly all registers? */
+  /** Returns true if the runs cover exactly all registers. Call it after `next` returned false. */
   isWhole(): boolean {
     return this.at === this.end && this.first === REGISTERS;
   }
@@ -76,7 +76,7 @@ export class RunWalk {
 
 const walk = new RunWalk();
 
-/** Raises `heights` to the registers of the value buf[start, end), where these are higher; false: the value is damaged. */
+/** Raises `heights` to the registers of the value buf[start, end), where these are higher. Returns false if the value is damaged. */
 export function raiseToSparse(heights: Uint8Array, buf: Buffer, start: number, end: number): boolean {
   walk.start(buf, start, end);
   while (walk.next()) {
@@ -89,14 +89,14 @@ export function raiseToSparse(heights: Uint8Array, buf: Buffer, start: number, e
   return walk.isWhole();
 }
 
-/** Adds the registers of the value buf[start, end) to a histogram; false: the value is damaged. */
+/** Adds the registers of the value buf[start, end) to a histogram. Returns false if the value is damaged. */
 export function addSparse(histogram: HeightHistogram, buf: Buffer, start: number, end: number): boolean {
   walk.start(buf, start, end);
   while (walk.next()) histogram.registers[walk.height] += walk.length;
   return walk.isWhole();
 }
 
-/** Height of register `index` in the value buf[start, end); -1: the value is damaged. */
+/** Returns the height of register `index` in the value buf[start, end), or -1 if the value is damaged. */
 export function sparseRegister(buf: Buffer, start: number, end: number, index: number): number {
   walk.start(buf, start, end);
   while (walk.next()) if (index < walk.first + walk.length) return walk.height;
@@ -122,15 +122,18 @@ function heightRun(height: number, length: number): number {
   return HEIGHT_RUN | ((height - 1) << 2) | (length - 1);
 }
 
-/** Register of `split`: the runs that replace one. */
+/** The runs that replace one run, written by `split`. */
 const parts = Buffer.alloc(8);
 
-/** Changes one private value buf[0, length), whose buffer has room for three bytes more. */
+/** Changes one private value buf[0, length), whose buffer has space for three more bytes. */
 export class SparseEditor {
   /** Bytes of the value after `raise`. */
   length = 0;
 
-  /** Raises register `index` to `height`. Returns one of RAISE; tooLong: nothing changed, as it is too high or needs over `maxBytes`. */
+  /**
+   * Raises register `index` to `height`. Returns one of RAISE. tooLong means that nothing changed, because the height is too great or the
+   * value would exceed `maxBytes`.
+   */
   raise(buf: Buffer, length: number, index: number, height: number, maxBytes: number): number {
     this.length = length;
     if (height > MAX_SPARSE_HEIGHT) return RAISE.tooLong;

@@ -32,7 +32,7 @@ const ALPHA = 0.7213475204444817;
 /** The register that an element raises, and the height. */
 export class ElementPlace {
   index = 0;
-  /** 1 … 51. */
+  /** The height, from 1 to 51. */
   height = 0;
   private readonly murmur = new MurmurHash64(SEED);
 
@@ -50,7 +50,7 @@ function trailingZeros(word: number): number {
   return 31 - Math.clz32(word & -word);
 }
 
-/** Are bytes[start, end) a HyperLogLog? Checks header and length only. */
+/** Returns true if bytes[start, end) is a HyperLogLog. Checks header and length only. */
 export function isHyperLogLog(bytes: Buffer, start: number, end: number): boolean {
   const length = end - start;
   if (length < HEADER_BYTES || bytes.readUInt32LE(start) !== MAGIC) return false;
@@ -58,6 +58,7 @@ export function isHyperLogLog(bytes: Buffer, start: number, end: number): boolea
   return encoding === HLL_ENCODING.sparse || (encoding === HLL_ENCODING.dense && length === DENSE_BYTES);
 }
 
+/** Returns true if the header at `start` names the dense encoding. */
 export function isDense(bytes: Buffer, start: number): boolean {
   return bytes[start + ENCODING_AT] === HLL_ENCODING.dense;
 }
@@ -72,33 +73,36 @@ export function setEncoding(bytes: Buffer, start: number, encoding: number): voi
   bytes[start + ENCODING_AT] = encoding;
 }
 
-/** The cardinality in the header; -1: unknown. */
+/** Returns the cardinality in the header, or -1 if it is unknown. */
 export function rememberedCardinality(bytes: Buffer, start: number): number {
   if ((bytes[start + UNKNOWN_AT] & UNKNOWN) !== 0) return -1;
   return bytes.readUInt32LE(start + CARDINALITY_AT + 4) * TWO_32 + bytes.readUInt32LE(start + CARDINALITY_AT);
 }
 
+/** Marks the cardinality in the header as unknown. Call it when a register changes. */
 export function forgetCardinality(bytes: Buffer, start: number): void {
   bytes[start + UNKNOWN_AT] |= UNKNOWN;
 }
 
-/** `cardinality` < 2^53. */
+/** Stores the cardinality, which must be below 2^53, in the header. */
 export function rememberCardinality(bytes: Buffer, start: number, cardinality: number): void {
   bytes.writeUInt32LE(cardinality >>> 0, start + CARDINALITY_AT);
   bytes.writeUInt32LE(Math.floor(cardinality / TWO_32), start + CARDINALITY_AT + 4);
 }
 
-// ---- dense registers; `start`: of the whole value
+// ---- dense registers; `start` is the start of the whole value
 
+/** Returns the height of register `index` of a dense value. */
 export function denseRegister(bytes: Uint8Array, start: number, index: number): number {
   const bit = index * 6;
   const at = start + HEADER_BYTES + (bit >> 3);
   const shift = bit & 7;
-  // the last register ends with its byte, so nothing is read beyond the value
+  // The last register ends with its byte, so nothing is read beyond the value.
   const pair = shift <= 2 ? bytes[at] : bytes[at] | (bytes[at + 1] << 8);
   return (pair >> shift) & 63;
 }
 
+/** Sets register `index` of a dense value to `height` (0 … 63). Does not touch the cardinality in the header. */
 export function setDenseRegister(bytes: Uint8Array, start: number, index: number, height: number): void {
   const bit = index * 6;
   const at = start + HEADER_BYTES + (bit >> 3);
@@ -150,7 +154,7 @@ export class HeightHistogram {
     for (let i = 0; i < REGISTERS; i++) registers[heights[i] & 63]++;
   }
 
-  /** The estimate, by Ertl's improved estimator ("New cardinality estimation algorithms for HyperLogLog sketches", 2017). */
+  /** Estimates the cardinality by Ertl's improved estimator ("New cardinality estimation algorithms for HyperLogLog sketches", 2017). */
   cardinality(): number {
     const { registers } = this;
     let z = REGISTERS * tau((REGISTERS - registers[COUNTED_BITS + 1]) / REGISTERS);
@@ -160,7 +164,7 @@ export class HeightHistogram {
   }
 }
 
-/** x + sum of x^(2^k) 2^(k-1). */
+/** Returns x + sum of x^(2^k) 2^(k-1). */
 function sigma(x: number): number {
   if (x === 1) return Number.POSITIVE_INFINITY;
   let power = x;
@@ -175,7 +179,7 @@ function sigma(x: number): number {
   return sum;
 }
 
-/** (1 - x - sum of (1 - x^(2^-k))^2 2^-k) / 3. */
+/** Returns (1 - x - sum of (1 - x^(2^-k))^2 2^-k) / 3. */
 function tau(x: number): number {
   if (x === 0 || x === 1) return 0;
   let root = x;

@@ -30,9 +30,9 @@ export class IntSet {
   // ---- the probe: the integer for `find`, `add` and `remove`; low is unsigned
   private probeHigh = 0;
   private probeLow = 0;
-  /** Its value, rounded beyond ±2^53. */
+  /** The probe's value, rounded beyond ±2^53. */
   private probe = 0;
-  /** After `find`: index of the probe, or where to insert it. */
+  /** The index of the probe, or where to insert it. Set by `find`. */
   private place = 0;
 
   // ---- registers of `read`
@@ -41,7 +41,7 @@ export class IntSet {
   readonly tView = new DataView(this.tBuf.buffer, this.tBuf.byteOffset, this.tBuf.length);
   tStart = 0;
   tEnd = 0;
-  /** Its halves. */
+  /** The 32-bit halves of the integer. */
   high = 0;
   low = 0;
 
@@ -49,7 +49,7 @@ export class IntSet {
     this.arena = arena;
   }
 
-  /** A new, empty set. */
+  /** Creates an empty set. */
   create(): number {
     const h = this.arena.allocate(HEADER_BYTES);
     const at = (h & OFFSET_MASK) << 2;
@@ -59,14 +59,14 @@ export class IntSet {
     return h;
   }
 
-  /** A new set from the bytes of one, which must be valid (`isSoundIntSet`). */
+  /** Creates a set from the bytes of one, which must be valid (`isSoundIntSet`). */
   createFrom(bytes: Buffer, start: number, end: number): number {
     const h = this.arena.allocate(end - start);
     bytes.copy(this.arena.buf[h >>> 26], (h & OFFSET_MASK) << 4, start, end);
     return h;
   }
 
-  /** Bytes per integer. */
+  /** Returns the bytes per integer. */
   width(h: number): number {
     return this.arena.i32[h >>> 26][(h & OFFSET_MASK) << 2];
   }
@@ -75,14 +75,14 @@ export class IntSet {
     return this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + 1];
   }
 
-  /** Bytes of the whole set. */
+  /** Returns the bytes of the whole set. */
   bytes(h: number): number {
     return HEADER_BYTES + this.width(h) * this.count(h);
   }
 
   // ---- the probe
 
-  /** Sets the probe to the integer whose canonical text is bytes[start, end); false: it is not a 64-bit integer. */
+  /** Sets the probe to the integer whose canonical text is bytes[start, end). Returns false if it is not a 64-bit integer. */
   probeText(bytes: Buffer, start: number, end: number): boolean {
     const length = end - start;
     if (length === 0 || length > MAX_INTEGER_TEXT) return false;
@@ -106,14 +106,14 @@ export class IntSet {
     this.probe = high * TWO_32 + low;
   }
 
-  /** Bytes per integer that the probe needs. */
+  /** Returns the bytes per integer that the probe needs. */
   private probeWidth(): number {
     const value = this.probe;
     if (value >= -32768 && value < 32768) return 2;
     return value >= -2147483648 && value < 2147483648 ? 4 : 8;
   }
 
-  /** Is the probe in the set? */
+  /** Returns true if the probe is in the set. Remembers its index for `add` and `remove`. */
   find(h: number): boolean {
     const width = this.width(h);
     const count = this.count(h);
@@ -123,7 +123,7 @@ export class IntSet {
     }
     let low = 0;
     let high = count;
-    // fast path for members that are added in ascending order
+    // This is a fast path for members that are added in ascending order.
     if (count > 0 && this.compare(h, width, count - 1) < 0) low = count;
     while (low < high) {
       const middle = (low + high) >>> 1;
@@ -156,7 +156,7 @@ export class IntSet {
     return h;
   }
 
-  /** Makes room for one more integer at `place`. */
+  /** Makes space for one more integer at index `place`. */
   private open(h: number, width: number, count: number): number {
     const arena = this.arena;
     const base = (h & OFFSET_MASK) << 4;
@@ -177,7 +177,7 @@ export class IntSet {
     return next;
   }
 
-  /** Moves the set to a new block with wider integers and room at `place`, which is 0 or the end. */
+  /** Moves the set to a new block with wider integers and space at index `place`, which is 0 or the end. */
   private widen(h: number, width: number): number {
     const arena = this.arena;
     const count = this.count(h);
@@ -265,12 +265,12 @@ export class IntSet {
     else this.tEnd = start + this.tBuf.write(this.exactValue().toString(), start, 'latin1');
   }
 
-  /** The last integer that was loaded. */
+  /** Returns the last integer that was loaded. */
   exactValue(): bigint {
     return BigInt(this.high) * BigInt(TWO_32) + BigInt(this.low);
   }
 
-  /** Length of the longest text of an integer in the set: that of the first or the last one. */
+  /** Returns the length of the longest text of an integer in the set: that of the first or the last one. */
   longestText(h: number): number {
     this.read(h, 0);
     const first = this.tEnd - this.tStart;
@@ -288,7 +288,7 @@ export class IntSet {
   }
 }
 
-/** Are these bytes a valid set that is not empty? */
+/** Returns true if these bytes are a valid set that is not empty. */
 export function isSoundIntSet(bytes: Buffer, start: number, end: number): boolean {
   if (end - start < HEADER_BYTES) return false;
   const width = bytes.readUInt32LE(start);

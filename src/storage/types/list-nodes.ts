@@ -3,8 +3,8 @@
  *
  *   block:  | previous node | next node | gap u32 | gap bytes, unused | compact list | unused |
  *
- * A pop at the front widens the gap, a push uses it, and no other element moves. Only when one side has no room left, the list moves
- * within its block, which makes room for many pushes.
+ * A pop at the front widens the gap, a push uses it, and no other element moves. Only when one side is full does the list move
+ * within its block, which makes space for many pushes.
  */
 import type { Arena } from '../../../native-free-shm/arena.ts';
 import { moveWithin } from '../../../native-free-shm/bytes.ts';

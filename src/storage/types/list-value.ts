@@ -24,24 +24,25 @@ export const LIST_ENCODING = { compact: 0, quick: 1 } as const;
 const COMPACT = 0;
 const QUICK = 1;
 const EMPTY_BYTES = 7;
-/** Most bytes that a short element may need: a node of its own. */
+/** The maximum bytes that a short element may need: a node of its own. */
 const NODE_BYTES = 48;
-/** Most bytes that a change needs besides the new elements: to split, copy and merge nodes. */
+/** The maximum bytes that a change needs besides the new elements: to split, copy and merge nodes. */
 const CHANGE_BYTES = 512 * 1024;
 /** A new list is moved to a shorter block if its block is longer than this many times its bytes. */
 const NEW_LIST_SLACK = 1.2;
-/** Place of the first element of a compact list. */
+/** The offset of the first element of a compact list. */
 const FIRST_PLACE = 6;
 
+/** Reads and changes the lists of a shard, one at a time. The caller holds the latch, and stores `root` and `encoding` after a change. */
 export class Lists implements ValueKind {
   readonly compact: CompactList;
   readonly quick: QuickList;
-  /** For reading many elements. */
+  /** A reader for many elements in a row. */
   readonly reader: ElementReader;
   /** The open list. */
   root = 0;
   encoding: number = COMPACT;
-  /** Reads `node`. */
+  /** The object that reads `node` in the encoding of the open list. */
   list: CompactList;
   /** The cursor. */
   node = 0;
@@ -94,7 +95,7 @@ export class Lists implements ValueKind {
     this.list = encoding === COMPACT ? this.compact : this.quick.nodes;
   }
 
-  /** Opens a new, empty list for elements of `bytes` bytes in all. `listBytes`: sum of `elementBytes`. */
+  /** Opens a new, empty list for elements of `bytes` bytes in all. `listBytes` is the sum of `elementBytes`. */
   create(elements: number, bytes: number, listBytes: number): void {
     if (this.quick.exceeds(EMPTY_BYTES + bytes, elements)) this.open(this.quick.create(), QUICK);
     else this.open(this.compact.create(EMPTY_BYTES + listBytes), COMPACT);
@@ -104,24 +105,24 @@ export class Lists implements ValueKind {
     return this.encoding === COMPACT ? this.compact.count(this.root) : this.quick.count(this.root);
   }
 
-  /** Most bytes that pushing elements of `bytes` bytes in all may allocate, including a change of encoding. */
+  /** Returns the maximum bytes that pushing elements of `bytes` bytes in all may allocate, including a change of encoding. */
   growthBytes(elements: number, bytes: number): number {
     return bytes * 2 + elements * NODE_BYTES + CHANGE_BYTES;
   }
 
-  /** Call after a new list has all its elements: frees memory that `create` reserved for them and integers did not need. */
+  /** Frees memory that `create` reserved for the elements and that integers did not need. Call it after a new list has all its elements. */
   cutNew(): void {
     const { root, compact } = this;
     if (this.encoding !== COMPACT || compact.bytes(root) * NEW_LIST_SLACK > this.arena.blockBytes(root)) return;
     this.root = compact.cut(root);
   }
 
-  /** Bytes that an element needs in a compact list. */
+  /** Returns the bytes that an element needs in a compact list. */
   elementBytes(buf: Buffer, start: number, end: number): number {
     return this.compact.elementBytes(buf, start, end);
   }
 
-  /** Call before adding elements of `bytes` bytes in all: changes the encoding if the list would exceed the limit. */
+  /** Changes the encoding if adding elements of `bytes` bytes in all would exceed the limit. Call it before adding them. */
   expect(elements: number, bytes: number): void {
     if (this.encoding !== COMPACT) return;
     const { compact, root } = this;
@@ -134,7 +135,7 @@ export class Lists implements ValueKind {
     this.open(chain, QUICK);
   }
 
-  /** Call after elements were removed or became shorter: changes the encoding back if the list is small enough. */
+  /** Changes the encoding back if the list is small enough. Call it after elements were removed or became shorter. */
   settle(): void {
     if (this.encoding === COMPACT) return;
     const { quick, root } = this;
@@ -145,7 +146,7 @@ export class Lists implements ValueKind {
     this.becomeCompact();
   }
 
-  /** As `settle`, for a list from a file or payload: the whole limit applies, not half of it. */
+  /** Works like `settle`, for a list from a file or payload: the whole limit applies, not half of it. */
   settleLoaded(): void {
     const { quick, root } = this;
     if (this.encoding === COMPACT || quick.nodeCount(root) !== 1) return;
@@ -157,7 +158,7 @@ export class Lists implements ValueKind {
     const { quick, root, arena } = this;
     const node = quick.first(root);
     const bytes = quick.nodes.bytes(node);
-    // normally there is room, as the node is freed below
+    // Normally there is space, as the node is freed below.
     if (!arena.reserve(bytes)) return;
     const start = quick.nodes.base(node);
     const list = this.compact.createFrom(arena.buf[node >>> 26], start, start + bytes);
@@ -177,7 +178,7 @@ export class Lists implements ValueKind {
     else if (count > 0) this.root = this.compact.remove(this.root, this.compact.seek(this.root, index), count);
   }
 
-  /** The same, but does not free many elements at once: returns the root of a quicklist with them, which the caller drops, or 0. */
+  /** Works like `removeRange`, but does not free many elements at once. Returns the root of a quicklist with them for the caller to drop, or 0. */
   cutRange(index: number, count: number): number {
     if (this.encoding !== COMPACT) return this.quick.cutRange(this.root, index, count);
     this.removeRange(index, count);
@@ -186,7 +187,7 @@ export class Lists implements ValueKind {
 
   // ---- the cursor
 
-  /** Moves the cursor to element `index`, from the end if negative; false: there is none. */
+  /** Moves the cursor to element `index`, from the end if negative. Returns false if there is none. */
   seek(index: number): boolean {
     if (this.encoding === COMPACT) {
       this.node = this.root;
@@ -202,13 +203,13 @@ export class Lists implements ValueKind {
     return true;
   }
 
-  /** Moves the cursor to the next element; false: there is none. */
+  /** Moves the cursor to the next element. Returns false if there is none. */
   next(): boolean {
     this.at = this.list.next(this.node, this.at);
     return this.at !== 0 || this.nextNode();
   }
 
-  /** Moves the cursor to the first element of the next node; false: there is none. */
+  /** Moves the cursor to the first element of the next node. Returns false if there is none. */
   nextNode(): boolean {
     if (this.encoding === COMPACT) return false;
     this.node = this.quick.next(this.node);
@@ -235,7 +236,7 @@ export class Lists implements ValueKind {
     return this.list.equals(this.node, this.at, buf, start, end);
   }
 
-  /** Moves the cursor to the first element from here on that equals buf[start, end); false: there is none. */
+  /** Moves the cursor to the first element from here on that equals buf[start, end). Returns false if there is none. */
   find(buf: Buffer, start: number, end: number): boolean {
     for (;;) {
       const at = this.list.find(this.node, this.at, buf, start, end, 0);
@@ -247,7 +248,7 @@ export class Lists implements ValueKind {
     }
   }
 
-  /** Number of elements from the cursor to `at`, a place in the same node that is not before it. */
+  /** Counts the elements from the cursor to `at`, an offset in the same node that is not before it. */
   distance(at: number): number {
     let elements = 0;
     for (let place = this.at; place !== at; place = this.list.next(this.node, place)) elements++;
@@ -268,7 +269,7 @@ export class Lists implements ValueKind {
     else this.quick.replace(this.root, this.node, this.at, buf, start, end);
   }
 
-  /** Removes the element at the cursor and moves the cursor to the next one; false: there is none. */
+  /** Removes the element at the cursor and moves the cursor to the next one. Returns false if there is none. */
   remove(): boolean {
     const { compact, quick } = this;
     if (this.encoding === COMPACT) {
@@ -281,7 +282,7 @@ export class Lists implements ValueKind {
     return this.node !== 0;
   }
 
-  /** Removes the element at the cursor and moves the cursor to the previous one; false: there is none. */
+  /** Removes the element at the cursor and moves the cursor to the previous one. Returns false if there is none. */
   removeBackwards(): boolean {
     const { node, at, list } = this;
     const isLastOfNode = list.next(node, at) === 0;
@@ -292,7 +293,7 @@ export class Lists implements ValueKind {
     this.at = at;
     const isBehind = this.remove();
     if (!isThere) return false;
-    // its offset is the same; its node may have another handle, if the removed element was in it
+    // The previous element keeps its offset. Its node may have another handle, if the removed element was in it.
     if (before !== node) this.node = before;
     else if (this.encoding !== COMPACT && isLastOfNode)
       this.node = isBehind ? this.quick.prev(this.node) : this.quick.last(this.root);

@@ -42,7 +42,7 @@ export function lzfCompress(from: Buffer, start: number, end: number, to: Buffer
       if (seen >= start && i - seen <= MAX_DISTANCE) match = matchLength(from, seen, i, end);
       if (match >= 3) {
         if (out + 4 >= limit) return 0;
-        // write the length of the literals before the match; without any, reuse the byte that was reserved for it
+        // Write the length of the literals before the match. Without any, reuse the byte that was reserved for it.
         if (literals > 0) to[out - literals - 1] = literals - 1;
         else out--;
         const distance = i - seen - 1;
@@ -80,14 +80,14 @@ function matchLength(from: Buffer, a: number, b: number, end: number): number {
   return n;
 }
 
-/** Expands from[start, end) into `to`; false: the data is damaged or does not have `length` bytes. */
+/** Expands from[start, end) into `to`. Returns false if the data is damaged or does not have `length` bytes. */
 export function lzfExpand(from: Buffer, start: number, end: number, to: Buffer, length: number): boolean {
   return new LzfExpansion(from, start, end, to, length).runUntil(end);
 }
 
-/** As `lzfExpand`, in parts. */
+/** Expands like `lzfExpand`, but in parts. */
 export class LzfExpansion {
-  /** In `from`. */
+  /** The read position in `from`. */
   pos: number;
   private out = 0;
   private readonly from: Buffer;
@@ -103,7 +103,7 @@ export class LzfExpansion {
     this.length = length;
   }
 
-  /** Continues until `pos` is at least `stop`, which must not be beyond the end. False: the data is damaged. */
+  /** Continues until `pos` is at least `stop`, which must not be beyond the end. Returns false if the data is damaged. */
   runUntil(stop: number): boolean {
     const { from, end, to, length } = this;
     let { pos: i, out } = this;

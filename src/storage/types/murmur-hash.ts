@@ -7,7 +7,7 @@ const M_LOW_TOP = M_LOW >>> 16;
 const M_LOW_BOTTOM = M_LOW & 0xffff;
 
 export class MurmurHash64 {
-  /** Registers of `hash`: the halves, as int32. */
+  /** The halves of the result of `hash`, as int32. */
   high = 0;
   low = 0;
   private readonly seed: number;
@@ -16,7 +16,7 @@ export class MurmurHash64 {
     this.seed = seed | 0;
   }
 
-  /** The hash of bytes[start, end). */
+  /** Hashes bytes[start, end) into `high` and `low`. */
   hash(bytes: Uint8Array, start: number, end: number): void {
     const length = end - start;
     this.multiply(0, length | 0);
@@ -46,7 +46,7 @@ export class MurmurHash64 {
     this.low ^= this.high >>> 15;
   }
 
-  /** high, low = (high, low) times the multiplier, modulo 2^64. */
+  /** Stores (high, low) times the multiplier, modulo 2^64, in `this.high` and `this.low`. */
   private multiply(high: number, low: number): void {
     const top = low >>> 16;
     const bottom = low & 0xffff;

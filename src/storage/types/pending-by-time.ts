@@ -8,7 +8,7 @@ import type { PendingEntries } from './pending-entry.ts';
 import { IdOrder } from './stream-id.ts';
 
 export class PendingByTime {
-  /** Its cursor is that of `first` and `next`. */
+  /** The tree. Callers iterate with its `first` and `next`. */
   readonly tree: OrderedTree;
   private readonly entries: PendingEntries;
   private readonly order: IdOrder;
@@ -25,7 +25,7 @@ export class PendingByTime {
     this.tree.insert(root, this.entries.timeKey(entry), entry);
   }
 
-  /** Call it before the time or the consumer of the entry changes. */
+  /** Removes the entry from the tree. Call it before the time or the consumer of the entry changes. */
   take(root: number, entry: number): void {
     if (root === 0) return;
     this.entries.loadId(entry, this.order.probe);
@@ -46,7 +46,7 @@ export class PendingByTime {
       keys[i] = this.entries.timeKey(entries[i]);
       if (i > 0 && keys[i] < keys[i - 1]) isSorted = false;
     }
-    // appending needs no comparisons; entries of one time stay in the order of their ids
+    // Appending needs no comparisons. Entries with equal times stay in the order of their ids.
     const order = isSorted ? null : Uint32Array.from(keys.keys()).sort((a, b) => keys[a] - keys[b] || a - b);
     for (let i = 0; i < entries.length; i++) {
       const at = order === null ? i : order[i];
@@ -55,7 +55,7 @@ export class PendingByTime {
     return root;
   }
 
-  /** The entry that was delivered next after `ms`; 0: there is none. */
+  /** Returns the first entry that was delivered after `ms`, or 0 if there is none. */
   deliveredAfter(root: number, ms: number): number {
     this.order.probe.setMax();
     return this.tree.seek(root, ms, true) ? this.tree.entry() : 0;

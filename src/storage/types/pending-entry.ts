@@ -3,7 +3,7 @@
  *
  *   32 bytes  | id, 4 words | consumer | delivered ms, low | ms high, 16 bits; times high, 16 bits | times, low |
  *
- * `delivered`: when it was last delivered; `times`: how often. Both have 48 bits; greater numbers are stored as the maximum.
+ * `delivered` is when it was last delivered, and `times` is how often. Both have 48 bits; greater numbers are stored as the maximum.
  *
  * XNACK takes an entry from its consumer. A nacked entry has no consumer (0), and in place of the time the number of its XNACK.
  */
@@ -33,12 +33,12 @@ export class PendingEntries {
     id.load(this.arena.i32[entry >>> 26], (entry & OFFSET_MASK) << 2);
   }
 
-  /** 0: it is nacked. */
+  /** Returns the consumer of the entry, or 0 if it is nacked. */
   consumerOf(entry: number): number {
     return this.arena.i32[entry >>> 26][((entry & OFFSET_MASK) << 2) + PENDING_CONSUMER];
   }
 
-  /** As `write`. */
+  /** Sets the consumer. The caller has called willChange, or the block is new. */
   setConsumer(entry: number, consumer: number): void {
     this.arena.i32[entry >>> 26][((entry & OFFSET_MASK) << 2) + PENDING_CONSUMER] = consumer;
   }
@@ -49,18 +49,18 @@ export class PendingEntries {
     return (words[at + PENDING_HIGHS] & 0xffff) * TWO_32 + (words[at + PENDING_MS_LOW] >>> 0);
   }
 
-  /** Orders entries by the time of their delivery: nacked ones are before all others, in the order in which they were nacked. */
+  /** Returns the key that orders entries by delivery time. Nacked ones come before all others, in the order in which they were nacked. */
   timeKey(entry: number): number {
     const time = this.timeOrNumber(entry);
     return this.consumerOf(entry) === 0 ? time - TWO_48 : time;
   }
 
-  /** Unix ms; 0 for a nacked entry: it is idle long enough for every consumer. */
+  /** Returns the delivery time in unix ms. It is 0 for a nacked entry, which is idle long enough for every consumer. */
   deliveredMs(entry: number): number {
     return this.consumerOf(entry) === 0 ? 0 : this.timeOrNumber(entry);
   }
 
-  /** Was the entry delivered at least `minIdleMs` ago? */
+  /** Returns true if the entry is nacked, or was delivered at least `minIdleMs` ago. */
   isIdle(entry: number, nowMs: number, minIdleMs: number): boolean {
     return this.consumerOf(entry) === 0 || nowMs - this.timeOrNumber(entry) >= minIdleMs;
   }
@@ -71,7 +71,7 @@ export class PendingEntries {
     return (words[at + PENDING_HIGHS] >>> 16) * TWO_32 + (words[at + PENDING_TIMES_LOW] >>> 0);
   }
 
-  /** The caller has called willChange, or the block is new. `time`: unix ms, or the number of the XNACK. */
+  /** Stores `time` (unix ms, or the number of the XNACK) and `times`. The caller has called willChange, or the block is new. */
   write(entry: number, time: number, times: number): void {
     const words = this.arena.i32[entry >>> 26];
     const at = (entry & OFFSET_MASK) << 2;

@@ -4,8 +4,8 @@
  *   root (16 bytes):  | first node | last node | elements | nodes |
  *   node:             | previous node, 0 = none | next node, 0 = none | … | compact list |              list-nodes.ts
  *
- * A list is the handle of its root, which never changes. A *place* is a node and an offset in its compact list. Methods that seek or
- * change leave one in `node` and `at`; all other places are invalid after a change.
+ * A list is the handle of its root, which never changes. A *position* is a node and an offset in its compact list. Methods that seek or
+ * change leave one in `node` and `at`; all other positions are invalid after a change.
  *
  * Invariant 1: no node is empty; a root without nodes exists only within the command that created or emptied it.
  * Invariant 2: a node grows only within the limits of the settings; an element that exceeds them has a node of its own.
@@ -24,39 +24,39 @@ const NODES = 3;
 const PREV = LIST_NODE.prev;
 const NEXT = LIST_NODE.next;
 const NODE_LEAD_BYTES = LIST_NODE_LEAD_BYTES;
-/** Fewer nodes are freed at once when a range is removed. */
+/** A removed range with at least this many nodes is detached and freed in steps. Fewer nodes are freed at once. */
 const DETACHED_NODES = 64;
-/** For readers of the blocks. */
+/** The words of the root, for code that reads the blocks directly. */
 export const QUICK_ROOT = { first: FIRST, nodes: NODES } as const;
-/** Place of the first element of a compact list. */
+/** The offset of the first element of a compact list. */
 const FIRST_PLACE = 6;
-/** Bytes of a node by -list-max-listpack-size. */
+/** The maximum bytes of a node, indexed by the negated list-max-listpack-size. */
 const BYTES_BY_LIMIT = [0, 4096, 8192, 16384, 32768, 65536];
-/** Bytes of a node if the setting limits its elements. */
+/** The maximum bytes of a node if the setting limits its elements. */
 const SAFE_BYTES = 8192;
 const MAX_LIMIT_ELEMENTS = 32767;
 
-/** Most bytes of a node. */
+/** Returns the maximum bytes of a node. */
 function limitBytes(limit: number): number {
   return limit < 0 ? BYTES_BY_LIMIT[Math.min(-limit, 5)] : SAFE_BYTES;
 }
 
-/** Most elements of a node. */
+/** Returns the maximum number of elements of a node. */
 function limitElements(limit: number): number {
   return limit < 0 ? Number.POSITIVE_INFINITY : Math.max(1, Math.min(limit, MAX_LIMIT_ELEMENTS));
 }
 
-/** Most bytes that an element needs in a compact list besides its data. */
+/** Returns the maximum bytes that an element needs in a compact list besides its data. */
 export function elementOverhead(bytes: number): number {
   return bytes < 64 ? 2 : bytes < 4096 ? 4 : 10;
 }
 
 export class QuickList {
   readonly nodes: ListNodes;
-  /** Registers: the place. */
+  /** The position that the last seek or change left. */
   node = 0;
   at = 0;
-  /** Registers of `seekNode`: elements and nodes before the node. */
+  /** The numbers of elements and nodes before the node that `seekNode` found. */
   private before = 0;
   private ordinal = 0;
   private readonly arena: Arena;
@@ -107,7 +107,7 @@ export class QuickList {
 
   // ---- limits
 
-  /** Is this too much for a single compact list? Decides when a listpack becomes a quicklist. */
+  /** Returns true if this is too much for a single compact list. Decides when a listpack becomes a quicklist. */
   exceeds(bytes: number, elements: number): boolean {
     const limit = this.limits.listMaxListpackSize;
     return bytes > limitBytes(limit) || elements > limitElements(limit);
@@ -117,18 +117,18 @@ export class QuickList {
   isHalfFilled(bytes: number, elements: number): boolean {
     const limit = this.limits.listMaxListpackSize;
     if (limit < 0) return bytes <= limitBytes(limit) / 2;
-    // the setting has no limit in bytes, but a single element that is too long for a shared node keeps its quicklist
+    // The setting has no limit in bytes, but a single element that is too long for a shared node keeps its quicklist.
     return elements <= Math.floor(limitElements(limit) / 2) && (elements > 1 || bytes <= SAFE_BYTES);
   }
 
-  /** Is a compact list of this size allowed in a node? */
+  /** Returns true if a compact list of this size is allowed in a node. */
   private fitsNode(bytes: number, elements: number): boolean {
     const limit = this.limits.listMaxListpackSize;
-    // including the lead: blocks of exactly 8 KiB waste no memory
+    // The lead is included, because blocks of exactly 8 KiB waste no memory.
     return bytes + NODE_LEAD_BYTES <= limitBytes(limit) && elements <= limitElements(limit);
   }
 
-  /** Has a node room for one more element, of `bytes` bytes? */
+  /** Returns true if a node has space for one more element of `bytes` bytes. */
   private takes(node: number, bytes: number): boolean {
     const { nodes } = this;
     const limit = this.limits.listMaxListpackSize;
@@ -138,7 +138,7 @@ export class QuickList {
 
   // ---- the chain
 
-  /** Call when a node has another handle: updates the references to it. */
+  /** Updates the references to a node that has got another handle. */
   private moved(root: number, old: number, node: number): void {
     if (old === node) return;
     const prev = this.prev(node);
@@ -149,7 +149,7 @@ export class QuickList {
     else this.setWord(next, PREV, node);
   }
 
-  /** Links a new node after `prev`; 0: as the first. Does not count its elements. */
+  /** Links a new node after `prev`, or as the first if that is 0. Does not count its elements. */
   private link(root: number, prev: number, node: number): void {
     const next = prev === 0 ? this.first(root) : this.next(prev);
     const i32 = this.arena.i32[node >>> 26];
@@ -179,7 +179,7 @@ export class QuickList {
     this.setWord(root, ELEMENTS, this.count(root) + change);
   }
 
-  /** A new node with one element, not linked. */
+  /** Creates a node with one element, without linking it. */
   private newNode(buf: Buffer, start: number, end: number): number {
     const { nodes } = this;
     const node = nodes.create(FIRST_PLACE + 1 + nodes.elementBytes(buf, start, end));
@@ -207,7 +207,7 @@ export class QuickList {
     this.changeCount(root, 1);
   }
 
-  /** Inserts after or before the element at a place. */
+  /** Inserts after or before the element at a position. */
   insert(root: number, node: number, at: number, after: boolean, buf: Buffer, start: number, end: number): void {
     const { nodes } = this;
     const bytes = end - start;
@@ -227,7 +227,7 @@ export class QuickList {
     }
   }
 
-  /** Splits a node before `at`, which is not its begin, and adds an element between the halves: to one of them if it has room. */
+  /** Splits a node before `at`, which is not its start, and adds an element between the halves, to one of them if it has space. */
   private insertSplitting(
     root: number,
     node: number,
@@ -265,7 +265,7 @@ export class QuickList {
     this.mergeWithNext(root, centre);
   }
 
-  /** Merges a node with the next one and returns the node; null: they are too large, or there is no next one. */
+  /** Merges a node with the next one and returns the node, or null if they are too large or there is no next one. */
   private mergeWithNext(root: number, node: number): number | null {
     const { nodes } = this;
     const next = this.next(node);
@@ -285,7 +285,7 @@ export class QuickList {
     const oldBytes = nodes.sizeAt(node, at);
     const grownBytes = nodes.bytes(node) - oldBytes + bytes + elementOverhead(bytes);
     if (count === 1) {
-      // a new node, so that a long element frees its block
+      // Use a new node, so that a long element frees its block.
       this.link(root, node, this.newNode(buf, start, end));
       this.unlink(root, node);
     } else if (bytes + elementOverhead(bytes) <= oldBytes || this.fitsNode(grownBytes, count)) {
@@ -300,8 +300,8 @@ export class QuickList {
   }
 
   /**
-   * Removes up to `count` elements of one node from a place on; returns how many. `node` and `at` are then the place of the next element;
-   * `node` 0: there is none.
+   * Removes up to `count` elements of one node from a position on, and returns how many. `node` and `at` are then the position of the next
+   * element; `node` is 0 if there is none.
    */
   removeAt(root: number, node: number, at: number, count: number): number {
     const { nodes } = this;
@@ -328,14 +328,14 @@ export class QuickList {
     while (count > 0) count -= this.removeAt(root, this.node, this.at, count);
   }
 
-  /** The same, but if there are many nodes, moves them to another list, which the caller frees in steps. Returns its root, or 0. */
+  /** Works like `removeRange`, but moves a long run of nodes to another list, which the caller frees in steps. Returns its root, or 0. */
   cutRange(root: number, index: number, count: number): number {
     const cut = this.arena.reserve(ROOT_BYTES) ? this.detach(root, index, index + count) : 0;
     this.removeRange(root, index, cut === 0 ? count : count - this.count(cut));
     return cut;
   }
 
-  /** Moves the nodes that are entirely within elements index … end - 1 to a new list; returns its root; 0: they are too few. */
+  /** Moves the nodes that are entirely within elements index … end - 1 to a new list. Returns its root, or 0 if they are too few. */
   private detach(root: number, index: number, end: number): number {
     if (end - index < DETACHED_NODES) return 0;
     this.seekNode(root, index);
@@ -366,7 +366,7 @@ export class QuickList {
     return cut;
   }
 
-  // ---- places
+  // ---- positions
 
   /** Finds the node of element `index`, and the number of elements and nodes before it, from the nearer end of the chain. */
   private seekNode(root: number, index: number): void {
@@ -386,13 +386,13 @@ export class QuickList {
     this.ordinal = ordinal;
   }
 
-  /** Sets the place to the first element of the next node. */
+  /** Sets the position to the first element of the next node. */
   private toNext(node: number): void {
     this.node = this.next(node);
     this.at = FIRST_PLACE;
   }
 
-  /** Sets the place to element `index`, 0 … count - 1, from the nearer end of the chain. */
+  /** Sets the position to element `index`, 0 … count - 1, from the nearer end of the chain. */
   seek(root: number, index: number): void {
     const { nodes } = this;
     const count = this.count(root);
@@ -419,7 +419,7 @@ export class QuickList {
 
   // ---- whole lists
 
-  /** Frees up to `budget` nodes; true while there are more. The last call frees the root. Allocates nothing. */
+  /** Frees up to `budget` nodes. Returns true while there are more. The last call frees the root. Allocates nothing. */
   releaseStep(root: number, budget: number): boolean {
     let node = this.first(root);
     for (; node !== 0 && budget > 0; budget--) {
@@ -435,7 +435,7 @@ export class QuickList {
     return false;
   }
 
-  /** Bytes of all blocks, estimated from `samples` nodes (0: all). */
+  /** Returns the bytes of all blocks, estimated from `samples` nodes (0 means all). */
   bytes(root: number, samples: number): number {
     let bytes = 0;
     let seen = 0;

@@ -11,9 +11,10 @@ const MAX_STRING_BYTES = 2 ** 31 - 1;
 /** The special form of a string that is compressed with LZF. */
 const PACKED = 3;
 const PART_BYTES = 64 * 1024;
-/** Smaller, because LZF expands up to 88 times. */
+/** The part size for compressed input. It is smaller because LZF expands up to 88 times. */
 const PACKED_PART_BYTES = 8 * 1024;
 
+/** Thrown if the bytes of an RDB file or DUMP payload are invalid or end too early. */
 export class DamagedRdbError extends Error {
   constructor(what: string) {
     super(what);
@@ -28,17 +29,18 @@ export class EmptyValueError extends DamagedRdbError {
   }
 }
 
+/** Reads RDB lengths, strings and numbers from buf[pos, end) and advances `pos`. Throws DamagedRdbError on invalid data. */
 export class RdbReader {
   buf: Buffer;
   pos: number;
   end: number;
 
   // ---- registers of `string`
-  /** sBuf[sStart, sEnd): valid until the next string is read. */
+  /** The last string is sBuf[sStart, sEnd). It is valid until the next string is read. */
   sBuf: Buffer;
   sStart = 0;
   sEnd = 0;
-  /** Register of `lengthOrForm`: the result is not a length but the number of a special string encoding. */
+  /** True if the result of `lengthOrForm` is not a length but the number of a special string encoding. */
   isSpecial = false;
 
   private readonly number = Buffer.alloc(INTEGER_TEXT_BYTES);
@@ -85,7 +87,7 @@ export class RdbReader {
     return Number(big);
   }
 
-  /** A length or number; 0 … 2^53. */
+  /** Reads a length or number from 0 to 2^53 - 1. */
   length(): number {
     const n = this.lengthOrForm();
     if (this.isSpecial) throw new DamagedRdbError('a length was expected');
@@ -107,7 +109,7 @@ export class RdbReader {
     return this.buf.readBigUInt64BE(this.pos - 8);
   }
 
-  /** Fills the registers with a string. */
+  /** Reads a string into `sBuf`, `sStart` and `sEnd`. */
   string(): void {
     const length = this.lengthOrForm();
     if (!this.isSpecial) {
@@ -152,13 +154,13 @@ export class RdbReader {
   }
 
   private needPacked(packed: number, length: number): void {
-    // LZF expands 3 bytes to 264 at most
+    // LZF expands 3 bytes to at most 264.
     if (length > MAX_STRING_BYTES || length > packed * 88 + 264)
       throw new DamagedRdbError('a packed string is too long');
     this.need(packed);
   }
 
-  /** As `string`. A long one goes into the buffer that `bufferFor` returns for its length, with a yield after each part. */
+  /** Reads a string like `string`. A long one goes into the buffer that `bufferFor` returns for its length, with a yield after each part. */
   *stringInParts(bufferFor: (bytes: number) => Buffer): Generator<void> {
     const begin = this.pos;
     const form = this.lengthOrForm();
@@ -196,7 +198,7 @@ export class RdbReader {
     }
   }
 
-  /** As `string`, but copies the bytes to a separate buffer: they stay valid until the next call of `heldString`. */
+  /** Reads a string like `string`, but copies the bytes to a separate buffer: they stay valid until the next call of `heldString`. */
   heldString(): void {
     this.string();
     const length = this.sEnd - this.sStart;
@@ -213,7 +215,7 @@ export class RdbReader {
     this.pos += bytes;
   }
 
-  /** Moves behind `count` strings. */
+  /** Skips `count` strings. */
   skipStrings(count: number): void {
     for (; count > 0; count--) this.skipString();
   }

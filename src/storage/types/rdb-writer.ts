@@ -18,10 +18,11 @@ const INT_32 = 0xc2;
 const PACKED = 0xc3;
 const KEPT_BYTES = 1 << 20;
 
+/** Builds RDB data in private memory. The output is buf[0, pos), and `buf` is replaced when it grows. */
 export class RdbWriter {
   buf: Buffer = Buffer.allocUnsafeSlow(FIRST_BYTES);
   pos = 0;
-  /** Compress strings over 20 bytes if that makes them shorter (rdbcompression). */
+  /** Whether to compress strings over 20 bytes if that makes them shorter (rdbcompression). */
   packs = true;
   private packed: Buffer = Buffer.alloc(0);
   private readonly crc = new Crc64();
@@ -33,7 +34,7 @@ export class RdbWriter {
     if (this.packed.length > KEPT_BYTES) this.packed = Buffer.alloc(0);
   }
 
-  /** Makes room for `bytes` more bytes. */
+  /** Makes space for `bytes` more bytes. */
   capacity(bytes: number): void {
     if (this.pos + bytes <= this.buf.length) return;
     const next = Buffer.allocUnsafeSlow(Math.max(this.buf.length * 2, this.pos + bytes));
@@ -58,7 +59,7 @@ export class RdbWriter {
     this.pos += latin1.length;
   }
 
-  /** A length or number, 0 … 2^53. */
+  /** Writes a length or number from 0 to 2^53. */
   length(n: number): void {
     this.capacity(9);
     const { buf, pos } = this;
@@ -80,7 +81,7 @@ export class RdbWriter {
     }
   }
 
-  /** The same for numbers up to 2^64 - 1. */
+  /** Writes a number up to 2^64 - 1 in the encoding of a length. */
   bigLength(n: bigint): void {
     if (n <= 0xffffffffn) return this.length(Number(n));
     this.capacity(9);

@@ -16,6 +16,7 @@ const FIRST_BYTES = 8192;
 const KEPT_ELEMENTS = 65536;
 const KEPT_BYTES = 4 * 1024 * 1024;
 
+/** A list of members with scores that can be searched and sorted. It copies the members' bytes; `clear` empties it for the next command. */
 export class ScoreCollector {
   count = 0;
   /** Bytes of all members. */
@@ -24,7 +25,7 @@ export class ScoreCollector {
   scores: Float64Array = new Float64Array(FIRST_ELEMENTS);
   starts: Float64Array = new Float64Array(FIRST_ELEMENTS);
   lengths: Int32Array = new Int32Array(FIRST_ELEMENTS);
-  /** After `sort`: the numbers of the elements in order. */
+  /** The numbers of the elements in order, set by `sort` or `inGivenOrder`. */
   order: Uint32Array = new Uint32Array(0);
   private hashes: Int32Array = new Int32Array(FIRST_ELEMENTS);
   private slots: Int32Array = new Int32Array(FIRST_ELEMENTS * 2);
@@ -47,7 +48,7 @@ export class ScoreCollector {
     }
   }
 
-  /** Number of the element with this member, or -1. */
+  /** Returns the number of the element with this member, or -1. */
   find(hasher: HalfSipHash, buf: Buffer, start: number, end: number): number {
     while (this.indexed < this.count) {
       const from = this.starts[this.indexed];
@@ -136,7 +137,7 @@ export class ScoreCollector {
     this.bytes = wider;
   }
 
-  /** Bytes of the longest member. */
+  /** Returns the length of the longest member. */
   longestBytes(): number {
     let longest = 0;
     for (let i = 0; i < this.count; i++) if (this.lengths[i] > longest) longest = this.lengths[i];

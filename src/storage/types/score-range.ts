@@ -18,7 +18,7 @@ export class ScoreRange {
   minExcluded = false;
   maxExcluded = false;
 
-  /** Parses both ends; false: one of them is not a number. */
+  /** Parses both ends. Returns false if one of them is not a number. */
   parse(buf: Buffer, minStart: number, minEnd: number, maxStart: number, maxEnd: number): boolean {
     this.minExcluded = minStart < minEnd && buf[minStart] === OPEN;
     this.maxExcluded = maxStart < maxEnd && buf[maxStart] === OPEN;
@@ -60,7 +60,7 @@ export const LEX_END = { first: 0, last: 1, included: 2, excluded: 3 } as const;
 /** A range of members in order of their bytes. It refers to the buffer that was parsed and does not copy the bytes. */
 export class LexRange {
   buf: Buffer = Buffer.alloc(0);
-  /** LEX_END numbers; the bytes of an included or excluded member are buf[minStart, minEnd). */
+  /** The kinds are LEX_END values. The bytes of an included or excluded member are buf[minStart, minEnd). */
   minKind = 0;
   minStart = 0;
   minEnd = 0;
@@ -68,7 +68,7 @@ export class LexRange {
   maxStart = 0;
   maxEnd = 0;
 
-  /** Parses both ends; false: one of them is invalid. */
+  /** Parses both ends. Returns false if one of them is invalid. */
   parse(buf: Buffer, minStart: number, minEnd: number, maxStart: number, maxEnd: number): boolean {
     this.buf = buf;
     this.minKind = kindOf(buf, minStart, minEnd);
@@ -80,7 +80,7 @@ export class LexRange {
     return this.minKind >= 0 && this.maxKind >= 0;
   }
 
-  /** Is the member before the range? */
+  /** Returns true if the member is before the range. */
   isBelow(buf: Buffer, start: number, end: number): boolean {
     if (this.minKind === LEX_END.first) return false;
     if (this.minKind === LEX_END.last) return true;
@@ -95,7 +95,7 @@ export class LexRange {
     return this.maxKind === LEX_END.excluded ? order >= 0 : order > 0;
   }
 
-  /** True: no member can be in the range. */
+  /** Returns true if no member can be in the range. */
   isEmpty(): boolean {
     const { minKind, maxKind } = this;
     if (minKind === LEX_END.last || maxKind === LEX_END.first) return minKind !== maxKind || minKind === LEX_END.last;
@@ -116,7 +116,7 @@ function kindOf(buf: Buffer, start: number, end: number): number {
 
 const COMPARE_LOOP_LIMIT = 48;
 
-/** < 0, 0 or > 0: the first bytes come before the second ones, are equal, or come after them. A prefix comes first. */
+/** Returns a negative number, 0 or a positive number if the bytes of `a` sort before, equal to or after those of `b`. A prefix comes first. */
 export function compareBytes(a: Buffer, aStart: number, aEnd: number, b: Buffer, bStart: number, bEnd: number): number {
   const length = Math.min(aEnd - aStart, bEnd - bStart);
   if (length > COMPARE_LOOP_LIMIT) return a.compare(b, bStart, bEnd, aStart, aEnd);
@@ -127,7 +127,7 @@ export function compareBytes(a: Buffer, aStart: number, aEnd: number, b: Buffer,
   return aEnd - aStart - (bEnd - bStart);
 }
 
-/** As compareBytes, four bytes at a time. */
+/** Compares like compareBytes, four bytes at a time. */
 export function compareViews(
   a: DataView,
   aStart: number,

@@ -27,28 +27,29 @@ const MEMBER_BYTES_MASK = 0xffffff;
 const MEMBER_AT = 8;
 /** The longest member, in bytes. */
 export const MAX_SET_MEMBER_BYTES = 0xfffffe;
-/** Longest compact list, in bytes. */
+/** The maximum size of a compact list in bytes. */
 const MAX_LIST_BYTES = 2 ** 30;
-/** Most bytes that a member needs in a list besides its data. */
+/** The maximum bytes that a member needs in a list besides its data. */
 const LIST_ELEMENT_BYTES = 12;
 
 export const SET_ENCODING = { integers: 0, list: 1, table: 2 } as const;
-// constants of this module are immediates in compiled code
+// Constants of this module are immediates in compiled code.
 const INTEGERS = SET_ENCODING.integers;
 const LIST = SET_ENCODING.list;
 const TABLE = SET_ENCODING.table;
 const ENCODING_NAMES = ['intset', 'listpack', 'hashtable'];
 
+/** Reads and changes the sets of a shard. The caller holds the latch, and stores `root` and `encoding` after a change. */
 export class Sets implements ValueKind {
   readonly arena: Arena;
   readonly hasher: HalfSipHash;
   readonly integers: IntSet;
   readonly list: CompactList;
   readonly table: HashTable;
-  /** After a change: the new root and encoding of the set. */
+  /** The root and encoding of the set after the last change. */
   root = 0;
   encoding: number = INTEGERS;
-  /** Registers of the load methods: the member's bytes. */
+  /** The bytes of the member that was loaded last. */
   mBuf: Buffer;
   mView: DataView;
   mStart = 0;
@@ -82,7 +83,7 @@ export class Sets implements ValueKind {
   }
 
   releaseStep(root: number, encoding: number, budget: number): boolean {
-    // a bucket has about nine entries
+    // A bucket has about nine entries.
     if (encoding === TABLE) return this.table.releaseStep(root, Math.ceil(budget / 8), this.releaseEntry);
     this.arena.release(root);
     return false;
@@ -130,14 +131,14 @@ export class Sets implements ValueKind {
   }
 
   /**
-   * Most bytes that adding `members` members of `memberBytes` bytes in all may allocate, including a change of encoding. `root` 0: to a new
-   * set.
+   * Returns the maximum bytes that adding `members` members of `memberBytes` bytes in all may allocate, including a change of encoding.
+   * `root` 0 means a new set.
    */
   growthBytes(root: number, encoding: number, members: number, memberBytes: number): number {
     if (root !== 0 && encoding === TABLE)
       return entriesBytes(members, memberBytes) + this.table.growthBytes(root, members);
     const present = root === 0 ? 0 : this.count(root, encoding);
-    // integers are at most 20 bytes as text
+    // Integers are at most 20 bytes as text.
     const presentBytes = root === 0 ? 0 : encoding === INTEGERS ? present * 20 : this.list.bytes(root);
     const all = present + members;
     const allBytes = presentBytes + memberBytes;
@@ -145,7 +146,7 @@ export class Sets implements ValueKind {
     return entriesBytes(all, allBytes) + this.table.growthBytes(0, all) + compact * 2;
   }
 
-  /** Call before adding `members` members at once: changes the encoding if they alone exceed its limit. */
+  /** Changes the encoding if `members` members alone exceed its limit. Call it before adding them at once. */
   expect(root: number, encoding: number, members: number): void {
     this.root = root;
     this.encoding = encoding;
@@ -195,14 +196,14 @@ export class Sets implements ValueKind {
 
   // ---- members
 
-  /** Is bytes[start, end) a member? */
+  /** Returns true if bytes[start, end) is a member. */
   has(root: number, encoding: number, bytes: Buffer, start: number, end: number): boolean {
     if (encoding === TABLE) return this.table.find(root, this.hasher.hash(bytes, start, end), bytes, start, end) !== 0;
     if (encoding === LIST) return this.list.find(root, this.list.first(root), bytes, start, end, 0) !== 0;
     return this.integers.probeText(bytes, start, end) && this.integers.find(root);
   }
 
-  /** Is the current member of a cursor, of this or another shard, in this set? */
+  /** Returns true if this set has the current member of a cursor, which may be of another shard. */
   hasMember(root: number, encoding: number, cursor: SetCursor): boolean {
     if (encoding === TABLE) return this.table.find(root, cursor.hash(), cursor.mBuf, cursor.mStart, cursor.mEnd) !== 0;
     if (encoding === INTEGERS && cursor.isInteger) {
@@ -212,7 +213,7 @@ export class Sets implements ValueKind {
     return this.has(root, encoding, cursor.mBuf, cursor.mStart, cursor.mEnd);
   }
 
-  /** Adds a member; false: the set already has it. The bytes must not be in this set. */
+  /** Adds a member. Returns false if the set already has it. The bytes must not be in this set. */
   add(root: number, encoding: number, bytes: Buffer, start: number, end: number): boolean {
     this.root = root;
     this.encoding = encoding;
@@ -246,7 +247,7 @@ export class Sets implements ValueKind {
     return true;
   }
 
-  /** Call after copying a set of integers from a file or payload: changes it to a table if it exceeds the limit. */
+  /** Changes a set of integers to a table if it exceeds the limit. Call it after copying the set from a file or payload. */
   expectIntegers(): void {
     const max = Math.min(this.limits.setMaxIntsetEntries, MAX_INT_SET_ENTRIES);
     if (this.integers.count(this.root) > max) this.convert(TABLE);
@@ -291,7 +292,7 @@ export class Sets implements ValueKind {
     this.encoding = INTEGERS;
   }
 
-  /** Removes a member; false: it is absent. If the set is empty then, the caller removes its key. */
+  /** Removes a member. Returns false if it is absent. If the set is empty then, the caller removes its key. */
   remove(root: number, encoding: number, bytes: Buffer, start: number, end: number): boolean {
     this.root = root;
     this.encoding = encoding;
@@ -320,7 +321,7 @@ export class Sets implements ValueKind {
 
   // ---- random members, all equally likely
 
-  /** The member that `pick` or `loadIndex` loaded: an entry, a place in the list, or an index. */
+  /** The member that `pick` or `loadIndex` loaded: an entry, an offset in the list, or an index. */
   private picked = 0;
 
   /** Loads a random member of a set that is not empty. Returns its entry, or 0 if the set is not a table. */
@@ -384,9 +385,9 @@ export class Sets implements ValueKind {
   }
 }
 
-/** Most bytes of the blocks of `members` entries, including what their size classes waste. */
+/** Returns the maximum bytes of the blocks of `members` entries, including what their size classes waste. */
 function entriesBytes(members: number, memberBytes: number): number {
-  // blocks up to 512 bytes come in steps of 16, longer ones are at most an eighth too long, up to a page
+  // Blocks up to 512 bytes come in steps of 16. Longer ones are at most an eighth too long, up to a page.
   return Math.ceil(members * (MEMBER_AT + 16) + memberBytes * 1.25 + Math.min(members, memberBytes / 4096) * 4096);
 }
 
@@ -399,17 +400,17 @@ export class SetCursor {
   mView: DataView = new DataView(new ArrayBuffer(0));
   mStart = 0;
   mEnd = 0;
-  /** The set has encoding 0; the member is high * 2^32 + low. */
+  /** True if the set has encoding 0. The member is then high * 2^32 + low. */
   isInteger = false;
   high = 0;
   low = 0;
   private sets: Sets | null = null;
   private root = 0;
   private encoding: number = INTEGERS;
-  /** Encoding 0: index; 1: place. */
+  /** The member's index in encoding 0, or its offset in encoding 1. */
   private at = 0;
   private count = 0;
-  /** Encoding 2: cursor of the table scan, and the entries of the current bucket. */
+  /** The cursor of the table scan and the entries of the current bucket, in encoding 2. */
   private scanAt = 0;
   private scanned = false;
   private bucket = new Int32Array(64);
@@ -420,7 +421,7 @@ export class SetCursor {
   private readonly text = Buffer.alloc(24);
   private readonly textView = new DataView(this.text.buffer, this.text.byteOffset, this.text.length);
 
-  /** Moves to the first member; false: there is none. */
+  /** Moves to the first member. Returns false if there is none. */
   open(sets: Sets, root: number, encoding: number): boolean {
     this.sets = sets;
     this.root = root;
@@ -441,7 +442,7 @@ export class SetCursor {
     return this.next();
   }
 
-  /** Moves to the next member; false: there is none. */
+  /** Moves to the next member. Returns false if there is none. */
   next(): boolean {
     const sets = this.sets!;
     if (this.encoding === TABLE) return this.nextEntry(sets);
@@ -517,7 +518,7 @@ export class SetCursor {
     this.bucket[this.bucketCount++] = entry;
   };
 
-  /** The hash of the current member. It is the same in all shards. */
+  /** Returns the hash of the current member. It is the same in all shards. */
   hash(): number {
     if (!this.isHashed) {
       this.hashValue = this.sets!.hasher.hash(this.mBuf, this.mStart, this.mEnd);

@@ -2,7 +2,7 @@
 export class SizeLimits {
   hashMaxListpackEntries = 512;
   hashMaxListpackValue = 64;
-  /** Of a list node. Positive: elements; -1 … -5: 4, 8, 16, 32, 64 KiB. */
+  /** The limit of a list node. A positive value counts elements; -1 … -5 mean 4, 8, 16, 32 and 64 KiB. */
   listMaxListpackSize = -2;
   setMaxIntsetEntries = 512;
   setMaxListpackEntries = 128;
@@ -10,10 +10,10 @@ export class SizeLimits {
   sortedSetMaxListpackEntries = 128;
   sortedSetMaxListpackValue = 64;
   hllSparseMaxBytes = 3000;
-  /** 0 = no limit. */
+  /** The limits of a stream node; 0 means no limit. */
   streamNodeMaxBytes = 4096;
   streamNodeMaxEntries = 100;
-  /** Ids of idempotent producers: seconds for which they count, and how many of each producer. */
+  /** The seconds for which the ids of idempotent producers count, and how many are kept for each producer. */
   streamIdmpDuration = 100;
   streamIdmpMaxSize = 100;
 }

@@ -72,7 +72,7 @@ export class SortedSetIndex implements TieBreak {
     return this.tree.count(this.treeOf(root));
   }
 
-  /** The entry of a member, or 0. */
+  /** Returns the entry of a member, or 0. */
   find(root: number, buf: Buffer, start: number, end: number): number {
     this.hash = this.hasher.hash(buf, start, end);
     return this.table.find(this.tableOf(root), this.hash, buf, start, end);
@@ -151,7 +151,7 @@ export class SortedSetIndex implements TieBreak {
     return this.arena.f64[entry >>> 26][((entry & OFFSET_MASK) << 1) + 1];
   }
 
-  /** Offset of the member in the buffer of the entry's segment. */
+  /** Returns the offset of the member in the buffer of the entry's segment. */
   memberStart(entry: number): number {
     return ((entry & OFFSET_MASK) << 4) + MEMBER_AT;
   }
@@ -162,7 +162,7 @@ export class SortedSetIndex implements TieBreak {
 
   // ---- ranks
 
-  /** Number of elements before this one. */
+  /** Counts the elements before this one. */
   rankOf(root: number, entry: number): number {
     const tree = this.treeOf(root);
     this.probeEntry(entry);
@@ -170,21 +170,21 @@ export class SortedSetIndex implements TieBreak {
     return this.tree.rank(tree);
   }
 
-  /** Number of elements before a range of scores. */
+  /** Counts the elements before a range of scores. */
   countBelow(root: number, range: ScoreRange): number {
     if (range.min === Number.NEGATIVE_INFINITY && !range.minExcluded) return 0;
     this.probe = range.minExcluded ? PROBE_BEHIND_ALL : PROBE_BEFORE_ALL;
     return this.rankAt(root, range.min, false);
   }
 
-  /** Number of elements before the end of a range of scores. */
+  /** Counts the elements before the end of a range of scores. */
   countUpTo(root: number, range: ScoreRange): number {
     if (range.max === Number.POSITIVE_INFINITY && !range.maxExcluded) return this.count(root);
     this.probe = range.maxExcluded ? PROBE_BEFORE_ALL : PROBE_BEHIND_ALL;
     return this.rankAt(root, range.max, false);
   }
 
-  /** The same for a range of members. The result has a meaning only if all scores are equal. */
+  /** Counts the elements before a range of members. The result has a meaning only if all scores are equal. */
   countBelowLex(root: number, range: LexRange): number {
     if (range.minKind === LEX_END.first) return 0;
     if (range.minKind === LEX_END.last) return this.count(root);
@@ -224,7 +224,7 @@ export class SortedSetIndex implements TieBreak {
     this.probeBytes(this.arena.view[entry >>> 26], start, start + this.memberBytes(entry));
   }
 
-  /** Called by the tree to order entries of the same score. */
+  /** Orders an entry against the probe. The tree calls it for entries of the same score. */
   compare(entry: number): number {
     if (this.probe !== PROBE_BYTES) return this.probe;
     const start = ((entry & OFFSET_MASK) << 4) + MEMBER_AT;
@@ -234,23 +234,23 @@ export class SortedSetIndex implements TieBreak {
 
   // ---- the whole set
 
-  /** Most bytes that adding `members` members of `memberBytes` bytes in all may allocate. `root` 0: to a new set. */
+  /** Returns the maximum bytes that adding `members` members of `memberBytes` bytes in all may allocate. `root` 0 means a new set. */
   growthBytes(root: number, members: number, memberBytes: number): number {
     const table = root === 0 ? 0 : this.tableOf(root);
     const tree = root === 0 ? 0 : this.treeOf(root);
-    // blocks up to 512 bytes come in steps of 16, longer ones are at most an eighth too long, up to a page
+    // Blocks up to 512 bytes come in steps of 16. Longer ones are at most an eighth too long, up to a page.
     const blocks = members * (MEMBER_AT + 16) + memberBytes * 1.25 + Math.min(members, memberBytes / 4096) * 4096;
     return (
       Math.ceil(blocks) + this.table.growthBytes(table, members) + this.tree.growthBytes(members, tree) + ROOT_BYTES
     );
   }
 
-  /** Frees up to about `budget` blocks; false: all are freed. */
+  /** Frees up to about `budget` blocks. Returns false when all are freed. */
   releaseStep(root: number, budget: number): boolean {
     const words = this.arena.i32[root >>> 26];
     const at = (root & OFFSET_MASK) << 2;
     if (words[at + 2] === 0) {
-      // a bucket has about nine entries
+      // A bucket has about nine entries.
       if (this.table.releaseStep(words[at], Math.ceil(budget / 8), this.releaseEntry)) return true;
       this.arena.willChange(root);
       words[at + 2] = 1;

@@ -1,5 +1,5 @@
 /**
- * The small encoding of a sorted set: a compact list of member, score, member, score … in order of (score, member bytes). Places are those
+ * The small encoding of a sorted set: a compact list of member, score, member, score … in order of (score, member bytes). Offsets are those
  * of members. Scores are stored as in Redis: whole numbers as integers, others as text.
  */
 import type { Arena } from '../../../native-free-shm/arena.ts';
@@ -7,7 +7,7 @@ import { formatDouble, parseFloatStrict } from '../../resp/numbers.ts';
 import { CompactList } from './compact-list.ts';
 import { compareBytes } from './score-range.ts';
 
-/** Room for any double as text. */
+/** Enough space for any double as text. */
 const SCORE_TEXT_BYTES = 64;
 const MINUS_ZERO = Buffer.from('-0', 'latin1');
 
@@ -19,17 +19,17 @@ export class SortedSetList {
     this.list = new CompactList(arena);
   }
 
-  /** Number of elements. */
+  /** Returns the number of members. */
   count(h: number): number {
     return this.list.count(h) >> 1;
   }
 
-  /** Place of a member, or 0. */
+  /** Returns the offset of a member, or 0. */
   find(h: number, buf: Buffer, start: number, end: number): number {
     return this.list.find(h, this.list.first(h), buf, start, end, 1);
   }
 
-  /** The score of the member at `at`. */
+  /** Returns the score of the member at `at`. */
   scoreAt(h: number, at: number): number {
     const list = this.list;
     list.read(h, list.next(h, at));
@@ -37,23 +37,23 @@ export class SortedSetList {
     return parseFloatStrict(list.vBuf, list.vStart, list.vEnd);
   }
 
-  /** Place of the next member; 0: there is none. */
+  /** Returns the offset of the next member, or 0 if there is none. */
   next(h: number, at: number): number {
     return this.list.next(h, this.list.next(h, at));
   }
 
-  /** Place of the previous member; 0: there is none. */
+  /** Returns the offset of the previous member, or 0 if there is none. */
   prev(h: number, at: number): number {
     const score = this.list.prev(h, at);
     return score === 0 ? 0 : this.list.prev(h, score);
   }
 
-  /** Place of the element at `rank`; 0: there is none. */
+  /** Returns the offset of the element at `rank`, or 0 if there is none. */
   seek(h: number, rank: number): number {
     return rank < 0 ? 0 : this.list.seek(h, rank * 2);
   }
 
-  /** Number of elements before the member at `at`. */
+  /** Counts the elements before the member at `at`. */
   rankOf(h: number, at: number): number {
     let rank = 0;
     for (let place = this.list.first(h); place !== at; place = this.next(h, place)) rank++;
@@ -74,7 +74,7 @@ export class SortedSetList {
     const list = this.list;
     h = list.insert(h, at, buf, start, end);
     const behind = at === 0 ? 0 : list.next(h, list.placed);
-    // as in Redis, -0 becomes 0 here
+    // As in Redis, -0 becomes 0 here.
     if (Number.isSafeInteger(score)) return list.insertInteger(h, behind, score);
     const length = this.text.write(formatDouble(score), 0, 'latin1');
     return list.insert(h, behind, this.text, 0, length);
@@ -85,7 +85,7 @@ export class SortedSetList {
     return this.list.replace(h, this.list.next(h, at), MINUS_ZERO, 0, MINUS_ZERO.length);
   }
 
-  /** Place of the first element that comes after (score, member); 0: there is none. */
+  /** Returns the offset of the first element that comes after (score, member), or 0 if there is none. */
   private placeFor(h: number, buf: Buffer, start: number, end: number, score: number): number {
     const list = this.list;
     for (let at = list.first(h); at !== 0; at = this.next(h, at)) {
@@ -98,7 +98,7 @@ export class SortedSetList {
     return 0;
   }
 
-  /** Removes `members` elements from place `at` on. Returns the list. */
+  /** Removes `members` elements from offset `at` on. Returns the list. */
   remove(h: number, at: number, members = 1): number {
     return this.list.remove(h, at, members * 2);
   }

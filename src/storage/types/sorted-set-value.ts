@@ -19,9 +19,9 @@ import { SortedSetList } from './sorted-set-list.ts';
 import type { ValueKind } from './value-kind.ts';
 
 const LIST = 0;
-/** Longest compact list, in bytes. */
+/** The maximum size of a compact list in bytes. */
 const MAX_LIST_BYTES = 2 ** 30;
-/** Most bytes that a member and its score need in a list besides the member. */
+/** The maximum bytes that a member and its score need in a list besides the member. */
 const LIST_PAIR_BYTES = 48;
 
 /** Fewer elements than this are always removed one by one. */
@@ -35,30 +35,31 @@ const LARGEST_BLOCK = 1 << 25;
 export const ADD_FLAG = { increment: 1, onlyNew: 2, onlyPresent: 4, onlyGreater: 8, onlyLess: 16 } as const;
 const { increment: INCREMENT, onlyNew: ONLY_NEW, onlyPresent: ONLY_PRESENT } = ADD_FLAG;
 const { onlyGreater: ONLY_GREATER, onlyLess: ONLY_LESS } = ADD_FLAG;
-/** Results of `add`. `kept`: the member already has this score. */
+/** Results of `add`. `kept` means that the member already has this score. */
 export const ADD_RESULT = { refused: 0, kept: 1, updated: 2, added: 3, notANumber: 4 } as const;
 
+/** Reads and changes the sorted sets of a shard. The caller holds the latch, and stores `root` and `encoding` after a change. */
 export class SortedSets implements ValueKind {
   readonly index: SortedSetIndex;
   readonly small: SortedSetList;
-  /** After a change: the new root and encoding of the set. */
+  /** The root and encoding of the set after the last change. */
   root = 0;
   encoding = LIST;
-  /** Register of `find`, `add` and `loadElement`. */
+  /** The score of a member, set by `find`, `rankOf`, `add` and `loadElement`. */
   score = 0;
-  /** Registers of `loadMember` and `loadElement`: the member's bytes. */
+  /** The bytes of a member, set by `loadMember` and `loadElement`. */
   mBuf: Buffer;
   mView: DataView;
   mStart = 0;
   mEnd = 0;
-  /** Registers of the range methods: ranks from … to - 1. */
+  /** The ranks `from` … `to` - 1, set by `scoreRange` and `lexRange`. */
   from = 0;
   to = 0;
 
   private readonly arena: Arena;
   private readonly limits: SizeLimits;
   private cursorRoot = 0;
-  /** Place in the list; encoding 1 uses the tree's cursor. */
+  /** The cursor's offset in the list. Encoding 1 uses the tree's cursor. */
   private cursorAt = 0;
   private cursorEncoding = LIST;
 
@@ -104,7 +105,8 @@ export class SortedSets implements ValueKind {
   // ---- creation
 
   /**
-   * Creates an empty set in `root` and `encoding`, in the encoding for `members` members. `longestBytes`: of a member; `allBytes`: of all.
+   * Creates an empty set in `root` and `encoding`, in the encoding for `members` members. `longestBytes` is the length of the longest
+   * member, and `allBytes` that of all together.
    */
   create(members: number, longestBytes: number, allBytes = 0): void {
     const limits = this.limits;
@@ -116,15 +118,15 @@ export class SortedSets implements ValueKind {
     this.root = isSmall ? this.small.list.create() : this.index.create();
   }
 
-  /** Adds an absent member that comes after all others to the set in `root` and `encoding`. Its encoding must have room for the member. */
+  /** Adds an absent member that comes after all others to the set in `root` and `encoding`. Its encoding must allow the member. */
   append(buf: Buffer, start: number, end: number, score: number): void {
     if (this.encoding === LIST) this.root = this.small.append(this.root, buf, start, end, score);
     else this.index.append(this.root, buf, start, end, score);
   }
 
   /**
-   * Most bytes that adding `members` members of `memberBytes` bytes in all may allocate, including a change of encoding. `root` 0: to a new
-   * set.
+   * Returns the maximum bytes that adding `members` members of `memberBytes` bytes in all may allocate, including a change of encoding.
+   * `root` 0 means a new set.
    */
   growthBytes(root: number, encoding: number, members: number, memberBytes: number): number {
     if (root === 0) return this.index.growthBytes(0, members, memberBytes) + memberBytes + members * LIST_PAIR_BYTES;
@@ -134,7 +136,7 @@ export class SortedSets implements ValueKind {
     return this.index.growthBytes(0, all, list + memberBytes) + (list + memberBytes + members * LIST_PAIR_BYTES) * 2;
   }
 
-  /** Call before adding `members` members at once: changes the encoding if they alone exceed its limit. */
+  /** Changes the encoding if `members` members alone exceed its limit. Call it before adding them at once. */
   expect(root: number, encoding: number, members: number): void {
     this.root = root;
     this.encoding = encoding;
@@ -158,7 +160,7 @@ export class SortedSets implements ValueKind {
 
   // ---- members
 
-  /** Finds a member and loads its score into `score`; false: it is absent. */
+  /** Finds a member and loads its score into `score`. Returns false if it is absent. */
   find(root: number, encoding: number, buf: Buffer, start: number, end: number): boolean {
     if (encoding === LIST) {
       const at = this.small.find(root, buf, start, end);
@@ -172,7 +174,7 @@ export class SortedSets implements ValueKind {
     return true;
   }
 
-  /** Returns the rank of a member and loads its score into `score`; -1: it is absent. */
+  /** Returns the rank of a member and loads its score into `score`. Returns -1 if it is absent. */
   rankOf(root: number, encoding: number, buf: Buffer, start: number, end: number): number {
     if (encoding === LIST) {
       const at = this.small.find(root, buf, start, end);
@@ -215,7 +217,7 @@ export class SortedSets implements ValueKind {
     return ADD_RESULT.updated;
   }
 
-  /** Call after adding a member with the score -0 from the list of an old file: adding to a list has made it 0, this makes it -0 again. */
+  /** Restores the score -0, which adding to a list has made 0. Call it after adding such a member from the list of an old file. */
   keepMinusZero(buf: Buffer, start: number, end: number): void {
     const { root, small } = this;
     if (this.encoding === LIST) this.root = small.setMinusZero(root, small.find(root, buf, start, end));
@@ -239,7 +241,7 @@ export class SortedSets implements ValueKind {
     this.index.insertMissing(this.root, buf, start, end, score);
   }
 
-  /** Removes a member; false: it is absent. If the set is empty then, the caller removes its key. */
+  /** Removes a member. Returns false if it is absent. If the set is empty then, the caller removes its key. */
   remove(root: number, encoding: number, buf: Buffer, start: number, end: number): boolean {
     this.root = root;
     this.encoding = encoding;
@@ -269,8 +271,8 @@ export class SortedSets implements ValueKind {
   }
 
   /**
-   * The same for most elements of a large set: copies the remaining ones to a new set in `root` and `encoding`, and the caller drops the
-   * old set. False: copying is not faster, or there is no memory for it; nothing has changed.
+   * Removes a range that has most elements of a large set: copies the remaining ones to a new set in `root` and `encoding`, and the caller
+   * drops the old set. Returns false, and changes nothing, if copying is not faster or there is no memory for it.
    */
   leaveBehind(root: number, encoding: number, rank: number, count: number): boolean {
     const rest = this.count(root, encoding) - count;
@@ -287,7 +289,7 @@ export class SortedSets implements ValueKind {
     return true;
   }
 
-  /** Bytes of `count` members from rank `rank` on. Only for encoding 1. */
+  /** Returns the bytes of `count` members from rank `rank` on. Only for encoding 1. */
   private memberBytesOf(root: number, rank: number, count: number): number {
     let bytes = 0;
     if (count > 0) this.seekRank(root, 1, rank);
@@ -326,7 +328,7 @@ export class SortedSets implements ValueKind {
     this.to = rank;
   }
 
-  /** The same for a range of members. */
+  /** Finds the ranks of a range of members: `from` … `to` - 1. */
   lexRange(root: number, encoding: number, range: LexRange): void {
     this.from = 0;
     this.to = 0;
@@ -352,7 +354,10 @@ export class SortedSets implements ValueKind {
     this.to = rank;
   }
 
-  /** Do the scores differ? Then `lexRange` depends on the encoding and on the shape of the tree, which a copy does not share. Moves the cursor. */
+  /**
+   * Returns true if the scores differ. Then `lexRange` depends on the encoding and on the shape of the tree, which a copy does not share.
+   * Moves the cursor.
+   */
   hasMixedScores(root: number, encoding: number): boolean {
     this.seekRank(root, encoding, 0);
     this.loadElement();
@@ -364,7 +369,7 @@ export class SortedSets implements ValueKind {
 
   // ---- cursor
 
-  /** Moves the cursor to the element at `rank`; false: there is none. */
+  /** Moves the cursor to the element at `rank`. Returns false if there is none. */
   seekRank(root: number, encoding: number, rank: number): boolean {
     this.cursorRoot = root;
     this.cursorEncoding = encoding;
@@ -373,7 +378,7 @@ export class SortedSets implements ValueKind {
     return this.cursorAt !== 0;
   }
 
-  /** Moves the cursor to the next element; false: there is none, and the cursor is invalid. */
+  /** Moves the cursor to the next element. Returns false if there is none; the cursor is then invalid. */
   next(): boolean {
     if (this.cursorEncoding !== LIST) return this.index.tree.next();
     this.cursorAt = this.small.next(this.cursorRoot, this.cursorAt);

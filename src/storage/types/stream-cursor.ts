@@ -11,6 +11,7 @@ import { DELETED, SAME_FIELDS, type StreamNodes } from './stream-node.ts';
 const OFFSET_MASK = 0x3ffffff;
 const TWO_32 = 4294967296;
 
+/** A cursor over a range of stream entries. Call `begin`, then `next` for each entry. Deleted entries are skipped by default. */
 export class StreamCursor {
   // ---- the current entry, after `next` returned true
   readonly id = new StreamId();
@@ -50,15 +51,15 @@ export class StreamCursor {
     this.values = new ElementReader(arena);
   }
 
-  /** Begins an iteration over the entries with from <= id <= to. `root`: of the tree of nodes. */
+  /** Begins an iteration over the entries with from <= id <= to. `root` is the root of the tree of nodes. */
   begin(root: number, from: StreamId, to: StreamId, reverse: boolean): void {
     const { tree, order } = this;
     this.from.copy(from);
     this.to.copy(to);
     this.reverse = reverse;
     this.showsDeleted = false;
-    // start with the last node whose first id is not after `start`, or else with the first node: after XTRIM MINID and XSETID with a
-    // lower id, Redis 7.0 adds entries to a node whose first id is greater than theirs
+    // Start with the last node whose first id is not after `start`, or else with the first node. After XTRIM MINID and XSETID with a lower id,
+    // Redis 7.0 adds entries to a node whose first id is greater than theirs.
     const start = reverse ? to : from;
     let found: boolean;
     if (start.isZero()) {
@@ -90,7 +91,7 @@ export class StreamCursor {
     this.flagsAt = values.p;
   }
 
-  /** Moves to the next entry; false: there is none. */
+  /** Moves to the next entry. Returns false if there is none. */
   next(): boolean {
     while (!this.isOver) {
       if (!(this.reverse ? this.stepBack() : this.stepOn())) {
@@ -110,7 +111,7 @@ export class StreamCursor {
     return false;
   }
 
-  /** Passes over the other entries of the present node. Forwards only. */
+  /** Skips the remaining entries of the current node. Forwards only. */
   skipNode(): void {
     this.rest = 0;
     this.values.p = this.nodes.base(this.node) + this.nodes.bytes(this.node) - 1;

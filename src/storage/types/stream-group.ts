@@ -42,11 +42,12 @@ const MAX_HIGH = 0x7fffffff;
 /** Blocks of a group or consumer besides its pending entries. */
 const GROUP_EFFORT = 6;
 
+/** Reads and changes the consumer groups and consumers of a shard's streams. Both are handles; the caller holds the latch. */
 export class StreamGroups {
   readonly groupTable: HashTable;
   readonly consumerTable: HashTable;
   readonly pending: StreamPending;
-  /** Registers of `groupName` and `consumerName`. */
+  /** The name that `groupName` or `consumerName` loaded. */
   nBuf: Buffer;
   nStart = 0;
   nEnd = 0;
@@ -81,7 +82,7 @@ export class StreamGroups {
     return found;
   }
 
-  /** All entries of a table, sorted by name. */
+  /** Returns all entries of a table, sorted by name. */
   private sorted(table: HashTable, root: number, nameAt: number): number[] {
     return this.all(table, root).sort((a, b) => {
       const aStart = ((a & OFFSET_MASK) << 4) + nameAt;
@@ -92,7 +93,7 @@ export class StreamGroups {
     });
   }
 
-  /** A new block with its hash and name; the words between them are 0. */
+  /** Allocates a block with its hash and name; the words between them are 0. */
   private named(nameAt: number, hash: number, buf: Buffer, start: number, end: number): number {
     const length = end - start;
     const h = this.arena.allocate(nameAt + length);
@@ -113,10 +114,10 @@ export class StreamGroups {
 
   // ---- groups
 
-  /** Most bytes that creating a group or consumer may allocate, without its name. */
+  /** The maximum bytes that creating a group or consumer may allocate, without its name. */
   static readonly CREATION_BYTES = 1 << 19;
 
-  /** The group with this name, or 0. `table` may be 0. */
+  /** Returns the group with this name, or 0. `table` may be 0. */
   findGroup(table: number, buf: Buffer, start: number, end: number): number {
     if (table === 0) return 0;
     return this.groupTable.find(table, this.hasher.hash(buf, start, end), buf, start, end);
@@ -145,12 +146,12 @@ export class StreamGroups {
     this.loadName(group, GROUP_NAME_AT);
   }
 
-  /** The groups, in any order. */
+  /** Returns the groups, in any order. */
   allGroups(table: number): number[] {
     return this.all(this.groupTable, table);
   }
 
-  /** The groups, sorted by name. Slow. */
+  /** Returns the groups, sorted by name. Slow. */
   groupsByName(table: number): number[] {
     return this.sorted(this.groupTable, table, GROUP_NAME_AT);
   }
@@ -164,7 +165,7 @@ export class StreamGroups {
     id.store(this.arena.i32[group >>> 26], ((group & OFFSET_MASK) << 2) + GROUP_LAST_ID);
   }
 
-  /** How many of all entries ever added the group has read; -1n: unknown. */
+  /** Returns how many of all entries ever added the group has read, or -1n if that is unknown. */
   entriesRead(group: number): bigint {
     const high = BigInt(this.word(group, GROUP_ENTRIES_READ + 1));
     return (high << 32n) + BigInt(this.word(group, GROUP_ENTRIES_READ) >>> 0);
@@ -199,7 +200,7 @@ export class StreamGroups {
     words[at + 1] = Number(count >> 32n);
   }
 
-  /** Root of the tree of the group's pending entries. */
+  /** Returns the root of the tree of the group's pending entries. */
   pendingOf(group: number): number {
     return this.word(group, GROUP_PENDING);
   }
@@ -208,12 +209,12 @@ export class StreamGroups {
     return this.pending.tree.count(this.pendingOf(group));
   }
 
-  /** Pending entries without a consumer. */
+  /** Returns the number of pending entries without a consumer. */
   nackedCount(group: number): number {
     return this.word(group, GROUP_NACKED);
   }
 
-  /** Delivers the entry `id` to a consumer. `entry`: the pending entry of this id, 0: there is none. Returns it. */
+  /** Delivers the entry `id` to a consumer, and returns its pending entry. `entry` is the existing pending entry of this id, or 0. */
   deliver(group: number, entry: number, consumer: number, id: StreamId, deliveredMs: number, times: number): number {
     const own = this.ownOf(consumer);
     if (entry === 0) return this.pending.add(group, own, consumer, id, deliveredMs, times);
@@ -221,17 +222,17 @@ export class StreamGroups {
     return entry;
   }
 
-  /** The entry is no longer pending. */
+  /** Removes a pending entry and frees it. */
   acknowledge(group: number, entry: number): void {
     this.pending.remove(group, this.ownerTree(entry), entry);
   }
 
-  /** Takes a pending entry from its consumer, so that others can claim it. The group must have the order of time. */
+  /** Takes a pending entry from its consumer, so that others can claim it. The group must have a tree by time. */
   nack(group: number, entry: number, times: number): void {
     this.pending.nack(group, entry, this.ownerTree(entry), times);
   }
 
-  /** Root of the tree of the consumer that has a pending entry; 0: nobody has it. */
+  /** Returns the root of the tree of the consumer that has a pending entry, or 0 if nobody has it. */
   private ownerTree(entry: number): number {
     const consumer = this.pending.entries.consumerOf(entry);
     return consumer === 0 ? 0 : this.ownOf(consumer);
@@ -243,7 +244,7 @@ export class StreamGroups {
     return this.consumerTable.count(this.word(group, GROUP_CONSUMERS));
   }
 
-  /** The consumer with this name, or 0. */
+  /** Returns the consumer with this name, or 0. */
   findConsumer(group: number, buf: Buffer, start: number, end: number): number {
     const hash = this.hasher.hash(buf, start, end);
     return this.consumerTable.find(this.word(group, GROUP_CONSUMERS), hash, buf, start, end);
@@ -288,7 +289,7 @@ export class StreamGroups {
     return this.pending.own.count(this.ownOf(consumer));
   }
 
-  /** When the consumer last asked for entries, in unix ms. */
+  /** Returns when the consumer last asked for entries, in unix ms. */
   seenMs(consumer: number): number {
     return this.arena.f64[consumer >>> 26][((consumer & OFFSET_MASK) << 1) + CONSUMER_SEEN_F64];
   }
@@ -298,7 +299,7 @@ export class StreamGroups {
     this.arena.f64[consumer >>> 26][((consumer & OFFSET_MASK) << 1) + CONSUMER_SEEN_F64] = ms;
   }
 
-  /** When the consumer last got an entry, in unix ms; -1: never. */
+  /** Returns when the consumer last got an entry, in unix ms, or -1 if it never did. */
   activeMs(consumer: number): number {
     return this.arena.f64[consumer >>> 26][((consumer & OFFSET_MASK) << 1) + CONSUMER_ACTIVE_F64];
   }
@@ -310,7 +311,7 @@ export class StreamGroups {
 
   // ---- freeing
 
-  /** Any entry of a table; 0: it is empty. */
+  /** Returns any entry of a table, or 0 if it is empty. */
   private anyOf(table: HashTable, root: number): number {
     const found: number[] = (this.found = []);
     for (let cursor = table.scan(root, 0, this.collect); found.length === 0 && cursor !== 0; )
@@ -318,19 +319,19 @@ export class StreamGroups {
     return found.length === 0 ? 0 : found[0];
   }
 
-  /** Approximate number of blocks of a group. */
+  /** Returns the approximate number of blocks of a group. */
   freeEffort(group: number): number {
     return this.pendingCount(group) + this.consumerCount(group) * 3 + GROUP_EFFORT;
   }
 
-  /** Approximate number of blocks of all groups of a table. */
+  /** Returns the approximate number of blocks of all groups of a table. */
   allEffort(table: number): number {
     let effort = 1;
     for (const group of this.groupsByName(table)) effort += this.freeEffort(group);
     return effort;
   }
 
-  /** Frees up to about `budget` blocks of a group that was removed from its table; false: all are freed. */
+  /** Frees up to about `budget` blocks of a group that was removed from its table. Returns false when all are freed. */
   releaseStep(group: number, budget: number): boolean {
     if (this.contentsStep(group, budget)) return true;
     this.arena.release(group);
@@ -369,7 +370,7 @@ export class StreamGroups {
     return true;
   }
 
-  /** The same for a table and all its groups. */
+  /** Works like `releaseStep`, for a table and all its groups. */
   releaseAllStep(table: number, budget: number): boolean {
     const group = this.anyOf(this.groupTable, table);
     if (group === 0) return this.groupTable.releaseStep(table, budget, this.collect);

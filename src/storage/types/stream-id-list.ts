@@ -6,6 +6,7 @@ const FIRST_CAPACITY = 64;
 /** A longer list is replaced by `clear`. */
 const KEPT_CAPACITY = 1 << 16;
 
+/** A growing list of stream ids in private memory, stored as four words each. */
 export class StreamIdList {
   count = 0;
   private words = new Int32Array(FIRST_CAPACITY);

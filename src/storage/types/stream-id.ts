@@ -12,7 +12,7 @@ import { digitsValue, writeInteger } from '../../resp/numbers.ts';
 const OFFSET_MASK = 0x3ffffff;
 const TWO_32 = 4294967296;
 const MAX_WORD = 0xffffffff;
-/** High words below this: the number is within 2^53. */
+/** A number whose high word is below this is within 2^53. */
 const SAFE_HIGH = 0x200000;
 const ZERO = 48;
 const DASH = 45;
@@ -27,12 +27,13 @@ const LENIENT = /^[\t-\r ]*([+-]?)(\d+)$/;
 const NEGATIVE = /^-[1-9]\d*$/;
 const MIN_I64 = 2n ** 63n;
 const MAX_ARGUMENT_BYTES = 127;
-/** Most bytes of an id as text. */
+/** The maximum length of an id as text. */
 export const ID_TEXT_BYTES = 41;
 
 /** Results of `parse`: no id; an id; `ms-*`, an id whose sequence the server chooses. */
 export const ID_FORM = { none: 0, whole: 1, openSequence: 2 } as const;
 
+/** A mutable stream id, as four unsigned 32-bit words. Objects are reused, so `copy` an id to keep it. */
 export class StreamId {
   msHigh = 0;
   msLow = 0;
@@ -54,7 +55,7 @@ export class StreamId {
     this.msHigh = this.msLow = this.seqHigh = this.seqLow = MAX_WORD;
   }
 
-  /** ms-0; 0 <= ms < 2^53. */
+  /** Sets the id to `ms`-0, where 0 <= ms < 2^53. */
   setMs(ms: number): void {
     this.msHigh = Math.floor(ms / TWO_32);
     this.msLow = ms >>> 0;
@@ -95,7 +96,7 @@ export class StreamId {
     return this.msLow === other.msLow && this.msHigh === other.msHigh;
   }
 
-  /** < 0: this id is before `other`; 0: they are equal; > 0: it is after `other`. */
+  /** Returns -1 if this id is before `other`, 0 if they are equal, and 1 if it is after `other`. */
   compare(other: StreamId): number {
     if (this.msHigh !== other.msHigh) return this.msHigh < other.msHigh ? -1 : 1;
     if (this.msLow !== other.msLow) return this.msLow < other.msLow ? -1 : 1;
@@ -104,7 +105,7 @@ export class StreamId {
     return 0;
   }
 
-  /** As `compare`, with an id in a block. */
+  /** Compares like `compare`, with an id in a block. */
   compareWith(words: Int32Array, at: number): number {
     let other = words[at] >>> 0;
     if (this.msHigh !== other) return this.msHigh < other ? -1 : 1;
@@ -117,12 +118,12 @@ export class StreamId {
     return 0;
   }
 
-  /** The milliseconds as key of an ordered tree: rounded beyond 2^53, but still in order. */
+  /** Returns the milliseconds as the key of an ordered tree: rounded beyond 2^53, but still in order. */
   treeKey(): number {
     return this.msHigh * TWO_32 + this.msLow;
   }
 
-  /** Changes this to the next id; false: there is none. */
+  /** Changes this to the next id. Returns false if there is none. */
   increment(): boolean {
     if (this.seqLow !== MAX_WORD) {
       this.seqLow++;
@@ -144,7 +145,7 @@ export class StreamId {
     return true;
   }
 
-  /** Changes this to the previous id; false: there is none. */
+  /** Changes this to the previous id. Returns false if there is none. */
   decrement(): boolean {
     if (this.seqLow !== 0) {
       this.seqLow--;
@@ -168,7 +169,7 @@ export class StreamId {
 
   // ---- text
 
-  /** Writes the text at buf[pos], which must have room for ID_TEXT_BYTES. Returns the position after it. */
+  /** Writes the text at buf[pos], which must have space for ID_TEXT_BYTES. Returns the position after it. */
   write(buf: Buffer, pos: number): number {
     pos = writeUnsigned(buf, pos, this.msHigh, this.msLow);
     buf[pos] = DASH;
@@ -179,7 +180,7 @@ export class StreamId {
     return `${(BigInt(this.msHigh) << 32n) + BigInt(this.msLow)}-${(BigInt(this.seqHigh) << 32n) + BigInt(this.seqLow)}`;
   }
 
-  /** Parses `ms-seq`, `ms` or `ms-*` in buf[start, end); returns an ID_FORM. `lastOfMs`: `ms` alone means its last id, not its first. */
+  /** Parses `ms-seq`, `ms` or `ms-*` in buf[start, end); returns an ID_FORM. With `lastOfMs`, `ms` alone means its last id, not its first. */
   parse(buf: Buffer, start: number, end: number, lastOfMs: boolean): number {
     let i = start;
     let ms = 0;
@@ -209,10 +210,7 @@ export class StreamId {
     return ID_FORM.whole;
   }
 
-  /**
-   * The slow path of `parse`, for everything but short numbers. As in Redis, a NUL byte ends the text, and numbers are what strtoull
-   * accepts.
-   */
+  /** Parses everything but short numbers: the slow path of `parse`. As in Redis, a NUL byte ends the text, and numbers are what strtoull accepts. */
   private parseOdd(buf: Buffer, start: number, end: number, lastOfMs: boolean): number {
     if (end - start > MAX_ARGUMENT_BYTES) return ID_FORM.none;
     let text = buf.toString('latin1', start, end);
@@ -233,8 +231,8 @@ export class StreamId {
   }
 
   /**
-   * Parses an end of an interval: an id, `(` and an id, `-` or `+`. `isStart`: it is the start, so an id without sequence means the first
-   * one of its millisecond. Returns an INTERVAL_END; the caller steps over an excluded id.
+   * Parses an end of an interval: an id, `(` and an id, `-` or `+`. If `isStart` is true, an id without a sequence means the first one of
+   * its millisecond. Returns an INTERVAL_END; the caller steps over an excluded id.
    */
   parseEnd(buf: Buffer, start: number, end: number, isStart: boolean): number {
     if (end - start > 1 && buf[start] === OPEN) {
@@ -256,7 +254,7 @@ function writeUnsigned(buf: Buffer, pos: number, high: number, low: number): num
   return pos + buf.write(((BigInt(high) << 32n) + BigInt(low)).toString(), pos, 'latin1');
 }
 
-/** The unsigned 64-bit number that strtoull reads, or -1n. */
+/** Returns the unsigned 64-bit number that strtoull reads, or -1n. */
 function lenientUnsigned(text: string): bigint {
   const match = LENIENT.exec(text);
   if (match === null) return -1n;

@@ -5,20 +5,20 @@
 import { StreamId } from './stream-id.ts';
 import { STREAM_FIRST_ID, STREAM_LAST_ID, STREAM_MAX_DELETED_ID, type Streams } from './stream-value.ts';
 
-/** The number is unknown. */
+/** Stands for a number of entries that is unknown. */
 export const UNKNOWN = -1n;
 
 const first = new StreamId();
 const last = new StreamId();
 const deleted = new StreamId();
 
-/** Did XDEL delete an entry at or after `from`, so that the stream has gaps there? */
+/** Returns true if XDEL may have deleted an entry at or after `from`, so that the stream has gaps there. */
 function hasGapsFrom(streams: Streams, root: number, from: StreamId): boolean {
   streams.loadId(root, STREAM_MAX_DELETED_ID, deleted);
   return !deleted.isZero() && streams.length(root) > 0 && from.compare(deleted) <= 0;
 }
 
-/** How many entries up to and including `id` were ever added, or UNKNOWN. */
+/** Returns how many entries up to and including `id` were ever added, or UNKNOWN. */
 export function entriesUpTo(streams: Streams, root: number, id: StreamId): bigint {
   const added = streams.exactEntriesAdded(root);
   if (added === 0n) return 0n;
@@ -30,22 +30,22 @@ export function entriesUpTo(streams: Streams, root: number, id: StreamId): bigin
   streams.loadId(root, STREAM_FIRST_ID, first);
   streams.loadId(root, STREAM_MAX_DELETED_ID, deleted);
   if (!deleted.isZero() && deleted.compare(first) >= 0) return UNKNOWN;
-  // all deleted entries were before the remaining ones
+  // All deleted entries were before the remaining ones.
   const toFirst = id.compare(first);
   if (toFirst < 0) return added - length;
   return toFirst === 0 ? added - length + 1n : UNKNOWN;
 }
 
-/** Call after a group has got everything up to `id`, wherever it was before: computes its entries read again. */
+/** Computes a group's entries read again. Call it after the group has got everything up to `id`, wherever it was before. */
 export function recount(streams: Streams, root: number, group: number, id: StreamId): void {
   const upTo = entriesUpTo(streams, root, id);
-  // it can be negative after XSETID
+  // It can be negative after XSETID.
   streams.groups.setEntriesRead(group, upTo < 0n ? UNKNOWN : upTo);
 }
 
 /**
- * Call when a group that had got everything up to `before` gets the next entry, `id`. Adds one to its entries read if no entry between the
- * two can have been deleted or trimmed; otherwise computes the number again.
+ * Counts that a group that had got everything up to `before` gets the next entry, `id`. Adds one to its entries read if no entry between
+ * the two can have been deleted or trimmed; otherwise computes the number again.
  */
 export function countNext(streams: Streams, root: number, group: number, before: StreamId, id: StreamId): void {
   const { groups } = streams;
@@ -55,7 +55,7 @@ export function countNext(streams: Streams, root: number, group: number, before:
   else recount(streams, root, group, id);
 }
 
-/** How many entries the group has not got yet; null: unknown. */
+/** Returns how many entries the group has not got yet, or null if that is unknown. */
 export function lagOf(streams: Streams, root: number, group: number, lastDelivered: StreamId): bigint | null {
   const length = BigInt(streams.length(root));
   if (length === 0n) return 0n;
@@ -66,6 +66,6 @@ export function lagOf(streams: Streams, root: number, group: number, lastDeliver
   if (read === UNKNOWN && !hasGapsFrom(streams, root, lastDelivered)) read = streams.groups.entriesRead(group);
   if (read === UNKNOWN) return null;
   const lag = added - read;
-  // ENTRIESREAD and XSETID can set wrong numbers: an impossible lag is unknown
+  // ENTRIESREAD and XSETID can set wrong numbers, so an impossible lag counts as unknown.
   return lag > 0n && lag <= length ? lag : null;
 }

@@ -14,7 +14,7 @@ const END = 0xff;
 const SHORT_ENTRY = 3;
 const LONG_ENTRY = 4;
 
-/** Reads the elements in order. NaN: the element is not an integer or does not exist. */
+/** Reads the elements in order. A read returns NaN if the element is not an integer or does not exist. */
 class NodeWalk {
   p: number;
   private readonly buf: Buffer;
@@ -28,7 +28,7 @@ class NodeWalk {
     return this.buf[this.p] === END;
   }
 
-  /** Skips `elements` elements; false: there are fewer. */
+  /** Skips `elements` elements. Returns false if there are fewer. */
   skip(elements: number): boolean {
     for (; elements > 0; elements--) {
       if (this.atEnd()) return false;
@@ -50,7 +50,7 @@ class NodeWalk {
     return first === 0xf4 ? Number(buf.readBigInt64LE(p + 1)) : Number.NaN;
   }
 
-  /** Reads a number of elements or entries; NaN: it is invalid. */
+  /** Reads a number of elements or entries. Returns NaN if it is invalid. */
   count(): number {
     const value = this.integer();
     return value >= 0 ? value : Number.NaN;
@@ -64,7 +64,7 @@ export class NodeEntries {
 
   /**
    * Counts the entries of the compact list at buf[start], which must be valid (`isSoundCompactList`), without trusting the counts in its
-   * master entry. False: it is not a node, or has no entries. All entries may be deleted: trimming by an id leaves such nodes.
+   * master entry. Returns false if it is not a node, or has no entries. All entries may be deleted: trimming by an id leaves such nodes.
    */
   count(buf: Buffer, start: number): boolean {
     this.live = this.deleted = 0;
@@ -73,7 +73,7 @@ export class NodeEntries {
     const masterFields = walk.count();
     if (!(masterFields >= 0) || !walk.skip(masterFields) || walk.integer() !== 0) return false;
     while (!walk.atEnd()) {
-      // deleting an entry changes its flags in place, so they must have the one-byte encoding that servers write
+      // Deleting an entry changes its flags in place, so they must have the one-byte encoding that servers write.
       const flags = buf[walk.p];
       if (flags > (DELETED | SAME_FIELDS)) return false;
       if (Number.isNaN(walk.integer() + walk.integer() + walk.integer())) return false;

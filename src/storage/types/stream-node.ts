@@ -29,9 +29,9 @@ const MANY = 65535;
 const SLACK_BYTES = 8;
 /** A full node keeps a block that is up to a sixteenth too long. */
 const SETTLED_SHIFT = 4;
-/** Most bytes that an element needs besides its data. */
+/** The maximum bytes that an element needs besides its data. */
 export const ELEMENT_EXTRA_BYTES = 10;
-/** Most elements of an entry and a master entry together, besides names and values. */
+/** The maximum number of elements of an entry and a master entry together, besides names and values. */
 const FIXED_ELEMENTS = 10;
 /** Counts below this need one byte in the list, even after adding one. */
 const SMALL_COUNT = 127;
@@ -59,7 +59,7 @@ export class StreamNodes extends CompactList {
     this.reader = new ElementReader(arena);
   }
 
-  /** Most bytes that an entry, even with a master entry, adds to a list. `bytes`: of its names and values. */
+  /** Returns the maximum bytes that an entry, even with a master entry, adds to a list. `bytes` counts its names and values. */
   static entryBytes(pairs: number, bytes: number): number {
     return bytes + (pairs * 2 + FIXED_ELEMENTS) * ELEMENT_EXTRA_BYTES;
   }
@@ -68,7 +68,7 @@ export class StreamNodes extends CompactList {
     id.load(this.arena.i32[node >>> 26], (node & OFFSET_MASK) << 2);
   }
 
-  /** A new node with one entry. `bytes`: of its names and values; `freeBytes`: expected length of the list. */
+  /** Creates a node with one entry. `bytes` counts its names and values, and `freeBytes` is the expected length of the list. */
   begin(id: StreamId, from: EntrySource, first: number, pairs: number, bytes: number, freeBytes: number): number {
     const capacity = Math.max(freeBytes, LIST_HEADER_BYTES + 1 + StreamNodes.entryBytes(pairs, bytes));
     const node = this.create(capacity + SLACK_BYTES);
@@ -89,8 +89,8 @@ export class StreamNodes extends CompactList {
   }
 
   /**
-   * Adds an entry at the end of a node whose master entry is open; returns the node. `bytes`: of its names and values. A new block has room
-   * for at most `maxCapacityBytes`, unless the list is longer.
+   * Adds an entry at the end of a node whose master entry is open, and returns the node. `bytes` counts its names and values. A new block
+   * has space for at most `maxCapacityBytes`, unless the list is longer.
    */
   add(
     node: number,
@@ -122,7 +122,7 @@ export class StreamNodes extends CompactList {
     return node;
   }
 
-  /** Does the master entry have exactly these names, in this order? */
+  /** Returns true if the master entry has exactly these names, in this order. */
   private hasFields(node: number, from: EntrySource, first: number, pairs: number): boolean {
     if (this.masterFields !== pairs) return false;
     const base = this.base(node);
@@ -134,7 +134,7 @@ export class StreamNodes extends CompactList {
     return true;
   }
 
-  /** Makes room for `bytes` more in the list. Returns the node, for which willChange was called, or a copy in a longer block. */
+  /** Makes space for `bytes` more in the list. Returns the node, for which willChange was called, or a copy in a longer block. */
   private widened(node: number, bytes: number, maxCapacityBytes: number): number {
     const arena = this.arena;
     const total = this.bytes(node);
@@ -155,7 +155,7 @@ export class StreamNodes extends CompactList {
     return next;
   }
 
-  /** Call when a node is full: copies it to a shorter block if its block is much too long and there is memory for it. Returns the node. */
+  /** Copies a full node to a shorter block if its block is much too long and there is memory for it. Returns the node. */
   settled(node: number): number {
     const total = this.bytes(node);
     const need = NODE_LEAD_BYTES + total + SLACK_BYTES;
@@ -164,8 +164,8 @@ export class StreamNodes extends CompactList {
   }
 
   /**
-   * A new node from the bytes of a list in a file or payload; `id`: its first id. The caller has checked the list and counted its entries
-   * (stream-node-check.ts).
+   * Creates a node with the first id `id` from the bytes of a list in a file or payload. The caller has checked the list and counted its
+   * entries (stream-node-check.ts).
    */
   adopt(id: StreamId, bytes: Buffer, start: number, end: number, live: number, deleted: number): number {
     const node = this.create(end - start + SLACK_BYTES);
@@ -188,7 +188,7 @@ export class StreamNodes extends CompactList {
     this.namesAt = reader.p;
   }
 
-  /** The same, but moves the reader to the first entry. */
+  /** Works like `openMaster`, but moves the reader to the first entry. */
   openEntries(node: number): void {
     this.openMaster(node);
     this.reader.skip(this.masterFields + 1);
@@ -215,16 +215,16 @@ export class StreamNodes extends CompactList {
   /** Writes both counts of a node whose master entry is open. The caller has called willChange. */
   private setCounts(node: number, live: number, deleted: number): void {
     const deletedAt = LIST_HEADER_BYTES + elementBytes(this.arena.u8[node >>> 26], this.base(node) + LIST_HEADER_BYTES);
-    // `deleted` first, because writing the first count can move it; neither needs another block (invariant 3)
+    // Write `deleted` first, because writing the first count can move it. Neither needs another block (invariant 3).
     if (deleted !== this.deleted) this.replaceInteger(node, deletedAt, deleted);
     if (live !== this.live) this.replaceInteger(node, LIST_HEADER_BYTES, live);
   }
 
-  // ---- writing; the block has room, and willChange was called
+  // ---- writing; the block has space, and willChange was called
 
   private putInteger(node: number, value: number): void {
     if (value >= 0 && value < 128) {
-      // both bytes in one write: the value, then the length of its element
+      // Write both bytes at once: the value, then the length of its element.
       this.arena.view[node >>> 26].setUint16(this.base(node) + this.placed, value | 0x100, true);
       this.placed += 2;
       return;

@@ -14,13 +14,13 @@ import { IdOrder, type StreamId } from './stream-id.ts';
 
 const OFFSET_MASK = 0x3ffffff;
 export const GROUP_PENDING = 8;
-/** Root of the tree in the order of time; 0: the group has none. */
+/** The root of the tree by time, or 0 if the group has none. */
 export const GROUP_BY_TIME = 11;
 /** How many pending entries have no consumer. */
 export const GROUP_NACKED = 12;
 /** Number of the last XNACK. */
 const GROUP_NACKS_F64 = 7;
-/** In place of a consumer, while the group is read from RDB. No consumer has this handle. */
+/** Stands for the consumer while the group is read from RDB. No consumer has this handle. */
 const UNASSIGNED = -1;
 
 export class StreamPending {
@@ -48,7 +48,7 @@ export class StreamPending {
     return this.groupWord(group, GROUP_PENDING);
   }
 
-  /** Most bytes that `entries` deliveries may allocate. `own`: the consumer's tree, 0: a new one. */
+  /** Returns the maximum bytes that `entries` deliveries may allocate. `own` is the consumer's tree, or 0 for a new one. */
   growthBytes(entries: number, group: number, own: number): number {
     const byTime = this.byTimeOf(group);
     return (
@@ -59,7 +59,7 @@ export class StreamPending {
     );
   }
 
-  /** The pending entry with this id in a group's tree, or 0. */
+  /** Returns the pending entry with this id in a group's tree, or 0. */
   find(tree: number, id: StreamId): number {
     this.order.probe.copy(id);
     if (!this.tree.seek(tree, id.treeKey(), false)) return 0;
@@ -67,13 +67,13 @@ export class StreamPending {
     return id.compareWith(this.arena.i32[entry >>> 26], (entry & OFFSET_MASK) << 2) === 0 ? entry : 0;
   }
 
-  /** Moves the cursor of `this.tree` to the first entry from this id on; false: there is none. `tree`: of a group or a consumer. */
+  /** Moves the cursor of `this.tree` to the first entry from this id on, or returns false. `tree` is the root of a group's or a consumer's tree. */
   seek(tree: number, id: StreamId): boolean {
     this.order.probe.copy(id);
     return this.tree.seek(tree, id.treeKey(), false);
   }
 
-  /** The number of pending entries with ids from `first` to `last`. */
+  /** Returns the number of pending entries with ids from `first` to `last`. */
   countFrom(tree: number, first: StreamId, last: StreamId): number {
     if (!this.seek(tree, first)) return 0;
     const before = this.tree.rank(tree);
@@ -94,12 +94,12 @@ export class StreamPending {
     return entry;
   }
 
-  /** Adds an entry without a consumer, behind all others that have none. The group must have the order of time. */
+  /** Adds an entry without a consumer, behind all others that have none. The group must have a tree by time. */
   addNacked(group: number, id: StreamId, times: number): void {
     this.writeNacked(group, this.insert(group, id, id.treeKey()), times);
   }
 
-  /** A new entry in the group's tree. The probe is its id then. */
+  /** Creates an entry in the group's tree, and leaves its id in the probe. */
   private insert(group: number, id: StreamId, key: number): number {
     const entry = this.arena.allocate(PENDING_BYTES);
     id.store(this.arena.i32[entry >>> 26], (entry & OFFSET_MASK) << 2);
@@ -108,7 +108,7 @@ export class StreamPending {
     return entry;
   }
 
-  /** An entry is delivered again. `fromOwn`, `toOwn`: the trees of its present consumer, 0: none, and of the new one, `consumer`. */
+  /** Delivers an entry again. `fromOwn` is the tree of its current consumer, or 0 if it has none. `toOwn` is that of the new one, `consumer`. */
   deliver(
     group: number,
     entry: number,
@@ -129,7 +129,7 @@ export class StreamPending {
     this.byTime.put(this.byTimeOf(group), entry);
   }
 
-  /** Takes an entry from its consumer, whose tree is `own`, 0: it has none. The group must have the order of time. */
+  /** Takes an entry from its consumer, whose tree is `own` (0 if it has no consumer). The group must have a tree by time. */
   nack(group: number, entry: number, own: number, times: number): void {
     this.byTime.take(this.byTimeOf(group), entry);
     this.leaveConsumer(group, own, entry);
@@ -147,7 +147,7 @@ export class StreamPending {
     this.byTime.put(this.byTimeOf(group), entry);
   }
 
-  /** Removes an entry from the tree of its consumer; 0: it has none. The probe is its id then. */
+  /** Removes an entry from its consumer's tree `own` (0 if it has no consumer), and leaves its id in the probe. */
   private leaveConsumer(group: number, own: number, entry: number): void {
     const { probe } = this.order;
     this.entries.loadId(entry, probe);
@@ -159,7 +159,7 @@ export class StreamPending {
     }
   }
 
-  /** An entry is no longer pending. `own`: the tree of its consumer, 0: it has none. */
+  /** Removes a pending entry and frees it. `own` is the tree of its consumer, or 0 if it has none. */
   remove(group: number, own: number, entry: number): void {
     this.byTime.take(this.byTimeOf(group), entry);
     this.leaveConsumer(group, own, entry);
@@ -204,13 +204,13 @@ export class StreamPending {
     this.entries.write(entry, deliveredMs, times);
   }
 
-  /** 0: there is none with this id. */
+  /** Returns the unassigned entry with this id, or 0 if there is none. */
   findUnassigned(group: number, id: StreamId): number {
     const entry = this.find(this.treeOf(group), id);
     return entry !== 0 && this.entries.consumerOf(entry) === UNASSIGNED ? entry : 0;
   }
 
-  /** `own`: the tree of `consumer`. */
+  /** Gives an unassigned entry to `consumer`, whose tree is `own`. */
   assign(entry: number, own: number, consumer: number): void {
     const { probe } = this.order;
     this.entries.loadId(entry, probe);
@@ -219,27 +219,27 @@ export class StreamPending {
     this.entries.setConsumer(entry, consumer);
   }
 
-  /** As `addNacked`. */
+  /** Makes an unassigned entry nacked, behind all other nacked ones. The group must have a tree by time. */
   assignNacked(group: number, entry: number): void {
     this.byTime.take(this.byTimeOf(group), entry);
     this.arena.willChange(entry);
     this.writeNacked(group, entry, this.entries.times(entry));
   }
 
-  // ---- the order of time
+  // ---- the tree by time
 
-  /** Root of the tree in the order of time; 0: the group has none. */
+  /** Returns the root of the tree by time, or 0 if the group has none. */
   byTimeOf(group: number): number {
     return this.groupWord(group, GROUP_BY_TIME);
   }
 
-  /** Most bytes that `openByTime` and `more` deliveries after it may allocate for that tree; 0: it is there. */
+  /** Returns the maximum bytes that `openByTime` and `more` deliveries after it may allocate for that tree, or 0 if it exists already. */
   byTimeBytes(group: number, more: number): number {
     const count = this.tree.count(this.treeOf(group));
     return this.byTimeOf(group) === 0 ? this.byTime.tree.growthBytes(count + more, 0) : 0;
   }
 
-  /** The same root, after making the tree if there is none. */
+  /** Returns the root of the tree by time, and builds the tree if there is none. */
   openByTime(group: number): number {
     const present = this.byTimeOf(group);
     if (present !== 0) return present;

@@ -1,7 +1,7 @@
 /**
  * Idempotent producers: which entries of a stream were added under which id of their producer, so that XADD can tell a repetition.
  *
- *   root (48 bytes)  | duration s | most ids | table | first producer | last producer | ids | added f64 | duplicates f64 | - |
+ *   root (48 bytes)  | duration s | max ids  | table | first producer | last producer | ids | added f64 | duplicates f64 | - |
  *                      0            1          2       3                4               5     6           8                10
  *   table            hash table of the producers by name
  *   producer         | hash | name bytes | table of ids | first id | last id | previous | next | - | name from byte 32
@@ -9,7 +9,7 @@
  *   id               | hash | bytes | previous | next | id of the entry, 4 words | the id from byte 32
  *                      0      1       2          3      4
  *
- * An id counts for `duration` seconds from the time in the id of its entry. `most ids`: of each producer.
+ * An id counts for `duration` seconds from the time in the id of its entry. `max ids` applies to each producer.
  *
  * Invariant 1: both chains are in the order of adding. A producer moves to the end of its chain with each new id.
  * Invariant 2: no producer is without an id.
@@ -23,9 +23,9 @@ import type { StreamId } from './stream-id.ts';
 const OFFSET_MASK = 0x3ffffff;
 /** The longest name of a producer and the longest id, in bytes. */
 export const MAX_PRODUCER_ID_BYTES = 0xfffffe;
-/** In RDB files, for a stream that never had producers: default settings, no producers, no ids added, no repetitions. */
+/** What RDB files hold for a stream that never had producers: default settings, no producers, no ids added, no repetitions. */
 export const NO_PRODUCERS: readonly number[] = [100, 100, 0, 0, 0];
-/** The greatest settings. */
+/** The maximum values of the settings. */
 export const MAX_IDMP_DURATION_S = 86_400;
 export const MAX_IDMP_IDS = 10_000;
 const ROOT_BYTES = 48;
@@ -75,7 +75,7 @@ export class StreamProducers {
     return this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + word];
   }
 
-  /** The caller has called willChange, or the block is new. */
+  /** Writes a word. The caller has called willChange, or the block is new. */
   private setWord(h: number, word: number, value: number): void {
     this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + word] = value;
   }
@@ -87,7 +87,7 @@ export class StreamProducers {
 
   // ---- settings and counts
 
-  /** Seconds. */
+  /** Returns the seconds for which an id counts. */
   duration(root: number): number {
     return this.word(root, PRODUCERS_DURATION);
   }
@@ -96,7 +96,7 @@ export class StreamProducers {
     return this.word(root, PRODUCERS_MAX_IDS);
   }
 
-  /** How many ids were ever added, or found again. `which`: IDS_ADDED_F64 or DUPLICATES_F64. */
+  /** Returns how many ids were ever added, or found again. `which` is IDS_ADDED_F64 or DUPLICATES_F64. */
   total(root: number, which: number): number {
     return this.arena.f64[root >>> 26][((root & OFFSET_MASK) << 1) + which];
   }
@@ -125,7 +125,7 @@ export class StreamProducers {
 
   // ---- ids
 
-  /** The time in the id of the entry. */
+  /** Returns the time in the id of the entry. */
   private msOf(id: number): number {
     return (this.word(id, ID_OF_ENTRY) >>> 0) * TWO_32 + (this.word(id, ID_OF_ENTRY + 1) >>> 0);
   }
@@ -140,7 +140,7 @@ export class StreamProducers {
     );
   }
 
-  /** Loads the id of the entry that the producer has added under `id`; false: none, or it is older than `sinceMs`. */
+  /** Loads the id of the entry that the producer has added under `id`. Returns false if there is none, or if it is older than `sinceMs`. */
   find(root: number, name: Buffer, id: Buffer, sinceMs: number, entryId: StreamId): boolean {
     const producer = this.findProducer(root, name);
     if (producer === 0) return false;
@@ -155,12 +155,12 @@ export class StreamProducers {
     return this.table.find(ids, this.hasher.hash(id, 0, id.length), id, 0, id.length);
   }
 
-  /** Most bytes that `create` may allocate. */
+  /** Returns the maximum bytes that `create` may allocate. */
   creationBytes(): number {
     return ROOT_BYTES + this.table.growthBytes(0, 0);
   }
 
-  /** Most bytes that `add` may allocate; `root` 0: after `create`. */
+  /** Returns the maximum bytes that `add` may allocate. `root` 0 means that `create` comes first. */
   growthBytes(root: number, name: Buffer, id: Buffer): number {
     const producers = root === 0 ? 0 : this.word(root, PRODUCERS_TABLE);
     const blocks = 2 * PRODUCER_NAME_AT + name.length + id.length;
@@ -168,8 +168,8 @@ export class StreamProducers {
   }
 
   /**
-   * Notes that the producer has added the entry `entryId` under `id`, also if it had one of this id. Its oldest ids go if it has more than
-   * `max`, and some that are older than `sinceMs`.
+   * Records that the producer has added the entry `entryId` under `id`, replacing an earlier record of this id. Frees its oldest ids if it
+   * has more than `max`, and some ids that are older than `sinceMs`.
    */
   add(root: number, name: Buffer, id: Buffer, entryId: StreamId, max: number, sinceMs: number): void {
     let producer = this.findProducer(root, name);
@@ -259,7 +259,7 @@ export class StreamProducers {
     this.arena.release(producer);
   }
 
-  /** A new block with its hash and name; the words between them are 0. */
+  /** Allocates a block with its hash and name; the words between them are 0. */
   private named(name: Buffer): number {
     const { arena } = this;
     const h = arena.allocate(PRODUCER_NAME_AT + name.length);
@@ -273,12 +273,12 @@ export class StreamProducers {
 
   // ---- sizes, freeing, checks
 
-  /** Approximate number of blocks. */
+  /** Returns the approximate number of blocks. */
   freeEffort(root: number): number {
     return this.word(root, IDS) + this.table.count(this.word(root, PRODUCERS_TABLE)) * 3 + 2;
   }
 
-  /** Frees up to about `budget` blocks; false: all are freed. */
+  /** Frees up to about `budget` blocks. Returns false when all are freed. */
   releaseStep(root: number, budget: number): boolean {
     const producer = this.word(root, FIRST_PRODUCER);
     if (producer === 0) {

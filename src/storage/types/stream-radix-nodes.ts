@@ -19,13 +19,14 @@ function writeKey(id: StreamId, to: Buffer): void {
   to.writeUInt32BE(id.seqLow, 12);
 }
 
+/** Returns the number of nodes in Redis's radix tree for this stream. Overwrites `id` and moves the cursor of `tree`. */
 export function radixNodes(tree: OrderedTree, nodesRoot: number, nodes: StreamNodes, id: StreamId): number {
   if (!tree.first(nodesRoot)) return 1;
   let last = Buffer.alloc(KEY_BYTES);
   let next = Buffer.alloc(KEY_BYTES);
   nodes.firstId(tree.entry(), id);
   writeKey(id, last);
-  // depths of the branchings on the way to the last key, and -1 for the root
+  // These are the depths of the branchings on the way to the last key, and -1 for the root.
   const partings = [-1];
   let count = 1;
   while (tree.next()) {
@@ -33,7 +34,7 @@ export function radixNodes(tree: OrderedTree, nodesRoot: number, nodes: StreamNo
     writeKey(id, next);
     let shared = 0;
     while (last[shared] === next[shared]) shared++;
-    // one more node for the end of the key
+    // The end of the key is one more node.
     count += 1 + close(partings, shared, KEY_BYTES);
     [last, next] = [next, last];
   }

@@ -14,14 +14,15 @@ MAX_ID.setMax();
 
 /** Decides which entries are deleted. The methods are called with ascending ids. */
 export interface TrimJudge {
-  /** True: the entry `id` is deleted now. */
+  /** Returns true if the entry `id` is to be deleted now. */
   takes(id: StreamId): boolean;
-  /** Does the judge keep all entries from `id` on? */
+  /** Returns true if the judge keeps all entries from `id` on. */
   keepsFrom(id: StreamId): boolean;
-  /** Does it keep all `entries` entries with ids from `first` to `last`? False if that is not certain. */
+  /** Returns true if the judge is certain to keep all `entries` entries with ids from `first` to `last`. */
   keepsRange(first: StreamId, last: StreamId, entries: number): boolean;
 }
 
+/** Trims a stream and asks a TrimJudge about each entry. One object serves many commands. */
 export class SelectiveTrim {
   /** The deleted entries that had an older one before them. */
   readonly holes = new StreamIdList();
@@ -32,8 +33,8 @@ export class SelectiveTrim {
   private readonly marks: number[] = [];
 
   /**
-   * Deletes the oldest entries down to `maxLength`, or all before `minId`, as far as the judge takes them. `way`: one of TRIM. `limit`: it
-   * ends before a node with which there might be more than that many, 0 = no limit. Returns how many.
+   * Deletes the oldest entries down to `maxLength`, or all before `minId`, as far as the judge takes them. `way` is one of TRIM. Stops
+   * before a node that might take the number over `limit` (0 means no limit). Returns how many were deleted.
    */
   run(
     arena: Arena,
@@ -80,10 +81,10 @@ export class SelectiveTrim {
     return deleted;
   }
 
-  /** The master entry of the node is open. */
+  /** Returns true if the judge keeps the whole node. Its master entry must be open. */
   private keepsNode(streams: Streams, node: number, judge: TrimJudge): boolean {
     const { live, deleted } = streams.nodes;
-    // groups may still refer to deleted entries
+    // Groups may still refer to deleted entries.
     if (deleted > 0) return false;
     streams.nodes.firstId(node, this.first);
     streams.lastIdOf(node, this.last);

@@ -43,9 +43,9 @@ export const LONE_GROUP = 1;
 /** Encoding of the ids of producers, removed from their stream. */
 export const LONE_PRODUCERS = 2;
 const MAX_WORD = 0xffffffff;
-/** Longest list of a node, in bytes. */
+/** The maximum size of a node's list in bytes. */
 export const MAX_NODE_BYTES = 2 ** 30;
-/** Most bytes that are allocated in advance for a node, if the limit of its size is not smaller. */
+/** The maximum bytes that are allocated in advance for a node, if the limit of its size is not smaller. */
 const MAX_ADVANCE_BYTES = 4096;
 
 const ZERO_ID = new StreamId();
@@ -55,6 +55,7 @@ MAX_ID.setMax();
 /** What `trim` deletes: the oldest entries beyond a maximal length, or all before an id. */
 export const TRIM = { none: 0, maxLength: 1, minId: 2 } as const;
 
+/** Reads and changes the streams of a shard. A stream is its root handle, which never changes. The caller holds the latch. */
 export class Streams implements ValueKind {
   readonly cursor: StreamCursor;
   readonly groups: StreamGroups;
@@ -78,7 +79,7 @@ export class Streams implements ValueKind {
     this.producers = new StreamProducers(arena, hasher);
   }
 
-  /** A new, empty stream; returns its root. */
+  /** Creates an empty stream; returns its root. */
   create(): number {
     const root = this.arena.allocate(ROOT_BYTES);
     const words = this.arena.i32[root >>> 26];
@@ -107,13 +108,13 @@ export class Streams implements ValueKind {
     id.load(this.arena.i32[root >>> 26], ((root & OFFSET_MASK) << 2) + which);
   }
 
-  /** Sets one of them. */
+  /** Sets one of the ids that `loadId` loads. */
   setId(root: number, which: number, id: StreamId): void {
     this.arena.willChange(root);
     id.store(this.arena.i32[root >>> 26], ((root & OFFSET_MASK) << 2) + which);
   }
 
-  /** Number of entries ever added. */
+  /** Returns the number of entries ever added. */
   exactEntriesAdded(root: number): bigint {
     const high = BigInt(this.word(root, STREAM_ENTRIES_ADDED + 1));
     return (high << 32n) + BigInt(this.word(root, STREAM_ENTRIES_ADDED) >>> 0);
@@ -131,12 +132,12 @@ export class Streams implements ValueKind {
     return this.word(root, STREAM_NODES);
   }
 
-  /** Root of the table of groups; 0: the stream never had a group. */
+  /** Returns the root of the table of groups, or 0 if the stream never had a group. */
   groupsOf(root: number): number {
     return this.word(root, STREAM_GROUPS);
   }
 
-  /** The same, but creates the table if there is none. */
+  /** Returns the root of the table of groups, and creates the table if there is none. */
   openGroups(root: number): number {
     const groups = this.groupsOf(root);
     if (groups !== 0) return groups;
@@ -145,12 +146,12 @@ export class Streams implements ValueKind {
     return (words[((root & OFFSET_MASK) << 2) + STREAM_GROUPS] = this.groups.groupTable.create());
   }
 
-  /** Root of the ids of idempotent producers; 0: there are none, and the settings of the server hold. */
+  /** Returns the root of the ids of idempotent producers, or 0 if there are none. The settings of the server then apply. */
   producersOf(root: number): number {
     return this.word(root, STREAM_PRODUCERS);
   }
 
-  /** Sets that root; returns the old one, which the caller drops. */
+  /** Sets the root of the producers. Returns the old one, which the caller drops. */
   setProducers(root: number, producers: number): number {
     const old = this.producersOf(root);
     this.arena.willChange(root);
@@ -160,7 +161,7 @@ export class Streams implements ValueKind {
 
   // ---- adding
 
-  /** Most bytes that adding this entry may allocate. `root` 0: to a new stream. */
+  /** Returns the maximum bytes that adding this entry may allocate. `root` 0 means a new stream. */
   growthBytes(root: number, pairs: number, bytes: number): number {
     const entry = StreamNodes.entryBytes(pairs, bytes) + MAX_ADVANCE_BYTES;
     if (root === 0) return ROOT_BYTES + entry * 2 + this.tree.growthBytes(1, 0);
@@ -169,7 +170,7 @@ export class Streams implements ValueKind {
     return (present + entry) * 2 + this.tree.growthBytes(1, nodes);
   }
 
-  /** Adds an entry; its id must be greater than the last one. `bytes`: of its names and values, at most MAX_NODE_BYTES. */
+  /** Adds an entry; its id must be greater than the last one. `bytes` counts its names and values, and is at most MAX_NODE_BYTES. */
   add(root: number, id: StreamId, from: EntrySource, first: number, pairs: number, bytes: number): void {
     const { arena, tree, nodes, limits } = this;
     const words = arena.i32[root >>> 26];
@@ -203,7 +204,7 @@ export class Streams implements ValueKind {
     if (length === 1) id.store(words, at + STREAM_FIRST_ID);
   }
 
-  /** Has a node room for one more entry? If so, opens its master entry. */
+  /** Returns true if a node has space for one more entry. If so, its master entry is open. */
   private takesMore(node: number, bytes: number, maxBytes: number): boolean {
     const { nodes, limits } = this;
     if (nodes.bytes(node) + bytes >= maxBytes) return false;
@@ -221,8 +222,8 @@ export class Streams implements ValueKind {
   }
 
   /**
-   * Is the first id of a node not before `id`? Redis makes such nodes. A new node for `id` would come before this one, so this one gets the
-   * entry even if it is full. If so, opens its master entry.
+   * Returns true, and opens the node's master entry, if its first id is not before `id`. Redis makes such nodes. A new node for `id` would
+   * come before this one, so this one gets the entry even if it is full.
    */
   private beginsBehind(node: number, id: StreamId): boolean {
     this.nodes.firstId(node, this.other);
@@ -241,8 +242,8 @@ export class Streams implements ValueKind {
   }
 
   /**
-   * Adds a node after all others, from the bytes of a list in a file or payload, whose entries `entries` has counted. False: its first id
-   * is not after that of the last node. `finishLoad` then sets the first id of the stream and checks the order of all ids.
+   * Adds a node after all others, from the bytes of a list in a file or payload, whose entries `entries` has counted. Returns false if its
+   * first id is not after that of the last node. `finishLoad` later sets the first id of the stream and checks the order of all ids.
    */
   addNode(
     root: number,
@@ -265,7 +266,7 @@ export class Streams implements ValueKind {
     return true;
   }
 
-  /** Call after the last `addNode`: sets the first id. False: ids are not in order, or greater than the last id. */
+  /** Sets the first id after the last `addNode`. Returns false if ids are out of order, or greater than the last id. */
   finishLoad(root: number): boolean {
     const { cursor, other } = this;
     cursor.begin(this.nodesOf(root), ZERO_ID, MAX_ID, false);
@@ -281,13 +282,13 @@ export class Streams implements ValueKind {
 
   // ---- removing
 
-  /** Moves the cursor to the entry with this id; false: there is none. */
+  /** Moves the cursor to the entry with this id. Returns false if there is none. */
   find(root: number, id: StreamId): boolean {
     this.cursor.begin(this.nodesOf(root), id, id, false);
     return this.cursor.next();
   }
 
-  /** Deletes an entry and updates the first and the greatest deleted id; false: there is no entry with this id. */
+  /** Deletes an entry and updates the first and the greatest deleted id. Returns false if there is no entry with this id. */
   remove(root: number, id: StreamId): boolean {
     if (!this.find(root, id)) return false;
     const { arena, nodes, cursor } = this;
@@ -322,7 +323,7 @@ export class Streams implements ValueKind {
     this.setId(root, STREAM_FIRST_ID, this.cursor.next() ? this.cursor.id : ZERO_ID);
   }
 
-  /** Loads the id of the last entry; 0-0: the stream is empty. */
+  /** Loads the id of the last entry, or 0-0 if the stream is empty. */
   greatestId(root: number, id: StreamId): void {
     if (this.length(root) === 0) return id.setZero();
     this.cursor.begin(this.nodesOf(root), ZERO_ID, MAX_ID, true);
@@ -331,8 +332,8 @@ export class Streams implements ValueKind {
   }
 
   /**
-   * Deletes the oldest entries. `way`: one of TRIM, down to `maxLength` entries or all before `minId`. `approximate`: only whole nodes;
-   * `limit`: at most this many entries, 0 = no limit. Returns how many.
+   * Deletes the oldest entries down to `maxLength`, or all before `minId`; `way` is one of TRIM. With `approximate` it deletes only whole
+   * nodes. It deletes at most `limit` entries (0 means no limit), and returns how many.
    */
   trim(root: number, way: number, maxLength: number, minId: StreamId, approximate: boolean, limit: number): number {
     const { tree, nodes } = this;
@@ -365,7 +366,7 @@ export class Streams implements ValueKind {
     return deleted;
   }
 
-  /** Is the last entry of a node, deleted or not, before an id? */
+  /** Returns true if the last entry of a node, deleted or not, is before an id. */
   private endsBefore(node: number, id: StreamId): boolean {
     this.lastIdOf(node, this.other);
     return this.other.compare(id) < 0;
@@ -409,7 +410,7 @@ export class Streams implements ValueKind {
 
   // ---- for stream-selective-trim.ts
 
-  /** Call after `marked` entries of a node got the flag DELETED: corrects its counts, or frees it if no others are left. */
+  /** Corrects the counts of a node after `marked` of its entries got the flag DELETED, or frees it if no others are left. */
   settleMarked(root: number, node: number, marked: number): void {
     this.nodes.openMaster(node);
     if (this.nodes.live === marked) return this.dropNode(root, node);
@@ -417,7 +418,7 @@ export class Streams implements ValueKind {
     this.nodes.changeCounts(node, -marked, marked);
   }
 
-  /** Call after that for all nodes. `hole`: the last deleted entry that had an older one before it, or 0-0. */
+  /** Updates the root after `settleMarked` has run for all nodes. `hole` is the last deleted entry that had an older one before it, or 0-0. */
   settleTrim(root: number, deleted: number, hole: StreamId): void {
     this.arena.willChange(root);
     this.setLength(root, this.length(root) - deleted);

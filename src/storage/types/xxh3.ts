@@ -22,7 +22,7 @@ const SECRET = Buffer.from(
 const MAX_SHORT_BYTES = 240;
 const STRIPE_BYTES = 64;
 const STRIPES_PER_BLOCK = 16;
-/** Where in the secret the keys of the last stripe, of a block's end and of the result are. */
+/** The offsets in the secret of the keys for the last stripe, for a block's end and for the result. */
 const LAST_KEY = SECRET.length - STRIPE_BYTES - 7;
 const BLOCK_KEY = SECRET.length - STRIPE_BYTES;
 const RESULT_KEY = 11;
@@ -32,7 +32,7 @@ const KEYS = Array.from({ length: SECRET.length - 7 }, (_, at) => SECRET.readBig
 
 const secret = (at: number): bigint => KEYS[at];
 
-/** The halves of the 128-bit product, folded into one. */
+/** Folds the halves of the 128-bit product into one. */
 function foldedProduct(a: bigint, b: bigint): bigint {
   const product = a * b;
   return (product & MASK) ^ (product >> 64n);
@@ -43,7 +43,7 @@ function avalanche(hash: bigint): bigint {
   return mixed ^ (mixed >> 32n);
 }
 
-/** The last step of XXH64, for up to three bytes. */
+/** Runs the last step of XXH64, for up to three bytes. */
 function oldAvalanche(hash: bigint): bigint {
   let mixed = ((hash ^ (hash >> 33n)) * PRIME64_2) & MASK;
   mixed = ((mixed ^ (mixed >> 29n)) * PRIME64_3) & MASK;
@@ -58,7 +58,7 @@ function swapped(value: bigint): bigint {
   return result;
 }
 
-/** Up to 16 bytes. */
+/** Hashes up to 16 bytes. */
 function hashTiny(view: DataView): bigint {
   const length = view.byteLength;
   if (length > 8) {
@@ -84,12 +84,12 @@ function mix16(view: DataView, at: number, key: number): bigint {
   return foldedProduct(view.getBigUint64(at, true) ^ secret(key), view.getBigUint64(at + 8, true) ^ secret(key + 8));
 }
 
-/** 17 to 240 bytes. */
+/** Hashes 17 to 240 bytes. */
 function hashShort(view: DataView): bigint {
   const length = view.byteLength;
   let hash = BigInt(length) * PRIME64_1;
   if (length <= 128) {
-    // pairs from both ends inwards
+    // Mix pairs from both ends inwards.
     for (let i = 0; i * 32 < length; i++) {
       hash += mix16(view, i * 16, i * 32) + mix16(view, length - (i + 1) * 16, i * 32 + 16);
     }
@@ -120,12 +120,12 @@ const high = new Int32Array(8);
 
 function add(i: number, lowPart: number, highPart: number): void {
   const sum = (low[i] + lowPart) | 0;
-  // a carry, where the sum is less than a part of it, both unsigned
+  // There is a carry if the sum is less than one of its terms, both unsigned.
   high[i] = (high[i] + highPart + (sum >>> 0 < lowPart >>> 0 ? 1 : 0)) | 0;
   low[i] = sum;
 }
 
-/** The upper half of the 64-bit product of two unsigned numbers. */
+/** Returns the upper half of the 64-bit product of two unsigned numbers. */
 function highProduct(a: number, b: number): number {
   const a0 = a & 0xffff;
   const a1 = a >>> 16;
@@ -148,7 +148,7 @@ function addStripe(view: DataView, at: number, key: number): void {
   }
 }
 
-/** At the end of a block. */
+/** Scrambles the sums at the end of a block. */
 function scramble(): void {
   for (let i = 0, key = BLOCK_KEY; i < 8; i++, key += 8) {
     const mixedLow = low[i] ^ (high[i] >>> 15) ^ SECRET_WORDS[key];
@@ -180,7 +180,7 @@ function hashLong(view: DataView): bigint {
   return avalanche(hash & MASK);
 }
 
-/** The digest of bytes[start, end), as 16 lower-case hexadecimal digits. */
+/** Returns the digest of bytes[start, end), as 16 lower-case hexadecimal digits. */
 export function digestText(bytes: Uint8Array, start: number, end: number): string {
   const length = end - start;
   const hash = length <= 16 ? hashTiny : length <= MAX_SHORT_BYTES ? hashShort : hashLong;

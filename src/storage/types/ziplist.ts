@@ -24,7 +24,7 @@ export class ZipWalk {
   private readonly end: number;
   private readonly isMap: boolean;
   private isValue = false;
-  /** Of a ziplist: number of elements so far, and the length of the last one, which the next one must repeat. */
+  /** The number of ziplist elements so far, and the length of the last one, which the next one must repeat. */
   private taken = 0;
   private lastBytes = 0;
   private readonly start: number;
@@ -43,7 +43,7 @@ export class ZipWalk {
     if (!isMap && buf.readUInt32LE(start) !== end - start) throw new DamagedRdbError('damaged ziplist');
   }
 
-  /** Reads the next element; false at the end. */
+  /** Reads the next element. Returns false at the end. */
   next(): boolean {
     if (this.pos >= this.end) throw new DamagedRdbError('damaged ziplist');
     if (this.buf[this.pos] === END) {

@@ -25,7 +25,7 @@ import { replayDataSet } from './data-set-replay.ts';
 import { replayMember } from './member-replay.ts';
 import { type Replayed, ReplayRefusedError } from './trial-replay.ts';
 
-/** Thread number in the temporary memory that values are read into. */
+/** The thread number in the temporary memory that values are read into. */
 const THREAD = 1;
 const BLOCKS_PER_STEP = 4096;
 
@@ -51,7 +51,7 @@ interface Options {
   databases: number | null;
 }
 
-/** Returns the exit status. */
+/** Runs `skein check`, and returns the exit status. */
 export function runCheck(args: readonly string[]): number {
   if (args.includes('--help') || args.includes('-h')) {
     process.stdout.write(USAGE);
@@ -167,7 +167,7 @@ function valueValidator(): ValueValidator {
   };
 }
 
-/** The files to check for `path`: of a directory of append-only files its manifests; of a server's `dir` those, and its RDB files. */
+/** Returns the files to check: the manifests in a directory of append-only files, and in a server's `dir` also its RDB files. */
 function filesOf(path: string): string[] {
   if (realDirectory(path) === null || isNodeDirectory(path)) return [path];
   if (isNodeDirectory(raftDirectory(path))) return [raftDirectory(path), ...pathsIn(path, '.rdb')];

@@ -1,4 +1,4 @@
-/** `skein check --replay` for the data set of a single server. */
+/** Runs `skein check --replay` for the data set of a single server. */
 import { dirname } from 'node:path';
 import { HalfAppliedError, NO_SUCH_DATABASE } from '../../engine/dispatch/record-errors.ts';
 import { readWhole, systemFiles } from '../../env/files.ts';
@@ -26,7 +26,7 @@ import { type Replayed, ReplayRefusedError, replayByTrial, type Trial } from './
 const DEFAULT_DATABASES = 16;
 
 /**
- * Runs the records of the data set in `directory` as a start does. `databases`: the server's setting, or null if the operator has not given
+ * Runs the records of the data set in `directory` as a start does. `databases` is the server's setting, or null if the operator has not given
  * it. Throws ReplayRefusedError, and the errors of a start.
  */
 export function replayDataSet(directory: string, databases: number | null): Replayed {
@@ -47,7 +47,7 @@ export function replayDataSet(directory: string, databases: number | null): Repl
   });
 }
 
-/** The names of the files tell the setting appendfilename. */
+/** Returns the location of the data set in `directory`. The names of its files tell the setting appendfilename. */
 function placeOfDirectory(directory: string): Place {
   const ending = manifestFileName('');
   const names = systemFiles.list(`${directory}/${shardDirectoryName(0)}`);
@@ -74,7 +74,7 @@ function replayFile(data: OfflineData, shard: number, file: FileRange, trial: Tr
   while (!steps.next().done);
 }
 
-/** A crash leaves the old data set or the new one. The new one has another id, so replicas get a full sync. */
+/** Writes `data` as a new data set. A crash leaves the old data set or the new one. The new one has another id, so replicas get a full sync. */
 function replaceFiles(place: Place, dataSet: DataSet, data: OfflineData): string {
   // A new data set would count such files as taken over, and no start would ask about them again.
   if (!knowsRedisFiles(place))

@@ -1,5 +1,5 @@
 /**
- * `skein check --replay` for the files of a Raft member. Its fix is a rescue (group-rescue.ts) with new snapshots, in an order that
+ * Runs `skein check --replay` for the files of a Raft member. Its fix is a rescue (group-rescue.ts) with new snapshots, in an order that
  * allows a second run after a crash:
  *
  *   1 copy the files   2 take a new group id, so that no old member sees other data   3 replace the logs that have bad records by snapshots
@@ -80,7 +80,7 @@ class MemberFiles {
     return trial.skipped.length === skippedBefore;
   }
 
-  /** `failing`: the regions whose files are replaced by `data`. Returns sentences for the operator. */
+  /** Makes this member a new group. The files of the regions in `failing` are replaced by `data`. Returns sentences for the operator. */
   foundGroup(failing: readonly number[], data: OfflineData): string {
     const { directory, identity } = this;
     // The copy comes first, because opening a store cuts the end of its log.
@@ -131,7 +131,7 @@ class MemberFiles {
   }
 }
 
-/** The copy is on stable storage. Only its owner can read it, because it has the secret of the group. */
+/** Copies a directory to stable storage. Only its owner can read the copy, because it has the secret of the group. */
 function copyDirectory(from: string, to: string): void {
   mkdirSync(to, { mode: 0o700 });
   for (const entry of readdirSync(from, { withFileTypes: true })) {

@@ -29,7 +29,7 @@ const FULL_SPEED = { uptimeMs: () => 0, nap() {}, afterSlice() {}, isSlow: () =>
 
 export class OfflineData {
   readonly access: ShardAccess;
-  /** It journals nothing, and its clock is at 0. */
+  /** The executor journals nothing, and its clock is at 0. */
   readonly executor: Executor;
   private readonly scripting = new ScriptRuntime(
     new ScriptStore(createScriptStore()),

@@ -9,7 +9,7 @@ export interface SkippedRecord {
 }
 
 export interface Replayed {
-  /** In the order of the replay. */
+  /** The skipped records, in the order of the replay. */
   readonly skipped: readonly SkippedRecord[];
   /** What `fix` does, as sentences for the operator. */
   readonly plan: string;
@@ -30,7 +30,7 @@ export class Trial {
     this.spoilers = spoilers;
   }
 
-  /** Throws ReplayRefusedError if the record is sound, and only this machine is too small for it. */
+  /** Notes a skipped record. Throws ReplayRefusedError if the record is sound, and only this machine is too small for it. */
   skip(path: string, offset: number, message: string): void {
     if (/ in database \d+: OOM /.test(message))
       throw new ReplayRefusedError(`the data needs more memory than this machine has (${path}, byte ${offset})`);

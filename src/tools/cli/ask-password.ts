@@ -3,6 +3,7 @@ import readline from 'node:readline/promises';
 import { Writable } from 'node:stream';
 import { toByteString } from '../../config/settings-words.ts';
 
+/** Prompts on standard error, and returns the password as a byte string. */
 export async function askPassword(): Promise<string> {
   process.stderr.write('Please input password: ');
   const nowhere = new Writable({ write: (_chunk, _encoding, done) => done() });

@@ -25,7 +25,7 @@ export interface CliOptions {
   port: number;
   socket: string;
   user: string;
-  /** Null: no AUTH. */
+  /** The password, or null if no AUTH is sent. */
   password: string | null;
   asksPassword: boolean;
   /** The password stands on the command line, where other users of the machine can see it. */
@@ -35,9 +35,9 @@ export interface CliOptions {
   tls: TlsOptions | null;
   format: OutputFormat;
   delimiters: Delimiters;
-  /** Show messages that the server pushes. */
+  /** True if messages that the server pushes are shown. */
   showsPushes: boolean;
-  /** Below 0: for ever. */
+  /** The number of times to run the command. A number below 0 means for ever. */
   repeat: number;
   intervalMs: number;
   failsOnError: boolean;
@@ -84,7 +84,7 @@ const FLAGS: Readonly<Record<string, Apply>> = {
   '-x': (options) => (options.stdinArgument = { tag: null }),
   '-e': (options) => (options.failsOnError = true),
   '-3': (options) => (options.resp3 = 'yes'),
-  // read below
+  // `parseCliOptions` reads this flag itself.
   '--no-auth-warning': () => {},
   '--askpass': (options) => (options.asksPassword = true),
   '--raw': (options) => (options.format = 'raw'),
@@ -142,7 +142,7 @@ const WITH_VALUE: Readonly<Record<string, Apply>> = {
   '--tls-ciphersuites': tls('ciphersuites'),
 };
 
-/** `args`: without node, the script and `cli`. Throws UsageError. */
+/** Parses the command line. `args` is without node, the script and `cli`. Throws UsageError. */
 export function parseCliOptions(args: readonly string[], { env, isTerminal }: Surroundings): CliOptions {
   const options: CliOptions = {
     mode: 'command',

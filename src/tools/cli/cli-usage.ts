@@ -1,4 +1,4 @@
-/** `skein cli --help`. */
+/** The text of `skein cli --help`. */
 export const CLI_USAGE = `Usage: skein cli [options] [command [argument ...]]
 Without a command it reads commands from the terminal or standard input.
 Type "help" there.

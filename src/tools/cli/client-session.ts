@@ -7,9 +7,9 @@ import type { Reply } from './reply-tree.ts';
 import { type Address, LinkError, ServerLink } from './server-link.ts';
 
 export interface Console {
-  /** `bytes` is a byte string. */
+  /** Writes a byte string to standard output. */
   print(bytes: string): void;
-  /** A line on standard error. */
+  /** Writes a line to standard error. */
   warn(bytes: string): void;
 }
 
@@ -25,11 +25,11 @@ export class CommandFailed extends Error {}
 export class ClientSession {
   readonly options: CliOptions;
   readonly console: Console;
-  /** Where the next connection goes. */
+  /** The address for the next connection. */
   address: Address;
   private link: ServerLink | null = null;
   private db = 0;
-  /** Chosen by the user: a new connection begins with it. */
+  /** The database that the user has chosen. A new connection begins with it. */
   private wantedDb: number;
   private dbBeforeMulti = 0;
   private inMulti = false;
@@ -54,7 +54,7 @@ export class ClientSession {
     return `${place}${db}${this.inMulti ? '(TX)' : ''}${this.isSubscribed ? '(subscribed mode)' : ''}> `;
   }
 
-  /** Replaces the connection. False: there is none, or the server refused the password, database or protocol. */
+  /** Replaces the connection. Returns false if connecting fails, or the server refused the password, database or protocol. */
   async connect(isQuiet = false): Promise<boolean> {
     this.disconnect();
     this.aborted = false;
@@ -108,7 +108,7 @@ export class ClientSession {
     return this.read(false);
   }
 
-  /** The same for several commands, which are sent at once. */
+  /** Works like `ask` for several commands, which are sent at once. */
   async askAll(commands: readonly (readonly string[])[]): Promise<Reply[]> {
     for (const words of commands) this.connection.send(words);
     const replies: Reply[] = [];
@@ -126,7 +126,7 @@ export class ClientSession {
     return this.link;
   }
 
-  /** Ctrl-C: ends what waits for the server. */
+  /** Ends whatever waits for the server, on Ctrl-C. */
   abort(): void {
     this.aborted = true;
     this.link?.close();
@@ -149,7 +149,7 @@ export class ClientSession {
     else this.console.print(formatReply(reply, format, delimiters));
   }
 
-  /** Connects if necessary, and runs a command `repeat` times. False: that was not possible. */
+  /** Connects if necessary, and runs a command `repeat` times. Returns false if that was not possible. */
   async run(words: readonly string[], repeat: number): Promise<boolean> {
     if (this.link === null && !(await this.connect())) return false;
     this.aborted = false;
@@ -183,7 +183,7 @@ export class ClientSession {
   /** Shows replies until the one that answers the command: messages for a subscriber may come before it. */
   private async follow(name: string, words: readonly string[]): Promise<void> {
     const isPlain = PLAIN.test(name) || PLAIN.test(`${name} ${(words[1] ?? '').toLowerCase()}`);
-    // the server answers these once for each channel, in RESP3 by pushes
+    // The server answers these once for each channel, in RESP3 by pushes.
     let confirmations = SUBSCRIPTIONS.test(name) ? Math.max(1, words.length - 1) : 0;
     const includesPushes = confirmations > 0 || this.isSubscribed;
     for (;;) {

@@ -5,7 +5,7 @@ import type { Reply } from './reply-tree.ts';
 import { LinkError } from './server-link.ts';
 
 interface Entry {
-  /** `CLIENT KILL` */
+  /** The name in capitals, such as `CLIENT KILL`. */
   readonly name: string;
   readonly summary: string;
   readonly since: string;
@@ -47,7 +47,7 @@ export class CommandHelp {
     this.entries = entriesOf(docs);
   }
 
-  /** If the server does not know COMMAND DOCS, there is no help. */
+  /** Asks the server for its commands. If the server does not know COMMAND DOCS, there is no help. */
   static async load(session: ClientSession): Promise<CommandHelp> {
     try {
       return new CommandHelp(await session.ask(['COMMAND', 'DOCS']));
@@ -61,7 +61,7 @@ export class CommandHelp {
     return this.entries.length === 0;
   }
 
-  /** The text for `help …`. */
+  /** Returns the text for `help …`. */
   text(topic: readonly string[]): string {
     if (topic.length === 0) return OVERVIEW;
     const isGroup = topic[0].startsWith('@');
@@ -73,7 +73,7 @@ export class CommandHelp {
     return found.map((entry) => entryText(entry, !isGroup)).join('\n');
   }
 
-  /** What can follow the typed words, or ''. */
+  /** Returns the syntax that can follow the typed words, or ''. */
   hint(words: readonly string[]): string {
     const upper = words.map((word) => word.toUpperCase());
     const longest = [2, 1].find((count) => this.entry(upper.slice(0, count)) !== undefined && upper.length >= count);
@@ -81,7 +81,7 @@ export class CommandHelp {
     return syntaxOf(missingArguments(this.entry(upper.slice(0, longest))!.arguments, words.slice(longest)));
   }
 
-  /** Lines that the typed one can be completed to. */
+  /** Returns the lines that the typed one can be completed to. */
   completions(line: string): string[] {
     const [, help, typed] = /^(help +)?(.*)$/is.exec(line) as string[];
     const groups = help === undefined ? [] : [...new Set(this.entries.map(({ group }) => `@${group}`))];

@@ -13,7 +13,7 @@ const SLOW_MS = 500;
 
 const READING = 'Reading messages... (press Ctrl-C to quit or any key to type command)';
 
-/** Returns the exit status. */
+/** Runs commands until the input ends or the user quits. Returns the exit status. */
 export async function runPrompt(session: ClientSession): Promise<number> {
   const prompt = new CommandPrompt(session);
   await prompt.run();
@@ -37,7 +37,7 @@ class CommandPrompt {
     for (;;) {
       const line = await lines.next(session.prompt);
       if (line === null) {
-        // the end of the input ends subscriptions first
+        // The end of the input ends subscriptions first.
         if (session.isSubscribed && (await session.connect())) continue;
         break;
       }
@@ -68,7 +68,7 @@ class CommandPrompt {
         if (words.length > 0) this.setPreference(words, '.redisclirc: ');
       }
     } catch {
-      // there is none
+      // There is no such file.
     }
   }
 
@@ -108,7 +108,7 @@ class CommandPrompt {
       const elapsedMs = performance.now() - startMs;
       if (elapsedMs >= SLOW_MS && session.options.format === 'text')
         session.console.print(`(${(elapsedMs / 1000).toFixed(2)}s)\n`);
-      // before, the server may have refused to describe its commands
+      // Before the login, the server may have refused to describe its commands.
       if (this.history !== null && (name === 'auth' || name === 'hello')) await this.loadHelp();
     }
   }

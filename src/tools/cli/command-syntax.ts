@@ -2,7 +2,7 @@
 import type { Reply } from './reply-tree.ts';
 
 export interface Argument {
-  /** `key`, `oneof`, `block`, `pure-token` … */
+  /** The type, such as `key`, `oneof`, `block` or `pure-token`. */
   readonly type: string;
   readonly name: string;
   /** The word that introduces it, or ''. */
@@ -14,7 +14,7 @@ export interface Argument {
   readonly parts: readonly Argument[];
 }
 
-/** Fields of a map, which is an array in RESP2. */
+/** Returns the fields of a map, which is an array in RESP2. */
 export function fieldsOf(reply: Reply): Map<string, Reply> {
   const fields = new Map<string, Reply>();
   for (let i = 0; i + 1 < reply.items.length; i += 2) fields.set(reply.items[i].text, reply.items[i + 1]);
@@ -38,7 +38,7 @@ export function argumentsOf(list: Reply | undefined): Argument[] {
   });
 }
 
-/** `key value [NX|XX] …` */
+/** Returns the syntax of the arguments, such as `key value [NX|XX]`. */
 export function syntaxOf(list: readonly Argument[]): string {
   return list.map(argumentSyntax).join(' ');
 }
@@ -58,12 +58,12 @@ function argumentSyntax(argument: Argument): string {
   return isOptional ? `[${once}]` : once;
 }
 
-/** The arguments that are still missing after `words`. */
+/** Returns the arguments that are still missing after `words`. */
 export function missingArguments(list: readonly Argument[], words: readonly string[]): readonly Argument[] {
   const missing = [...list];
   let at = 0;
   while (at < words.length && missing.length > 0) {
-    // optional arguments that stand together may come in any order
+    // Optional arguments that stand together may come in any order.
     const firstRequired = missing.findIndex((argument) => !argument.isOptional);
     const optional = firstRequired < 0 ? missing : missing.slice(0, firstRequired);
     const found = optional.findIndex((argument) => beginsWith(argument, words[at]));
@@ -74,27 +74,27 @@ export function missingArguments(list: readonly Argument[], words: readonly stri
     const later = missing.toSpliced(next, 1);
     do at += wordsOf(argument, words[at]);
     while (argument.isMultiple && at < words.length && !later.some((one) => hasToken(one, words[at])));
-    // another repetition may follow
+    // Another repetition may follow.
     if (argument.isMultiple && at >= words.length) break;
     missing.splice(next, 1);
   }
   return missing;
 }
 
-/** Does the argument, or one of its alternatives, begin with a token that is this word? */
+/** Returns true if the argument, or one of its alternatives, begins with a token that is this word. */
 function hasToken({ type, token, parts }: Argument, word: string): boolean {
   if (token !== '') return token.toUpperCase() === word.toUpperCase();
   return type === 'oneof' ? parts.some((part) => hasToken(part, word)) : type === 'block' && hasToken(parts[0], word);
 }
 
-/** The same, or does it begin with a value, which can be any word? */
+/** Works like `hasToken`, but also returns true if the argument begins with a value, which can be any word. */
 function beginsWith(argument: Argument, word: string): boolean {
   const { type, token, parts } = argument;
   if (token !== '' || hasToken(argument, word)) return hasToken(argument, word);
   return type === 'oneof' || type === 'block' ? parts.some((part) => beginsWith(part, word)) : true;
 }
 
-/** Number of words that the argument takes if it begins with `word`. */
+/** Returns the number of words that the argument takes if it begins with `word`. */
 function wordsOf({ type, token, parts }: Argument, word: string): number {
   const own = token === '' ? 0 : 1;
   if (type === 'pure-token') return own;

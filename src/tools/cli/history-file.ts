@@ -5,14 +5,14 @@ import { join } from 'node:path';
 
 const MAX_LINES = 1000;
 
-/** Path of a personal file, or null: `/dev/null` turns it off. */
+/** Returns the path of a personal file, or null if `/dev/null` turns it off. */
 export function personalFile(variable: string, name: string): string | null {
   const path = process.env[variable] || join(homedir(), name);
   return path === '/dev/null' ? null : path;
 }
 
 export class HistoryFile {
-  /** Oldest first. */
+  /** The lines, oldest first. */
   readonly lines: string[];
   private readonly path: string | null;
 
@@ -27,7 +27,7 @@ export class HistoryFile {
   add(line: string, words: readonly string[]): void {
     if (isSecret(words) || line === this.lines.at(-1)) return;
     this.lines.push(line);
-    // other sessions write to the file, too
+    // The line is appended, because other sessions write to the file, too.
     this.write((file) => appendFileSync(file, `${line}\n`, { mode: 0o600 }));
   }
 
@@ -35,7 +35,7 @@ export class HistoryFile {
     try {
       if (this.path !== null) change(this.path);
     } catch {
-      // a home that is read-only: the history ends with the session
+      // If the home directory is read-only, the history ends with the session.
     }
   }
 }
@@ -50,7 +50,7 @@ function read(path: string): string[] {
 
 const SECRET_SETTING = /^(master(auth|user)|tls-(client-)?key-file-pass|requirepass)$/;
 
-/** May the command contain a password? */
+/** Returns true if the command may contain a password. */
 export function isSecret(words: readonly string[]): boolean {
   const [name, second, ...rest] = words.map((word) => word.toLowerCase());
   switch (name) {

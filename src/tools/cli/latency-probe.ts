@@ -1,4 +1,4 @@
-/** `--latency`: round trips of PING, in milliseconds. On a terminal until Ctrl-C, otherwise for one interval. */
+/** `--latency` measures round trips of PING, in milliseconds. It runs until Ctrl-C on a terminal, and otherwise for one interval. */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ClientSession } from './client-session.ts';
 

@@ -8,7 +8,7 @@ interface Behaviour {
   readonly history: readonly string[];
   readonly help: () => CommandHelp;
   readonly showsHints: () => boolean;
-  /** Ctrl-C while a command runs. */
+  /** Handles Ctrl-C while a command runs. */
   readonly interrupt: () => void;
 }
 
@@ -43,7 +43,7 @@ export class LineEditor implements LineSource {
       if (this.isWaiting) this.end();
       else behaviour.interrupt();
     });
-    // before the editor handles the key, which may end the line or move in it
+    // The hint is cleared before the editor handles the key, which may end the line or move in it.
     input.prependListener('keypress', () => this.clearHint());
     input.on('keypress', () => {
       this.wake();
@@ -54,7 +54,7 @@ export class LineEditor implements LineSource {
   async next(prompt: string): Promise<string | null> {
     if (this.lines.length === 0 && !this.ended) {
       this.editor.setPrompt(prompt);
-      // keeps what was typed meanwhile
+      // This keeps what was typed meanwhile.
       this.editor.prompt(true);
     }
     this.isWaiting = true;
@@ -63,7 +63,7 @@ export class LineEditor implements LineSource {
     const line = this.lines.shift();
     if (line !== undefined) return line;
     process.stdout.write('\n');
-    // a subscriber that pressed Ctrl-C gets another prompt
+    // A subscriber that pressed Ctrl-C gets another prompt.
     this.ended = this.isClosed;
     return null;
   }
@@ -83,7 +83,7 @@ export class LineEditor implements LineSource {
     this.wake();
   }
 
-  /** After the editor has drawn the line, and once for all keys that came together. */
+  /** Draws the hint after the editor has drawn the line, and once for all keys that came together. */
   private drawHintSoon(): void {
     if (this.willDraw) return;
     this.willDraw = true;
@@ -106,7 +106,7 @@ export class LineEditor implements LineSource {
     readline.moveCursor(stdout, -hint.length, 0);
   }
 
-  /** The cursor is where the hint begins. */
+  /** Erases the hint. The cursor must be where the hint begins. */
   private clearHint(): void {
     if (this.hasHint) readline.clearLine(process.stdout, 1);
     this.hasHint = false;

@@ -1,7 +1,7 @@
 /** Where the commands of a session come from: the lines of standard input, or the terminal (line-editor.ts). Lines are byte strings. */
 
 export interface LineSource {
-  /** Null: the input has ended. */
+  /** Returns the next line, or null if the input has ended. */
   next(prompt: string): Promise<string | null>;
   /** Resolves when the user types something or the input has ended. */
   activity(): Promise<void>;

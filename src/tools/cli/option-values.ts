@@ -1,9 +1,10 @@
 /** Values of options on the command line, and what is wrong with them. */
 import { splitWords, toByteString } from '../../config/settings-words.ts';
 
+/** An error in the command line. Its message is shown to the user. */
 export class UsageError extends Error {}
 
-/** As atoi in C: the digits at the begin, or 0. */
+/** Returns the integer at the start of the text, or 0, like atoi in C. */
 export function leadingInteger(text: string): number {
   return Number.parseInt(text, 10) || 0;
 }
@@ -14,7 +15,7 @@ export function portNumber(text: string): number {
   return value;
 }
 
-/** The bytes of a word in quotes. Other words stay as they are. */
+/** Returns the bytes of a word in quotes. Other words stay as they are. */
 export function unquoted(word: string, errorText: string): string {
   const bytes = toByteString(word);
   if (!/^["']/.test(bytes)) return bytes;
@@ -34,7 +35,7 @@ const REASONS: Readonly<Record<string, string>> = {
   ETIMEDOUT: 'Connection timed out',
 };
 
-/** Why the system refused something, as C programs say it. */
+/** Returns the reason why the system refused something, as C programs say it. */
 export function systemReason(error: Error): string {
   return REASONS[(error as NodeJS.ErrnoException).code ?? ''] ?? error.message;
 }

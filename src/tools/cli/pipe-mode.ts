@@ -6,7 +6,7 @@ import { LinkError } from './server-link.ts';
 /** Returns the exit status: 1 if a command failed or replies are missing. */
 export async function pipeInput(session: ClientSession, input: AsyncIterable<Buffer>): Promise<number> {
   const { connection: link, console: terminal, options } = session;
-  // the server echoes it after all other replies
+  // The server echoes this text after all other replies.
   const last = randomUUID();
   let errors = 0;
   let replies = 0;
@@ -21,7 +21,7 @@ export async function pipeInput(session: ClientSession, input: AsyncIterable<Buf
   }, 100);
   const sending = (async () => {
     for await (const chunk of input) if (!link.write(chunk)) await link.drained();
-    // the empty line ends a command without a line end
+    // The empty line ends a command without a line end.
     link.write(Buffer.from(`\r\n*2\r\n$4\r\nECHO\r\n$${last.length}\r\n${last}\r\n`));
     isSent = true;
     lastReplyMs = performance.now();

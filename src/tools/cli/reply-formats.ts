@@ -1,4 +1,4 @@
-/** Replies for programs: raw, CSV and JSON, as redis-cli writes them. All texts are byte strings. */
+/** Formats replies for programs: raw, CSV and JSON, as redis-cli writes them. All texts are byte strings. */
 import { quoteWord } from '../../config/settings-words.ts';
 import { textOf } from './reply-text.ts';
 import type { Reply } from './reply-tree.ts';
@@ -6,9 +6,9 @@ import type { Reply } from './reply-tree.ts';
 export type OutputFormat = 'text' | 'raw' | 'csv' | 'json' | 'quoted-json';
 
 export interface Delimiters {
-  /** Between the items of a reply. */
+  /** The text between the items of a reply. */
   readonly items: string;
-  /** After a reply. */
+  /** The text after a reply. */
   readonly replies: string;
 }
 
@@ -22,7 +22,7 @@ export function formatReply(reply: Reply, format: OutputFormat, delimiters: Deli
   return out.join('');
 }
 
-/** Without anything after the reply. */
+/** Returns a reply in the raw format, without anything after it. */
 export function rawText(reply: Reply, delimiter: string): string {
   const out: string[] = [];
   addRaw(out, reply, delimiter);
@@ -75,7 +75,7 @@ function addJson(out: string[], { kind, text, items }: Reply, quote: (text: stri
   }
 }
 
-/** Keys are strings in JSON, but not in RESP3. */
+/** Adds a key in quotes: keys must be strings in JSON, but not in RESP3. */
 function addKey(out: string[], key: Reply, quote: (text: string) => string): void {
   const parts: string[] = [];
   addJson(parts, key, quote);
@@ -83,7 +83,7 @@ function addKey(out: string[], key: Reply, quote: (text: string) => string): voi
   out.push(text.startsWith('"') ? text : `"${text}"`);
 }
 
-/** Bytes above ASCII stay as they are: they are UTF-8 already. */
+/** Quotes a byte string. Bytes above ASCII stay as they are: they are UTF-8 already. */
 function jsonString(text: string): string {
   return JSON.stringify(text);
 }

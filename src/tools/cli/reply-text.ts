@@ -1,4 +1,4 @@
-/** Replies as redis-cli shows them on a terminal: numbered, quoted and with types. */
+/** Formats replies as redis-cli shows them on a terminal: numbered, quoted and with types. */
 import { quoteWord } from '../../config/settings-words.ts';
 import type { Reply } from './reply-tree.ts';
 
@@ -10,7 +10,7 @@ const EMPTY: Readonly<Record<string, string>> = {
 };
 const MARKS: Readonly<Record<string, string>> = { set: '~', map: '#' };
 
-/** `indent`: the blanks before all lines but the first. */
+/** Returns the text of a reply. `indent` stands before all lines but the first. */
 export function textOf(reply: Reply, indent = ''): string {
   const out: string[] = [];
   add(out, reply, indent);
@@ -56,7 +56,7 @@ function add(out: string[], { kind, text, items }: Reply, indent: string): void 
   }
 }
 
-/** Is the reply shown in several lines? */
+/** Returns true if the reply is shown in several lines. */
 function hasLines({ kind, items }: Reply): boolean {
   const single = kind === 'map' ? 2 : 1;
   return items.length > single || (items.length === single && hasLines(items[single - 1]));

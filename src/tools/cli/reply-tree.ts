@@ -1,4 +1,4 @@
-/** Replies in RESP2 and RESP3 as trees of plain objects. Strings are byte strings (one character per byte). */
+/** Parses replies in RESP2 and RESP3 into trees of plain objects. Strings are byte strings (one character per byte). */
 
 export type ReplyKind =
   | 'status'
@@ -16,9 +16,9 @@ export type ReplyKind =
 
 export interface Reply {
   readonly kind: ReplyKind;
-  /** Of a bool `t` or `f`; '' for nil and aggregates. */
+  /** The text of the reply. It is `t` or `f` for a bool, and '' for nil and aggregates. */
   readonly text: string;
-  /** Of a map: keys and values in turns. */
+  /** The items of an aggregate. In a map, keys and values alternate. */
   readonly items: readonly Reply[];
 }
 
@@ -38,7 +38,7 @@ const VERBATIM_PREFIX = 'txt:'.length;
 
 interface OpenReply {
   readonly kind: ReplyKind;
-  /** Null: an attribute, which nobody sees. */
+  /** The items so far, or null for an attribute, which nobody sees. */
   readonly items: Reply[] | null;
   missing: number;
 }
@@ -48,7 +48,7 @@ export class ReplyParser {
   private chunkBytes = 0;
   private buf: Buffer = Buffer.alloc(0);
   private pos = 0;
-  /** Unread bytes that the next step needs. So a long string is put together once, not for each chunk. */
+  /** The number of unread bytes that the next step needs. So a long string is put together once, not for each chunk. */
   private needed = 1;
   /** Aggregates whose items are still being read, the innermost one last. */
   private readonly open: OpenReply[] = [];
@@ -58,7 +58,7 @@ export class ReplyParser {
     this.chunkBytes += chunk.length;
   }
 
-  /** The next complete reply, or null while bytes of it are missing. Throws on bytes that are no reply. */
+  /** Returns the next complete reply, or null while bytes of it are missing. Throws on bytes that are no reply. */
   next(): Reply | null {
     if (this.buf.length - this.pos + this.chunkBytes < this.needed) return null;
     if (this.chunkBytes > 0) {
@@ -85,7 +85,7 @@ export class ReplyParser {
     return done;
   }
 
-  /** Reads a line, a string, or the head of an aggregate. Undefined: bytes are missing. Null: an aggregate begins. */
+  /** Reads a line, a string, or the head of an aggregate. Returns undefined if bytes are missing, and null if an aggregate begins. */
   private readPart(): Reply | null | undefined {
     const { buf, pos } = this;
     const end = buf.indexOf('\r\n', pos, 'latin1');

@@ -18,12 +18,12 @@ const terminal: Console = {
   warn: (bytes) => process.stderr.write(`${bytes}\n`, 'latin1'),
 };
 
-/** `args`: without `cli`. Returns the exit status. */
+/** Runs the client, and returns the exit status. `args` is without `cli`. */
 export async function runCli(args: readonly string[]): Promise<number> {
-  // the reader of a pipe may end early: skein cli --scan | head
+  // The reader of a pipe may end early, as in `skein cli --scan | head`.
   process.stdout.on('error', () => process.exit(0));
   const status = await runProgram(args);
-  // a pipe may not have taken everything yet
+  // A pipe may not have taken everything yet.
   await new Promise((resolve) => process.stdout.write('', resolve));
   return status;
 }
@@ -61,7 +61,7 @@ async function runMode(options: CliOptions): Promise<number> {
   }
   const { mode } = options;
   if (mode === 'command' || mode === 'eval') {
-    // the command connects again if this fails, and says so
+    // If this fails, the command connects again and reports the error.
     await session.connect(true);
     return runCommand(session, commandWords(options));
   }
@@ -84,7 +84,7 @@ async function runCommand(session: ClientSession, words: readonly string[]): Pro
   return done ? 0 : 1;
 }
 
-/** The command of the command line, with standard input or a script file put in. */
+/** Returns the command of the command line, with standard input or a script file put in. */
 function commandWords({ mode, words, stdinArgument, evalFile }: CliOptions): string[] {
   if (mode === 'eval') return evalWords(evalFile, words);
   if (stdinArgument === null) return words;
@@ -95,7 +95,7 @@ function commandWords({ mode, words, stdinArgument, evalFile }: CliOptions): str
   return words.with(place, input);
 }
 
-/** `key … , argument …` */
+/** Returns the EVAL command for a script file and words of the form `key … , argument …`. */
 function evalWords(file: string, words: readonly string[]): string[] {
   const comma = words.indexOf(',');
   const keys = comma < 0 ? words : words.slice(0, comma);

@@ -3,7 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { quoteWord } from '../../config/settings-words.ts';
 import { type ClientSession, CommandFailed } from './client-session.ts';
 
-/** The keys of each SCAN call. A key can come twice. */
+/** Yields the keys of each SCAN call. A key can come twice. */
 async function* scannedKeys(session: ClientSession): AsyncGenerator<string[]> {
   const { pattern, count, intervalMs } = session.options;
   let cursor = '0';
@@ -23,7 +23,7 @@ export async function listKeys(session: ClientSession): Promise<void> {
     session.console.print(keys.map((key) => `${isQuoted ? quoteWord(key) : key}\n`).join(''));
 }
 
-/** By type: the command that measures a key, and what it counts. */
+/** The command that measures a key of each type, and the unit that it counts. */
 const MEASURES: Readonly<Record<string, readonly [command: string, unit: string]>> = {
   string: ['STRLEN', 'bytes'],
   list: ['LLEN', 'items'],
@@ -47,7 +47,7 @@ export async function findBigKeys(session: ClientSession): Promise<void> {
     const known = keys.map((key, i) => ({ key, type: types[i].text })).filter(({ type }) => type in MEASURES);
     const sizes = await session.askAll(known.map(({ key, type }) => [MEASURES[type][0], key]));
     for (const [i, { key, type }] of known.entries()) {
-      // it was deleted or replaced meanwhile
+      // Otherwise the key was deleted or replaced meanwhile.
       if (sizes[i].kind === 'integer') note(found, type, key, Number(sizes[i].text));
     }
   }

@@ -15,7 +15,7 @@ const HIGH_WATER_REPLIES = 1000;
 export class LinkError extends Error {}
 
 function linkError(error: Error): LinkError {
-  // several addresses of one name were tried
+  // An AggregateError means that several addresses of one name were tried.
   const first = error instanceof AggregateError ? (error.errors[0] as Error) : error;
   return new LinkError(systemReason(first));
 }
@@ -45,11 +45,12 @@ function tlsSettings(options: TlsOptions, host: string): import('node:tls').Conn
     ...(sni === undefined ? (net.isIP(host) === 0 ? { servername: host } : {}) : { servername: sni }),
     ...(names.length > 0 ? { ciphers: names.join(':') } : {}),
     rejectUnauthorized: insecure !== true,
-    // as in redis-cli: the certificate must be trusted, and may be of any host
+    // As in redis-cli, the certificate must be trusted, but may be of any host.
     checkServerIdentity: () => undefined,
   };
 }
 
+/** A connection to a server, created with `open`. Replies are queued until `next` or `take` reads them. */
 export class ServerLink {
   private readonly socket: net.Socket;
   private readonly parser = new ReplyParser();
@@ -67,7 +68,7 @@ export class ServerLink {
     socket.on('close', () => this.end(new LinkError('Server closed the connection')));
   }
 
-  /** Throws LinkError. */
+  /** Connects to the server. Throws LinkError. */
   static async open(address: Address): Promise<ServerLink> {
     try {
       return new ServerLink(await openSocket(address));
@@ -76,14 +77,14 @@ export class ServerLink {
     }
   }
 
-  /** `words` are byte strings. */
+  /** Sends a command. `words` are byte strings. */
   send(words: readonly string[]): void {
     const parts = [`*${words.length}\r\n`];
     for (const word of words) parts.push(`$${word.length}\r\n`, word, '\r\n');
     this.write(Buffer.from(parts.join(''), 'latin1'));
   }
 
-  /** False: wait for `drained` before the next write. */
+  /** Writes raw bytes. Returns false if the caller should wait for `drained` before the next write. */
   write(bytes: Uint8Array): boolean {
     return this.socket.write(bytes);
   }
@@ -95,7 +96,7 @@ export class ServerLink {
     });
   }
 
-  /** The next reply or pushed message. Throws LinkError when the connection has ended. */
+  /** Returns the next reply or pushed message. Throws LinkError when the connection has ended. */
   async next(): Promise<Reply> {
     for (;;) {
       const reply = this.take();
@@ -107,7 +108,7 @@ export class ServerLink {
     }
   }
 
-  /** The next reply if it is here already. */
+  /** Returns the next reply if it is here already, or else null. */
   take(): Reply | null {
     if (this.taken === this.replies.length) return null;
     const reply = this.replies[this.taken++];

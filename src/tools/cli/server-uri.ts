@@ -1,8 +1,8 @@
-/** `redis://user:password@host:port/db`, as redis-cli reads it. `rediss` means TLS. */
+/** Parses `redis://user:password@host:port/db`, as redis-cli reads it. `rediss` means TLS. */
 import { toByteString } from '../../config/settings-words.ts';
 import { leadingInteger, UsageError } from './option-values.ts';
 
-/** Only what the URI names. User and password are byte strings. */
+/** The parts that a URI names; the others are absent. User and password are byte strings. */
 export interface ServerUri {
   readonly isTls: boolean;
   readonly user?: string;
@@ -14,7 +14,7 @@ export interface ServerUri {
 
 const URI = /^redis(s?):\/\/(?:(?:([^@/]*?):)?([^@]*)@)?(?:\[([^\]]*)\]|([^:/]*))(?::([^/]*))?(?:\/(.*))?$/i;
 
-/** Throws UsageError. */
+/** Parses a URI. Throws UsageError. */
 export function parseServerUri(uri: string): ServerUri {
   const parts = URI.exec(uri);
   if (parts === null) throw new UsageError('Invalid URI scheme');

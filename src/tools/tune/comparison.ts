@@ -12,7 +12,7 @@ import { createKeys } from './workload-data.ts';
 
 export interface Trial {
   readonly settings: TrialSettings;
-  /** By round. */
+  /** The measurements, one for each round. */
   readonly runs: readonly Run[];
 }
 
@@ -24,17 +24,17 @@ export interface TestBed {
   readonly progress?: (text: string) => void;
 }
 
-/** These do not count: the server compiles its code. */
+/** The first rounds do not count, because the server compiles its code in them. */
 const WARM_ROUNDS = 2;
 const MIN_RUN_MS = 200;
 const USUAL_START_MS = 500;
 
-/** The least time that one candidate takes. */
+/** Returns the minimum time that one candidate takes. */
 export function minTrialMs(rounds: number): number {
   return USUAL_START_MS + (WARM_ROUNDS + rounds) * MIN_RUN_MS;
 }
 
-/** A rewrite that continued would take CPU and disk from the next server. */
+/** Waits until no rewrite runs. One that continued would take CPU and disk from the next server. */
 function rewriteEnded(target: LoadTarget): Promise<void> {
   return withLink(target, async (link) => {
     while ((await askInfo(link, 'persistence')).get('aof_rewrite_in_progress') === '1') await pause(20);
@@ -55,7 +55,7 @@ async function runRounds(bed: TestBed, targets: readonly LoadTarget[], endsAt: n
   const runs = await inTurns(targets, WARM_ROUNDS + rounds, async (target, round) => {
     progress?.(round < WARM_ROUNDS ? 'warming up' : `round ${round - WARM_ROUNDS + 1} of ${rounds}`);
     const began = performance.now();
-    // the runs of one round are equally long
+    // The runs of one round are equally long.
     if (done % targets.length === 0)
       ms = Math.max(MIN_RUN_MS, (endsAt - began) / (total - done) - overheadMs / Math.max(1, done));
     if (drifts && round > 0) await renewData(target, workload);
@@ -68,7 +68,7 @@ async function runRounds(bed: TestBed, targets: readonly LoadTarget[], endsAt: n
   return runs.map((own) => own.slice(WARM_ROUNDS));
 }
 
-/** Takes about `ms`, or longer if the runs would be too short. */
+/** Measures all candidates. It takes about `ms`, or longer if the runs would be too short. */
 export async function compareSettings(
   bed: TestBed,
   candidates: readonly TrialSettings[],

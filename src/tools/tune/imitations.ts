@@ -23,7 +23,7 @@ export type KeyKind = keyof typeof CREATORS;
 export interface Imitation {
   readonly kind: KeyKind | null;
   readonly form: string;
-  /** Values in the reply, if the key exists. */
+  /** The number of values in the reply, if the key exists. */
   readonly returns?: number;
   /** The data grows or shrinks, so each run needs new data. */
   readonly drifts?: boolean;
@@ -63,7 +63,7 @@ const ALL = [
   on('stream', ['XRANGE <key> - + COUNT 1'], { returns: 1 }),
 ].flat();
 
-/** By the name of the command, in lower case. */
+/** The imitations, by the name of the command in lower case. */
 export const IMITATIONS: ReadonlyMap<string, Imitation> = new Map(
   ALL.map((imitation) => [imitation.form.split(' ')[0].toLowerCase(), imitation]),
 );

@@ -24,7 +24,7 @@ export interface ThreadResult {
   readonly commands: number;
   readonly ms: number;
   readonly times: Float64Array;
-  /** Share of the time in which the thread did not wait for the server. */
+  /** The share of the time in which the thread did not wait for the server. */
   readonly busy: number;
 }
 
@@ -47,7 +47,7 @@ class LoadClients {
   private readonly times = newBuckets();
   private commands = 0;
   private endsAt = 0;
-  /** Clients that wait for replies. */
+  /** The number of clients that wait for replies. */
   private active = 0;
   private failure = '';
   private wake = (): void => {};
@@ -111,7 +111,7 @@ class LoadClients {
     return true;
   }
 
-  /** Writes to the descriptor if it can: a write to the stream makes several objects. */
+  /** Sends a pipeline. It writes to the descriptor if it can: a write to the stream makes several objects. */
   private send(client: LoadClient, now: number): void {
     const { out } = this.mix;
     const length = this.mix.draw(client.group);
@@ -121,7 +121,7 @@ class LoadClients {
     try {
       if (client.fd >= 0 && !client.socket.destroyed) written = writeSync(client.fd, out, 0, length);
     } catch {
-      // the stream waits for room, or reports the error
+      // The stream then waits for free space, or reports the error.
     }
     if (written < length) client.socket.write(Buffer.from(out.subarray(written, length)));
   }

@@ -14,9 +14,9 @@ export type Run = {
   readonly perSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
-  /** CPU time of the server per command. */
+  /** The CPU time of the server per command. */
   readonly cpuMicros: number;
-  /** Share of the time in which the busiest thread of the generator did not wait for the server. */
+  /** The share of the time in which the busiest thread of the generator did not wait for the server. */
   readonly generatorBusy: number;
 };
 
@@ -31,7 +31,7 @@ async function cpuSeconds(link: ServerLink): Promise<number> {
   return Number(info.get('used_cpu_sys')) + Number(info.get('used_cpu_user'));
 }
 
-/** Waits for all threads before it throws: a late answer would pass for that of the next order. */
+/** Sends each thread an order. It waits for all of them before it throws: a late answer would pass for that of the next order. */
 async function order(threads: readonly Worker[], orderOf: (thread: number) => LoadOrder): Promise<ThreadResult[]> {
   const answers = await Promise.all(
     threads.map(async (thread, i) => {
@@ -64,7 +64,7 @@ export class LoadGenerator {
     this.threads = Array.from({ length: threads }, () => new Worker(entry));
   }
 
-  /** Takes about `ms`, on new connections. Throws if any reply is an error. */
+  /** Measures for about `ms`, on new connections. Throws if any reply is an error. */
   measure(
     target: LoadTarget,
     workload: Workload,

@@ -6,10 +6,10 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { median } from './rounds.ts';
 import { sumOf } from './workload.ts';
 
-/** Null: the system does not tell. */
+/** A field is null if the system does not tell its value. */
 export interface MachineFacts {
   readonly cores: number;
-  /** Share of all CPU time that other programs use. */
+  /** The share of all CPU time that other programs use. */
   readonly busy: number;
   readonly memoryBytes: number;
   readonly freeBytes: number;
@@ -49,7 +49,7 @@ async function busyShare(): Promise<number> {
   return after.all === before.all ? 0 : 1 - (after.idle - before.idle) / (after.all - before.all);
 }
 
-/** Appends and syncs as the journal does: 50 times, or for a second. */
+/** Returns the median time of a sync. It appends and syncs as the journal does: 50 times, or for a second. */
 function syncMs(directory: string): number {
   const path = join(directory, 'sync-probe');
   const fd = openSync(path, 'ax');
@@ -70,7 +70,7 @@ export function freeDiskBytes(directory: string): number {
   return bavail * bsize;
 }
 
-/** `directory`: a directory of the tuner on the disk to measure. */
+/** Measures the machine. `directory` is a directory of the tuner on the disk to measure. */
 export async function machineFacts(directory: string): Promise<MachineFacts> {
   return {
     cores: os.availableParallelism(),
@@ -87,9 +87,9 @@ export async function machineFacts(directory: string): Promise<MachineFacts> {
   };
 }
 
-/** Cached files count as free: the kernel drops them when memory is needed. */
+/** Returns the available memory. Cached files count as free: the kernel drops them when memory is needed. */
 export function freeMemoryBytes(): number {
-  // other systems report no figure that includes the cache
+  // Other systems report no number that includes the cache.
   if (process.platform !== 'linux') return Math.max(os.freemem(), os.totalmem() / 4);
   const used =
     systemWord('/sys/fs/cgroup/memory.stat', /^anon (\d+)/m) ??

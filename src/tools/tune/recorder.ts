@@ -11,18 +11,18 @@ import { MAX, sumOf, USUAL_WORKLOAD, type Workload } from './workload.ts';
 
 export type RecordedServer = Address & Pick<CliOptions, 'user' | 'password'>;
 
-/** What monitors, replicas and new connections send. */
+/** Matches the commands that monitors, replicas and new connections send. */
 const HOUSEKEEPING =
   /^(info|config|client|auth|hello|command|select|quit|replconf|psync|slowlog|latency|cluster|role|dbsize)$/;
-/** A reply without its value. */
+/** The size of a reply without its value. */
 const REPLY_BYTES = 7;
 
-/** By how much a field of INFO grew. */
+/** Returns how much a field of INFO grew. */
 type Growth = (field: string) => number;
 
 const limited = (name: keyof typeof MAX, value: number) => Math.min(MAX[name], Math.max(1, Math.round(value) || 1));
 
-/** Also reads the first number of `calls=3,usec=9` and `keys=3,expires=0`. */
+/** Returns the number in a field. It also reads the first number of `calls=3,usec=9` and `keys=3,expires=0`. */
 function numberOf(info: InfoFields, field: string): number {
   return Number(/\d+/.exec(info.get(field) ?? '')?.[0] ?? 0);
 }
@@ -36,7 +36,7 @@ function callsOf(info: InfoFields, grown: Growth): [string, number][] {
   return [...calls];
 }
 
-/** The size of values with which the imitation moves `bytes` over the network. */
+/** Returns the size of values with which the imitation moves `bytes` over the network. */
 function valueBytesOf(mix: Workload['mix'], bytes: number, hitShare: number): number {
   let [values, frames] = [0, 0];
   for (const [name, calls] of Object.entries(mix)) {
@@ -49,18 +49,18 @@ function valueBytesOf(mix: Workload['mix'], bytes: number, hitShare: number): nu
 }
 
 function clientBytes(info: InfoFields, grown: Growth): number {
-  // Redis counts what it sends to replicas in its total, Skein does not
+  // Redis counts what it sends to replicas in its total, and Skein does not.
   const toReplicas = info.has('skein_version') ? 0 : grown('total_net_repl_output_bytes');
   return grown('total_net_input_bytes') + grown('total_net_output_bytes') - toReplicas;
 }
 
-/** Connections that sent a command within `seconds`, without replicas, monitors, subscribers and the recorder. */
+/** Counts the connections that sent a command within `seconds`, without replicas, monitors, subscribers and the recorder. */
 export function activeClients(list: string, seconds: number): number {
   const clients = [...list.matchAll(/ idle=(\d+) flags=(\w+)/g)];
   return clients.filter(([, idle, flags]) => Number(idle) <= seconds && !/[SOP]/.test(flags)).length - 1;
 }
 
-/** `first`, `last`: texts of INFO. `clients`: null if not known. */
+/** Derives a workload from two texts of INFO. `clients` is null if their number is not known. */
 export function workloadBetween(first: string, last: string, clients: number | null): Omit<Recording, 'fsync'> {
   const [before, after] = [infoFields(first), infoFields(last)];
   const grown: Growth = (field) => numberOf(after, field) - numberOf(before, field);
@@ -100,7 +100,7 @@ export async function record(
     const first = (await ask(link, 'INFO', 'all')).text;
     await during();
     const last = (await ask(link, 'INFO', 'all')).text;
-    // hosted servers often refuse these two
+    // Hosted servers often refuse these two commands.
     const list = await ask(link, 'CLIENT', 'LIST').catch(() => null);
     const policy = (await ask(link, 'CONFIG', 'GET', 'appendfsync').catch(() => null))?.items[1]?.text ?? '';
     const known = Object.hasOwn(DURABILITIES, policy) ? (policy as Durability) : null;

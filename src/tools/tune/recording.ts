@@ -8,18 +8,18 @@ const FORMAT = 'skein-workload 1';
 
 export interface Recording {
   readonly workload: Workload;
-  /** Null: not known. */
+  /** The server's durability, or null if it is not known. */
   readonly fsync: Durability | null;
   /** Calls of commands that the load generator cannot send. */
   readonly notImitated: Readonly<Record<string, number>>;
 }
 
-/** Never replaces a file. */
+/** Writes a recording to a new file. It throws if the file exists. */
 export function saveRecording(path: string, recording: Recording): void {
   writeFileSync(path, `${JSON.stringify({ format: FORMAT, ...recording }, null, 2)}\n`, { flag: 'wx' });
 }
 
-/** Throws UsageError. */
+/** Reads and checks the file of a recording. Throws UsageError. */
 export function readRecording(path: string): Recording {
   try {
     const { format, workload: given, fsync = null, notImitated } = JSON.parse(readFileSync(path, 'utf8')) ?? {};
@@ -36,7 +36,7 @@ export function readRecording(path: string): Recording {
   }
 }
 
-/** What the imitation lacks. */
+/** Returns sentences that say what the imitation lacks. */
 export function gapsOf({ workload, notImitated }: Recording): string[] {
   const missing = sumOf(Object.values(notImitated));
   if (missing === 0) return [];

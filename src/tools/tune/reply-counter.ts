@@ -6,7 +6,7 @@ export class ReplyCounter {
   /** The first error reply, or ''. */
   error = '';
   private errorSoFar = '';
-  /** First byte of the line that is being read; 0 between lines. */
+  /** The first byte of the line that is being read, or 0 between lines. */
   private type = 0;
   /** The number in that line; below 0 for nil. */
   private length = 0;

@@ -1,4 +1,4 @@
-/** Requests as bytes. Each command is encoded once; a request is a copy with other digits in its keys. */
+/** Builds requests as bytes. Each command is encoded once; a request is a copy with other digits in its keys. */
 import { ELEMENTS, IMITATIONS, type KeyKind } from './imitations.ts';
 import { sumOf, type Workload } from './workload.ts';
 
@@ -31,7 +31,7 @@ export class RequestTemplate {
   private readonly keysInGroup: number;
 
   constructor(form: string, kind: KeyKind | null, workload: Workload) {
-    // @, # and ? mark the places of the digits
+    // The characters @, # and ? mark the positions of the digits.
     const tag = workload.slots === 'all' ? '' : `{${'@'.repeat(TAG_DIGITS)}}`;
     const words = form
       .replaceAll('<key>', `${tag}${kind}:${'#'.repeat(KEY_DIGITS)}`)
@@ -64,7 +64,7 @@ export class RequestMix {
   /** Holds the latest pipeline. */
   readonly out: Buffer;
   private readonly templates: RequestTemplate[];
-  /** For each template, the share of it and of those before it. */
+  /** The cumulative shares: each is the share of a template and of those before it. */
   private readonly bounds: number[];
   private readonly pipeline: number;
 

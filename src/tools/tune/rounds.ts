@@ -6,7 +6,7 @@ export function median(values: readonly number[]): number {
   return sorted.length % 2 === 1 ? sorted[middle] : (sorted[middle - 1] + sorted[middle]) / 2;
 }
 
-/** The median of each figure. */
+/** Returns the median of each statistic over the rounds. */
 export function mediansOf<F extends Readonly<Record<string, number>>>(rounds: readonly F[]): F {
   const names = Object.keys(rounds[0]);
   return Object.fromEntries(names.map((name) => [name, median(rounds.map((stats) => stats[name]))])) as F;

@@ -27,7 +27,7 @@ class Interrupted extends Error {
   }
 }
 
-/** `main`: the entry file of the server. Returns the exit status. */
+/** Runs the tuner, and returns the exit status. `main` is the entry file of the server. */
 export async function runTune(args: string[], main: string): Promise<number> {
   try {
     const options = parseTuneOptions(args);
@@ -84,7 +84,7 @@ async function save(options: TuneOptions, path: string): Promise<void> {
   showLines('Saved. To measure it:', [`skein tune --workload ${path}`]);
 }
 
-/** Removes the servers and their directory when `use` ends or fails, at a signal, and when the machine runs out of room. */
+/** Removes the servers and their directory when `use` ends or fails, at a signal, and when the machine runs out of memory or disk space. */
 export async function withServers(
   main: string,
   dir: string,

@@ -1,4 +1,4 @@
-/** Single commands to a server, beside the load. */
+/** Sends single commands to a server, beside the load. */
 import type { Reply } from '../cli/reply-tree.ts';
 import { ServerLink } from '../cli/server-link.ts';
 import type { LoadTarget } from './load-clients.ts';
@@ -15,7 +15,7 @@ export function inTime<T>(work: Promise<T>, expectedMs = 0): Promise<T> {
   });
 }
 
-/** Throws if the reply is an error. */
+/** Sends a command and returns its reply. Throws if the reply is an error. */
 export async function ask(link: ServerLink, ...words: string[]): Promise<Reply> {
   link.send(words);
   const reply = await inTime(link.next());

@@ -12,7 +12,7 @@ import { changeOf, type Goal, winnerOf } from './verdict.ts';
 
 export interface SearchPlan {
   readonly choices: Choices;
-  /** The first is the operator's. The others are measured for information. */
+  /** The policies to measure. The first is the operator's. The others are measured for information. */
   readonly fsync: readonly Durability[];
   readonly goal: Goal;
   readonly budgetMs: number;
@@ -27,7 +27,7 @@ export interface SearchTools {
 export interface Findings {
   readonly baseline: TrialSettings;
   winner: TrialSettings;
-  /** Of the winner against the baseline in the final check; null if the baseline wins. */
+  /** The winner's change against the baseline in the final check, or null if the baseline wins. */
   change: number | null;
   readonly trials: Trial[];
   /** The winner with each fsync policy. */
@@ -43,11 +43,11 @@ const STEPS: readonly { readonly title: string; readonly varies: readonly TunedN
 ];
 const FINAL_TRIALS = 2;
 
-/** `best` comes first. */
+/** Returns `best` with all combinations of the choices for `names`. `best` itself comes first. */
 function variations(best: TrialSettings, names: readonly TunedName[], choices: Choices): TrialSettings[] {
   let all = [best];
   for (const name of names) {
-    // one worker has all connections and all shards
+    // A single worker has all connections and all shards.
     if (best.workers === 1 && (name === 'connection-routing' || name === 'cross-shard')) continue;
     all = [...new Set([best[name], ...choices[name]])].flatMap((value) =>
       all.map((one) => ({ ...one, [name]: value })),
@@ -56,7 +56,7 @@ function variations(best: TrialSettings, names: readonly TunedName[], choices: C
   return all;
 }
 
-/** The most servers that are up at the same time. */
+/** Returns the maximum number of servers that are up at the same time. */
 export function maxServers({ choices, fsync }: Pick<SearchPlan, 'choices' | 'fsync'>): number {
   return Math.max(fsync.length, ...STEPS.map(({ varies }) => varies.reduce((n, name) => n * choices[name].length, 1)));
 }
@@ -69,13 +69,13 @@ export async function searchSettings(plan: SearchPlan, tools: SearchTools): Prom
   const policyTrials = fsync.length > 1 ? fsync.length : 0;
   let minMs = plan.minTrialMs;
   const fits = (trials: number) => found.trials.length === 0 || trials * minMs <= endsAt - tools.nowMs();
-  /** `later`: trials that share the remaining time with these. */
+  /** Compares the candidates. `later` is the number of later trials that share the remaining time with these. */
   const compare = async (title: string, candidates: readonly TrialSettings[], later: number) => {
     const began = tools.nowMs();
     const eachMs = Math.max(minMs, (endsAt - began) / (candidates.length + later));
     const trials = await tools.compare(title, candidates, eachMs * candidates.length);
     const tookMs = (tools.nowMs() - began) / candidates.length;
-    // large data takes long to load, in later steps too
+    // Large data takes long to load, in later steps too.
     if (tookMs > 1.2 * eachMs) minMs = tookMs;
     found.trials.push(...trials);
     return trials;
@@ -89,7 +89,7 @@ export async function searchSettings(plan: SearchPlan, tools: SearchTools): Prom
       found.winner = winnerOf(await compare(title, candidates, later), goal).settings;
     else found.skipped.push(title);
   }
-  // among many candidates one wins by luck, so the winner must win again in a new process
+  // Among many candidates one wins by luck, so the winner must win again in a new process.
   if (TUNED.some((name) => found.winner[name] !== baseline[name])) {
     const [base, best] = await compare('Final check', [baseline, found.winner], policyTrials);
     if (winnerOf([base, best], goal) === best) found.change = changeOf(best, base, goal);

@@ -11,7 +11,7 @@ export function addTime(buckets: Float64Array, ms: number, count: number): void 
   buckets[Math.min(BUCKETS - 1, Math.round(Math.log(Math.max(1, ms * 1000)) * PER_E))] += count;
 }
 
-/** The time in ms that `share` of all entries of the histograms do not exceed. */
+/** Returns the time in ms that `share` of all entries of the histograms do not exceed. */
 export function timeAt(histograms: readonly Float64Array[], share: number): number {
   const merged = newBuckets().map((_, i) => histograms.reduce((sum, buckets) => sum + buckets[i], 0));
   let left = share * merged.reduce((sum, count) => sum + count, 0);

@@ -29,7 +29,7 @@ function configOf({ port, password }: LoadTarget, settings: TrialSettings): stri
   );
 }
 
-/** Null when the server is ready; the end of its log if it ends before. */
+/** Resolves to null when the server is ready, or to the end of its log if it ends before. */
 function failureOf(child: ChildProcess): Promise<string | null> {
   return new Promise((done) => {
     let log = '';
@@ -51,7 +51,7 @@ export class TrialServers {
   private readonly running = new Set<{ child: ChildProcess; cwd: string; ended: Promise<unknown> }>();
   private isClosed = false;
 
-  /** `main`: the entry file of the server. */
+  /** Creates the tuner's directory in `parent`. `main` is the entry file of the server. */
   constructor(main: string, parent: string) {
     const [wrapper, ...args] = DIES_WITH_PARENT;
     this.command = [
@@ -76,10 +76,10 @@ export class TrialServers {
     if (this.isClosed) throw new Error('interrupted');
     const cwd = mkdtempSync(join(this.directory, 'server-'));
     const [program, ...args] = this.command;
-    // detached: Ctrl-C reaches only the tuner, so it does not take the end of a server for a failure
+    // The server is detached, so Ctrl-C reaches only the tuner, which then does not take the end of a server for a failure.
     const child = spawn(program, [...args, '-'], { cwd, detached: true });
     this.running.add({ child, cwd, ended: new Promise((done) => child.once('close', done)) });
-    // a server that ends early reports why in its log
+    // A server that ends early reports why in its log.
     child.stdin.on('error', () => {}).end(config);
     return child;
   }

@@ -1,6 +1,6 @@
 /** The settings that the tuner varies. */
 
-/** From the safest to the weakest: the values of appendfsync, and `off` for no append-only file. */
+/** The policies, from the safest to the weakest: the values of appendfsync, and `off` for no append-only file. */
 export const DURABILITIES = {
   always: 'loses no acknowledged write',
   everysec: 'a power failure loses about a second of writes',
@@ -18,7 +18,7 @@ export interface TrialSettings {
   readonly fsync: Durability;
 }
 
-/** What the tuner may recommend. Durability is not among it. */
+/** The settings that the tuner may recommend. Durability is not among them. */
 export const TUNED = ['workers', 'shards', 'connection-routing', 'cross-shard'] as const;
 export type TunedName = (typeof TUNED)[number];
 
@@ -28,7 +28,7 @@ export type Choices = { readonly [Name in TunedName]: readonly TrialSettings[Nam
 export const MAX_WORKERS = 60;
 export const MAX_SHARDS = 256;
 
-/** The server's defaults come first. */
+/** Returns the values to try by default. The server's defaults come first. */
 export function usualChoices(cores: number): Choices {
   const counts = (max: number, all: number[]) => [...new Set(all.map((n) => Math.min(max, Math.ceil(n))))];
   return {

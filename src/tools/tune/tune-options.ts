@@ -28,7 +28,7 @@ const FLAGS = ['help', 'machine', ...ACCESS_FLAGS];
 const MIN_ROUNDS = 3;
 
 type Reader<T> = (text: string, option: string) => T;
-/** The value of an option, if it is given. */
+/** Returns the value of an option, if it is given. */
 type Given = <T>(option: string, read: Reader<T>) => T | undefined;
 
 function whole(max: number, min = 1): Reader<number> {

@@ -13,7 +13,7 @@ const percent = (share: number) => `${Math.round(100 * Math.abs(share))} %`;
 const signed = (change: number) => `${change < 0 ? '-' : '+'}${percent(change)}`;
 const isSaturated = ({ runs }: Trial) => mediansOf(runs).generatorBusy > SATURATED;
 
-/** Cells, with the head first. Each trial is judged against the first. */
+/** Returns the cells of the table, with the head first. Each trial is judged against the first. */
 export function trialCells(trials: readonly Trial[], goal: Goal): string[][] {
   const [base] = trials;
   const head = [
@@ -62,7 +62,7 @@ export function winnerText({ baseline, winner, change }: Findings, goal: Goal): 
   return `Winner: ${settings.join(', ')}. In the final check: ${goal.name} ${signed(change)}.`;
 }
 
-/** What other fsync policies would gain, each with what it risks. */
+/** Returns notes on what other fsync policies would gain, each with what it risks. */
 export function durabilityNotes({ policies: [own, ...others] }: Findings, goal: Goal): string[] {
   const order = Object.keys(DURABILITIES);
   return others.map((trial) => {
@@ -76,7 +76,7 @@ export function durabilityNotes({ policies: [own, ...others] }: Findings, goal: 
   });
 }
 
-/** Reasons to doubt the result. */
+/** Returns the reasons to doubt the result. */
 export function doubtsOf({ trials, skipped, winner, baseline }: Findings, goal: Goal): string[] {
   const noise = median(trials.map((trial) => spreadOf(trial, goal)));
   const runMs = median(trials.flatMap(({ runs }) => runs.map((run) => (1000 * run.commands) / run.perSecond)));
@@ -102,7 +102,7 @@ export function doubtsOf({ trials, skipped, winner, baseline }: Findings, goal: 
   return doubts.filter(([applies]) => applies).map(([, text]) => text);
 }
 
-/** Safe to paste into any configuration file: no line changes durability, or makes the server refuse its data set. */
+/** Returns lines that are safe to paste into any configuration file: none changes durability, or makes the server refuse its data set. */
 export function configLines({ winner }: Findings): string[] {
   return [
     `# skein tune, measured with ${durabilityLines(winner.fsync).join(', ')}`,

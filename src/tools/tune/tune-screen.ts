@@ -11,7 +11,7 @@ function wrapped(line: string): string {
   return line.length <= WIDTH || cut <= 0 ? line : `${line.slice(0, cut)}\n    ${wrapped(line.slice(cut + 1))}`;
 }
 
-/** Shows nothing if there are no lines. */
+/** Shows a title and its lines, or nothing if there are no lines. */
 export function showLines(title: string, lines: readonly string[]): void {
   if (lines.length === 0) return;
   showProgress('');

@@ -1,4 +1,4 @@
-/** `skein tune --help`. */
+/** The text of `skein tune --help`. */
 export const TUNE_USAGE = `Usage: skein tune [options]
 
 Finds the settings that serve a workload best on this machine. It measures

@@ -3,7 +3,7 @@ import type { Trial } from './comparison.ts';
 import type { Run } from './load-generator.ts';
 import { median } from './rounds.ts';
 
-/** What to optimize. `sign`: 1 if more is better. */
+/** The goals that can be optimized. `sign` is 1 if more is better. */
 export const GOALS = {
   throughput: { figure: 'perSecond', sign: 1, name: 'throughput' },
   p99: { figure: 'p99Ms', sign: -1, name: 'p99' },
@@ -19,12 +19,12 @@ const ROUNDS_PER_EXCEPTION = 8;
 
 const statsOf = ({ runs }: Trial, { figure }: Goal) => runs.map((run) => run[figure]);
 
-/** Of the medians: 0.1 is 10 % more than `base`. */
+/** Returns the relative change between the medians: 0.1 is 10 % more than `base`. */
 export function changeOf(trial: Trial, base: Trial, goal: Goal): number {
   return median(statsOf(trial, goal)) / median(statsOf(base, goal)) - 1;
 }
 
-/** Half the range of the runs, as a share of their median. */
+/** Returns half the range of the runs, as a share of their median. */
 export function spreadOf(trial: Trial, goal: Goal): number {
   const stats = statsOf(trial, goal);
   return (Math.max(...stats) - Math.min(...stats)) / 2 / median(stats);
@@ -38,7 +38,7 @@ export function verdictOf(trial: Trial, base: Trial, goal: Goal): 'better' | 'wo
   return change * goal.sign > 0 ? 'better' : 'worse';
 }
 
-/** The first trial, unless another one is clearly better. */
+/** Returns the first trial, unless another one is clearly better. */
 export function winnerOf([base, ...others]: readonly Trial[], goal: Goal): Trial {
   const gain = (trial: Trial) => goal.sign * changeOf(trial, base, goal);
   return (

@@ -2,7 +2,7 @@
 import { UsageError } from '../cli/option-values.ts';
 import { IMITATIONS } from './imitations.ts';
 
-/** Where the keys of a client are. */
+/** The ways in which the keys of a client are spread over hash slots. */
 export const SLOT_USES = {
   all: 'in all hash slots',
   client: 'in one hash slot per client',
@@ -10,12 +10,12 @@ export const SLOT_USES = {
 } as const;
 
 export interface Workload {
-  /** Weights by the name of the command, in lower case. */
+  /** The weight of each command, by its name in lower case. */
   readonly mix: Readonly<Record<string, number>>;
   readonly valueBytes: number;
   readonly keys: number;
   readonly clients: number;
-  /** Commands that a client sends before it waits for their replies. */
+  /** The number of commands that a client sends before it waits for their replies. */
   readonly pipeline: number;
   readonly slots: keyof typeof SLOT_USES;
 }
@@ -32,7 +32,7 @@ export const USUAL_WORKLOAD: Workload = {
 
 export const MAX = { valueBytes: 16 << 20, keys: 100_000_000, clients: 9000, pipeline: 10_000 } as const;
 
-/** Throws UsageError. The workload may come from a file, so its types are checked too. */
+/** Throws UsageError if the workload is invalid. It may come from a file, so its types are checked too. */
 export function checkWorkload(workload: Workload): void {
   for (const [name, max] of Object.entries(MAX)) {
     const value = workload[name as keyof typeof MAX];
@@ -53,7 +53,7 @@ export function sumOf(numbers: readonly number[]): number {
   return numbers.reduce((sum, number) => sum + number, 0);
 }
 
-/** "GET 90.9 %, SET 9.1 %". */
+/** Returns the weights as shares, such as "GET 90.9 %, SET 9.1 %". */
 export function sharesText(weights: Workload['mix'], total = sumOf(Object.values(weights))): string {
   return Object.entries(weights)
     .sort(([, a], [, b]) => b - a)

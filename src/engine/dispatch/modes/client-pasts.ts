@@ -1,4 +1,4 @@
-/** The pasts that the clients of one thread read, and the copies of old values that they share room for. */
+/** The pasts that the clients of one thread read, and the copies of old values in the memory that they share. */
 import type { CleanupSteps, DeferredCleanup } from '../../../../native-free-shm/deferred-cleanup.ts';
 import { snapshotMemoryBound } from '../../../../native-free-shm/snapshot-memory-gauge.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
@@ -19,11 +19,12 @@ function servedShards(ctx: CommandContext): number[] {
   return Array.from(ctx.held.subarray(0, ctx.heldCount)).filter((shard) => ctx.mayUse(shard));
 }
 
+/** Opens and tracks the pasts of one thread's clients (CLIENT SNAPSHOT ON and AT). */
 export class ClientPasts implements PastOpener {
   readonly access: ShardAccess;
   readonly executor: Executor;
   readonly cleanup: DeferredCleanup;
-  /** Has the commands that wait tried again. */
+  /** Wakes this thread, so that it retries the commands that wait. */
   readonly wake: () => void;
   private readonly open = new Set<Past>();
   private oldCopies: OldCopies | null = null;
@@ -45,7 +46,7 @@ export class ClientPasts implements PastOpener {
     return this.access.versions.reduce((bytes, { blocks }) => bytes + blocks.neededBytes, 0);
   }
 
-  /** While a past is open. */
+  /** The copies of old values. They may be used only while a past is open. */
   get copies(): OldCopies {
     return this.oldCopies!;
   }
@@ -61,7 +62,7 @@ export class ClientPasts implements PastOpener {
 
   history(ctx: CommandContext, session: Session, atMs: number): Past {
     this.prepare(ctx, session);
-    // no later change may get this millisecond (rule "time per shard")
+    // No later change may get this millisecond (rule "time per shard").
     if (ctx.nowMs <= atMs)
       for (const shard of servedShards(ctx)) this.access.headers[shard].f64[SHARD_F64.newestMs] = atMs + 1;
     const past = new HistoryMoment(this, atMs);
@@ -70,27 +71,27 @@ export class ClientPasts implements PastOpener {
   }
 
   private prepare(ctx: CommandContext, { server }: Session): void {
-    // without address space for it, this command fails and not a later read
+    // If there is no address space for the copies, this command fails, and not a later read.
     this.oldCopies ??= new OldCopies(this.access.spaces);
     ctx.versions!.switchOn();
     this.limitBytes = snapshotMemoryBound(server.settings.number('snapshot-memory'), this.access.liveBytes());
   }
 
-  /** The end of Past.find for a key that has not changed. */
+  /** Finishes Past.find for a key that has not changed. */
   findUnchanged(ctx: CommandContext, shard: number, db: number, hash: number, key: Buffer): number {
     const ks = (ctx.ks = ctx.spaces[shard]);
     const h = ks.find(db, hash, key, 0, key.length);
     return h === 0 || ctx.isExpired(ks, h) ? 0 : h;
   }
 
-  /** The end of Past.find for a key that has changed. `entry`: of its copy, or 0. */
+  /** Finishes Past.find for a key that has changed. `entry` is the entry of its copy, or 0. */
   showCopy(ctx: CommandContext, shard: number, entry: number): number {
     ctx.ks = entry === 0 ? ctx.spaces[shard] : this.copies.ks;
     ctx.ks.clock = ctx.spaces[shard].clock;
     return entry;
   }
 
-  /** Between commands. */
+  /** Drops the copies beyond the limit. Call it only between commands. */
   trimCopies(): void {
     if (this.oldCopies === null) return;
     this.oldCopies.trim(this.limitBytes / this.access.owners.inService);
@@ -104,7 +105,7 @@ export class ClientPasts implements PastOpener {
     this.isFreeing = false;
   }
 
-  /** A past has closed. */
+  /** Forgets a past that has closed, and drops its copies. */
   forget(past: Past, owner: CopyOwner): void {
     owner.isPreparing = false;
     if (owner.copies.size > 0) this.cleanup.addInUnit(this.dropCopies(past, owner));
@@ -119,7 +120,7 @@ export class ClientPasts implements PastOpener {
     this.open.delete(past);
   }
 
-  /** Periodically: a snapshot that one shard has ended must end in the others, too. */
+  /** Closes the snapshots that one shard has ended, so that they end in the others too, and trims the copies. It is called periodically. */
   sweep(): void {
     for (const past of this.open) if (past instanceof ClientSnapshot && past.hasEnded()) past.close();
     if (this.open.size === 0 && (this.oldCopies?.builder.arena.committedBytes() ?? 0) > KEPT_BYTES)

@@ -25,23 +25,24 @@ export const ENDED =
 const STEPS_AT_ONCE = 8;
 const VERSIONS_PER_STEP = 64;
 
+/** The data as it was when a client ran CLIENT SNAPSHOT ON. It ends early if it needs more than snapshot-memory or the data is loaded again. */
 export class ClientSnapshot implements Past {
   readonly atMs: number;
   readonly owner = new CopyOwner();
-  /** The slots that it may read. Null: all. */
+  /** The slots that it may read, or null if it may read all. */
   readonly slots: LocalSlots | null;
   /** A large value is being copied, and the client's command waits. */
   isCopying = false;
   private readonly pasts: ClientPasts;
   private readonly versions: readonly ShardVersions[];
   private readonly epoch: number;
-  /** By shard. 0: none, because another Raft node serves the shard, or the snapshot has closed. */
+  /** Its reader in each shard, or 0 if another Raft node serves the shard or the snapshot has closed. */
   private readonly readers: number[];
-  /** By shard and database: the root of the table. */
+  /** The root of each table, by shard and database. */
   private readonly roots: Int32Array[];
   private isClosed = false;
 
-  /** Under the latches of `shards`. */
+  /** Begins the snapshot. The latches of `shards` must be held. */
   constructor(pasts: ClientPasts, shards: readonly number[], atMs: number, limitBytes: number) {
     const { versions, spaces } = pasts.access;
     this.pasts = pasts;
@@ -54,7 +55,7 @@ export class ClientSnapshot implements Past {
     this.roots = spaces.map((ks) => ks.roots.slice(0, ks.databases));
   }
 
-  /** Exact for the shards whose latches are held. */
+  /** Returns true if the snapshot has ended. The answer is exact for the shards whose latches are held. */
   hasEnded(): boolean {
     return this.isClosed || this.readers.some((reader, shard) => reader !== 0 && this.hasEndedIn(shard));
   }
@@ -95,7 +96,7 @@ export class ClientSnapshot implements Past {
     return pasts.showCopy(ctx, shard, pasts.copies.find(this.owner, db, key));
   }
 
-  /** Before a command that names the key. False: its value is large, and the command must wait while `isCopying`. */
+  /** Copies the old value before a command that names the key. Returns false if it is large; the command must then wait while `isCopying`. */
   prepare(shard: number, db: number, hash: number, key: Buffer): boolean {
     if (this.hasEndedIn(shard) || !this.isMarked(shard, hash)) return true;
     const copy = this.beginCopy(shard, db, hash, key);
@@ -106,7 +107,7 @@ export class ClientSnapshot implements Past {
     return false;
   }
 
-  /** Null: there is a copy already, or the key did not exist. */
+  /** Starts to copy the key's old value. Returns null if there is a copy already, or if the key did not exist. */
   private beginCopy(shard: number, db: number, hash: number, key: Buffer): ValueCopy | null {
     const { copies } = this.pasts;
     if (copies.find(this.owner, db, key) !== 0) return null;
@@ -120,7 +121,7 @@ export class ClientSnapshot implements Past {
     return null;
   }
 
-  /** Copies a piece, and calls `release` as soon as it needs the latch no more. True: the copy is complete, or the snapshot has ended. */
+  /** Copies a piece, and calls `release` as soon as it no longer needs the latch. Returns true if the copy is complete or the snapshot has ended. */
   private step(copy: ValueCopy, db: number, key: Buffer, release?: () => void): boolean {
     try {
       try {
@@ -132,7 +133,7 @@ export class ClientSnapshot implements Past {
       if (copy.isRead) this.pasts.copies.add(this.owner, db, key, copy.value);
       return copy.isRead;
     } catch (error) {
-      // a RangeError: no buffer of that size
+      // A RangeError means that no buffer of that size could be allocated.
       if (!(error instanceof CopyTooLargeError || error instanceof RangeError)) throw error;
       copy.drop();
       this.close();
@@ -165,7 +166,7 @@ export class ClientSnapshot implements Past {
     this.isClosed = true;
     const { access, cleanup } = this.pasts;
     for (const [shard, latch] of access.latches.entries()) {
-      // if this thread holds the latch, a command may be reading old blocks
+      // If this thread holds the latch, a command may be reading old blocks.
       const isFree = latch.tryAcquire();
       const isDone = isFree && !this.endIn(shard);
       if (isFree) latch.release();
@@ -174,7 +175,7 @@ export class ClientSnapshot implements Past {
     this.pasts.forget(this, this.owner);
   }
 
-  /** True: there are more old versions to free. */
+  /** Ends the snapshot in a latched shard. Returns true if there are more old versions to free. */
   private endIn(shard: number): boolean {
     const { blocks } = this.versions[shard];
     if (this.readers[shard] !== 0 && !blocks.hasEnded(this.epoch)) blocks.end(this.readers[shard]);

@@ -44,7 +44,7 @@ export class HistoryMoment implements Past {
     return pasts.showCopy(ctx, shard, entry);
   }
 
-  /** Clients can write to a history, so its entries are checked as RESTORE checks them. */
+  /** Rebuilds a value from its history entry. Clients can write to a history, so its entries are checked as RESTORE checks them. */
   private restore(old: OldValue, clock: number): LooseValue {
     const bytes = Buffer.from(old.value, 'latin1');
     const facts = { expiry: Math.max(old.expires, -1), clock, isRaw: false };

@@ -9,7 +9,7 @@ import { hashOfHandle } from '../../../../native-free-shm/copy-on-write-store.ts
 import { Keyspace, rootsBytes } from '../../../storage/keyspace/keyspace.ts';
 import { type LooseValue, requireCapacity } from '../../../storage/keyspace/value-copy.ts';
 
-/** Copies below LARGE_BYTES are made again quickly, so they get little room. */
+/** Copies below LARGE_BYTES are made again quickly, so they get little memory. */
 const LARGE_BYTES = 16 * 1024;
 const SMALL_COPIES_BYTES = 2 * 2 ** 20;
 /** What a copy takes on the JavaScript heap. */
@@ -18,7 +18,7 @@ const MEMORY_SAMPLES = 16;
 
 /** The copies of one past. */
 export class CopyOwner {
-  /** By database and key. */
+  /** The copies, by database and key. */
   readonly copies = new Map<string, Copy>();
   /** A command waits until all its copies are there. */
   isPreparing = false;
@@ -61,7 +61,7 @@ export class OldCopies {
     return copy.bytes < LARGE_BYTES ? this.small : this.large;
   }
 
-  /** The entry in `ks`, or 0. */
+  /** Returns the entry of the copy in `ks`, or 0. */
   find(owner: CopyOwner, db: number, key: Buffer): number {
     const copy = owner.copies.get(nameOf(db, key));
     if (copy === undefined) return 0;
@@ -76,7 +76,7 @@ export class OldCopies {
     const { builder } = this;
     const { type, text, root, encoding, expiry } = value;
     requireCapacity(builder, key.length + (text?.length ?? 0));
-    // several copies can have the same key, so each gets a hash of its own
+    // Several copies can have the same key, so each gets a hash of its own.
     const hash = hashOfHandle(++this.made);
     const entry =
       text === null

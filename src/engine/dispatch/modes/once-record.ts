@@ -1,5 +1,5 @@
 /**
- * One request under CLIENT ONCE, and the record of its session: a string with a deadline in database `session-db`.
+ * One request under CLIENT ONCE, and the record of its session: a string with an expiry time in database `session-db`.
  *
  *   <number> <digest of the request> <protocol> <reply>
  *
@@ -30,9 +30,9 @@ const FOREIGN_VALUE = 'ERR The key of the session has a value that CLIENT ONCE h
 
 const HEAD = /^(\d+) (\S+) ([23]) (?=.)/;
 const MAX_HEAD_BYTES = 64;
-/** A reply is copied under the latches. */
+/** The max size of a kept reply. It is limited because the reply is copied under the latches. */
 const MAX_REPLY_BYTES = 1 << 20;
-/** Room besides the record: growth of the table and of the heap of deadlines. */
+/** The memory reserved besides the record, for growth of the table and of the heap of expiry times. */
 const SLACK_BYTES = 512 * 1024;
 
 export class OnceRecord {
@@ -44,17 +44,17 @@ export class OnceRecord {
   readonly key: Buffer;
   private readonly hash: number;
   private readonly digest: string;
-  /** Of the record that this request replaces. */
+  /** The size of the record that this request replaces. */
   private oldBytes = 0;
 
-  /** `request`: its commands. Needs no latch. */
+  /** `request` has the commands of the request. No latch is needed. */
   constructor(ctx: CommandContext, session: Session, request: Iterable<[Command, Args]>) {
     const key = (this.key = sessionKey(session.onceName, session.user.name));
     this.ctx = ctx;
     this.session = session;
     this.number = session.onceNumber;
     this.ks = ctx.spaces[ctx.shardOfKey(key, 0, key.length)];
-    // in a cluster the record moves with its slot
+    // In a cluster the record moves with its slot.
     this.db = ctx.splitsBySlot ? 0 : Math.min(session.server.settings.number('session-db'), this.ks.databases - 1);
     this.hash = this.ks.hasher.hash(key, 0, key.length);
     this.digest = digestOf(session.db, request);
@@ -64,7 +64,7 @@ export class OnceRecord {
     return this.ks.find(this.db, this.hash, this.key, 0, this.key.length);
   }
 
-  /** The stored reply or an error; null: the request must run. `isFull`: maxmemory allows no new session. */
+  /** Returns the stored reply or an error, or null if the request must run. `isFull` means that maxmemory allows no new session. */
   answer(resp: number, isFull: boolean): Buffer | string | null {
     const { ks, number } = this;
     if (!mayWriteSomeKey(this.session)) return ONLY_READS;
@@ -93,12 +93,12 @@ export class OnceRecord {
     );
   }
 
-  /** The commands of the request leave enough room for a record without a reply. */
+  /** Returns an error if memory is short. After this check, the commands of the request leave enough space for a record without a reply. */
   private refuseWithoutCapacity(): string | null {
     return this.hasCapacity(SLACK_BYTES) ? null : ERR.OOM;
   }
 
-  /** After the request. Its reply begins at `start`. Returns by how many bytes the record has grown. */
+  /** Stores the record after the request, whose reply begins at `start`. Returns by how many bytes the record has grown. */
   store(reply: ReplyWriter, start: number, mayKeep: boolean, maxGrowth: number): number {
     const { ctx, ks, db, key } = this;
     const bytes = reply.pos - start + ctx.large.pinnedBytes;
@@ -120,7 +120,7 @@ export class OnceRecord {
   }
 }
 
-/** EVAL counts as EVALSHA: clients change between them when a server does not know a script. */
+/** Returns the digest of a request. EVAL counts as EVALSHA: clients change between them when a server does not know a script. */
 function digestOf(db: number, request: Iterable<[Command, Args]>): string {
   const hash = createHash('sha1').update(String(db));
   for (const [{ fullName }, args] of request) {

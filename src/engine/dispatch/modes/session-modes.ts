@@ -34,17 +34,18 @@ const SPARE_BYTES = 2 * 2 ** 20;
 
 type KeyVisitor = (shard: number, db: number, hash: number, key: Buffer, isWritten: boolean) => boolean;
 
-/** The error for a command that cannot follow CLIENT ONCE, or null. */
+/** Returns the error for a command that cannot follow CLIENT ONCE, or null. */
 export function refuseByMode(session: Session, command: Command): string | null {
   if (session.onceNumber === 0 || command.spec.duringMulti !== undefined) return null;
   return command.isScript || (command.isWrite && command.run !== null) ? null : NO_WRITE;
 }
 
-/** Is it a single command that reads or writes keys? */
+/** Returns true if it is a single command that reads or writes keys. */
 export function usesKeys(command: Command): boolean {
   return command.run !== null && (command.flagBits & (FLAG.write | FLAG.readonly)) !== 0;
 }
 
+/** Applies CLIENT ONCE and CLIENT SNAPSHOT to one request at a time, under the latches of an AtomicBatch. */
 export class SessionModes {
   private readonly executor: Executor;
   private readonly ctx: CommandContext;
@@ -52,10 +53,10 @@ export class SessionModes {
   private readonly facts: GateFacts;
   private readonly pasts: ClientPasts;
   private spareBytes = SPARE_BYTES;
-  // the running request
+  // These fields describe the running request.
   private session!: Session;
   private command!: Command;
-  /** Null for EXEC. */
+  /** The arguments of the command, or null for EXEC. */
   private args: Args | null = null;
   private once: OnceRecord | null = null;
   /** It is an EXEC that writes, which is the end of its snapshot. */
@@ -69,7 +70,7 @@ export class SessionModes {
     this.pasts = parts.pasts;
   }
 
-  /** As Transactions.run, for a command with `usesKeys`. */
+  /** Works like Transactions.run for a command with `usesKeys`. */
   run(session: Session, command: Command, args: Args, reply: ReplyWriter, waits: boolean, priority: boolean): Verdict {
     const { atomicBatch, executor, ctx } = this;
     const shard = executor.router.route(command, args, session.db);
@@ -86,7 +87,7 @@ export class SessionModes {
     ctx.session = session;
     if (!this.answers(reply)) {
       if (atomicBatch.runNested(command, args, reply, session.db, session.noTouch) !== DONE) {
-        // SCAN chooses its shards by the number of keys, which has just changed
+        // SCAN chooses its shards by the number of keys, which has just changed.
         atomicBatch.releaseLatches();
         return this.run(session, command, args, reply, waits, priority);
       }
@@ -96,7 +97,7 @@ export class SessionModes {
     return DONE;
   }
 
-  /** After the shards of the request are collected. */
+  /** Begins a request. Call it after its shards are collected. */
   begin(session: Session, command: Command, args: Args | null): void {
     this.session = session;
     this.command = command;
@@ -106,11 +107,11 @@ export class SessionModes {
     if (this.once !== null) this.atomicBatch.collectShard(this.once.ks.shard);
   }
 
-  /** As AtomicBatch.latchCollected. Also BUSY while a large old value is copied. */
+  /** Works like AtomicBatch.latchCollected. It also returns BUSY while a large old value is copied. */
   latchCollected(reply: ReplyWriter, writes: boolean, waits: boolean, priority: boolean): Verdict {
     const { atomicBatch, executor, once } = this;
     const snapshot = this.session.past instanceof ClientSnapshot ? this.session.past : null;
-    // the record is a write, also if the request only reads
+    // The record is a write, even if the request only reads.
     if (snapshot?.isCopying || (once !== null && isPaused(FLAG.write, executor.gateBits))) {
       if (priority) executor.latching.leavePriority();
       return BUSY;
@@ -123,7 +124,7 @@ export class SessionModes {
     return BUSY;
   }
 
-  /** EXEC and scripts check their own keys. */
+  /** Returns true if the request needs a key that MIGRATE has locked. EXEC and scripts check their own keys. */
   private needsLockedKey(): boolean {
     const { once, args, executor } = this;
     if (once !== null && executor.locks.isLocked(once.key, 0, once.key.length)) return true;
@@ -138,7 +139,7 @@ export class SessionModes {
     return isReady;
   }
 
-  /** Under the latches. True: the request must not run, and has its reply. */
+  /** Writes the reply and returns true if the request must not run. The latches must be held. */
   answers(reply: ReplyWriter): boolean {
     const { session, executor } = this;
     const answer = this.answerOnce(reply.resp) ?? this.refuseInPast();
@@ -153,7 +154,7 @@ export class SessionModes {
     return true;
   }
 
-  /** The reply tells of changes that its commands have not made (rule "durable before visible"). */
+  /** Makes the reply wait for all latched shards, because it tells of changes that its commands have not made (rule "durable before visible"). */
   private showAllChanges(): void {
     const { latched, latchedCount } = this.atomicBatch;
     for (let i = 0; i < latchedCount; i++) this.executor.batch.touch(latched[i]);
@@ -169,7 +170,7 @@ export class SessionModes {
   private refuseInPast(): string | null {
     const { past, tracking } = this.session;
     if (past === null) return null;
-    // a cache would keep an old value whose invalidation has passed
+    // A cache would keep an old value whose invalidation has passed.
     if (tracking !== null) return NO_TRACKING;
     if (!(past instanceof ClientSnapshot)) return this.commits || this.command.isWrite ? HISTORY_IS_FIXED : null;
     if (this.command.isWrite) return ONLY_IN_EXEC;
@@ -179,7 +180,7 @@ export class SessionModes {
       : null;
   }
 
-  /** For EXEC, after `answers`: has a key that it writes changed since the snapshot? The first committer wins. */
+  /** Returns true if a key that EXEC writes has changed since the snapshot: the first committer wins. Call it after `answers`. */
   hasConflict(): boolean {
     if (!this.commits) return false;
     const snapshot = this.session.past as ClientSnapshot;
@@ -194,12 +195,12 @@ export class SessionModes {
     return true;
   }
 
-  /** After the request, whose reply begins at `mark`. `isWhole`: no part of it comes later from another thread. */
+  /** Ends the request, whose reply begins at `mark`. `isWhole` means that no part of the reply comes later from another thread. */
   finish(reply: ReplyWriter, mark: number, isWhole = true): void {
     const { once, executor } = this;
     this.args = null;
     if (once === null) return;
-    // a user who may read all keys must not find the reply of CONFIG GET in one
+    // A user who may read all keys must not find the reply of CONFIG GET in one.
     const hasSecrets = this.session.multi?.commands.some(({ flagBits }) => (flagBits & FLAG.admin) !== 0);
     if (!this.facts.overMemory()) this.spareBytes = SPARE_BYTES;
     try {
@@ -210,7 +211,7 @@ export class SessionModes {
     executor.batch.touch(once.ks.shard);
   }
 
-  /** After EXEC has released its latches. */
+  /** Closes the snapshot after an EXEC that writes. Call it when EXEC has released its latches. */
   endTransaction(): void {
     if (this.commits) this.session.closePast();
   }
@@ -247,7 +248,7 @@ export class SessionModes {
         const arg = router.keyArgs[i];
         const shard = router.locateAhead(args, arg);
         args.located = 0;
-        // a command with a key that is too long has no latches, and fails
+        // A command with a key that is too long has no latches, and fails.
         if (shard < 0 || !this.atomicBatch.holds(shard)) continue;
         if (!visit(shard, db, args.keyHash, args.buf.subarray(args.starts[arg], args.ends[arg]), isWritten))
           return false;

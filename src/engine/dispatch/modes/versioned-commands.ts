@@ -1,6 +1,6 @@
 /**
- * Runs handlers once versions are in use: notes the keys that a command changes, and lets it read the past of its connection. One object
- * per executor. Runs under the latches.
+ * Runs handlers once versions are in use: notes the keys that a command changes, and lets it read the past of its connection. Each executor has one
+ * object, which runs under the latches.
  */
 
 import type { Args } from '../../../resp/args.ts';
@@ -20,8 +20,9 @@ const UNDECLARED_KEY = 'SNAPSHOT A script on a snapshot must declare the keys th
 
 const isOnlyRead = (spec: KeySpec): boolean => spec.flags.includes('RO');
 
+/** Wraps the handlers of data commands while snapshots or histories are in use. */
 export class VersionedCommands {
-  /** What the commands of the running atomic batch read; null: the present. */
+  /** The past that the commands of the running atomic batch read, or null for the present. */
   past: Past | null = null;
   /** Hashes of the keys that the batch may write. They have not changed since `past`, so it reads them in the present. */
   readonly writable = new Set<number>();
@@ -54,12 +55,12 @@ export class VersionedCommands {
     const mutations = executor.mutations();
     command.run!(ctx, args, reply);
     const isRecorded = ctx.dirty > 0 || ctx.hasExplicitEffects;
-    // some changes have no record, such as the time when a consumer was last seen
+    // Some changes have no record, such as the time when a consumer was last seen.
     if (isRecorded || executor.mutations() !== mutations) this.noteKeys(keys);
     if (isRecorded && entries !== null) for (const entry of entries) versions.keep(entry);
   }
 
-  /** As ShardRouter.keysOf, without the keys that the command only reads. */
+  /** Works like ShardRouter.keysOf, without the keys that the command only reads. */
   private writtenKeys(command: Command, args: Args): number {
     const { router } = this.executor;
     if (command.oneKey) {
@@ -73,14 +74,14 @@ export class VersionedCommands {
     return count;
   }
 
-  /** The first `keys` key arguments have changed. A command without keys may have changed any. */
+  /** Notes that the first `keys` key arguments have changed. A command without keys may have changed any. */
   private noteKeys(keys: number): void {
     const { ctx } = this;
     const { shards } = this.versions;
     if (keys <= 0) for (let i = 0; i < ctx.heldCount; i++) shards[ctx.held[i]].noteAllKeys();
     for (let i = 0; i < keys; i++) {
       const arg = this.executor.router.keyArgs[i];
-      // the command of a blocked client runs with only some of its shards
+      // The command of a blocked client runs with only some of its shards.
       if (ctx.holds(ctx.shardOfArg[arg])) shards[ctx.shardOfArg[arg]].noteKey(ctx.hashes[arg]);
     }
   }
@@ -112,7 +113,7 @@ export class VersionedCommands {
     return true;
   }
 
-  /** Only commands of scripts are refused here: the others were checked before the batch began. */
+  /** Returns the error for a write on a snapshot, or null. Only commands of scripts are refused here: the others were checked before the batch. */
   private refuseWrite(command: Command, args: Args): string | null {
     if (!this.ctx.inScript || this.isWritable(command, args)) return null;
     if (this.ctx.session!.multi === null) return ONLY_IN_EXEC;

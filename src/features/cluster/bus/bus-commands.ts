@@ -27,7 +27,7 @@ export function runCommand(state: BusState, command: BusCommand): BusReply {
   return refusal === undefined ? { status: 'OK' } : { error: `ERR ${refusal}` };
 }
 
-/** This function and those below return the reason if they refuse. */
+/** Runs a command whose reply is OK. This function and those below return the reason if they refuse. */
 function change(state: BusState, command: BusCommand): string | undefined {
   switch (command.name) {
     case 'meet':

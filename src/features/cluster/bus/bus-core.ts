@@ -17,7 +17,7 @@ import { answer, onSaved, showChanges, startSave } from './step-results.ts';
 
 export type { BusState };
 
-/** `config`: null for a new node. `random` gives numbers in [0, 1); the ids of nodes come from it. */
+/** Creates the state of the core. `config` is null for a new node. `random` gives numbers in [0, 1); the ids of nodes come from it. */
 export function createBus(
   config: ClusterConfig | null,
   settings: BusSettings,
@@ -37,7 +37,10 @@ export function createBus(
   return state;
 }
 
-/** Changes `state` in place. `now` is in Unix milliseconds, and may jump. Timeouts go by `monotonicNow`; without it they leave out the jumps back. */
+/**
+ * Handles one event, changes `state` in place, and returns the outputs. `now` is in Unix milliseconds, and may jump. Timeouts use `monotonicNow`;
+ * its default is `now` without the backward jumps.
+ */
 export function step(
   state: BusState,
   event: BusEvent,
@@ -54,7 +57,7 @@ export function step(
   return outputs;
 }
 
-/** The time between ticks. It is short while a paused master waits for this replica. */
+/** Returns the time between ticks. It is short while a paused master waits for this replica. */
 export function tickDelayMs(state: BusState): number {
   return isCatchingUp(state) ? 1 : TICK_MS;
 }

@@ -6,10 +6,10 @@ import type { Address, Header } from './packet.ts';
 
 export const TICK_MS = 100;
 
-/** What this node says about itself. */
+/** The fields of a header in which this node describes itself. */
 export type Claim = Pick<Header, 'sender' | 'flags' | 'master' | 'currentEpoch' | 'epoch' | 'slots'>;
 
-/** What a save allows this node to serve, less what the node has lost since that save began. */
+/** The role and slots that a save allows this node to serve, minus what the node has lost since that save began. */
 export interface Grant {
   isMaster: boolean;
   slots: SlotRange[];
@@ -24,9 +24,9 @@ export type Held =
 
 export interface Election {
   startsAt: number;
-  /** How many replicas of the same master have more data. */
+  /** The number of replicas of the same master that have more data. */
   rank: number;
-  /** 0: not started. */
+  /** The epoch of the election, or 0 if it has not started. */
   epoch: number;
   readonly isForced: boolean;
   readonly votes: Set<KnownNode>;
@@ -36,7 +36,7 @@ export class BusState {
   settings: BusSettings;
   readonly random: () => number;
   facts: LocalFacts = { offset: 0, masterSilenceMs: Infinity, isStuck: false, hasApplyError: false };
-  /** Of the present step. */
+  /** The outputs of the current step. */
   outputs: BusOutput[] = [];
 
   /** The caller's clock plus `clockLead`. It never runs backwards. */
@@ -63,25 +63,25 @@ export class BusState {
 
   election: Election | null = null;
   staleDataLoggedAt = NEVER;
-  /** A manual failover at the replica. `offset`: where the stream of the paused master ends. */
+  /** The running manual failover, on the replica. `offset` is where the stream of the paused master ends. */
   manualFailover: { endsAt: number; isForced: boolean; offset: number | null } | null = null;
-  /** A manual failover at the master. */
+  /** The running manual failover, on the master. */
   pause: { id: number; startedAt: number; replica: KnownNode; offset: number | null } | null = null;
   lastPause = 0;
 
   needsSave = true;
-  /** These wait for a save that has not begun. */
+  /** The outputs that wait for a save that has not begun. */
   held: Held[] = [];
   saving: { claim: Claim; grant: Grant; held: Held[] } | null = null;
   savedClaim: Claim;
   grant: Grant = { isMaster: true, slots: [] };
 
-  /** The rest is what the driver has got. */
+  /** This field and those below track what the driver has been told. */
   needsView = true;
   view: BusView | null = null;
   following: { node: KnownNode; address: Address } | null = null;
   isPaused = false;
-  /** Their keys go after the next view. */
+  /** The lost slots whose keys are dropped after the next view. */
   lostSlots: SlotRange[] = [];
 
   constructor(settings: BusSettings, random: () => number, now: number) {
@@ -93,7 +93,7 @@ export class BusState {
     this.savedClaim = this.claim();
   }
 
-  /** This node comes first. */
+  /** Returns all nodes, with this node first. */
   nodes(): KnownNode[] {
     return [this.myself, ...this.peers.values()];
   }
@@ -121,7 +121,7 @@ export class BusState {
     return { sender: id, flags, master: master?.id ?? null, currentEpoch, epoch: head.epoch, slots: head.claimed };
   }
 
-  /** Call it after each change of what nodes.conf holds. */
+  /** Requests a save and a new view. Call it after each change of what nodes.conf holds. */
   changed(): void {
     this.needsSave = true;
     this.needsView = true;

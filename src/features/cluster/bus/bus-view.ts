@@ -1,4 +1,4 @@
-/** The state as plain records: for the workers, for nodes.conf, and back from it. */
+/** Converts the state to plain records for the workers and for nodes.conf, and restores it from that file. */
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 import type { BusState } from './bus-state.ts';
 import type { BusView, ClusterConfig, LinkId, NodeRecord, OpenSlot } from './bus-types.ts';
@@ -7,11 +7,15 @@ import { KnownNode, NO_ADDRESS } from './known-node.ts';
 import { FLAG } from './packet.ts';
 import { hasSlot, intersect, subtract, union } from './slot-ranges.ts';
 
+/** Returns the id of the node at the other end of a link, or null if the link or its node is unknown. */
 export function peerOfLink(state: BusState, link: LinkId): string | null {
   return state.links.get(link)?.node?.id ?? null;
 }
 
-/** Released slots are left out: after a restart they would look like a claim with the newest epoch of their former owner. */
+/**
+ * Returns the content of nodes.conf. Released slots are left out: after a restart they would look like a claim with the newest epoch of their
+ * former owner.
+ */
 export function configOf(state: BusState): ClusterConfig {
   const members = state.nodes().filter((node) => node.handshake === null);
   return describe(
@@ -20,6 +24,7 @@ export function configOf(state: BusState): ClusterConfig {
   );
 }
 
+/** Returns the cluster as the workers must see it: without the slots and the role that this node has gained but not saved yet. */
 export function viewOf(state: BusState): BusView {
   const view = describe(
     state,
@@ -29,7 +34,7 @@ export function viewOf(state: BusState): BusView {
   return Object.assign(view, { isUp: state.isUp });
 }
 
-/** A crash would undo these gains, and the writes that they allowed would be lost. So the view keeps what it showed before. */
+/** Keeps unsaved gains of role and slots out of the view. A crash would undo them, and the writes that they allowed would be lost. */
 function hideUnsavedGains(state: BusState, view: ClusterConfig): void {
   const own = view.nodes[0];
   if (state.myself.isMaster && state.following !== null) {

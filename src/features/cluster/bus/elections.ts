@@ -7,7 +7,7 @@ import { broadcast, headerOf, sendNews, sendTo } from './outgoing-packets.ts';
 import type { Header } from './packet.ts';
 import { newerOwners } from './slot-claims.ts';
 
-/** Time for the FAIL to reach the voters, and for the replicas to compare their offsets. */
+/** The time for the FAIL to reach the voters, and for the replicas to compare their offsets. */
 const DELAY_MS = 300;
 const JITTER_MS = 500;
 const RANK_MS = 1000;
@@ -30,7 +30,7 @@ export function runElection(state: BusState): void {
   replaceMaster(state, master, election.epoch);
 }
 
-/** A voter may have been replaced since its vote. With the vote of its successor, one group would count twice. */
+/** Counts only the votes of current voters. A voter may have been replaced since its vote, and with its successor one group would count twice. */
 function countVotes(state: BusState, { votes }: Election): number {
   return state.voters().filter((node) => votes.has(node)).length;
 }
@@ -77,7 +77,7 @@ function startWhenDue(state: BusState, master: KnownNode, election: Election): v
   state.afterSave({ type: 'vote-request', election });
 }
 
-/** Requests and votes name their election by `currentEpoch`, which may have risen during the save. */
+/** Returns a header for an election. Requests and votes name their election by `currentEpoch`, which may have risen during the save. */
 function headerIn(state: BusState, epoch: number): Header {
   return { ...headerOf(state), currentEpoch: epoch };
 }

@@ -10,7 +10,7 @@ const START_DELAY_MS = 2000;
 const MIN_REJOIN_MS = 500;
 const MAX_REJOIN_MS = 5000;
 
-/** True if the suspicion is new. */
+/** Suspects a node that has been silent for the node timeout. Returns true if the suspicion is new. */
 export function suspectIfSilent(state: BusState, node: KnownNode, heardUntil: number): boolean {
   if (node.health !== 'ok' || node.handshake !== null) return false;
   if (silenceOf(node, heardUntil) <= state.settings.nodeTimeoutMs) return false;
@@ -90,7 +90,7 @@ function servesAllSlots(voters: KnownNode[]): boolean {
   return voters.reduce((sum, node) => sum + (node.health === 'failed' ? 0 : countSlots(node.slots)), 0) === SLOTS;
 }
 
-/** A master that was down or cut off takes no writes until the others had time to tell it about a successor. */
+/** Returns true while this master, after it was down or cut off, must take no writes: the others need time to tell it about a successor. */
 function mayBeReplaced(state: BusState, reachable: KnownNode[]): boolean {
   const rejoinMs = Math.min(Math.max(state.settings.nodeTimeoutMs, MIN_REJOIN_MS), MAX_REJOIN_MS);
   if (state.now - state.startedAt < START_DELAY_MS || state.now - state.inMinorityAt < rejoinMs) return true;

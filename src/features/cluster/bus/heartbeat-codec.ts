@@ -1,4 +1,4 @@
-/** The body of PING, PONG and MEET: entries of gossip, then extensions. */
+/** Encodes and decodes the body of PING, PONG and MEET: entries of gossip, then extensions. */
 import type { Extensions, Gossip } from './packet.ts';
 import { demand, ID_BYTES, readAddress, readId, readLong, readName, writeAddress, writeLong } from './packet-fields.ts';
 
@@ -29,7 +29,7 @@ export function encodeGossip(gossip: Gossip, isTls: boolean): Buffer {
   return bytes;
 }
 
-/** `bytes` must be exactly `count` extensions. */
+/** Decodes `bytes`, which must be exactly `count` extensions. */
 export function decodeExtensions(bytes: Buffer, count: number): Extensions {
   const found: Extensions = { hostname: '', humanName: '', groupId: '', forgotten: [] };
   let at = 0;

@@ -15,12 +15,12 @@ export function sameAddress(a: Address, b: Address): boolean {
 export interface Link {
   readonly id: LinkId;
   readonly createdAt: number;
-  /** Null: accepted, and no known node has sent on it yet. */
+  /** The peer, or null if the link was accepted and no known node has sent on it yet. */
   node: KnownNode | null;
   isUp: boolean;
   remoteIp: string;
   localIp: string;
-  /** When the unanswered pings left, oldest first. */
+  /** The times at which the unanswered pings left, oldest first. */
   readonly pings: number[];
   /** A ping came while this node was stuck. */
   owesPong: boolean;
@@ -29,13 +29,13 @@ export interface Link {
 
 export class KnownNode {
   id: string;
-  /** Redis 7.0 announces none. Its id then stands in. */
+  /** The id of its group. Redis 7.0 announces none; the node's id then stands in. */
   groupId: string;
   address: Address;
   hostname = '';
   humanName = '';
   knowsExtensions = false;
-  /** While set, `id` is made up. `greeting` is the packet that opens its link. */
+  /** The running handshake. While it is set, `id` is made up. `greeting` is the packet that opens its link. */
   handshake: { greeting: 'meet' | 'ping'; startedAt: number } | null = null;
 
   isMaster = true;
@@ -45,14 +45,14 @@ export class KnownNode {
   slots: SlotRange[] = [];
   /** The part of `slots` that it no longer claims. Clients go there until another master claims them, with any epoch. */
   released: SlotRange[] = [];
-  /** When its role or epoch last changed here. */
+  /** The time at which its role or epoch last changed here. */
   changedAt = NEVER;
   offset = 0;
   neverFailsOver = false;
 
   dialled: Link | null = null;
   accepted: Link | null = null;
-  /** Since when this node waits for a pong, over all links that it has tried. */
+  /** The time since which this node has waited for a pong, over all links that it has tried. */
   awaitedSince = NEVER;
   pongAt = NEVER;
   packetAt = NEVER;
@@ -63,7 +63,7 @@ export class KnownNode {
   /** The masters that cannot reach it, and when they last said so. */
   readonly reports = new Map<KnownNode, number>();
 
-  /** When this node last voted for one of its replicas. */
+  /** The time at which this node last voted for one of its replicas. */
   votedAt = NEVER;
   /** Spare replicas move only to masters that are meant to have one. */
   wantsReplica = false;

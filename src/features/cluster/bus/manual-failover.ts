@@ -7,7 +7,7 @@ import type { Header } from './packet.ts';
 /** The replica gives up after this time. The master waits twice as long, so that the news of a late win still finds it paused. */
 const ATTEMPT_MS = 5000;
 
-/** `isForced`: without the master. */
+/** Starts a manual failover on the replica. With `isForced` it does not ask the master. */
 export function startManualFailover(state: BusState, master: KnownNode, isForced: boolean): void {
   state.manualFailover = { endsAt: state.now + ATTEMPT_MS, isForced, offset: null };
   state.election = null;

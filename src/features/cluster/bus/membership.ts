@@ -61,7 +61,7 @@ export function isHandshakeOverdue(state: BusState, { handshake }: KnownNode, he
   );
 }
 
-/** A heartbeat on a dialled link shows who listens at the address. If that is not `node`, the link is closed. */
+/** Learns from a heartbeat on a dialled link who listens at the address. If that is not `node`, the link is closed. */
 export function identify(state: BusState, node: KnownNode, link: Link, header: Header): void {
   if (node.handshake === null) {
     if (node.id === header.sender) return;
@@ -96,7 +96,7 @@ export function moveTo(state: BusState, node: KnownNode, address: Address): void
   state.changed();
 }
 
-/** Without cluster-announce-ip, this node's address is the one at which others reach it. */
+/** Learns this node's address from a link. Without cluster-announce-ip, it is the one at which others reach the node. */
 export function learnOwnIp(state: BusState, link: Link, isMeet: boolean): void {
   const { address, isUnconfirmed } = state.myself;
   // The address in nodes.conf is wrong if the node has moved while it was down.
@@ -144,7 +144,7 @@ export function learnGossip(state: BusState, sender: KnownNode, entry: Gossip): 
   else if (hasAddress && !node.dialled?.isUp) moveTo(state, node, entry.address);
 }
 
-/** A pong that another node got saves a ping. In a large cluster that is most of the traffic. */
+/** Adopts a pong that another node got, which saves a ping. In a large cluster pings are most of the traffic. */
 function adoptPong(state: BusState, node: KnownNode, pongAt: number): void {
   if (node.awaitedSince !== NEVER || node.reports.size > 0 || pongAt > state.now + CLOCK_TOLERANCE_MS) return;
   node.pongAt = Math.max(node.pongAt, Math.min(pongAt, state.now));

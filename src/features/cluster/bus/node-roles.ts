@@ -4,7 +4,7 @@ import type { BusState } from './bus-state.ts';
 import { type KnownNode, NEVER } from './known-node.ts';
 import { hasSlot, intersect, subtract, union } from './slot-ranges.ts';
 
-/** Null: the slots have no owner afterwards. */
+/** Gives the slots to `owner`. If that is null, they have no owner afterwards. */
 export function assignSlots(state: BusState, slots: SlotRange[], owner: KnownNode | null): void {
   if (slots.length === 0) return;
   const nodes = state.nodes();
@@ -27,7 +27,7 @@ export function makeMaster(state: BusState, node: KnownNode): void {
   setRole(state, node, true, null);
 }
 
-/** Null: its master is unknown here. */
+/** Makes `node` a replica of `master`, which is null if it is unknown here. */
 export function makeReplica(state: BusState, node: KnownNode, master: KnownNode | null): void {
   if (!node.isMaster && node.master === master) return;
   assignSlots(state, node.slots, null);
@@ -76,7 +76,7 @@ export function setOwnEpoch(state: BusState, epoch: number): void {
   state.announce();
 }
 
-/** Gives this node the highest epoch that it knows of, without a vote. False: it has it already. */
+/** Gives this node the highest epoch that it knows of, without a vote. Returns false if it has that epoch already. */
 export function bumpEpoch(state: BusState): boolean {
   const { myself, currentEpoch } = state;
   const isShared = state.voters().some((node) => node !== myself && node.epoch === currentEpoch);

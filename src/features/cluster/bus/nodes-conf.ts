@@ -1,4 +1,4 @@
-/** The text of nodes.conf. It is written as Redis 7.2 writes it. `isTls` is the setting tls-cluster. */
+/** Formats and parses nodes.conf. It is written as Redis 7.2 writes it. `isTls` is the setting tls-cluster. */
 import { SLOTS } from '../../../storage/keyspace/slot.ts';
 import { slotsText } from '../../../storage/keyspace/slot-text.ts';
 import type { SlotRange } from '../../../storage/shard/topology.ts';
@@ -19,10 +19,12 @@ const FLAG_NAMES = new Map([
 ]);
 const MAX_PORT = 65535;
 
+/** Returns the names of the FLAG bits, separated by commas, or "noflags". */
 export function flagsText(flags: number): string {
   return [...FLAG_NAMES].flatMap(([name, bit]) => (flags & bit ? name : [])).join() || 'noflags';
 }
 
+/** Returns the text of nodes.conf: a line for each node, then a line with the epochs. */
 export function formatNodesConf(config: ClusterConfig, isTls: boolean): string {
   const lines = config.nodes.map((node) => formatNode(node, isTls));
   for (const [slot, node] of config.migrating) lines[0] += ` [${slot}->-${node}]`;
@@ -43,7 +45,7 @@ function formatNode(node: NodeRecord, isTls: boolean): string {
   ].join(' ');
 }
 
-/** Null: the file is empty. Throws if it is damaged. */
+/** Parses the text of nodes.conf. Returns null if the file is empty, and throws if it is damaged. */
 export function parseNodesConf(text: string, isTls: boolean): ClusterConfig | null {
   if (text === '') return null;
   const config: ClusterConfig = { currentEpoch: -1, lastVoteEpoch: 0, nodes: [], migrating: [], importing: [] };
@@ -103,7 +105,7 @@ function parseNode(words: string[], config: ClusterConfig, isTls: boolean): void
   else config.nodes.push(node);
 }
 
-/** `ip:port[@bus-port][,hostname[,name=value]…]`. Unknown names are skipped. */
+/** Parses `ip:port[@bus-port][,hostname[,name=value]…]`. Unknown names are skipped. */
 function parseAddress(text: string, id: string, isTls: boolean) {
   const [endpoint, hostname = '', ...pairs] = text.split(',');
   const [, ip, main, busPort] = /^(.*):(\d+)(?:@(\d+))?$/.exec(endpoint) ?? refuse(`invalid address "${endpoint}"`);

@@ -25,7 +25,7 @@ export function headerOf(state: BusState): Header {
   };
 }
 
-/** A stuck node sends nothing, because its peers take any packet as a sign of life. */
+/** Returns true if the link is up and this node is not stuck. A stuck node sends nothing, because its peers take any packet as a sign of life. */
 export function canSend(state: BusState, link: Link | null): link is Link {
   return link?.isUp === true && !state.facts.isStuck;
 }
@@ -52,12 +52,12 @@ export function sendHeartbeat(state: BusState, link: Link | null, type: Heartbea
   send(state, link, { type, header: headerOf(state), gossip, extensions: extensionsFor(state, link.node) });
 }
 
-/** A pong that nobody asked for spreads news and needs no answer. */
+/** Sends pongs that nobody asked for. They spread news and need no answer. */
 export function sendNews(state: BusState, to: Iterable<KnownNode> = state.peers.values()): void {
   for (const node of to) if (node.handshake === null) sendHeartbeat(state, node.dialled, 'pong');
 }
 
-/** All suspected nodes, and a random tenth of the others. */
+/** Returns gossip about all suspected nodes, and a random tenth of the others. */
 function gossipFor(state: BusState, link: Link): Gossip[] {
   const entries: Gossip[] = [];
   const others: KnownNode[] = [];
@@ -90,7 +90,7 @@ function extensionsFor(state: BusState, receiver: KnownNode | null): Extensions 
   if (!receiver?.knowsExtensions) return { hostname, humanName: '', groupId: '', forgotten: [] };
   const forgotten = [];
   for (const [id, until] of state.forgotten) {
-    // Rounded down: else the nodes would prolong the ban for each other without end.
+    // The time is rounded down, or else the nodes would prolong the ban for each other without end.
     const seconds = Math.floor((until - state.now) / 1000) - 1;
     if (seconds > 0 && forgotten.length < MAX_ENTRIES) forgotten.push({ id, seconds });
   }

@@ -1,4 +1,7 @@
-/** The bytes of the packets, as Redis 7 and 8 and Valkey send them. docs/internals/formats.md has the layout. `isTls` is the setting tls-cluster. */
+/**
+ * Encodes and decodes the packets, as Redis 7 and 8 and Valkey send them. docs/internals/formats.md has the layout. `isTls` is the setting
+ * tls-cluster.
+ */
 import { decodeExtensions, decodeGossip, encodeExtensions, encodeGossip, GOSSIP_BYTES } from './heartbeat-codec.ts';
 import { FLAG, type Header, type Heartbeat, PACKET_TYPES, type Packet } from './packet.ts';
 import {
@@ -15,14 +18,14 @@ import {
   writeSlots,
 } from './packet-fields.ts';
 
-/** The signature and the length. */
+/** The size of the signature and the length. */
 export const PREFIX_BYTES = 8;
-/** Up to the end of the sender's id. */
+/** The offset at which the sender's id ends. */
 export const SENDER_END = 80;
-const SIGNATURE = 0x52436d62; // RCmb
+const SIGNATURE = 0x52436d62; // These are the letters "RCmb".
 const VERSION = 1;
 const HEADER_BYTES = 2256;
-/** A published message with a channel and a text of 512 MiB each. */
+/** The size of a published message with a channel and a text of 512 MiB each. */
 const MAX_BYTES = HEADER_BYTES + 8 + 2 ** 30;
 const UPDATE_BYTES = 8 + ID_BYTES + BITMAP_BYTES;
 
@@ -48,18 +51,18 @@ const AT = {
 };
 const MARK = { paused: 1, forced: 2, extensions: 4 };
 
-/** The length of the packet that begins with these PREFIX_BYTES. -1: the peer does not speak the protocol. */
+/** Returns a packet's length from its first PREFIX_BYTES, or -1 if the peer does not speak the protocol. */
 export function packetLength(bytes: Buffer): number {
   const length = bytes.readUInt32BE(AT.length);
   return bytes.readUInt32BE(0) === SIGNATURE && length >= HEADER_BYTES && length <= MAX_BYTES ? length : -1;
 }
 
-/** Of the packet that begins with these SENDER_END bytes. It need not be a valid id. */
+/** Returns the sender's node id from the first SENDER_END bytes of a packet. It need not be a valid id. */
 export function senderOf(bytes: Buffer): string {
   return bytes.toString('latin1', AT.sender, SENDER_END);
 }
 
-/** Null: malformed, or of an unknown version or type. The channel and the message of a publication are views of `bytes`. */
+/** Returns null if the packet is malformed, or of an unknown version or type. The channel and the message of a publication are views of `bytes`. */
 export function decodePacket(bytes: Buffer, isTls: boolean): Packet | null {
   if (bytes.length < HEADER_BYTES || packetLength(bytes) !== bytes.length) return null;
   const type = PACKET_TYPES.at(bytes.readUInt16BE(AT.type));
@@ -130,6 +133,7 @@ function decodeHeartbeat(type: Heartbeat['type'], header: Header, bytes: Buffer,
   return { type, header, gossip, extensions };
 }
 
+/** Returns the bytes of a packet in a new buffer. */
 export function encodePacket(packet: Packet, isTls: boolean): Buffer {
   const head = encodeHeader(packet.header, isTls);
   head.writeUInt16BE(PACKET_TYPES.indexOf(packet.type), AT.type);
@@ -155,7 +159,7 @@ function encodeHeader(header: Header, isTls: boolean): Buffer {
   return bytes;
 }
 
-/** Also fills in the fields of `head` that depend on the type. */
+/** Returns the parts of the body, and fills in the fields of `head` that depend on the type. */
 function encodeBody(packet: Packet, head: Buffer, isTls: boolean): Uint8Array[] {
   switch (packet.type) {
     case 'ping':

@@ -1,4 +1,4 @@
-/** The kinds of fields in a packet. Numbers are big-endian. Writers expect zeroed bytes. */
+/** Reads and writes the fields of a packet. Numbers are big-endian. Writers expect zeroed bytes. */
 import { SLOTS } from '../../../storage/keyspace/slot.ts';
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 import { type Address, isNodeId, isPlainName } from './packet.ts';
@@ -20,7 +20,7 @@ export function readId(bytes: Buffer, at: number): string {
   return id;
 }
 
-/** Text up to a zero byte. A name that would damage nodes.conf counts as absent. */
+/** Reads text up to a zero byte. A name that would damage nodes.conf counts as absent. */
 export function readName(field: Buffer): string {
   const end = field.subarray(0, 256).indexOf(0);
   const name = end < 0 ? '' : field.toString('latin1', 0, end);
@@ -57,7 +57,7 @@ export function readSlots(bytes: Buffer, at: number): SlotRange[] {
   return set;
 }
 
-/** Each published message carries the same set again. */
+/** A cache of bitmaps, because each published message carries the same set again. */
 const bitmaps = new WeakMap<SlotRange[], Uint8Array>();
 
 export function writeSlots(bytes: Buffer, at: number, set: SlotRange[]): void {
@@ -70,7 +70,7 @@ export function writeSlots(bytes: Buffer, at: number, set: SlotRange[]): void {
   bytes.set(bitmap, at);
 }
 
-/** Where the parts of an address are. With tls-cluster the main port is the TLS port. */
+/** The offsets of the parts of an address. With tls-cluster the main port is the TLS port. */
 interface AddressLayout {
   ip: number;
   mainPort: number;

@@ -1,7 +1,7 @@
 /** The packets of the cluster bus as values. packet-codec.ts has their bytes. */
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 
-/** By their number on the wire, with the names that CLUSTER INFO uses. */
+/** The packet types, indexed by their number on the wire, with the names that CLUSTER INFO uses. */
 export const PACKET_TYPES = [
   'ping',
   'pong',
@@ -28,19 +28,19 @@ export const FLAG = {
   handshake: 32,
   noAddress: 64,
   noFailover: 512,
-  /** In a header: the sender knows the extensions of Redis 7.2. Redis 7.0 logs a warning for each of them. */
+  /** This flag of a header means that the sender knows the extensions of Redis 7.2. Redis 7.0 logs a warning for each of them. */
   extensions: 1024,
 } as const;
 
 export const isNodeId = (text: string): boolean => /^[0-9a-z]{40}$/.test(text);
 
-/** Can an address or a name stand in a line of nodes.conf? */
+/** Returns true if an address or a name can stand in a line of nodes.conf. */
 export const isPlainName = (text: string): boolean => /^[!-~]{0,255}$/.test(text) && !/[,="'\\@]/.test(text);
 
 export interface Address {
-  /** '': unknown. */
+  /** The IP address, or '' if it is unknown. */
   ip: string;
-  /** Ports for clients; 0: none. */
+  /** The ports for clients, or 0 where there is none. */
   port: number;
   tlsPort: number;
   busPort: number;
@@ -58,7 +58,7 @@ export interface Header {
   slots: SlotRange[];
   offset: number;
   isUp: boolean;
-  /** A master in a manual failover: `offset` is final. */
+  /** True if the sender is a master that is paused for a manual failover. `offset` is then final. */
   isPaused: boolean;
 }
 
@@ -67,13 +67,13 @@ export interface Gossip {
   id: string;
   address: Address;
   flags: number;
-  /** Unix seconds. */
+  /** Both times are in Unix seconds. */
   pingSent: number;
   pongReceived: number;
 }
 
 export interface Extensions {
-  /** '': not sent. */
+  /** Each of these texts is '' if it was not sent. */
   hostname: string;
   humanName: string;
   groupId: string;
@@ -97,7 +97,7 @@ export type Packet =
   | Heartbeat
   | { type: 'fail'; header: Header; node: string }
   | { type: 'publish' | 'publishshard'; header: Header; channel: Uint8Array; message: Uint8Array }
-  /** `isForced`: a manual failover, so the master need not have failed. */
+  /** `isForced` marks a manual failover, so the master need not have failed. */
   | { type: 'auth-req'; header: Header; isForced: boolean }
   | { type: 'update'; header: Header; node: string; epoch: number; slots: SlotRange[] }
   | { type: 'auth-ack' | 'mfstart' | 'module'; header: Header };

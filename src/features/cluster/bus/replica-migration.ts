@@ -31,7 +31,7 @@ function findOrphan(state: BusState): KnownNode | null {
   return orphan;
 }
 
-/** All replicas must choose the same one: the smallest id in the largest groups. */
+/** Returns the replica that should move, or null. All replicas must choose the same one: the smallest id in the largest groups. */
 function spareReplica(state: BusState): KnownNode | null {
   const replicas = state.nodes().filter((node) => node.master?.health === 'ok' && node.health === 'ok');
   const groups = [...Map.groupBy(replicas, (node) => node.master).values()];

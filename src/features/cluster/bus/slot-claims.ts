@@ -1,4 +1,4 @@
-/** What other nodes say about their role and their slots. Of two claims for a slot, the one with the higher epoch wins. */
+/** Handles what other nodes say about their role and their slots. Of two claims for a slot, the one with the higher epoch wins. */
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 import type { BusState } from './bus-state.ts';
 import { type KnownNode, type Link, NEVER } from './known-node.ts';
@@ -8,7 +8,7 @@ import { broadcast, headerOf, send } from './outgoing-packets.ts';
 import type { Header } from './packet.ts';
 import { intersect, sameSlots, subtract, union } from './slot-ranges.ts';
 
-/** `askedAt`: when the ping left that this header answers, or NEVER. */
+/** Learns the sender's role and slots from a header. `askedAt` is the time of the ping that this header answers, or NEVER. */
 export function learnClaim(state: BusState, sender: KnownNode, header: Header, link: Link, askedAt: number): void {
   // A packet on one link can overtake a packet on the other. Only the answer to a later ping is certainly newer.
   if (goesBack(sender, header) && askedAt <= sender.changedAt) {
@@ -31,7 +31,7 @@ function goesBack(sender: KnownNode, header: Header): boolean {
   return header.master === null && header.epoch <= sender.epoch;
 }
 
-/** The masters that claim some of the header's slots with a higher epoch. */
+/** Returns the masters that claim some of the header's slots with a higher epoch. */
 export function newerOwners(state: BusState, { epoch, slots }: Header): KnownNode[] {
   return state.nodes().filter((node) => node.epoch > epoch && intersect(node.claimed, slots).length > 0);
 }
@@ -44,7 +44,7 @@ function sendUpdate(state: BusState, link: Link, owner: KnownNode): void {
   send(state, link, { type: 'update', header, node: owner.id, epoch, slots });
 }
 
-/** A claim that a third node passes on. */
+/** Handles a claim that a third node passes on. */
 export function onUpdate(state: BusState, id: string, epoch: number, slots: SlotRange[]): void {
   const node = state.find(id);
   if (node !== undefined && node !== state.myself && epoch > node.epoch) acceptClaim(state, node, epoch, slots);
@@ -95,7 +95,7 @@ function onGroupLoss(state: BusState, lost: SlotRange[], winner: KnownNode, isFa
   else if (myself.isMaster) state.lostSlots = union(state.lostSlots, lost);
 }
 
-/** Two masters with one epoch could both keep a slot. The one with the smaller id takes a new epoch. */
+/** Gives this node a new epoch if it shares one with `other` and has the smaller id. Two masters with one epoch could both keep a slot. */
 function resolveCollision(state: BusState, other: KnownNode, epoch: number): void {
   const { myself } = state;
   if (!myself.isMaster || epoch !== myself.epoch || myself.id > other.id) return;

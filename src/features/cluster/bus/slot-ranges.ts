@@ -1,7 +1,7 @@
 /** Sets of slots as ascending ranges that do not touch. No function changes its arguments, so sets can be shared. */
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 
-/** The set of ranges that come in any order and may overlap. */
+/** Returns the set of ranges that come in any order and may overlap. */
 export function normalize(ranges: readonly SlotRange[]): SlotRange[] {
   const set: SlotRange[] = [];
   for (const [first, last] of ranges.toSorted((a, b) => a[0] - b[0])) {
@@ -12,18 +12,22 @@ export function normalize(ranges: readonly SlotRange[]): SlotRange[] {
   return set;
 }
 
+/** Returns the set of these slots, which may come in any order. */
 export function rangesOf(slots: Iterable<number>): SlotRange[] {
   return normalize(Array.from(slots, (slot): SlotRange => [slot, slot]));
 }
 
+/** Yields each slot of the ranges, in their order. */
 export function* slotsIn(ranges: readonly SlotRange[]): Generator<number> {
   for (const [first, last] of ranges) for (let slot = first; slot <= last; slot++) yield slot;
 }
 
+/** Returns the slots that are in `a` or `b`. The result may be `a` itself. */
 export function union(a: SlotRange[], b: SlotRange[]): SlotRange[] {
   return b.length === 0 ? a : normalize(a.concat(b));
 }
 
+/** Returns the slots that are in both sets. The result may be `a` itself. */
 export function intersect(a: SlotRange[], b: SlotRange[]): SlotRange[] {
   if (a === b) return a;
   const both: SlotRange[] = [];
@@ -37,6 +41,7 @@ export function intersect(a: SlotRange[], b: SlotRange[]): SlotRange[] {
   return both;
 }
 
+/** Returns the slots of `a` that are not in `b`. The result may be `a` itself. */
 export function subtract(a: SlotRange[], b: SlotRange[]): SlotRange[] {
   if (b.length === 0) return a;
   const rest: SlotRange[] = [];
@@ -52,6 +57,7 @@ export function subtract(a: SlotRange[], b: SlotRange[]): SlotRange[] {
   return rest;
 }
 
+/** Returns true if the set has the slot. It uses a binary search, so the ranges must be ascending. */
 export function hasSlot(set: readonly SlotRange[], slot: number): boolean {
   let low = 0;
   for (let high = set.length; low < high; ) {
@@ -62,6 +68,7 @@ export function hasSlot(set: readonly SlotRange[], slot: number): boolean {
   return low < set.length && set[low][0] <= slot;
 }
 
+/** Returns the number of slots in the ranges. A slot in two ranges counts twice. */
 export function countSlots(set: readonly SlotRange[]): number {
   return set.reduce((sum, range) => sum + range[1] - range[0] + 1, 0);
 }

@@ -8,7 +8,7 @@ import { type KnownNode, sameAddress } from './known-node.ts';
 import { sendNews } from './outgoing-packets.ts';
 import { intersect, sameSlots } from './slot-ranges.ts';
 
-/** The role of master comes before the slots, and goes after them. Held writes go on last, and get their redirect. */
+/** Emits the local outputs. The role of master comes before the slots, and goes after them. Held writes resume last, and get their redirect. */
 export function showChanges(state: BusState): void {
   const { myself, outputs } = state;
   if (state.needsView) {
@@ -74,7 +74,7 @@ function release(state: BusState, held: Held): void {
   else state.outputs.push(held);
 }
 
-/** An OK leaves when the effect of the command is visible and saved. */
+/** Emits or holds the reply to a command. An OK leaves when the effect of the command is visible and saved. */
 export function answer(state: BusState, request: number, reply: BusReply): void {
   showChanges(state);
   const output = { type: 'reply', request, reply } as const;

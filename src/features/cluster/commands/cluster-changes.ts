@@ -15,7 +15,7 @@ export type OrderParser = (args: Args, session: Session) => BusOrder | string;
 const BAD_SLOT = 'ERR Invalid or out of range slot';
 const LONGEST_WORD = 256;
 
-/** `otherwise` runs if cluster mode is off. */
+/** Returns a handler that runs `handler` in cluster mode, and `otherwise` if that is off. */
 export function withBus(handler: SessionHandler, otherwise: SessionHandler): SessionHandler {
   return (session, args, reply) => (session.server.features.cluster ? handler : otherwise)(session, args, reply);
 }
@@ -23,7 +23,7 @@ export function withBus(handler: SessionHandler, otherwise: SessionHandler): Ses
 export function ordering(parse: OrderParser): SessionHandler {
   return (session, args, reply) => {
     const { scripting, thread, features } = session.server;
-    // a script cannot wait for another thread
+    // A script cannot wait for another thread.
     if (scripting.store.runsOn(thread)) return reply.error('ERR The cluster cannot be changed from a script');
     const order = parse(args, session);
     if (typeof order === 'string') return reply.error(order);
@@ -32,7 +32,7 @@ export function ordering(parse: OrderParser): SessionHandler {
   };
 }
 
-/** It may appear in an error, so it is cut. */
+/** Returns an argument as text. It is cut at LONGEST_WORD bytes, because it may appear in an error. */
 function wordAt({ buf, starts, ends }: Args, index: number): string {
   return buf.toString('latin1', starts[index], Math.min(ends[index], starts[index] + LONGEST_WORD));
 }
@@ -53,7 +53,7 @@ export function nodeOrder(name: 'forget' | 'replicate' | 'count-failure-reports'
   return (args) => ({ name, node: wordAt(args, 2) });
 }
 
-/** `width`: 1 for single slots, 2 for ranges. */
+/** Returns the parser of a list of slots. `width` is 1 for single slots, and 2 for ranges. */
 export function slotsOrder(name: 'addslots' | 'delslots', width: 1 | 2): OrderParser {
   return (args) => {
     if (args.count % width !== 0) return `ERR wrong number of arguments for 'cluster|${name}range' command`;
@@ -63,7 +63,7 @@ export function slotsOrder(name: 'addslots' | 'delslots', width: 1 | 2): OrderPa
       const last = numberAt(args, i + width - 1);
       if (!isSlot(first) || !isSlot(last)) return BAD_SLOT;
       if (first > last) return `ERR start slot number ${first} is greater than end slot number ${last}`;
-      // a longer list names a slot twice by then, which is an error
+      // A longer list has named a slot twice by then, which is an error.
       if (slots.length <= SLOTS) slots.push([first, last]);
     }
     return { name, slots };
@@ -81,7 +81,7 @@ export const setSlotOrder: OrderParser = (args, { server }) => {
   return 'ERR Invalid CLUSTER SETSLOT action or number of arguments. Try CLUSTER HELP';
 };
 
-/** The cluster thread checks the address. */
+/** Parses CLUSTER MEET. The cluster thread checks the address. */
 export const meetOrder: OrderParser = (args, { server }) => {
   if (args.count > 5) return wrongFormError(args, 'CLUSTER');
   const port = numberAt(args, 3);

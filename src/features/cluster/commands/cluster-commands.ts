@@ -1,4 +1,4 @@
-/** CLUSTER, ASKING, READONLY and READWRITE. They need cluster mode, `cluster-ports` or Raft. */
+/** Declares CLUSTER, ASKING, READONLY and READWRITE. They need cluster mode, `cluster-ports` or Raft. */
 
 import { helpCommand } from '../../../commands/server/help-command.ts';
 import type { Session } from '../../../engine/api/session.ts';
@@ -140,7 +140,7 @@ function unsupported(name: string): SessionHandler {
   });
 }
 
-/** A subcommand that the cluster thread runs. `ofRaft`: what it does in a Raft group. */
+/** Declares a subcommand that the cluster thread runs. `ofRaft` is its handler in a Raft group. */
 function change(
   name: string,
   arity: number,
@@ -214,7 +214,7 @@ const HELP = helpCommand(
   [...REPORTS, ...OF_BUS, ...MIGRATION_COMMANDS, ...OF_RAFT].flatMap(helpLines),
 );
 
-/** These commands prevent redirects. With cluster-ports every node serves every key, so they have nothing to change. */
+/** Declares a command that prevents redirects. With cluster-ports every node serves every key, so it has nothing to change. */
 function redirectOption(
   name: string,
   flags: FlagName[],

@@ -14,7 +14,7 @@ export function hasTopology({ server }: Session): boolean {
   return server.features.raft !== undefined || server.topology.read() !== null;
 }
 
-/** The handler runs only if the server has a topology. */
+/** Wraps a handler so that it runs only if the server has a topology. */
 export function inCluster(handler: SessionHandler): SessionHandler {
   return (session, args, reply) => (hasTopology(session) ? handler(session, args, reply) : reply.error(ERR.NO_CLUSTER));
 }
@@ -26,7 +26,7 @@ export function viewOf({ server, nodePort, laddr, isUnixSocket, isTls }: Session
   const topology =
     raft === undefined ? server.topology.read()! : raftTopology(raft, mainPort(settings), settings.flag('tls-cluster'));
   const viewer = {
-    // tools need a line with `myself` on the main port, too
+    // Tools need a line with `myself` on the main port, too.
     node: nodePort in topology.nodes ? nodePort : 0,
     ip: isUnixSocket ? '127.0.0.1' : laddr.replace(/^\[|\]?:\d+$/g, ''),
     isTls,

@@ -1,6 +1,7 @@
 /**
- * What the masters of Redis and Valkey send to their replicas about whole slots: TRIMSLOTS, CLUSTER FLUSHSLOT and CLUSTER SYNCSLOTS. They also
- * stand in append-only files. Clients cannot send them: a node deletes the keys of lost slots by itself, and they could hit a slot that it imports.
+ * The commands that the masters of Redis and Valkey send to their replicas about whole slots: TRIMSLOTS, CLUSTER FLUSHSLOT and CLUSTER SYNCSLOTS.
+ * They also stand in append-only files. Clients cannot send them: a node deletes the keys of lost slots by itself, and they could hit a slot that
+ * it imports.
  */
 
 import { forEachEntry } from '../../../commands/generic/keys-scan.ts';
@@ -32,7 +33,7 @@ const RECORD_BYTES = 64;
 
 const numberAt = (args: Args, at: number): number => parseLong(args.buf, args.starts[at], args.ends[at]);
 
-/** TRIMSLOTS RANGES count first last [first last …] */
+/** Runs TRIMSLOTS RANGES count first last [first last …]. */
 function trimSlots(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!ctx.isRecord) return reply.error(ONLY_FROM_MASTERS);
   if (!args.equalsIgnoreCase(1, 'ranges') || args.count !== 3 + 2 * numberAt(args, 2)) return reply.error(ERR.SYNTAX);
@@ -45,7 +46,7 @@ function trimSlots(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   deleteSlots(ctx, chosen, reply);
 }
 
-/** CLUSTER FLUSHSLOT slot [ASYNC | SYNC] */
+/** Runs CLUSTER FLUSHSLOT slot [ASYNC | SYNC]. */
 function flushSlot(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!ctx.isRecord) return reply.error(ONLY_FROM_MASTERS);
   const slot = numberAt(args, 2);
@@ -53,7 +54,7 @@ function flushSlot(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   deleteSlots(ctx, new Uint8Array(SLOTS).fill(1, slot, slot + 1), reply);
 }
 
-/** CLUSTER SYNCSLOTS tells how an atomic slot migration goes. Its keys and deletions come as other commands, so there is nothing to do. */
+/** Accepts CLUSTER SYNCSLOTS, which reports on an atomic slot migration. Its keys and deletions come as other commands, so there is nothing to do. */
 function syncSlots(session: Session, _args: Args, reply: ReplyWriter): void {
   if (session.server.replication.follows && session.user === session.server.users.server) reply.ok();
   else reply.error(ONLY_FROM_MASTERS);
@@ -79,7 +80,7 @@ function deleteSlots(ctx: CommandContext, chosen: Uint8Array, reply: ReplyWriter
   reply.ok();
 }
 
-/** Only cluster mode has an index by slot, but a server without it can follow a node of a cluster, too. */
+/** Returns the entries in the chosen slots. Only cluster mode has an index by slot, but a server without it can follow a node of a cluster, too. */
 function entriesIn(ks: Keyspace, db: number, chosen: Uint8Array): number[] {
   const entries: number[] = [];
   if (ks.count(db) === 0) return entries;

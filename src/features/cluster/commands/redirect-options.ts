@@ -1,4 +1,4 @@
-/** ASKING, READONLY and READWRITE in cluster mode. The slot gate (src/features/cluster/redirects) reads what they set. */
+/** Runs ASKING, READONLY and READWRITE in cluster mode. The slot gate (src/features/cluster/redirects) reads what they set. */
 
 import type { Session } from '../../../engine/api/session.ts';
 import { CLIENT_FLAG } from '../../../engine/stats/client-records.ts';

@@ -1,4 +1,7 @@
-/** CLUSTER KEYSLOT, COUNTKEYSINSLOT and GETKEYSINSLOT. Only cluster mode has an index by slot: without it the last two read the keys of the slot's shard. */
+/**
+ * Runs CLUSTER KEYSLOT, COUNTKEYSINSLOT and GETKEYSINSLOT. Only cluster mode has an index by slot: without it the last two read the keys of the
+ * slot's shard.
+ */
 
 import { forEachEntry, replyKey } from '../../../commands/generic/keys-scan.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
@@ -28,7 +31,7 @@ export function shardOfSlotArgument(
   return isSlot(slot) ? shardOfSlot[slot] : 0;
 }
 
-/** Like a node of Redis, a node that never had the slot finds none. */
+/** Returns the live entries of a slot by scanning its shard. Like a node of Redis, a node that never had the slot finds none. */
 function entriesIn(ctx: CommandContext, slot: number): number[] {
   const entries: number[] = [];
   const shard = ctx.shardOfSlot[slot];
@@ -56,7 +59,7 @@ export function getKeysInSlot(ctx: CommandContext, args: Args, reply: ReplyWrite
   if (Number.isNaN(slot) || Number.isNaN(count)) return reply.error(ERR.NOT_INTEGER);
   if (!isSlot(slot) || count < 0) return reply.error('ERR Invalid slot or number of keys');
   const ks = ctx.spaceOf(ctx.shardOfSlot[slot]);
-  // as in Redis, expired keys are listed: SETSLOT needs an empty slot, and MIGRATE removes them
+  // As in Redis, expired keys are listed: SETSLOT needs an empty slot, and MIGRATE removes them.
   const entries = ks.slots?.entries(ctx.db, slot, count, ctx.random32()) ?? entriesIn(ctx, slot).slice(0, count);
   reply.array(entries.length);
   for (const h of entries) replyKey(reply, ks, h);

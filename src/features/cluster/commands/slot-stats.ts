@@ -1,4 +1,7 @@
-/** CLUSTER SLOT-STATS. Time and traffic are estimates from samples (src/engine/dispatch/load-samples.ts). Outside cluster mode, keys are counted when the command runs. */
+/**
+ * Runs CLUSTER SLOT-STATS. Time and traffic are estimates from samples (src/engine/dispatch/load-samples.ts). Outside cluster mode, keys are
+ * counted when the command runs.
+ */
 
 import { type CleanupSteps, latchFor } from '../../../../native-free-shm/deferred-cleanup.ts';
 import { forEachEntry } from '../../../commands/generic/keys-scan.ts';
@@ -20,9 +23,9 @@ const BUCKETS_PER_STEP = 32;
 interface Query {
   first: number;
   last: number;
-  /** Index of the metric to sort by. */
+  /** The index of the metric to sort by. */
   metric: number;
-  /** 1: ascending, -1: descending, 0: by slot. */
+  /** The sort order: 1 is ascending, -1 is descending, and 0 is by slot. */
   order: number;
   limit: number;
 }
@@ -54,12 +57,12 @@ export function slotStats(ctx: CommandContext, args: Args, reply: ReplyWriter): 
     return answer(reply);
   }
   let isCounted = false;
-  // CLIENT UNBLOCK ends the wait before the counts are complete
+  // CLIENT UNBLOCK ends the wait before the counts are complete.
   const write = (to: ReplyWriter): void => (isCounted ? answer(to) : to.nullArray());
   blocked.blockUntil(session, args, 0, write, { positions: [], areDurable: () => isCounted }, reply);
   const done = (): void => {
     isCounted = true;
-    // a step may run inside the batch of another client, so the reply waits for the doorbell
+    // A step may run inside the batch of another client, so the reply waits for the doorbell.
     session.server.wakeWorker(session.server.clients.workerOf(session.record));
   };
   cleanup.addInUnit(countInSteps(session.blocked!, spaces, keys, done));
@@ -95,7 +98,7 @@ function readOrder(args: Args, metrics: readonly string[]): Query | string {
   return query;
 }
 
-/** The port of a node shows the node's slots, the main port all. A replica in a cluster shows those of its master. */
+/** Returns the slots to report. The port of a node shows the node's slots, the main port all. A replica in a cluster shows those of its master. */
 function slotsOfNode({ server, nodePort }: Session, { first, last }: Query): number[] {
   const ranges = nodePort < 0 ? [[first, last]] : (server.topology.read()?.nodes[nodePort]?.slots ?? []);
   const slots = [];
@@ -110,7 +113,7 @@ function countKey(keys: Uint32Array, ks: Keyspace, h: number): void {
   keys[slotOf(ks.kBuf, ks.kStart, ks.kEnd)]++;
 }
 
-/** Counts as SCAN would. Stops if the client no longer waits. */
+/** Counts the keys in steps, as SCAN would. Stops if the client no longer waits. */
 function* countInSteps(
   waiting: BlockedCommand,
   spaces: readonly Keyspace[],
@@ -142,7 +145,7 @@ function writeStats(
   slots: readonly number[],
   figure: (slot: number, metric: number) => number,
 ): void {
-  // read once: other threads add samples meanwhile
+  // The rank is read once, because other threads add samples meanwhile.
   const rows = slots.map((slot) => ({ slot, rank: figure(slot, metric) }));
   const shown = rows.sort((a, b) => order * (a.rank - b.rank)).slice(0, limit);
   reply.array(shown.length);

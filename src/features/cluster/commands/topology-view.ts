@@ -9,7 +9,7 @@ import { countSlots } from '../bus/slot-ranges.ts';
 import { type BusStats, type Contact, NO_STATS } from '../bus-status.ts';
 
 export interface Viewer {
-  /** Index of the node to which the client has connected. */
+  /** The index of the node to which the client has connected. */
   node: number;
   /** The address to which it has connected. */
   ip: string;
@@ -84,7 +84,7 @@ export class TopologyView {
     replyFields(otherNames, reply);
   }
 
-  /** Each master with its replicas. A failed master stays in the group of the replica that has replaced it. */
+  /** Returns each master with its replicas. A failed master stays in the group of the replica that has replaced it. */
   private groups(): ClusterNode[][] {
     const masters = this.nodes.filter((node) => this.flagsOf(node).includes('master'));
     const owners = new Map(masters.filter(hasSlots).map((node) => [node.groupId, node]));
@@ -95,7 +95,7 @@ export class TopologyView {
     );
   }
 
-  /** `offset`: of this server's replication stream. */
+  /** Writes the reply of CLUSTER SHARDS. `offset` is the offset of this server's replication stream. */
   replyShards(offset: number, reply: ReplyWriter): void {
     const groups = this.groups();
     reply.array(groups.length);
@@ -124,7 +124,7 @@ export class TopologyView {
     ];
   }
 
-  /** A line of CLUSTER NODES. */
+  /** Returns the node's line of CLUSTER NODES. */
   lineOf(node: ClusterNode): string {
     const address = `${node.ip}:${this.portOf(node)}@${node.busPort ?? 0}${node.hostname === '' ? '' : `,${node.hostname}`}`;
     const { pingSent, pongReceived, isConnected } = this.contactOf(node);
@@ -193,7 +193,7 @@ function hasSlots(node: ClusterNode): boolean {
   return node.slots.length > 0;
 }
 
-/** A field for each type that has occurred, and their sum. */
+/** Returns a field for each packet type that has occurred, and their sum. */
 function packetCounts(way: 'sent' | 'received', counts: readonly number[]): Record<string, number> {
   const fields: Record<string, number> = {};
   for (const [type, count] of counts.entries())
@@ -205,7 +205,7 @@ function slotCount(nodes: readonly ClusterNode[]): number {
   return nodes.reduce((sum, node) => sum + countSlots(node.slots), 0);
 }
 
-/** The fields that are not '' or 0. */
+/** Returns the fields that are not '' or 0. */
 function present(fields: Record<string, string | number>): Field[] {
   return Object.entries(fields).filter(([, value]) => value !== '' && value !== 0);
 }

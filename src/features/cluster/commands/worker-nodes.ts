@@ -10,22 +10,23 @@ import type { ClusterNode, NodeShare, SlotRange, Topology } from '../../../stora
 
 export type NodeAddress = Pick<ClusterNode, 'ip' | 'hostname' | 'port' | 'tlsPort'>;
 
+/** Computes each topology of `cluster-ports` from the previous one and the current owners of the shards. */
 export class WorkerNodes {
   private readonly shardOfSlot: Uint8Array;
-  /** By shard: its node at the start, and now. */
+  /** The node of each shard at the start, and (in `nodeOfShard`) now. */
   private readonly firstNodes: readonly number[];
   private nodeOfShard: readonly number[];
   private readonly newId: () => string;
   private topology: Topology = { epoch: 0, nodes: [], shares: [], workers: [] };
 
-  /** `owners`, here and below: the worker of each shard. */
+  /** Here and below, `owners` has the worker of each shard. */
   constructor(shardOfSlot: Uint8Array, owners: ArrayLike<number>, newId: () => string) {
     this.shardOfSlot = shardOfSlot;
     this.nodeOfShard = this.firstNodes = Array.from(owners);
     this.newId = newId;
   }
 
-  /** Returns the next topology. `addresses`: by node, never fewer than before. */
+  /** Returns the next topology. `addresses` has an entry for each node, and never fewer than before. */
   update(owners: ArrayLike<number>, addresses: readonly NodeAddress[], inService: number): Topology {
     const old = this.topology;
     this.nodeOfShard = this.assign(owners, addresses.length);
@@ -49,7 +50,7 @@ export class WorkerNodes {
     return (this.topology = { epoch, nodes, shares, workers });
   }
 
-  /** The worker for connections to a node: the owner of its slots. */
+  /** Returns the worker for connections to a node: the owner of its slots. */
   workerOf(node: number, owners: ArrayLike<number>, inService: number): number {
     const shards = this.nodeOfShard.flatMap((one, shard) => (one === node ? [shard] : []));
     if (shards.length === 0) return node % inService;
@@ -58,9 +59,9 @@ export class WorkerNodes {
 
   private assign(owners: ArrayLike<number>, nodes: number): number[] {
     const { firstNodes } = this;
-    // a new worker has no node if its port was taken
+    // A new worker has no node if its port was taken.
     const assigned = firstNodes.map((first, shard) => (owners[shard] < nodes ? owners[shard] : first));
-    // invariant 2; a shard that returns to its first node stays there, so this ends
+    // This keeps invariant 2. A shard that returns to its first node stays there, so the loop ends.
     for (;;) {
       const shard = firstNodes.findIndex((node) => !assigned.includes(node));
       if (shard < 0) return assigned;
@@ -68,7 +69,7 @@ export class WorkerNodes {
     }
   }
 
-  /** By node. */
+  /** Returns the slots of each node. */
   private slotRanges(nodes: number): SlotRange[][] {
     const ranges = Array.from({ length: nodes }, (): SlotRange[] => []);
     this.shardOfSlot.forEach((shard, slot) => {

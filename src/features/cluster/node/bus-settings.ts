@@ -16,7 +16,7 @@ export function busPort(settings: SettingsStore): number {
   return settings.number('cluster-port') || settings.number(clientPortSetting(settings)) + BUS_PORT_DISTANCE;
 }
 
-/** Why these settings make no cluster node, or null. */
+/** Returns the reason why these settings cannot make a cluster node, or null. */
 export function clusterConflict(settings: SettingsStore): string | null {
   if (settings.text('replicaof') !== '')
     return 'replicaof directive not allowed in cluster mode: use CLUSTER REPLICATE';
@@ -39,7 +39,7 @@ export function openBusWarning(settings: SettingsStore, addresses: readonly stri
   );
 }
 
-/** `openPort`: where the bus listens. It stays when CONFIG SET changes `port`. */
+/** Returns the settings for the core. `openPort` is the port on which the bus listens. It stays when CONFIG SET changes `port`. */
 export function busSettings(settings: SettingsStore, openPort: number): BusSettings {
   return {
     nodeTimeoutMs: settings.number('cluster-node-timeout'),
@@ -60,7 +60,7 @@ export function busSettings(settings: SettingsStore, openPort: number): BusSetti
   };
 }
 
-/** As the setting replicaof. */
+/** Returns a master's address in the form of the setting replicaof. */
 export function replicationAddress(settings: SettingsStore, { ip, port, tlsPort }: Address): string {
   return `${ip || '?'} ${settings.flag('tls-replication') ? tlsPort || port : port || tlsPort}`;
 }
@@ -69,7 +69,7 @@ export function isPort(number: number): boolean {
   return number > 0 && number <= MAX_PORT;
 }
 
-/** The address of CLUSTER MEET, written as sockets report it. Null: it is invalid. */
+/** Returns the address of CLUSTER MEET, written as sockets report it, or null if it is invalid. */
 export function checkedAddress(address: Address): Address | null {
   const version = isIP(address.ip);
   if (version === 0 || address.ip.includes('%')) return null;

@@ -15,12 +15,12 @@ import { PacketSocket, STRANGER_BYTES } from './packet-socket.ts';
 const MAX_STRANGERS = 128;
 /** The core watches only the links that it has dialled. */
 const KEEP_ALIVE_SECONDS = 30;
-/** For `droppedType`, as in Valkey. */
+/** The value of `droppedType` that drops all packets, as in Valkey. */
 const ALL_TYPES = -2;
 
 export interface SocketOwner {
   readonly settings: SettingsStore;
-  /** False: the data is still being loaded. */
+  /** False while the data is still being loaded. */
   readonly isRunning: boolean;
   handle(event: BusEvent): void;
   peerOf(link: LinkId): string | null;
@@ -62,7 +62,7 @@ export class BusSockets {
     if (warning !== null) owner.log('warning', warning);
   }
 
-  /** CONFIG SET may have brought new certificates. */
+  /** Reads the TLS settings again, because CONFIG SET may have brought new certificates. */
   renewTransport(): void {
     try {
       this.transport = transportOf(this.owner.settings);
@@ -129,7 +129,7 @@ export class BusSockets {
     for (const link of links) this.links.get(link)?.send(bytes);
   }
 
-  /** Without an event for the core. */
+  /** Closes a link without an event for the core. */
   close(link: LinkId): void {
     this.links.get(link)?.close();
     this.links.delete(link);
@@ -148,7 +148,7 @@ export class BusSockets {
     return `${directionOf(link)} node ${this.owner.peerOf(link) ?? '(unknown)'}`;
   }
 
-  /** `direction`: to, from or all. */
+  /** Drops the links with a node. `direction` is "to", "from" or "all". */
   kill(node: string, direction: string): void {
     for (const link of [...this.links.keys()]) {
       const isMeant = this.owner.peerOf(link) === node && (direction === 'all' || direction === directionOf(link));

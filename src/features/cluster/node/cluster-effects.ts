@@ -1,4 +1,4 @@
-/** What the decisions of the bus do to this server: its role, the pause of a manual failover, and the keys of lost slots. */
+/** Applies the decisions of the bus to this server: its role, the pause of a manual failover, and the keys of lost slots. */
 
 import { pause } from '../../../env/pauses.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
@@ -24,7 +24,7 @@ export class ClusterEffects {
   }
 
   async promote(dropsData: boolean): Promise<void> {
-    // a snapshot that is being loaded would replace the first writes of this master
+    // A snapshot that is being loaded would replace the first writes of this master.
     while ((this.acceptor.access.stateBits() & LOADING_BITS) !== 0) await pause(LOAD_POLL_MS);
     await this.setMaster('');
     if (!dropsData) return;
@@ -42,7 +42,7 @@ export class ClusterEffects {
     await replicaWatch.countGoodReplicas(host.clock.monotonicMs());
   }
 
-  /** Runs beside later outputs: a new slot table must not wait for millions of keys. */
+  /** Deletes the keys of these slots, or all data. It runs beside later outputs: a new slot table must not wait for millions of keys. */
   dropKeys(slots: SlotRange[] | 'all'): void {
     const { supervisor, features } = this.acceptor;
     const { table } = features.cluster!;
@@ -56,13 +56,13 @@ export class ClusterEffects {
     });
   }
 
-  /** Returns the offset at which the stream stands still. */
+  /** Pauses writes, and returns the offset at which the stream stands still. */
   async pauseWrites(): Promise<number> {
     const { stream, clientPause } = this.acceptor;
     stream.failover = FAILOVER.waiting;
     await clientPause.hold(this);
     await clientPause.waitForMoves(() => stream.failover === FAILOVER.waiting);
-    // these deletions go on in a pause, and the next master would keep the rest of the keys
+    // These deletions go on in a pause, and the next master would keep the rest of the keys.
     await this.keysDropped;
     return stream.headNow();
   }

@@ -1,4 +1,4 @@
-/** Cluster mode on the main thread. */
+/** The part of cluster mode that runs on the main thread. */
 
 import type { Asker } from '../../../engine/api/acceptor-requests.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';

@@ -35,8 +35,9 @@ import { commandOf, dependsOnKeys, slotsAtRisk } from './order-keys.ts';
 
 const SLOT_MOVES = { error: 'ERR The slot is being moved by CLUSTER MIGRATESLOTS' };
 
+/** The acceptor's handle on the cluster thread. Call `open` before the data is loaded, and `start` afterwards. */
 export class ClusterMember {
-  /** As the workers see it. `open` sets it. */
+  /** The cluster as the workers see it. `open` sets it. */
   view!: BusView;
   readonly table: SlotTable;
   readonly effects: ClusterEffects;
@@ -51,7 +52,7 @@ export class ClusterMember {
   private outputs = Promise.resolve();
   private requests = 0;
 
-  /** Ends the server if it cannot be a node. */
+  /** Starts the cluster thread. Ends the server if it cannot be a node. */
   constructor(acceptor: Acceptor) {
     const { settings, startup, memory, supervisor } = acceptor;
     this.acceptor = acceptor;
@@ -80,7 +81,7 @@ export class ClusterMember {
     return startup.fatal(`The cluster config file ${path} cannot be used: ${errorText}`);
   }
 
-  /** Before the data is loaded. A replica must know its role by then, to continue in its master's stream. */
+  /** Publishes the first view, before the data is loaded. A replica must know its role by then, to continue in its master's stream. */
   async open(): Promise<void> {
     const { settings } = this.acceptor;
     this.publish({ ...(await this.opened.promise), isUp: false });
@@ -91,7 +92,7 @@ export class ClusterMember {
     settings.change(() => new Map([['replicaof', address]]));
   }
 
-  /** The data is loaded: the node joins the bus. */
+  /** Joins the bus. Call it when the data is loaded. */
   async start(): Promise<void> {
     const { access, startup } = this.acceptor;
     const copies = await this.migrations.sweep();
@@ -111,18 +112,18 @@ export class ClusterMember {
   beat(): void {
     const { heartbeats } = this.acceptor.access;
     heartbeats.beat(ACCEPTOR, 0);
-    // only the number of beats counts: with the time of a rare beat, workers would not spin for the acceptor's latches
+    // Only the number of beats counts. With the time of a rare beat, workers would not spin for the acceptor's latches.
     heartbeats.rest(ACCEPTOR);
   }
 
   // ---- commands
 
-  /** Resolves when the change is on disk and the workers see it. */
+  /** Runs one order. Resolves when the change is on disk and the workers see it. */
   async command(order: BusOrder): Promise<BusReply> {
     return (await this.run([order]))[0];
   }
 
-  /** The commands of a client, several after EXEC. Returns their replies: RESP in latin1. */
+  /** Runs the commands of a client, of which an EXEC can bring several. Returns their replies as RESP in latin1. */
   async answer(orders: readonly BusOrder[]): Promise<string[]> {
     const isRefused = orders.map((order) => 'slot' in order && this.migrations.isMoving(order.slot));
     const replies = (await this.run(orders.filter((_, i) => !isRefused[i]))).values();
@@ -131,7 +132,7 @@ export class ClusterMember {
 
   /** Resolves when CLUSTER NODES shows the addresses that CONFIG SET has stored. */
   async followSettings(): Promise<void> {
-    // the start reads the settings anyway
+    // The start reads the settings anyway.
     if (this.requests > 0) await this.command({ name: 'saveconfig' });
   }
 
@@ -184,7 +185,7 @@ export class ClusterMember {
       case 'drop-keys':
         return effects.dropKeys(output.slots);
       case 'pause':
-        // a slow command can delay the pause, and later views must not wait for that
+        // A slow command can delay the pause, and later views must not wait for that.
         return this.acceptor.host.watch(
           effects.pauseWrites().then((offset) => this.post({ type: 'paused', pause: output.pause, offset })),
         );
@@ -199,7 +200,7 @@ export class ClusterMember {
   private publish(view: BusView): void {
     this.view = view;
     this.migrations.checkView();
-    // first, because a client that has read `cluster_state:ok` must be served
+    // The slot table comes first, because a client that has read `cluster_state:ok` must be served.
     this.table.publish(view);
     if (!this.topology.write(busTopology(view))) throw new Error('the topology table is full');
   }

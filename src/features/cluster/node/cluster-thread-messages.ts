@@ -1,4 +1,4 @@
-/** Between the acceptor and the cluster thread. */
+/** The messages between the acceptor and the cluster thread. */
 
 import type { ProcessMemory } from '../../../server/main/process-memory.ts';
 import type { PackedNodes } from '../../../storage/keyspace/slot-text.ts';
@@ -8,9 +8,9 @@ import type { LinkOrder } from '../bus-orders.ts';
 
 export interface ClusterThreadData {
   readonly memory: ProcessMemory;
-  /** Of nodes.conf. */
+  /** The path of nodes.conf. */
   readonly path: string;
-  /** Null: the node is new. */
+  /** The content of nodes.conf, or null if the node is new. */
   readonly config: ClusterConfig | null;
 }
 
@@ -20,7 +20,7 @@ export interface NumberedCommand {
 }
 
 export type ToClusterThread =
-  /** No packet comes between them. The first ones start the bus. */
+  /** No packet comes between the commands of one message. The first commands start the bus. */
   { type: 'commands'; commands: NumberedCommand[] } | { type: 'paused'; pause: number; offset: number };
 
 /** Commands wait in the slots `held` until the acceptor has published the view and released them. */
@@ -31,7 +31,7 @@ export type AcceptorTask =
 export type FromClusterThread =
   | AcceptorTask
   | Extract<BusOutput, { type: 'log' }>
-  /** The thread has its port. */
+  /** The thread has opened its port. */
   | { type: 'open'; view: BusView }
   /** The node cannot go on, and it is no bug. */
   | { type: 'fatal'; text: string };

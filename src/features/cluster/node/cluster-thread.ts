@@ -25,6 +25,7 @@ import type {
 import { LocalWatch } from './local-watch.ts';
 import { writeNodesFile } from './nodes-file.ts';
 
+/** Drives the core of the bus. `open` opens its port, and the first commands from the acceptor start the protocol. */
 export class ClusterThread implements SocketOwner {
   readonly settings: SettingsStore;
   isRunning = false;
@@ -39,7 +40,7 @@ export class ClusterThread implements SocketOwner {
   private readonly messages: BusMessages;
   /** See `BusStatus.expectsLinkKill`. */
   private readonly heldPublications: Publication[] = [];
-  /** By the last view. */
+  /** The slots that this node serves according to the last view. */
   private served: SlotRange[] = [];
   private timer: NodeJS.Timeout | undefined;
   private tickAtMs = Number.POSITIVE_INFINITY;
@@ -109,7 +110,7 @@ export class ClusterThread implements SocketOwner {
     if (atMs >= this.tickAtMs) return;
     this.tickAtMs = atMs;
     clearTimeout(this.timer);
-    // packets that wait come first: after a stall of this thread they show that the others are alive
+    // Waiting packets come first: after a stall of this thread they show that the others are alive.
     this.timer = setTimeout(() => setImmediate(() => this.tick()), delayMs);
   }
 
@@ -118,7 +119,7 @@ export class ClusterThread implements SocketOwner {
     this.settings.refresh();
     this.sockets.closeOverfull();
     this.handle({ type: 'tick', facts: this.watch.facts(systemClock.uptimeMs()) });
-    // after the packets of this tick have left
+    // This runs after the packets of this tick have left.
     process.nextTick(() => this.publishStats());
   }
 
@@ -179,8 +180,9 @@ export class ClusterThread implements SocketOwner {
   }
 
   /**
-   * The acceptor may publish the view much later, and other nodes act on it at once. By the old view a lost slot would take writes that
-   * are then deleted, and a gained slot would send clients back to the node that has sent them here.
+   * Holds the commands of the slots that this node starts or stops serving, and returns these slots. The acceptor may publish the view much later,
+   * and other nodes act on it at once. With the old view a lost slot would take writes that are then deleted, and a gained slot would send clients
+   * back to the node that has sent them here.
    */
   private holdChangedSlots({ isUp, nodes }: BusView): SlotRange[] {
     const served = isUp ? nodes[0].slots : [];
@@ -190,7 +192,7 @@ export class ClusterThread implements SocketOwner {
     return changed;
   }
 
-  /** A node that cannot store its votes and epochs must not take part. */
+  /** Writes nodes.conf. A failure is fatal: a node that cannot store its votes and epochs must not take part. */
   private save(config: ClusterConfig): void {
     writeNodesFile(this.path, config, this.settings.flag('tls-cluster')).then(
       () => this.handle({ type: 'saved' }),
@@ -214,7 +216,7 @@ export class ClusterThread implements SocketOwner {
   }
 
   log(level: 'verbose' | 'notice' | 'warning', text: string): void {
-    // each failed dial would wake the acceptor
+    // Otherwise each failed dial would wake the acceptor.
     if (level === 'verbose' && !['debug', 'verbose'].includes(this.settings.text('loglevel'))) return;
     this.post({ type: 'log', level, text });
   }

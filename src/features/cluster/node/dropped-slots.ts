@@ -1,4 +1,4 @@
-/** On worker 0: deletes data that the node no longer has a right to. Journal, replicas and watching clients see it as commands. */
+/** Deletes, on worker 0, data that the node no longer has a right to. Journal, replicas and watching clients see it as commands. */
 
 import { DONE } from '../../../engine/api/verdict.ts';
 import { pause } from '../../../env/pauses.ts';
@@ -13,6 +13,7 @@ import { writeMarkers } from '../slot-migration/import-work.ts';
 const HOLDING_BITS = STATE.loading | STATE.shuttingDown | STATE.snapshotFull;
 const RETRY_MS = 1;
 
+/** Deletes the keys of these slots, or all keys and functions, and then sends `slots-dropped` to the acceptor. */
 export async function dropSlots(worker: WorkerThread, slots: SlotRange[] | 'all'): Promise<void> {
   if (slots === 'all') await flush(worker);
   else await dropKeys(worker, slots);
@@ -26,7 +27,7 @@ async function dropKeys(worker: WorkerThread, slots: SlotRange[]): Promise<void>
   const filled: number[] = [];
   for (const slot of slotsIn(slots))
     if ((await shardSteps.read(access.shardOfSlot[slot], (ks) => ks.slots!.count(0, slot))) > 0) filled.push(slot);
-  // with markers, a restarted node or a promoted replica finishes the work. A full node deletes without them
+  // With markers, a restarted node or a promoted replica finishes the work. A full node deletes without them.
   await writeMarkers(worker, filled, STATE.snapshotFull);
   await deleteSlotKeys(worker, filled, isForeign);
   await deleteMarkers(

@@ -1,4 +1,4 @@
-/** What the cluster thread sees of the rest of its process. It reads shared memory and takes no latch. */
+/** Watches the rest of the process for the cluster thread. It reads shared memory and takes no latch. */
 import { StallWatch } from '../../../../native-free-shm/stall-watch.ts';
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import { systemClock } from '../../../env/clock.ts';
@@ -10,14 +10,14 @@ import { ACCEPTOR, FIRST_WORKER, LOADING_BITS, STATE } from '../../../storage/sh
 import type { LocalFacts, NodeRecord } from '../bus/bus-types.ts';
 import { replicationAddress } from './bus-settings.ts';
 
-/** A resting worker beats once a second, and may wait for a core. */
+/** A worker in idle mode beats once a second, and may wait for a core. */
 const SHORTEST_STALL_MS = 2000;
 /** The acceptor sometimes waits for the disk, and open connections are served meanwhile. So it gets more time. */
 const SHORTEST_ACCEPTOR_STALL_MS = 5000;
 const NO_DATA = { offset: 0, masterSilenceMs: Number.POSITIVE_INFINITY };
 
 export class LocalWatch {
-  /** Only for reading, so it needs no thread number of its own. */
+  /** It is only used for reading, so it needs no thread number of its own. */
   readonly access: ShardAccess;
   private readonly settings: SettingsStore;
   private readonly stream: StreamLog;
@@ -25,9 +25,9 @@ export class LocalWatch {
   private readonly acceptorStalls: StallWatch;
   private readonly warn: (text: string) => void;
   private isStuck = false;
-  /** The group of its master when it began to follow; that master may have joined another one since. Null: this node is a master. */
+  /** The group of its master when it began to follow; that master may have joined another one since. It is null on a master. */
   private group: string | null = null;
-  /** The replica has moved to a master of other slots, and still has the data of `history`. So it must not replace that master. */
+  /** Set while the replica has moved to a master of other slots and still has the data of `history`. It must not replace that master meanwhile. */
   private move: { address: string; history: string } | null = null;
 
   constructor(memory: ProcessMemory, settings: SettingsStore, warn: (text: string) => void) {
@@ -39,7 +39,7 @@ export class LocalWatch {
     this.warn = warn;
   }
 
-  /** The core has chosen a master, or none. */
+  /** Notes that the core has chosen a master, or none. */
   noteMaster(master: string | null, nodes: readonly NodeRecord[]): void {
     const next = nodes.find(({ id }) => id === master);
     const moves = next !== undefined && (this.move !== null || (this.group ?? next.groupId) !== next.groupId);
@@ -51,7 +51,7 @@ export class LocalWatch {
     const bits = this.access.stateBits();
     const isLoading = (bits & LOADING_BITS) !== 0;
     this.checkThreads(uptimeMs, isLoading);
-    // the final snapshot may take minutes, and a replica can serve meanwhile
+    // The final snapshot may take minutes, and a replica can serve meanwhile.
     const isStuck = this.isStuck || (bits & STATE.shuttingDown) !== 0;
     const hasApplyError = this.stream.isStopped;
     if (this.group === null) return { isStuck, hasApplyError, offset: this.stream.headNow(), masterSilenceMs: 0 };
@@ -68,7 +68,7 @@ export class LocalWatch {
     this.isStuck = stall !== null;
   }
 
-  /** Null: no thread is stuck. */
+  /** Returns a text for the log, or null if no thread is stuck. */
   private describeStall(isLoading: boolean): string | null {
     const timeoutMs = this.settings.number('cluster-node-timeout');
     const limitMs = Math.max(timeoutMs / 2, SHORTEST_STALL_MS);

@@ -1,4 +1,4 @@
-/** nodes.conf on disk. */
+/** Reads and writes nodes.conf. */
 import { existsSync, readFileSync } from 'node:fs';
 import { open, rename, writeFile } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
@@ -9,19 +9,19 @@ import { formatNodesConf, parseNodesConf } from '../bus/nodes-conf.ts';
 
 const RETRY_MS = 100;
 
-/** Null: it is missing or empty. Throws if it is damaged. */
+/** Returns the content of the file, or null if it is missing or empty. Throws if it is damaged. */
 export function readNodesFile(path: string, isTlsCluster: boolean): ClusterConfig | null {
   return existsSync(path) ? parseNodesConf(readFileSync(path, 'latin1'), isTlsCluster) : null;
 }
 
-/** After a crash there is the old file or the new one. The thread pool does the work, so a slow disk delays no heartbeat. */
+/** Replaces the file: a crash leaves the old one or the new one. The thread pool does the work, so a slow disk delays no heartbeat. */
 export async function writeNodesFile(path: string, config: ClusterConfig, isTlsCluster: boolean): Promise<void> {
   const text = formatNodesConf(config, isTlsCluster);
   for (; ; await pause(RETRY_MS)) {
     try {
       return await replace(path, text);
     } catch (error) {
-      // a flood of connections must not end the node
+      // A flood of connections must not end the node.
       if (!['EMFILE', 'ENFILE'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
     }
   }
@@ -32,7 +32,7 @@ async function replace(path: string, text: string): Promise<void> {
   await writeFile(temporary, text, { encoding: 'latin1', flush: true });
   inheritPermissions(temporary, path);
   await rename(temporary, path);
-  // see `systemFiles.syncDirectory`
+  // See `systemFiles.syncDirectory`.
   if (process.platform === 'win32') return;
   const directory = await open(dirname(path), 'r');
   await directory.sync().finally(() => directory.close());

@@ -8,14 +8,14 @@ import { hasSlot } from '../bus/slot-ranges.ts';
 import type { BusOrder } from '../bus-orders.ts';
 import type { NumberedCommand } from './cluster-thread-messages.ts';
 
-/** The slots that the order takes from this node. A key that is written there before its end would be lost, so their writes wait. */
+/** Returns the slots that the order takes from this node. A key that is written there before the order ends would be lost, so their writes wait. */
 export function slotsAtRisk(order: BusOrder, { nodes: [myself] }: BusView): SlotRange[] {
   if (order.name === 'flushslots' || order.name === 'reset') return myself.slots;
   const givesAway = order.name === 'setslot-node' && order.node !== myself.id && hasSlot(myself.slots, order.slot);
   return givesAway ? [[order.slot, order.slot]] : [];
 }
 
-/** These orders count keys or let a slot come back. So the keys of lost slots must be gone first. */
+/** Returns true if the order counts keys or lets a slot come back. The keys of lost slots must be gone before such an order. */
 export function dependsOnKeys({ name }: BusOrder): boolean {
   return ['addslots', 'setslot-importing', 'setslot-node', 'flushslots', 'replicate', 'reset'].includes(name);
 }

@@ -48,7 +48,7 @@ export class PacketSocket {
     this.socket.destroy();
   }
 
-  /** Memory grows with the bytes that have come, not with the length that a packet claims. */
+  /** Collects input and passes on whole packets. Memory grows with the bytes that have come, not with the length that a packet claims. */
   private receive(chunk: Buffer): void {
     this.chunks.push(chunk);
     this.chunkBytes += chunk.length;
@@ -67,7 +67,7 @@ export class PacketSocket {
     this.chunks = rest.length === 0 ? [] : [rest];
   }
 
-  /** The length of the next packet, or of the part that decides about it. -1: it is refused. */
+  /** Returns the length of the next packet, or of the part that decides about it. Returns -1 if the packet is refused. */
   private bytesToAwait(bytes: Buffer): number {
     if (bytes.length < PREFIX_BYTES) return PREFIX_BYTES;
     const length = packetLength(bytes);

@@ -20,13 +20,13 @@ export class LostSlots {
     this.server = server;
   }
 
-  /** Called between commands, when the doorbell has rung. */
+  /** Checks the clients against the slot table. It is called between commands, when the worker has been woken. */
   check(): void {
     this.gate.view.sync();
     const { owners } = this.gate.view;
     const isNew = owners !== this.checked;
     this.checked = owners;
-    // with cluster-allow-reads-when-down, XREAD can block while no write can come
+    // With cluster-allow-reads-when-down, XREAD can block while no write can come.
     if (isNew || !owners.layout.isUp) this.blocked.endRefused(this.refuse);
     if (isNew) this.unsubscribe();
   }

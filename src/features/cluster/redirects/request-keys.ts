@@ -20,15 +20,15 @@ export interface Presence {
   hasSeveral: boolean;
 }
 
-/** Shard channels have slots, but no entries. */
+/** Returns true if the command's keys are shard channels, which have slots but no entries. */
 export function namesChannels(command: Command): boolean {
   return command.spec.group === 'pubsub';
 }
 
 export class RequestKeys {
-  /** After `locate`: the slot of the first key, or NO_SLOT. */
+  /** The slot of the first key, or NO_SLOT. `locate` sets it. */
   slot = NO_SLOT;
-  /** After `locate`: another key is in another slot. */
+  /** True if another key is in another slot. `locate` sets it. */
   crossesSlots = false;
   private readonly executor: Executor;
   private readonly queued = new Args();
@@ -49,12 +49,15 @@ export class RequestKeys {
     else if (slot !== this.slot) this.crossesSlots = true;
   };
 
-  /** After `locate`. */
+  /** The shard of `slot`. It is valid after `locate`. */
   get shard(): number {
     return this.executor.ctx.shardOfSlot[this.slot];
   }
 
-  /** After `locate`, under the latch of `shard`. It changes nothing: an expired key counts as missing, and stays. */
+  /**
+   * Finds out which keys exist. Call it after `locate`, under the latch of `shard`. It changes nothing: an expired key counts as missing, and
+   * stays.
+   */
   presence(session: Session, request: Command, args: Args, nowMs: number): Presence {
     const ks = this.executor.ctx.spaces[this.shard];
     const presence = { hasPresent: false, hasMissing: false, hasLocked: false, hasSeveral: false };
@@ -96,7 +99,7 @@ export class RequestKeys {
   }
 }
 
-/** Is this the request that CLIENT ONCE has announced, and not a part of it? */
+/** Returns true if this is the request that CLIENT ONCE has announced, and not a part of it. */
 export function storesReply({ onceNumber, isExecuting, multi }: Session, command: Command): boolean {
   if (onceNumber <= 0 || isExecuting) return false;
   return multi === null ? command.isWrite || command.isScript : command.runsTransaction;

@@ -31,7 +31,7 @@ export class ScriptSlots {
     this.mayCross = mayCross;
   }
 
-  /** The error if the script may not run this command, or null. */
+  /** Returns the error if the script may not run this command, or null. */
   refuse(session: Session, command: Command, args: Args, nowMs: number): string | null {
     const { gate } = this;
     const verdict = gate.admit(session, command, args);

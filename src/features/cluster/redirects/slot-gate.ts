@@ -36,12 +36,12 @@ function runsScripts({ multi }: Session, command: Command): boolean {
 
 export class SlotGate {
   readonly view: SlotView;
-  /** Of the last request that `admit` has seen. */
+  /** The keys of the last request that `admit` has seen. */
   readonly keys: RequestKeys;
   error = '';
   private readonly executor: Executor;
   private readonly free: Uint8Array;
-  /** Of the state word, when the view was last synchronized. */
+  /** The generation of the state word when the view was last synchronized. */
   private generation = -1;
 
   constructor(view: SlotView, executor: Executor) {
@@ -58,13 +58,13 @@ export class SlotGate {
     this.view.sync();
   }
 
-  /** The short check, for a command with one key of a client without a mode. False: `admit` decides. */
+  /** Does the short check for a command with one key, of a client without a mode. If it returns false, `admit` decides. */
   isFree(session: Session, command: Command, slot: number): boolean {
     const free = this.free[slot];
     return free === FREE_ALL || (free === FREE_READS && readsReplica(session) && !command.isWrite);
   }
 
-  /** The verdict for a command that has just arrived, also one that MULTI will queue. */
+  /** Returns the verdict for a command that has just arrived, also one that MULTI will queue. */
   arrive(session: Session, command: Command | null, args: Args, bits: number): Verdict {
     this.follow(bits);
     if (isAsking(session) && session.multi === null && command?.fullName !== 'client|once') {
@@ -82,7 +82,7 @@ export class SlotGate {
     return this.peek(session, command, args);
   }
 
-  /** The verdict by the view, for a command with the right number of arguments. */
+  /** Returns the verdict according to the view. The command must have the right number of arguments. */
   admit(session: Session, command: Command, args: Args): Verdict {
     if (command.runsTransaction && session.multi?.aborted !== false) return RUN;
     const { keys } = this;
@@ -99,12 +99,12 @@ export class SlotGate {
     return this.refuse(SLOT_ERROR.notInSnapshot);
   }
 
-  /** A script that declares no key may use any slot, and cannot wait once it runs. */
+  /** Makes a script that declares no key wait while any slot is held: it may use any slot, and cannot wait once it runs. */
   private admitKeyless(session: Session, command: Command): Verdict {
     return this.view.held.size > 0 && runsScripts(session, command) ? BUSY : RUN;
   }
 
-  /** The source serves the channels of an open slot, and replicas serve those of their master. */
+  /** Decides about shard channels. The source serves the channels of an open slot, and replicas serve those of their master. */
   private admitChannels(session: Session, slot: number): Verdict {
     const { owners } = this.view;
     if (!owners.layout.isUp && !session.server.settings.flag('cluster-allow-pubsubshard-when-down'))
@@ -144,16 +144,16 @@ export class SlotGate {
     return verdict === REDIRECT ? REDIRECT : CONFIRM;
   }
 
-  /** After the verdict CONFIRM, under the latch of the slot's shard. Returns another verdict. */
+  /** Returns the final verdict by looking at the keys. Call it after the verdict CONFIRM, under the latch of the slot's shard. */
   admitKeys(session: Session, command: Command, args: Args, nowMs: number): Verdict {
     const { slot, shard } = this.keys;
     const { hasPresent, hasMissing, hasLocked, hasSeveral } = this.keys.presence(session, command, args, nowMs);
     const target = this.view.owners.targets.get(slot);
     if (!hasMissing || (target === undefined && !hasSeveral)) return RUN;
-    // a key may expire or be evicted while its copy travels. After ASK the client could overtake the copy, which would then undo its write
+    // A key may expire or be evicted while its copy travels. After ASK the client could overtake the copy, which would then undo its write.
     if (hasLocked) return BUSY;
     this.error = target === undefined || hasPresent ? SLOT_ERROR.tryAgain : redirection('ASK', slot, target, session);
-    // ASK shows that the key has left. If a crash brought it back, it would hide the client's write on the target
+    // ASK shows that the key has left. If a crash brought it back, it would hide the client's write on the target.
     this.executor.batch.touch(shard);
     return REDIRECT;
   }

@@ -15,6 +15,7 @@ import { SlotGate } from './slot-gate.ts';
 import type { SlotTable } from './slot-table.ts';
 import { SlotView } from './slot-view.ts';
 
+/** Connects a worker's engine to the slot gate, which decides whether a command runs, waits or is redirected. */
 export class SlotPlacement extends Placement {
   readonly view: SlotView;
   private readonly executor: Executor;

@@ -1,5 +1,5 @@
 /**
- * Cluster mode: which node serves each slot, and in which slots writes wait. Workers decide by a copy (slot-view.ts).
+ * The slot table says which node serves each slot, and in which slots writes wait. Workers decide by a copy (slot-view.ts).
  *
  *   layout   a SlotLayout as JSON
  *   holds    Int32: number of changes | number of holds in all slots | for each slot: holds of writes, and in the upper half holds of all commands
@@ -23,16 +23,16 @@ export interface SlotNode {
   id: string;
   ip: string;
   hostname: string;
-  /** Ports; 0: none. */
+  /** The ports for clients, or 0 where there is none. */
   port: number;
   tlsPort: number;
-  /** The id of its master. Null: it is a master. */
+  /** The id of its master, or null if it is a master. */
   master: string | null;
   slots: Ranges;
 }
 
 export interface SlotLayout {
-  /** cluster_state is ok. */
+  /** True if cluster_state is ok. */
   isUp: boolean;
   /** This node comes first. */
   nodes: readonly SlotNode[];
@@ -45,7 +45,7 @@ const ALL_HOLDS = 1;
 const FIRST_SLOT = 2;
 const FULL_HOLD = 1 << 16;
 
-/** Enough for a node per slot, with the longest names. */
+/** This is enough for a node per slot, with the longest names. */
 const SLOT_LAYOUT_BYTES = 16 * 2 ** 20;
 
 export interface SlotTableMemory {
@@ -63,6 +63,7 @@ export function createSlotTable(): SlotTableMemory {
   };
 }
 
+/** One thread's access to the shared slot table. Each change of the layout or the holds wakes all running workers. */
 export class SlotTable {
   readonly hidden: HiddenSlots;
   private readonly json: SharedJson<SlotLayout>;
@@ -70,7 +71,7 @@ export class SlotTable {
   private readonly process: Int32Array;
   private readonly owners: ShardOwners;
 
-  /** For any thread, also one without a number. */
+  /** Opens the table. Any thread can do so, also one without a thread number. */
   constructor(memory: SlotTableMemory, shared: Pick<SharedMemory, 'process' | 'owners'>) {
     this.json = new SharedJson<SlotLayout>(memory.layout, new NodeListCodec());
     this.holds = new Int32Array(memory.holds);
@@ -79,12 +80,12 @@ export class SlotTable {
     this.owners = new ShardOwners(shared.owners);
   }
 
-  /** Differs after each change. */
+  /** A number that differs after each change. */
   get version(): number {
     return Atomics.load(this.holds, CHANGES);
   }
 
-  /** Null before the first `publish`: no slot is served. */
+  /** Returns the layout, or null before the first `publish`, when no slot is served. */
   layout(): SlotLayout | null {
     return this.json.read();
   }
@@ -97,7 +98,7 @@ export class SlotTable {
     this.announce();
   }
 
-  /** Writes of clients to these slots wait until `releaseWrites`. Holds add up. Expiry, eviction and FLUSHALL go on. */
+  /** Makes writes of clients to these slots wait until `releaseWrites`. Holds add up. Expiry, eviction and FLUSHALL go on. */
   holdWrites(slots: Ranges): void {
     this.addHolds(slots, 1);
   }
@@ -106,7 +107,7 @@ export class SlotTable {
     this.addHolds(slots, -1);
   }
 
-  /** As `holdWrites`, but reads wait, too. */
+  /** Works like `holdWrites`, but reads wait, too. */
   holdCommands(slots: Ranges): void {
     this.addHolds(slots, FULL_HOLD);
   }
@@ -115,7 +116,7 @@ export class SlotTable {
     this.addHolds(slots, -FULL_HOLD);
   }
 
-  /** The slots in which writes wait. True: reads wait, too. */
+  /** Returns the slots in which writes wait. The value is true if reads wait, too. */
   heldSlots(): Map<number, boolean> {
     const held = new Map<number, boolean>();
     if (Atomics.load(this.holds, ALL_HOLDS) === 0) return held;

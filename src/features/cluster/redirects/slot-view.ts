@@ -2,7 +2,7 @@
 import { SLOTS } from '../../../storage/keyspace/slot.ts';
 import type { SlotLayout, SlotNode, SlotTable } from './slot-table.ts';
 
-/** What a slot allows without a further check. `reads`: of clients that have sent READONLY. */
+/** What a slot allows without a further check. `reads` stands for the reads of clients that have sent READONLY. */
 export const FREE = { nothing: 0, reads: 1, all: 2 } as const;
 
 const NO_LAYOUT: SlotLayout = { isUp: false, nodes: [], migrating: [], importing: [] };
@@ -10,7 +10,7 @@ const NO_OWNER = -1;
 const NO_MASTER = -2;
 const MYSELF = 0;
 
-/** For scattered slots, a call of `fill` for each range would be much slower. */
+/** Sets `value` for each slot of the ranges. For scattered slots, a call of `fill` for each range would be much slower. */
 function mark(table: Int16Array | Uint8Array, ranges: SlotNode['slots'], value: number): void {
   for (const range of ranges) for (let slot = range[0]; slot <= range[1]; slot++) table[slot] = value;
 }
@@ -21,7 +21,7 @@ export class SlotOwners {
   /** Slots that this node migrates, with their targets. */
   readonly targets = new Map<number, SlotNode>();
   readonly imports: ReadonlySet<number>;
-  /** Indexes in `layout.nodes`. */
+  /** The owner of each slot, as an index in `layout.nodes`. */
   private readonly owners = new Int16Array(SLOTS).fill(NO_OWNER);
   private readonly master: number;
 
@@ -43,7 +43,7 @@ export class SlotOwners {
     return this.owners[slot] === MYSELF;
   }
 
-  /** This node is a replica of the owner. */
+  /** Returns true if this node is a replica of the slot's owner. */
   isReplicated(slot: number): boolean {
     return this.owners[slot] === this.master;
   }
@@ -63,12 +63,13 @@ export class SlotOwners {
   }
 }
 
+/** The owners and held slots as of the last `sync`. */
 export class SlotView {
   readonly table: SlotTable;
-  /** By slot: a FREE number. */
+  /** The FREE number of each slot. */
   readonly free = new Uint8Array(SLOTS);
   owners = new SlotOwners(NO_LAYOUT);
-  /** As SlotTable.heldSlots. */
+  /** The result of `SlotTable.heldSlots` at the last `sync`. */
   held: ReadonlyMap<number, boolean> = new Map();
   private version = 0;
 
@@ -76,12 +77,12 @@ export class SlotView {
     this.table = table;
   }
 
-  /** The gate calls it before each command that follows a change. */
+  /** Copies the table if it has changed. The gate calls it before each command that follows a change. */
   sync(): void {
     const { table } = this;
     if (table.version === this.version) return;
     let layout: SlotLayout;
-    // holds and layout must be of the same moment
+    // The holds and the layout must be of the same moment.
     do {
       this.version = table.version;
       this.held = table.heldSlots();

@@ -9,7 +9,7 @@ const MAX_RECORD_BYTES = 2 ** 30 + 2 ** 25;
 
 export function recordReader(): RequestReader {
   const reader = new RequestReader();
-  // the source has accepted the values already
+  // The source has accepted the values already.
   reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
   return reader;
 }

@@ -6,7 +6,7 @@ import type { NodeRecord } from '../bus/bus-types.ts';
 import { MigrationError } from './migration-job.ts';
 import type { MigrationPlan } from './migration-messages.ts';
 
-/** Below the least proto-max-bulk-len and client-query-buffer-limit, also if two wait in the target's buffer. */
+/** This is below the minimum of proto-max-bulk-len and client-query-buffer-limit, also if two pieces wait in the target's buffer. */
 const DATA_BYTES = 256 * 1024;
 const DATA_AT_ONCE = 3;
 export const WINDOW_BYTES = DATA_AT_ONCE * DATA_BYTES;
@@ -17,7 +17,7 @@ export class ImportLink {
   private readonly acceptor: Acceptor;
   private readonly link: TargetLink;
   private readonly plan: MigrationPlan;
-  /** Null: there is no password, or it has been sent. */
+  /** The AUTH command, or null if there is no password or it has been sent. */
   private login: Words | null = null;
 
   constructor(acceptor: Acceptor, plan: MigrationPlan, target: NodeRecord) {
@@ -29,13 +29,13 @@ export class ImportLink {
     if (password !== '') this.login = user === '' ? ['AUTH', password] : ['AUTH', user, password];
   }
 
-  /** For the switch, in which clients wait for each step. */
+  /** Shortens the timeout for the switch, in which clients wait for each step. */
   limitWaiting(): void {
     const timeoutMs = Math.max(this.acceptor.settings.number('cluster-node-timeout'), MIN_TIMEOUT_MS);
     this.link.timeoutMs = Math.min(this.link.timeoutMs, timeoutMs);
   }
 
-  /** BEGIN and OUTCOME name the whole plan. Returns the reply. */
+  /** Sends BEGIN or OUTCOME, which name the whole plan. Returns the reply. */
   describe(step: 'BEGIN' | 'OUTCOME'): Promise<string> {
     const { source, target, slots } = this.plan;
     return this.step(step, [source, target, ...slots.flat()]);
@@ -45,7 +45,7 @@ export class ImportLink {
     return (await this.steps(step, [words]))[0];
   }
 
-  /** Returns when the target has applied all whole records in them. */
+  /** Sends the bytes as DATA steps. Resolves when the target has applied all whole records in them. */
   async send(bytes: Buffer): Promise<void> {
     const pieces: Words[] = [];
     for (let at = 0; at < bytes.length; at += DATA_BYTES) pieces.push([bytes.subarray(at, at + DATA_BYTES)]);

@@ -26,14 +26,14 @@ export interface SwitchNote {
   maxEpoch: number;
 }
 
-/** name source target most-epoch first last … */
+/** The text of a note: name source target max-epoch first last … */
 const NOTE = /^([0-9a-f]{40} ){3}\d{1,15}( \d{1,5} \d{1,5})+$/;
 
 export function formatNote({ plan, maxEpoch }: SwitchNote): string {
   return [plan.name, plan.source, plan.target, maxEpoch, ...plan.slots.flat()].join(' ');
 }
 
-/** A client may have written the key, so nothing is trusted. */
+/** Returns the note in a marker, or null. A client may have written the key, so nothing is trusted. */
 function noteOf(ks: Keyspace, marker: number): SwitchNote | null {
   if (ks.typeOf(marker) !== TYPE_STRING) return null;
   ks.value(marker);
@@ -80,7 +80,7 @@ export async function readMarks({ access }: Acceptor): Promise<{ slots: SlotRang
   return { slots: rangesOf(marked), notes: notes.filter((note) => note !== null) };
 }
 
-/** The slots that are in `kept` lose their markers. The others lose all keys. */
+/** Deletes the markers of the slots that are in `kept`, and all keys of the others. */
 export async function endMarks(acceptor: Acceptor, slots: SlotRange[], kept: SlotRange[]): Promise<void> {
   const { effects } = acceptor.features.cluster!;
   const foreign = subtract(slots, kept);

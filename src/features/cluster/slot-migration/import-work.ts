@@ -1,4 +1,4 @@
-/** What worker 0 does for an import: markers, records, and the sync of the journals. */
+/** The work that worker 0 does for an import: markers, records, and the sync of the journals. */
 
 import { areSynced, endPositions } from '../../../engine/api/journal-positions.ts';
 import { FLAG } from '../../../engine/api/spec.ts';
@@ -18,7 +18,7 @@ import { keysInSlots } from './record-slots.ts';
 
 const NO_MEMORY = 'Ran out of memory (OOM) during slot import';
 
-/** Returns the problem, or null. */
+/** Does the work. Returns the text of the error, or null. */
 export function doImportWork(worker: WorkerThread, work: ImportWork): Promise<string | null> {
   const { slots } = work;
   if (work.type === 'apply') return errorOf(apply(worker, slots, Buffer.from(work.frames.buffer)));
@@ -36,7 +36,7 @@ async function errorOf(work: Promise<void>): Promise<string | null> {
   }
 }
 
-/** Returns the problem, or null. */
+/** Writes a marker with the value `note` into each slot. Returns the text of the error, or null. */
 export function writeMarkers(
   worker: WorkerThread,
   slots: Iterable<number>,
@@ -55,7 +55,7 @@ async function apply(worker: WorkerThread, slots: SlotRange[], frames: Buffer): 
   if ((await shardSteps.read(access.shardOfSlot[slot], (ks) => entryOf(ks, markerKey(slot)))) === 0)
     throw new MigrationError(FLUSHED);
   await new RecordRunner(worker, WAIT_BITS).run(checkedRecords(worker, slots, frames));
-  // the last value may be large, and a full node would refuse the writes of its own slots, too
+  // The last value may be large, and a full node would refuse the writes of its own slots, too.
   if (executor.memory.isRefusing()) throw new MigrationError(NO_MEMORY);
 }
 

@@ -21,7 +21,7 @@ const BAD_SLOT = 'ERR Invalid or out of range slot';
 const numberAt = (args: Args, at: number): number => parseLong(args.buf, args.starts[at], args.ends[at]);
 const isSlot = (slot: number): boolean => slot >= 0 && slot < SLOTS;
 
-/** Reads pairs of slots up to the first word. */
+/** Reads pairs of slots up to the first argument that is not a number. Returns the ranges, or an error. */
 function parseRanges(args: Args, from: number): SlotRange[] | string {
   const ranges: SlotRange[] = [];
   for (let at = from; at < args.count && !Number.isNaN(numberAt(args, at)); at += 2) {
@@ -64,7 +64,7 @@ const parseMigrate: Parser = (args) => {
   return { type: 'migrate', orders };
 };
 
-/** name source target first last [first last …] */
+/** Parses the arguments name source target first last [first last …]. */
 function parsePlan(args: Args): MigrationPlan | string {
   const slots = parseRanges(args, 6);
   if (typeof slots === 'string') return slots;
@@ -81,7 +81,7 @@ const parseImport: Parser = (args, { id, record }) => {
     if (typeof plan === 'string') return plan;
     return type === 'begin' ? { type, plan, client: { id, record } } : { type, plan };
   }
-  // a copy, because a message would carry the whole read buffer
+  // The bytes are copied, because a message would carry the whole read buffer.
   if (type === 'data' && args.count === 5)
     return { type, name, bytes: new Uint8Array(args.buf.subarray(args.starts[4], args.ends[4])) };
   if ((type === 'sync' || type === 'end') && args.count === 4) return { type, name };

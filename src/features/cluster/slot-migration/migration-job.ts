@@ -12,7 +12,7 @@ import type { MigrationPlan } from './migration-messages.ts';
 /** Ends a migration. Any other error ends the server. */
 export class MigrationError extends Error {}
 
-/** Valkey's names. */
+/** The states have Valkey's names. */
 type JobState =
   | ('connecting' | 'waiting-to-snapshot' | 'snapshotting' | 'replicating' | 'failover-paused')
   | ('receiving-snapshot' | 'waiting-for-paused' | 'cleaning-up')
@@ -37,15 +37,15 @@ export function ownsAny(node: NodeRecord, slots: SlotRange[]): boolean {
 
 export abstract class MigrationJob {
   readonly plan: MigrationPlan;
-  /** Ascending. */
+  /** The slots of the plan, in ascending order. */
   readonly slots: SlotRange[];
   state: JobState;
   protected readonly acceptor: Acceptor;
-  /** Why the job must stop; null: it goes on. */
+  /** The reason why the job must stop, or null if it goes on. */
   protected errorText: string | null = null;
   protected isCancelled = false;
   private readonly operation: 'EXPORT' | 'IMPORT';
-  /** Unix seconds. */
+  /** These times are in Unix seconds. */
   private readonly times: { created: number; updated: number; heard: number };
 
   constructor(acceptor: Acceptor, plan: MigrationPlan, operation: 'EXPORT' | 'IMPORT', state: JobState) {
@@ -58,7 +58,7 @@ export abstract class MigrationJob {
     this.times = { created: now, updated: now, heard: now };
   }
 
-  /** The whole life of the job. Throws MigrationError, after it has undone its work. */
+  /** Does the whole job. Throws MigrationError, after it has undone its work. */
   protected abstract work(): Promise<void>;
 
   /** Stops the job if the cluster no longer fits its plan. */
@@ -80,7 +80,7 @@ export abstract class MigrationJob {
     }
   }
 
-  /** Once the target may claim the slots, only the bus decides. */
+  /** True while the job can be stopped. Once the target may claim the slots, only the bus decides. */
   get canStop(): boolean {
     return this.errorText === null && this.state !== 'failover-granted' && this.state !== 'cleaning-up';
   }
@@ -93,7 +93,10 @@ export abstract class MigrationJob {
     if (this.errorText !== null) throw new MigrationError(this.errorText);
   }
 
-  /** A switch gives this node a new epoch, or may. That would beat a replica that is being elected, and undo its writes. */
+  /**
+   * Throws if a failover or a shutdown of this node has begun. A switch may give this node a new epoch, which would beat a replica that is being
+   * elected, and undo its writes.
+   */
   protected throwIfLeaving(): void {
     const { stream, access } = this.acceptor;
     if (stream.failover !== FAILOVER.none || (access.stateBits() & STATE.shuttingDown) !== 0)
@@ -134,7 +137,7 @@ export abstract class MigrationJob {
     return this.plan.slots.map((range) => range.join('-')).join(' ');
   }
 
-  /** Only an export has a snapshot, and changes to send. */
+  /** Returns the entry for CLUSTER GETSLOTMIGRATIONS. Only an export has a snapshot, and changes to send. */
   report(snapshotBytes = 0, unsentBytes = 0): JobReport {
     const { plan, times } = this;
     return {

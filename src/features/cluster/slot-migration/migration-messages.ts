@@ -8,7 +8,7 @@ export interface MigrationOrder {
   target: string;
 }
 
-/** The same on both nodes. */
+/** The description of a migration, which is the same on both nodes. */
 export interface MigrationPlan extends MigrationOrder {
   name: string;
   source: string;
@@ -20,14 +20,14 @@ export interface ImportClient {
   record: number;
 }
 
-/** CLUSTER IMPORTSLOTS, for an import that has begun. */
+/** A step of CLUSTER IMPORTSLOTS, for an import that has begun. */
 export type ImportStep = { name: string } & (
   | { type: 'data'; bytes: Uint8Array }
   | { type: 'sync' | 'end' }
   | { type: 'take'; epoch: number; maxEpoch: number }
 );
 
-/** What commands ask the acceptor. */
+/** The requests that commands send to the acceptor. */
 export type MigrationRequest =
   | { type: 'migrate'; orders: MigrationOrder[] }
   | { type: 'list'; resp: 2 | 3 }
@@ -36,10 +36,10 @@ export type MigrationRequest =
   | { type: 'outcome'; plan: MigrationPlan }
   | ImportStep;
 
-/** What the acceptor asks worker 0. */
+/** The work that the acceptor gives to worker 0. */
 export type ImportWork =
-  /** `note`: the value of the markers. */
+  /** `note` is the value of the markers. */
   | { type: 'mark'; slots: SlotRange[]; note: string }
   | { type: 'unmark' | 'sync'; slots: SlotRange[] }
-  /** `frames`: whole records. */
+  /** `frames` has only whole records. */
   | { type: 'apply'; slots: SlotRange[]; frames: Uint8Array };

@@ -22,13 +22,13 @@ export class OwnerSwitch {
   private readonly slots: SlotRange[];
   private readonly maxEpoch: number;
   private link: ImportLink | null;
-  /** Of the first step that has failed. */
+  /** The error of the first step that has failed. */
   private errorText: string | null = null;
   /** The target has said that it will not claim the slots. */
   private isRefused = false;
   private isDecided = false;
 
-  /** `link`: TAKE is sent on it. Null: an earlier process may have sent it. */
+  /** TAKE is sent on `link`. If that is null, an earlier process may have sent it. */
   constructor(acceptor: Acceptor, { plan, maxEpoch }: SwitchNote, link: ImportLink | null) {
     this.acceptor = acceptor;
     this.plan = plan;
@@ -57,7 +57,7 @@ export class OwnerSwitch {
   /** Lets the target serve. If it does not hear this, it begins after the node timeout. */
   async confirm(): Promise<void> {
     const end = (link: ImportLink): Promise<string> => link.step('END');
-    // the old connection may have broken unnoticed
+    // The old connection may have broken unnoticed.
     if ((await this.attempt(end)) === null) await this.attempt(end);
     this.link?.close();
   }
@@ -69,7 +69,7 @@ export class OwnerSwitch {
       if ((await this.attempt((link) => link.describe('OUTCOME'))) === '+KEPT') this.isRefused = true;
   }
 
-  /** Returns the reply, or null. After a failure the next step has a new connection. */
+  /** Runs a step and returns its reply, or null if it fails. After a failure the next step has a new connection. */
   private async attempt(step: (link: ImportLink) => Promise<string>): Promise<string | null> {
     const target = nodeOf(this.view, this.plan.target);
     if (target === undefined) return null;
@@ -93,7 +93,7 @@ export class OwnerSwitch {
         throw new MigrationError(this.errorText ?? 'The claim of the target has lost to a newer epoch');
       const target = nodeOf(this.view, this.plan.target);
       if (target !== undefined && (target.flags & FLAG.failed) === 0) aliveMs = host.clock.uptimeMs();
-      // within a node timeout, each node that has heard a claim corrects this one
+      // Within a node timeout, each node that has heard a claim corrects this one.
       else if (host.clock.uptimeMs() - aliveMs > settings.number('cluster-node-timeout'))
         await this.outbid(this.maxEpoch);
     }
@@ -101,7 +101,7 @@ export class OwnerSwitch {
       throw new MigrationError('Slots are no longer owned by myself');
   }
 
-  /** The failed target may have a claim on its disk. An epoch above all that it was allowed to take makes that claim lose. */
+  /** Takes an epoch above all that the failed target was allowed to take. It may have a claim on its disk, and this makes that claim lose. */
   private async outbid(epoch: number): Promise<void> {
     const slots = intersect(this.slots, this.view.nodes[0].slots);
     const reply = await this.acceptor.features.cluster!.command({

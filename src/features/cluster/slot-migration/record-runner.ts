@@ -31,7 +31,7 @@ export class RecordRunner {
     this.waitBits = waitBits | STATE.loading | STATE.shuttingDown;
   }
 
-  /** `records`: data commands with the right number of arguments. Throws MigrationError if one fails. */
+  /** Runs the records, which must be data commands with the right number of arguments. Throws MigrationError if one fails. */
   async run(records: Iterable<Args>): Promise<void> {
     const { commands, host } = this.worker;
     this.beginTurn();
@@ -63,7 +63,7 @@ export class RecordRunner {
     this.beginTurn();
   }
 
-  /** The value of a long RESTORE is built in steps, so that clients of the shard do not wait for it. */
+  /** Runs a long RESTORE. Its value is built in steps, so that clients of the shard do not wait for it. */
   private async runLong(command: Command, args: Args): Promise<void> {
     const { executor, shardSteps } = this.worker;
     this.route(command, args);
@@ -86,7 +86,7 @@ export class RecordRunner {
     if (error !== null) throw new MigrationError(error);
   }
 
-  /** Returns an outcome of `Executor.execute`. */
+  /** Tries to run the record once. Returns an outcome of `Executor.execute`. */
   private attempt(command: Command, args: Args, build: PayloadBuild | null): Verdict {
     const { executor, access, durability } = this.worker;
     const { reply } = this;

@@ -9,7 +9,7 @@ import { hasSlot } from '../bus/slot-ranges.ts';
 
 const fewKeys = new Int32Array(64);
 
-/** How many of its keys are in these slots? */
+/** Returns whether none, some or all of a command's keys are in these slots. */
 export function keysInSlots(command: Command | null, args: Args, slots: readonly SlotRange[]): 'none' | 'some' | 'all' {
   if (command === null || command.run === null || !command.arityFits(args.count)) return 'none';
   const keys = args.count <= fewKeys.length ? fewKeys : new Int32Array(args.count);

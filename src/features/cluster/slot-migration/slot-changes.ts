@@ -18,9 +18,9 @@ import { keysInSlots } from './record-slots.ts';
 const TURN_BYTES = 512 * 1024;
 
 export class SlotChanges {
-  /** The stream is read up to here. */
+  /** The offset up to which the stream has been read. */
   offset: number;
-  /** Length of the records that `take` would return. */
+  /** The length of the records that `take` would return. */
   bytes = 0;
   private readonly stream: StreamLog;
   private readonly commands: CommandTable;
@@ -29,7 +29,7 @@ export class SlotChanges {
   private readonly out = new ReplyWriter();
   private pieces: Buffer[] = [];
 
-  /** Under all latches, at the cut of the snapshot. */
+  /** Call it under all latches, at the cut of the snapshot. */
   constructor(stream: StreamLog, commands: CommandTable, slots: SlotRange[]) {
     this.stream = stream;
     this.commands = commands;
@@ -56,13 +56,13 @@ export class SlotChanges {
     return null;
   }
 
-  /** False: the record deletes all keys. */
+  /** Copies a record if it has keys in the slots. Returns false if the record deletes all keys. */
   private copy(record: Args): boolean {
     const args = unwrapRecord(record, this.unwrapped) ? this.unwrapped : record;
     const command = this.commands.lookupOwn(args);
     if (keysInSlots(command, args, this.slots) === 'none')
       return command?.fullName !== 'flushall' && command?.fullName !== 'flushdb';
-    // each node has its own markers
+    // Each node has its own markers.
     if (isMarkerKey(args.buf, args.starts[1], args.ends[1])) return true;
     this.out.array(args.count);
     for (let i = 0; i < args.count; i++) this.out.bulk(args.buf, args.starts[i], args.ends[i]);

@@ -23,7 +23,7 @@ const ROUND_MS = 10;
 
 export class SlotExport extends MigrationJob {
   private readonly link: ImportLink;
-  /** From the cut until the target has all changes. */
+  /** The changes to send. It is set from the cut until the target has them all. */
   private changes: SlotChanges | null = null;
   private snapshotBytes = 0;
   private keptAliveMs = 0;
@@ -101,7 +101,7 @@ export class SlotExport extends MigrationJob {
 
   // ---- changes
 
-  /** Under all latches. */
+  /** Starts to collect the changes. It runs under all latches. */
   private beginChanges(): void {
     const { stream, access, commands } = this.acceptor;
     this.changes = new SlotChanges(stream, commands, this.slots);
@@ -127,7 +127,7 @@ export class SlotExport extends MigrationJob {
     this.changes = null;
   }
 
-  /** Returns when all changes so far are on the target's disk and replicas. */
+  /** Sends all changes so far, and resolves when they are on the target's disk and replicas. */
   private async sendChanges(): Promise<void> {
     const changes = this.changes!;
     const end = this.acceptor.stream.headNow();
@@ -153,7 +153,7 @@ export class SlotExport extends MigrationJob {
 
   // ---- switch
 
-  /** The note outlives this process, so its successor knows that the target may claim (resumed-switch.ts). */
+  /** Writes a note and hands the slots over. The note outlives this process, so its successor knows that the target may claim (resumed-switch.ts). */
   private async switchWithNote(): Promise<void> {
     const { acceptor, plan } = this;
     const note = { plan, maxEpoch: this.view.currentEpoch + EPOCH_MARGIN };
@@ -164,7 +164,7 @@ export class SlotExport extends MigrationJob {
       await this.catchUp();
       await this.handOver(note);
     } finally {
-      // the marker of a lost slot goes with its keys
+      // The marker of a lost slot goes with its keys.
       if (ownsAll(this.view.nodes[0], slots)) await askWorker(acceptor, { type: 'unmark', slots });
     }
   }
@@ -189,7 +189,7 @@ export class SlotExport extends MigrationJob {
     await ownerSwitch.confirm();
   }
 
-  /** Commands that had their latches before the hold still run, and so do the blocked clients that they wake (rule "serve before release"). */
+  /** Waits for the commands that had their latches before the hold, and for the blocked clients that they wake (rule "serve before release"). */
   private async awaitLastCommand(): Promise<void> {
     const { access } = this.acceptor;
     let isSettled = false;

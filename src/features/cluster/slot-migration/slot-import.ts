@@ -16,9 +16,9 @@ export class SlotImport extends MigrationJob {
   /** Resolves when the steps so far are over. */
   private steps: Promise<unknown> = Promise.resolve();
   private openSteps = 0;
-  /** Since the last step. Counted, not measured: while this process stands still, the source is not silent. */
+  /** The time since the last step. It is counted, not measured: while this process stands still, the source is not silent. */
   private silentMs = 0;
-  /** Monotonic ms when the claim was announced. */
+  /** The time at which the claim was announced, on the monotonic clock. */
   private claimedMs = 0;
   private isConfirmed = false;
   private wake: () => void = () => {};
@@ -73,7 +73,7 @@ export class SlotImport extends MigrationJob {
     return this.silentMs > timeoutMs && this.hasMajoritySince(claimedUnixMs + timeoutMs / 2);
   }
 
-  /** Have most masters answered a ping after this time? */
+  /** Returns true if a majority of the masters has answered a ping after this time. */
   private hasMajoritySince(unixMs: number): boolean {
     const { contacts } = new BusStatus(this.acceptor.memory.features.cluster!.status).stats;
     const [myself] = this.view.nodes;
@@ -99,7 +99,7 @@ export class SlotImport extends MigrationJob {
   begin(): Promise<void> {
     return this.enqueue(async () => {
       const { effects } = this.acceptor.features.cluster!;
-      // keys from an earlier time would come back to life
+      // Keys from an earlier time would come back to life.
       effects.dropKeys(this.slots);
       await effects.keysDropped;
       await askWorker(this.acceptor, { type: 'mark', slots: this.slots, note: '' });
@@ -118,10 +118,10 @@ export class SlotImport extends MigrationJob {
     });
   }
 
-  /** Afterwards this node has claimed the slots, or never will. */
+  /** Stops the import if it can. When the promise resolves, this node has claimed the slots, or never will. */
   settle(): Promise<unknown> {
     this.stop('The source has given up');
-    // a step that waits for a pause of this node must not delay the source's clients
+    // A step that waits for a pause of this node must not delay the source's clients.
     return this.state === 'failover-granted' ? this.enqueue(() => {}) : Promise.resolve();
   }
 
@@ -129,18 +129,18 @@ export class SlotImport extends MigrationJob {
     return askWorker(this.acceptor, { type: 'apply', slots: this.slots, frames: this.frames.add(piece) });
   }
 
-  /** The source will delete its keys. So they must survive a crash and a failover of this node, with any appendfsync. */
+  /** Makes the keys survive a crash and a failover of this node, with any appendfsync, because the source will delete its own. */
   private async sync(): Promise<void> {
     if (this.frames.isInRecord) throw new MigrationError('The last record is incomplete');
     this.enter('waiting-for-paused');
     await Promise.all([askWorker(this.acceptor, { type: 'sync', slots: this.slots }), this.awaitReplicas()]);
   }
 
-  /** Commands wait until the source has accepted the claim: it may have got a higher epoch meanwhile. */
+  /** Claims the slots. Their commands wait until the source has accepted the claim: it may have got a higher epoch meanwhile. */
   private async claim(epoch: number, maxEpoch: number): Promise<void> {
     const { cluster } = this.acceptor.features;
     const { slots, plan } = this;
-    // FLUSHALL may have come since SYNC
+    // FLUSHALL may have come since SYNC.
     await this.apply(new Uint8Array());
     this.throwIfStopped();
     this.throwIfLeaving();

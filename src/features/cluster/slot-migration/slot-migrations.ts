@@ -27,11 +27,12 @@ function refuseIf(condition: boolean, error: string): void {
   if (condition) throw new MigrationError(error);
 }
 
+/** Keeps the running exports and imports, and the reports of the last finished ones. */
 export class SlotMigrations {
   private readonly acceptor: Acceptor;
-  /** Oldest first, each with a promise of its end. */
+  /** The running jobs, oldest first, each with a promise of its end. */
   private readonly running = new Map<MigrationJob, Promise<void>>();
-  /** Newest first. */
+  /** The reports of finished jobs, newest first. */
   private readonly finished: JobReport[] = [];
   /** Resolves when what was left of earlier migrations is gone. */
   private swept: Promise<unknown> = Promise.resolve();
@@ -53,22 +54,22 @@ export class SlotMigrations {
     return [...this.running.keys()].some((job) => hasSlot(job.slots, slot));
   }
 
-  /** The view has changed, and the workers do not know it yet. */
+  /** Checks the migrations against a new view. Call it before the workers know that view. */
   checkView(): void {
     for (const job of this.running.keys()) job.checkView();
     if (this.wasReplica && this.isMaster) this.acceptor.host.watch(this.sweep());
     this.wasReplica = !this.isMaster;
   }
 
-  /** At the start and after a promotion: begins to finish what interrupted migrations have left. Returns the slots whose keys go. */
+  /** Begins to finish what interrupted migrations have left, at the start and after a promotion. Returns the slots whose keys will be deleted. */
   async sweep(): Promise<SlotRange[]> {
     if (!this.isMaster) return [];
     const { acceptor } = this;
     const table = acceptor.features.cluster!.table;
     const own = this.view.nodes[0].slots;
-    // a note may forbid to serve some of them
+    // A note may forbid serving some of these slots.
     table.holdCommands(own);
-    // a source that has died right after the switch has marked only its first slot
+    // A source that has died right after the switch has marked only its first slot.
     const marks = readMarks(acceptor).then(({ slots, notes }) => {
       return { notes, slots: normalize([...slots, ...notes.flatMap(({ plan }) => plan.slots)]) };
     });
@@ -84,7 +85,7 @@ export class SlotMigrations {
     return intersect((await marks).slots, this.foreignSlots());
   }
 
-  /** Not the slots without an owner: a backup on a new node may have the only copy of their keys. */
+  /** Returns the slots of other nodes. Slots without an owner do not count: a backup on a new node may have the only copy of their keys. */
   private foreignSlots(): SlotRange[] {
     return normalize(this.view.nodes.slice(1).flatMap(({ slots }) => slots));
   }
@@ -93,7 +94,7 @@ export class SlotMigrations {
     return ownsAny(this.view.nodes[0], slots) && plan.source !== plan.target && this.jobsIn(slots).length === 0;
   }
 
-  /** Returns the reply: RESP in latin1. */
+  /** Runs a request, and returns its reply as RESP in latin1. */
   async answer(request: MigrationRequest): Promise<string> {
     try {
       if (request.type === 'list') return this.list(request.resp);
@@ -157,7 +158,7 @@ export class SlotMigrations {
 
   /** Starts all orders, or none. */
   private async migrate(orders: readonly MigrationOrder[]): Promise<void> {
-    // clients see the new owner a moment before its import ends
+    // Clients see the new owner a moment before its import ends.
     const jobs = this.jobsIn(normalize(orders.flatMap(({ slots }) => slots)));
     await this.awaitEnds(jobs.filter((job) => job instanceof SlotImport && !job.canStop));
     this.checkRole();
@@ -205,7 +206,7 @@ export class SlotMigrations {
   private async beginImport(plan: MigrationPlan, client: ImportClient): Promise<void> {
     const slots = normalize(plan.slots);
     this.checkIdentity(plan);
-    // a source exports a slot once at a time, so it has given up the earlier import
+    // A source has only one export of a slot at a time, so it has given up the earlier import.
     for (const job of this.jobsIn(slots)) if (job.plan.source === plan.source) job.stop('The source has begun again');
     await this.awaitEnds(this.jobsIn(slots).filter((job) => !job.canStop));
     this.checkRole();
@@ -233,7 +234,7 @@ export class SlotMigrations {
     if (step.type === 'end') await this.awaitEnds([job]);
   }
 
-  /** Needs no job, because this node may have restarted. Its replica may have the slots by now. */
+  /** Answers OUTCOME with KEPT or TAKEN. It needs no job, because this node may have restarted. Its replica may have the slots by now. */
   private async outcome(plan: MigrationPlan): Promise<string> {
     this.checkIdentity(plan);
     await this.importNamed(plan.name)?.settle();

@@ -19,7 +19,7 @@ export class SlotSnapshot {
   private readonly written: Promise<SaveResult>;
   private result: SaveResult | null = null;
 
-  /** No other snapshot may be running. `atCut` runs under all latches. */
+  /** Starts the snapshot. No other snapshot may be running. `atCut` runs under all latches. */
   static async begin(acceptor: Acceptor, slots: SlotRange[], atCut: () => void): Promise<SlotSnapshot> {
     const { access, snapshots } = acceptor;
     const { spaces, shardOfSlot } = access;
@@ -51,7 +51,7 @@ export class SlotSnapshot {
     });
   }
 
-  /** The next bytes, in `to`; there may be none yet. Null: the snapshot is complete. */
+  /** Reads the next bytes into `to` and returns them; there may be none yet. Returns null when the snapshot is complete. */
   read(to: Buffer): Buffer | null {
     const bytes = this.pipe.read(READER, to);
     if (bytes === PIPE.gone) throw new MigrationError('The target is so slow that writes would wait (snapshot-memory)');

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { rolldown } from 'rolldown';
 
 const PAGE = join(import.meta.dirname, 'page');
-/** In the order in which they apply. */
+/** The style sheets, in the order in which they apply. */
 const STYLES = ['base', 'frame', 'controls', 'charts', 'overview', 'keys', 'console'];
 
 export interface PageFile {

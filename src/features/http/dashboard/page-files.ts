@@ -22,7 +22,7 @@ export interface ServedFile {
 
 export type ServedFiles = ReadonlyMap<string, ServedFile>;
 
-/** By name. Rejects if the page can neither be found nor built. */
+/** Returns the files by name. Rejects if the page can neither be found nor built. */
 export async function loadPageFiles(): Promise<ServedFiles> {
   const files = builtFiles() ?? (await buildFromSources());
   return new Map(await Promise.all(files.map(async (file) => [file.name, await prepared(file)] as const)));
@@ -36,7 +36,7 @@ function builtFiles(): PageFile[] | null {
 }
 
 async function buildFromSources(): Promise<PageFile[]> {
-  // a computed name, so that a bundle of the server does not contain the bundler
+  // The name is computed, so that a bundle of the server does not contain the bundler.
   const { href } = new URL('page-build.ts', import.meta.url);
   const { buildPage } = (await import(href)) as typeof import('./page-build.ts');
   return buildPage();

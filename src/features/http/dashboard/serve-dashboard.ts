@@ -25,14 +25,14 @@ const HEADERS = {
   'Referrer-Policy': 'no-referrer',
   'Cross-Origin-Opener-Policy': 'same-origin',
   'Cross-Origin-Resource-Policy': 'same-origin',
-  // a browser keeps the files, and asks each time whether they have changed: after an update of the server the page fits it
+  // A browser keeps the files, and asks each time whether they have changed. So after an update of the server the page matches it.
   'Cache-Control': 'no-cache',
   Vary: 'Accept-Encoding',
 };
 
 let files: Promise<ServedFiles> | null = null;
 
-/** For GET and HEAD of `/dashboard` and what is below it. */
+/** Answers GET and HEAD requests for `/dashboard` and the paths below it. */
 export async function serveDashboard(request: IncomingMessage, response: ServerResponse): Promise<void> {
   const path = (request.url ?? '').split('?', 1)[0];
   if (path === '/dashboard') return end(response, 308, { Location: '/dashboard/' });
@@ -57,7 +57,7 @@ function notBuilt(error: unknown): string {
   return `The dashboard cannot be built from its sources: ${cause}\nRun "npm install" in the folder of the sources, or use the package.\n`;
 }
 
-/** Node.js sends no body in answer to HEAD. */
+/** Sends the whole response. Node.js sends no body in answer to HEAD. */
 function end(response: ServerResponse, status: number, headers: Record<string, string>, body?: string | Buffer): void {
   const length = body === undefined ? {} : { 'Content-Length': String(Buffer.byteLength(body)) };
   response.writeHead(status, { ...headers, ...length });

@@ -10,6 +10,7 @@ export type RaftHandler = (raft: RaftWords, session: Session, args: Args, reply:
 
 const raftIsOff: SessionHandler = (_session, _args, reply) => reply.error('ERR This instance has Raft disabled');
 
+/** Returns a command handler that runs `handler` with Raft on, and `otherwise` (by default an error) with Raft off. */
 export function withRaft(handler: RaftHandler, otherwise = raftIsOff): SessionHandler {
   return (session, args, reply) => {
     const { raft } = session.server.features;
@@ -20,7 +21,7 @@ export function withRaft(handler: RaftHandler, otherwise = raftIsOff): SessionHa
 
 const NOT_AT_ONCE = 'ERR The group cannot be changed from a script or a transaction';
 
-/** Takes the id of CLUSTER NODES, or the number of INFO raft. */
+/** Runs CLUSTER FORGET. It takes the id of CLUSTER NODES, or the number of INFO raft. */
 export const forgetMember: RaftHandler = (raft, session, args, reply) => {
   const name = args.text(2);
   const member = membersOf(raft).find(({ id }) => name === nodeName(raft, id) || name === String(id));
@@ -38,7 +39,7 @@ export const takeOver: RaftHandler = (_raft, session, args, reply) => {
 export const describeGroup: RaftHandler = (_raft, session) =>
   session.server.control.ask(session, { kind: 'raft', request: { kind: 'join' } });
 
-/** ROLE. Only the Raft thread knows the offsets of followers, so they are -1. */
+/** Writes the reply of ROLE. Only the Raft thread knows the offsets of followers, so they are -1. */
 export function memberRole(raft: RaftWords, reply: ReplyWriter): void {
   const { status } = raft.regions[0];
   if (!leadsAny(raft, ownId(raft))) {

@@ -11,12 +11,12 @@ const NOT_LEADER = 'UNBLOCKED This node does not lead the region of the last wri
 /** A position that is never durable: the worker stays registered for news of the Raft thread. */
 const ALL_NEWS = [0, Number.POSITIVE_INFINITY];
 
-/** The copies of a connection's last write. */
+/** Counts the copies of a connection's last write. */
 class Copies {
   private readonly session: Session;
   private readonly region: RegionWords;
   private readonly term: number;
-  /** A round that is not before the write; Infinity until the write is committed. */
+  /** The index of a round that is not before the write, or Infinity until the write is committed. */
   private index = Number.POSITIVE_INFINITY;
 
   constructor(session: Session) {

@@ -11,7 +11,7 @@ import type { RaftHandler } from './group-admin.ts';
 
 const MODE_NAMES = Object.keys(READ_MODE);
 
-/** The node and the age are those of a read in region 0 at this moment. */
+/** Replies with the connection's read mode, and with the node and data age that a read in region 0 would have now. */
 function replyChoice(raft: RaftWords, session: Session, reply: ReplyWriter): void {
   const { settings, uptimeMs } = session.server;
   const [region] = raft.regions;
@@ -46,7 +46,7 @@ export const clientConsistency: RaftHandler = (raft, session, args, reply) => {
   reply.ok();
 };
 
-/** It runs at a node that knows the earlier writes of the connection to be committed (src/features/raft/proxy). */
+/** Runs CLIENT TOKEN, at a node that knows the earlier writes of the connection to be committed (src/features/raft/proxy). */
 export const clientToken: RaftHandler = (raft, _session, _args, reply) => reply.bulkText(tokenOf(openRegions(raft)));
 
 export const readOnly: RaftHandler = (_raft, session, _args, reply) => {

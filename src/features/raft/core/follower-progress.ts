@@ -3,10 +3,11 @@ import Denque from 'denque';
 import { sizeOfRound } from './raft-log.ts';
 import type { NodeId, Round } from './raft-types.ts';
 
+/** Tracks a follower's log position and the rounds in flight. After a rejection it probes backwards for the last common round. */
 export class FollowerProgress {
   readonly id: NodeId;
   isVoter = false;
-  /** It has stored the leader's log up to here. */
+  /** The index up to which the follower has stored the leader's log. */
   match = 0;
   /** The next round to send. */
   next: number;
@@ -18,17 +19,17 @@ export class FollowerProgress {
   removedAtMs = Infinity;
   /** No snapshot goes to it before this time; Infinity while one is on its way. */
   snapshotAtMs = -Infinity;
-  /** Snapshots that it has got since `match` last moved. */
+  /** The number of snapshots that it has received since `match` last moved. */
   unusedSnapshots = 0;
-  /** Transfers of a snapshot to it that have failed in a row. */
+  /** The number of snapshot transfers to it that have failed in a row. */
   failedTransfers = 0;
-  /** It cannot apply the round at this index, so it cannot lead. 0 while its data is sound. */
+  /** The index of a round that it cannot apply, which keeps it from leading, or 0 while its data is sound. */
   failedIndex = 0;
   needsMessage = false;
-  /** Sent, and not acknowledged. */
+  /** The bytes that are sent and not yet acknowledged. */
   bytesInFlight = 0;
   newestStamp = 0;
-  /** It made this stamp before a broadcast that a majority has answered. */
+  /** A timestamp that the follower made before a broadcast that a majority has answered. */
   confirmedStamp = 0;
   private waitingStamp = 0;
   private waitingNumber = 0;
@@ -43,7 +44,7 @@ export class FollowerProgress {
     this.next = next;
   }
 
-  /** The leader searches the last common round, with messages that carry none. */
+  /** True while the leader searches for the last common round, with messages that carry no rounds. */
   get isProbing(): boolean {
     return this.probeStep > 0;
   }
@@ -66,7 +67,7 @@ export class FollowerProgress {
     this.probeStep = 0;
   }
 
-  /** Goes back in steps that double. It tries the base of the log before it settles for a snapshot. */
+  /** Moves `next` back after a rejection, in steps that double. It tries the base of the log before it settles for a snapshot. */
   rejected(index: number, lastPossible: number, baseIndex: number): void {
     const isOutdated = index <= this.match || (this.isProbing && index !== this.next - 1);
     if (isOutdated) return;
@@ -85,7 +86,7 @@ export class FollowerProgress {
     this.goalUntilMs = nowMs + allowedMs;
   }
 
-  /** The broadcast `number` begins. One stamp at a time waits for its confirmation. */
+  /** Advances the timestamps when the broadcast `number` begins. One timestamp at a time waits for its confirmation. */
   advanceStamps(number: number, confirmed: number): void {
     if (this.waitingNumber > confirmed) return;
     this.confirmedStamp = this.waitingStamp;

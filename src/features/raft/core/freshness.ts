@@ -7,7 +7,7 @@ const MAX_WAITING = 64;
 import Denque from 'denque';
 
 export class Freshness {
-  /** Random, so that a stamp from before a restart, when the clock had another origin, is out of range. */
+  /** The first timestamp is random, so that one from before a restart, when the clock had another origin, is out of range. */
   private readonly firstStamp: number;
   private readonly startMs: number;
   private readonly waiting = new Denque<{ atMs: number; committed: number }>();
@@ -31,14 +31,14 @@ export class Freshness {
     this.waiting.push({ atMs: this.startMs + (stamp - this.firstStamp), committed });
   }
 
-  /** The rounds up to `applied` hold all that was committed before the returned time. */
+  /** Returns a time such that the rounds up to `applied` hold all that was committed before it. */
   at(applied: number): number {
     while (this.waiting.length > 0 && this.waiting.peekFront()!.committed <= applied)
       this.freshAtMs = this.waiting.shift()!.atMs;
     return this.freshAtMs;
   }
 
-  /** The data goes back to a snapshot. */
+  /** Forgets the freshness, because the data goes back to a snapshot. */
   forget(): void {
     this.freshAtMs = -Infinity;
   }

@@ -17,9 +17,10 @@ import {
 const NO_ROUNDS: readonly Round[] = [];
 /** A follower may have this many full messages unacknowledged. */
 const WINDOW_MESSAGES = 8;
-/** In election timeouts. */
+/** The max pause between two snapshots for one follower, in election timeouts. */
 const MAX_SNAPSHOT_PAUSE = 16;
 
+/** The leader's side of Raft for one term. It proposes a no-op round when it is created, and puts its messages into the core's outbox. */
 export class Leadership {
   readonly term: number;
   readonly electedAtMs: number;
@@ -34,7 +35,7 @@ export class Leadership {
   private readonly outbox: Message[];
   private readonly noopIndex: number;
   private number = 0;
-  /** When the broadcasts behind `confirmed` were sent. */
+  /** The times at which the broadcasts after `confirmed` were sent. */
   private readonly sentAtMs = new Denque<number>();
   private wantsBroadcast = false;
   private heartbeatAtMs = 0;
@@ -53,12 +54,12 @@ export class Leadership {
     this.noopIndex = this.propose('noop', NO_BYTES);
   }
 
-  /** Only a commit in its own term tells a leader what earlier leaders have committed. */
+  /** True after a commit in this term. Only that tells a leader what earlier leaders have committed. */
   get knowsCommit(): boolean {
     return this.log.committed >= this.noopIndex;
   }
 
-  /** A majority refuses votes for `electionMs` on its clocks, which may run fast while this one runs slow. */
+  /** The end of the lease. A majority refuses votes for `electionMs` on its clocks, which may run fast while this one runs slow. */
   get leaseUntilMs(): number {
     if (!this.hasLease || !this.knowsCommit) return -Infinity;
     const { electionMs, drift } = this.options.timing;
@@ -89,13 +90,13 @@ export class Leadership {
     return !hasMajority(this.log.members, (id) => (this.follower(id)?.heardAtMs ?? nowMs) > sinceMs);
   }
 
-  /** A voter can take over if it is reachable and has its data. */
+  /** Returns true if the node is a voter that is reachable and has its data. */
   canTakeOver(id: NodeId, nowMs: number): boolean {
     const follower = this.follower(id);
     return follower?.isVoter === true && follower.failedIndex === 0 && this.isReachable(id, nowMs);
   }
 
-  /** The highest round that a reachable member cannot apply, or 0. The next snapshot must cover it. */
+  /** Returns the highest round that a reachable member cannot apply, or 0. The next snapshot must cover it. */
   highestFailedIndex(nowMs: number): number {
     let highest = 0;
     for (const { id, failedIndex, removedAtMs } of this.followers)
@@ -103,7 +104,7 @@ export class Leadership {
     return highest;
   }
 
-  /** Of the voters that can take over, the one with the longest log, or NOBODY. */
+  /** Returns the voter with the longest log among those that can take over, or NOBODY. */
   bestSuccessor(nowMs: number): NodeId {
     const able = this.followers.filter(({ id }) => this.canTakeOver(id, nowMs));
     return able.sort((a, b) => b.match - a.match || b.heardAtMs - a.heardAtMs)[0]?.id ?? NOBODY;
@@ -116,14 +117,14 @@ export class Leadership {
     return NOBODY;
   }
 
-  /** Returns the index of the new round. */
+  /** Appends a round to the log, and returns its index. */
   propose(kind: RoundKind, bytes: Uint8Array): number {
     this.log.append({ index: this.log.lastIndex + 1, term: this.term, kind, bytes });
     this.wantsBroadcast = true;
     return this.log.lastIndex;
   }
 
-  /** `members` differ from the present ones in one node, so all their majorities overlap. */
+  /** Proposes new members, and returns the round's index. They must differ from the present ones in one node, so that all majorities overlap. */
   changeMembers(members: Members, nowMs: number): number {
     if (!this.mayChangeMembers) throw new Error('The members cannot change yet');
     const index = this.propose('members', encodeMembers(members));
@@ -131,13 +132,13 @@ export class Leadership {
     return index;
   }
 
-  /** Returns the number that `confirmed` must reach for the reads that have run by now. */
+  /** Requests a broadcast. Returns the number that `confirmed` must reach for the reads that have run by now. */
   confirmReads(): number {
     this.wantsBroadcast = true;
     return this.number + 1;
   }
 
-  /** Tells a voter to take over, if it has the whole log. */
+  /** Tells a voter to take over. Returns false if it lacks its data or a part of the log. */
   transferTo(to: NodeId): boolean {
     const follower = this.follower(to);
     if (!follower?.isVoter || follower.failedIndex > 0 || follower.match < this.log.lastIndex) return false;
@@ -146,7 +147,7 @@ export class Leadership {
     return true;
   }
 
-  /** A follower that needs the snapshot at `snapshotIndex` now, or NOBODY. The driver sends it, and calls `snapshotEnded`. */
+  /** Returns a follower that needs the snapshot at `snapshotIndex` now, or NOBODY. The driver sends it, and calls `snapshotEnded`. */
   takeSnapshotReceiver(snapshotIndex: number, nowMs: number): NodeId {
     for (const follower of this.followers) {
       const repairs = follower.failedIndex > 0 && follower.failedIndex <= snapshotIndex;
@@ -158,7 +159,7 @@ export class Leadership {
     return NOBODY;
   }
 
-  /** A busy follower installs a snapshot late, and one with a full disk fails again, so the pause before it gets the file again doubles. */
+  /** Notes the end of a transfer. The pause before the next one doubles, because a busy follower installs late and a full disk fails again. */
   snapshotEnded(to: NodeId, hasArrived: boolean, nowMs: number): void {
     const follower = this.follower(to);
     if (!follower) return;
@@ -167,7 +168,7 @@ export class Leadership {
     follower.snapshotAtMs = nowMs + Math.min(2 ** doublings, MAX_SNAPSHOT_PAUSE) * this.options.timing.electionMs;
   }
 
-  /** A commit travels with the next round. Only if none comes up to the tick does it get a message of its own. */
+  /** Requests a broadcast if one is due. A commit travels with the next round, and gets its own message only if none has come by the tick. */
   tick(nowMs: number): void {
     if (nowMs >= this.heartbeatAtMs || this.announcedCommit < this.log.committed) this.wantsBroadcast = true;
     const sinceMs = nowMs - 2 * this.options.timing.electionMs;
@@ -191,7 +192,7 @@ export class Leadership {
 
   advanceCommit(): void {
     const index = this.reachedByMajority(this.log.stored, matchOf);
-    // a round of an older term can be overwritten even when a majority has it (figure 8 of the Raft paper)
+    // A round of an older term can be overwritten even when a majority has it (figure 8 of the Raft paper).
     if (this.log.termAt(index) === this.term) this.log.commit(index);
   }
 
@@ -227,7 +228,7 @@ export class Leadership {
   }
 
   private sendAppend(follower: FollowerProgress, rounds: readonly Round[]): void {
-    // a follower that waits for a snapshot gets heartbeats that fit every log
+    // A follower that waits for a snapshot gets heartbeats that fit every log.
     const previousIndex = follower.next > this.log.baseIndex ? follower.next - 1 : 0;
     follower.needsMessage = false;
     this.outbox.push({
@@ -249,7 +250,7 @@ export class Leadership {
     for (; this.confirmed < number; this.confirmed++) this.confirmedAtMs = this.sentAtMs.shift()!;
   }
 
-  /** The highest value that a majority of the voters has reached. Groups are small, so counting beats sorting. */
+  /** Returns the highest value that a majority of the voters has reached. Groups are small, so counting beats sorting. */
   private reachedByMajority(own: number, read: (follower: FollowerProgress) => number): number {
     let best = 0;
     for (let i = 0; i <= this.followers.length; i++) {
@@ -262,7 +263,7 @@ export class Leadership {
     return best;
   }
 
-  /** A removed node stays a follower for a short time, so that it learns of its removal. */
+  /** Updates the followers from the log's members. A removed node stays a follower for a short time, so that it learns of its removal. */
   private trackMembers(nowMs: number): void {
     const { members, lastIndex } = this.log;
     for (const { id } of members.nodes)
@@ -273,7 +274,7 @@ export class Leadership {
     }
     this.majority = (members.nodes.filter((node) => node.isVoter).length >> 1) + 1;
     this.votes = isVoter(members, this.options.id);
-    // the last remaining voter would elect itself without waiting
+    // The last remaining voter would elect itself without waiting.
     if (!this.votes) this.hasLease = false;
   }
 }

@@ -24,22 +24,23 @@ import {
 /** A node without data lets this many candidates fail for their shorter logs before it passes on its own. */
 const MIN_REJECTED_CANDIDATES = 3;
 
+/** One node's state in one Raft group. Events come in as calls with the current time, and messages go out through `outbox`. */
 export class RaftCore {
   readonly id: NodeId;
   readonly log: RaftLog;
   readonly freshness: Freshness;
-  /** The driver empties it. */
+  /** The messages to send. The driver empties it. */
   readonly outbox: Message[] = [];
   role: Role = 'follower';
   leader = NOBODY;
   leadership: Leadership | null = null;
-  /** A change makes a new object. */
+  /** The current term and vote. A change creates a new object. */
   vote: Vote;
   /** Without a working disk a node takes no rounds, gives no answers and does not vote. It still learns who leads. */
   canStore = true;
   /** The driver may keep a node from standing for election. */
   mayCampaign = true;
-  /** It could not serve, so it starts no election by itself. */
+  /** True while the data is loading. The node could not serve, so it starts no election by itself. */
   isLoading = false;
   /** The committed round that the data cannot apply, or 0. The node goes on storing and voting, and waits for a snapshot that covers it. */
   failedIndex = 0;
@@ -47,7 +48,7 @@ export class RaftCore {
   private readonly granted = new Set<NodeId>();
   private electionAtMs = 0;
   private leaderHeardAtMs: number;
-  /** Up to here the log is known to be that of this term's leader. */
+  /** The index up to which the log is known to be that of this term's leader. */
   private verified = 0;
   private seenNumber = 0;
   private owesAnswer = false;
@@ -69,7 +70,7 @@ export class RaftCore {
     return this.vote.term;
   }
 
-  /** For a group that a split has just made: no lease rests on this node, and one node need not wait for a timeout. */
+  /** Prepares a group that a split has just created: no lease rests on this node, and the node that goes first need not wait for a timeout. */
   beginNewGroup(goesFirst: boolean, nowMs: number): void {
     this.leaderHeardAtMs = -Infinity;
     if (goesFirst) this.electionAtMs = Math.min(this.electionAtMs, nowMs + 2 * this.options.timing.heartbeatMs);
@@ -87,7 +88,7 @@ export class RaftCore {
     else leadership.tick(nowMs);
   }
 
-  /** A leader without data only replicates its log, until a voter with data can take over. */
+  /** Ticks a leader without data. It only replicates its log, until a voter with data can take over. */
   private passOnLeadership(leadership: Leadership, nowMs: number): void {
     const successor = leadership.bestSuccessor(nowMs);
     const isHopeless = successor === NOBODY && nowMs - leadership.electedAtMs > this.options.timing.electionMs;
@@ -100,7 +101,7 @@ export class RaftCore {
     if (message.kind === 'vote') return this.onVoteRequest(message, nowMs);
     if (message.kind === 'voted') return this.onVoteAnswer(message, nowMs);
     if (message.term < this.term) {
-      // tells an old leader the new term
+      // This tells an old leader the new term.
       if (message.kind === 'append') this.answer(message.from, 0, 0, nowMs);
       return;
     }
@@ -118,7 +119,7 @@ export class RaftCore {
     }
   }
 
-  /** A write has reached stable storage. It does not count if its rounds were dropped meanwhile. */
+  /** Notes that the log up to `last` has reached stable storage. The write does not count if its rounds were dropped meanwhile. */
   stored(last: LogPosition): void {
     if (!this.log.has(last)) return;
     this.log.stored = Math.max(this.log.stored, last.index);
@@ -126,13 +127,13 @@ export class RaftCore {
     else this.owesAnswer = true;
   }
 
-  /** If it returns true, the driver replaces its snapshot and its log, and calls `installed`. */
+  /** Returns true if the offered snapshot is needed. Then the driver replaces its snapshot and its log, and calls `installed`. */
   needsSnapshot({ from, to, term, head }: SnapshotOffer, nowMs: number): boolean {
     if (to !== this.id || term < this.term) return false;
     this.observeTerm(term, nowMs);
     this.follow(from, nowMs);
     this.owesAnswer = true;
-    // the rounds behind it may be acknowledged, so they must stay
+    // The rounds after the snapshot may be acknowledged, so they must stay.
     if (this.log.has(head)) this.log.commit(head.index);
     return this.canStore && head.index > this.log.committed;
   }
@@ -190,7 +191,7 @@ export class RaftCore {
     this.stepDown(nowMs);
   }
 
-  /** A voter whose removal is not committed may have the only log that can win. */
+  /** Returns true if this node may campaign. That includes a voter whose removal is not committed: it may have the only log that can win. */
   private isElectable(): boolean {
     const { log, id } = this;
     if (!this.canStore || !this.mayCampaign) return false;
@@ -198,7 +199,7 @@ export class RaftCore {
     return log.membersIndex > log.committed && isVoter(log.membersAt(log.membersIndex - 1), id);
   }
 
-  /** A pre-vote changes no term, so a node that cannot win disturbs nobody. */
+  /** Asks the voters for their votes. A pre-vote changes no term, so a node that cannot win disturbs nobody. */
   private campaign(role: 'precandidate' | 'candidate', isTransfer: boolean, nowMs: number): void {
     const term = this.term + 1;
     const isPreVote = role === 'precandidate';
@@ -235,7 +236,7 @@ export class RaftCore {
     this.outbox.push({ kind: 'voted', from: this.id, to: from, term, isPreVote, isGranted });
   }
 
-  /** The promise on which leases rest. */
+  /** Returns true while this node refuses votes because it leads or has just heard a leader. Leases rest on this promise. */
   private backsLeader(nowMs: number): boolean {
     return this.role === 'leader' || nowMs - this.leaderHeardAtMs < this.options.timing.electionMs;
   }

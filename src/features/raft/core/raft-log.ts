@@ -11,10 +11,12 @@ export const NO_BYTES = new Uint8Array(0);
 /** What a round costs besides its bytes, so that limits in bytes also bound the number of rounds. */
 const ROUND_OVERHEAD = 64;
 
+/** Returns the size that a round counts for in limits: its bytes and a fixed overhead. */
 export function sizeOfRound(round: Round): number {
   return round.bytes.length + ROUND_OVERHEAD;
 }
 
+/** Tracks the indexes, terms and members of a log. It caches the newest rounds, reads older ones from `storage`, and never writes there. */
 export class RaftLog {
   lastIndex = 0;
   /** Rounds up to here are on stable storage. */
@@ -40,7 +42,7 @@ export class RaftLog {
     return this.terms[this.terms.length - 1].term;
   }
 
-  /** A change of the members counts as soon as it is in the log. */
+  /** The newest members. A change of the members counts as soon as it is in the log. */
   get members(): Members {
     return this.memberships[this.memberships.length - 1].members;
   }
@@ -63,7 +65,7 @@ export class RaftLog {
     return this.termAt(position.index) === position.term;
   }
 
-  /** Rounds from `first` to at most `last`: at least one, and no further one once they have `maxBytes`. */
+  /** Returns rounds from `first` to at most `last`: at least one, and no further one once they have `maxBytes`. */
   read(first: number, last: number, maxBytes: number): Round[] {
     const firstRecent = this.lastIndex - this.recent.length + 1;
     if (first < firstRecent) return this.storage.read(first, Math.min(last, firstRecent - 1), maxBytes);
@@ -78,7 +80,7 @@ export class RaftLog {
     this.recentBytes += sizeOfRound(round);
   }
 
-  /** At the start: the next round that the storage has. */
+  /** Adds the next round that the storage has, at the start. */
   restore(round: Round): void {
     this.extend(round);
     this.stored = round.index;
@@ -98,7 +100,7 @@ export class RaftLog {
     this.stored = Math.min(this.stored, index);
   }
 
-  /** Begins anew with a snapshot. At the start `base` may lie before it, if the storage has kept older rounds. */
+  /** Restarts the log from a snapshot. At the start `base` may lie before it, if the storage has kept older rounds. */
   reset(head: SnapshotHead, base: LogPosition = head): void {
     this.terms = [{ index: base.index, term: base.term }];
     this.memberships = [{ index: head.index, members: head.members }];
@@ -108,7 +110,7 @@ export class RaftLog {
     this.committed = head.index;
   }
 
-  /** The storage has dropped the rounds up to `index`. */
+  /** Notes that the storage has dropped the rounds up to `index`. */
   compact(index: number): void {
     if (index <= this.baseIndex) return;
     this.terms = [{ index, term: this.termAt(index) }, ...this.terms.filter((start) => start.index > index)];

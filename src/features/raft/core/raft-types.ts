@@ -1,7 +1,7 @@
 /** What nodes store, and what they send to each other. */
 import type { ShardRange } from '../../../storage/shard/shard-range.ts';
 
-/** From 1, never reused. */
+/** Node ids begin at 1, and are never reused. */
 export type NodeId = number;
 export const NOBODY: NodeId = 0;
 
@@ -9,7 +9,7 @@ export type Role = 'follower' | 'precandidate' | 'candidate' | 'leader';
 
 export interface NodeAddress {
   readonly host: string;
-  /** For clients. */
+  /** The port for clients. */
   readonly port: number;
   readonly raftPort: number;
 }
@@ -20,7 +20,7 @@ export interface Member extends NodeAddress {
   readonly isVoter: boolean;
 }
 
-/** Plain data, which JSON keeps. A change makes a new object. */
+/** The members of a group, as plain data that JSON keeps. A change creates a new object. */
 export interface Members {
   readonly nodes: readonly Member[];
 }
@@ -37,7 +37,7 @@ export interface LogPosition {
 /** One entry of the log. Indexes begin at 1. */
 export interface Round extends LogPosition {
   readonly kind: RoundKind;
-  /** The driver keeps them: they must not lie in a buffer that is used again. */
+  /** The driver keeps these bytes, so they must not lie in a buffer that is reused. */
   readonly bytes: Uint8Array;
 }
 
@@ -46,7 +46,7 @@ export interface Vote {
   readonly votedFor: NodeId;
 }
 
-/** Describes the data after the round at `index`. Plain data, which JSON keeps. */
+/** Describes the data after the round at `index`. It is plain data that JSON keeps. */
 export interface SnapshotHead extends LogPosition {
   readonly members: Members;
   readonly shards: ShardRange;
@@ -63,7 +63,7 @@ interface Envelope {
 export interface VoteRequest extends Envelope {
   readonly kind: 'vote';
   readonly isPreVote: boolean;
-  /** The leader asked for this election, and gave up its lease. */
+  /** True if the leader asked for this election, and gave up its lease. */
   readonly isTransfer: boolean;
   readonly lastIndex: number;
   readonly lastTerm: number;
@@ -75,7 +75,7 @@ export interface VoteAnswer extends Envelope {
   readonly isGranted: boolean;
 }
 
-/** Without rounds it is a heartbeat. */
+/** Carries rounds to a follower. Without rounds it is a heartbeat. */
 export interface Append extends Envelope {
   readonly kind: 'append';
   readonly previousIndex: number;
@@ -84,7 +84,7 @@ export interface Append extends Envelope {
   readonly committed: number;
   /** Counts the leader's broadcasts in this term. */
   readonly number: number;
-  /** A stamp of the addressee, or 0: `committed` covers all that was committed when it made the stamp. */
+  /** A timestamp of the addressee, or 0. `committed` covers all that was committed when the addressee made it. */
   readonly stamp: number;
 }
 
@@ -92,13 +92,13 @@ export interface AppendAnswer extends Envelope {
   readonly kind: 'appended';
   /** The `previousIndex` that did not match, or 0. */
   readonly rejected: number;
-  /** Up to here the log is the leader's, and on stable storage. With `rejected`: the last index that can match. */
+  /** The index up to which the log is the leader's and on stable storage. With `rejected`, it is the last index that can match. */
   readonly index: number;
-  /** The highest number that the sender has seen in this term. */
+  /** The highest broadcast number that the sender has seen in this term. */
   readonly number: number;
-  /** The sender's own clock. */
+  /** A timestamp of the sender's own clock. */
   readonly stamp: number;
-  /** The sender cannot apply the round at this index, and needs a snapshot that covers it. Absent while its data is sound. */
+  /** The index of a round that the sender cannot apply, so it needs a snapshot that covers it. It is absent while the data is sound. */
   readonly failedIndex?: number;
 }
 
@@ -133,6 +133,6 @@ export interface CoreOptions {
   readonly timing: Timing;
   /** A message takes no further round once it has this size. */
   readonly messageBytes: number;
-  /** From 0 up to, but without, 1. */
+  /** Returns a number in [0, 1). */
   random(): number;
 }

@@ -17,21 +17,22 @@ import type { DataPorts, RegionOutcome, RegionTask } from '../region-messages.ts
 import type { ApplyFailure, Done, RegionData, RegionStatus } from '../region-ports.ts';
 import { RoundCutter } from '../round-cutter.ts';
 
-/** Under load a follower wakes its worker this seldom, not for each round. */
+/** The min time between two orders to apply. So under load a follower does not wake its worker for each round. */
 const APPLY_GAP_MS = 4;
-/** A write that waits for room in a journal does not check again after it has registered. */
+/** Waiters are also woken at this interval, because a write that waits for free space in a journal does not check again after it has registered. */
 const WAITERS_MS = 100;
-/** A leader cuts no round while a snapshot begins. So the thread for snapshots starts earlier: after rounds of this size. */
+/** The thread for snapshots starts after this many bytes of rounds. It starts early, because a leader cuts no round while a snapshot begins. */
 const PREPARE_AFTER_BYTES = 1 << 20;
 
+/** The Raft thread's connection to the acceptor and the workers. `open` returns the RegionData of a region. */
 export class DataLink {
   readonly journal: JournalMemory;
   readonly control: JournalControl;
   readonly ports: DataPorts;
-  /** New regions whose shards the workers still count to the region that they were split from. */
+  /** The number of new regions whose shards the workers still count as part of the region that they were split from. */
   openingRegions = 0;
   private readonly raft: RaftWords;
-  /** By thread number. */
+  /** The doorbells, indexed by thread number. */
   private readonly doorbells: Doorbell[];
   private readonly expected = new Map<number, (outcome: RegionOutcome) => void>();
   private lastId = 0;
@@ -74,7 +75,7 @@ export class DataLink {
     this.ports.worker.close();
   }
 
-  /** Returns the id for an order. */
+  /** Registers `take` for the outcome of an order, and returns the id for that order. */
   expect(take: (outcome: RegionOutcome) => void): number {
     this.expected.set(++this.lastId, take);
     return this.lastId;
@@ -99,10 +100,10 @@ class LinkedRegion implements RegionData {
   private readonly link: DataLink;
   private readonly words: RegionWords;
   private shards: ShardRange;
-  /** Null: the data does not lead. */
+  /** It is null while the data does not lead. */
   private cutter: RoundCutter | null = null;
   private description: RegionDescription | null = null;
-  /** A pause is complete when the last reads are confirmed, so that a planned transfer fails none. */
+  /** Completes a pause once the last reads are confirmed, so that a planned transfer fails none. */
   private endPause: (() => void) | null = null;
   private bytesUntilPrepare = PREPARE_AFTER_BYTES;
   private appliedAtMs = Number.NEGATIVE_INFINITY;
@@ -153,7 +154,7 @@ class LinkedRegion implements RegionData {
     this.ask({ kind: 'lead' }, () => {
       this.cutter = new RoundCutter(this.link.journal, this.shards);
       done();
-      // commands have run before this answer came
+      // Commands may have run before this answer came.
       this.link.control.wakeJournalThread();
     });
   }
@@ -192,7 +193,7 @@ class LinkedRegion implements RegionData {
         this.cutter?.fence(outcome.heads);
         begun();
       }
-      // for the records that were published meanwhile
+      // Records that were published meanwhile need a cut.
       this.link.control.wakeJournalThread();
     });
   }
@@ -224,7 +225,7 @@ class LinkedRegion implements RegionData {
     }
   }
 
-  /** The log of this region says nothing about the age of shards that it has given away. */
+  /** Keeps the freshness from advancing: the log of this region says nothing about the age of shards that it has given away. */
   private withOldFreshness(status: RegionStatus): RegionStatus {
     return { ...status, freshAtMs: Math.min(status.freshAtMs, this.words.status[STATUS.freshAtMs]) };
   }

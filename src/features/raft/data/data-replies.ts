@@ -12,7 +12,7 @@ import { raftClient } from '../raft-client.ts';
 import { MODE, type RaftWords, READ_MODE } from '../raft-memory.ts';
 
 export const PLACE_WORDS = 3;
-/** In place of a shard. WIDE_WRITE: no single position tells whether it is committed. */
+/** These stand in place of a shard. WIDE_WRITE marks a write for which no single position tells whether it is committed. */
 export const READ = -1;
 export const WIDE_WRITE = -2;
 export const PUSHES = -3;
@@ -31,14 +31,16 @@ export class DataReplies implements ReplyLedger {
   failures = 0;
   /** Numbers the batches. */
   batch = 1;
-  /** By shard: the last batch that used it as the leader. By region: the last batch that needs no further proof of leadership. */
+  /**
+   * `ledIn` has, by shard, the last batch that used it as leader. `provedIn` has, by region, the last batch that needs no more proof of leadership.
+   */
   readonly ledIn: Float64Array;
   readonly provedIn: Float64Array;
   private readonly raft: RaftWords;
   private readonly ctx: CommandContext;
   private readonly places: number[] = [];
   private count = 0;
-  /** Of the running command. */
+  /** The shard and position of the running command's write, or READ. */
   private shard = READ;
   private position = 0;
 
@@ -49,19 +51,19 @@ export class DataReplies implements ReplyLedger {
     this.provedIn = new Float64Array(raft.regions.length);
   }
 
-  /** Called under the shard's latch: the role may be another when the batch ends. */
+  /** Notes that the batch uses a shard. It runs under the shard's latch, because the role may have changed when the batch ends. */
   noteUse(shard: number): void {
     if (this.raft.regionOf(shard).mode >= MODE.deposed) this.ledIn[shard] = this.batch;
   }
 
-  /** The running command has just published records. One of their shards is enough, because no round cuts a transaction. */
+  /** Notes that the running command has just published records. One of their shards is enough, because no round cuts a transaction. */
   noteWrite(command: Command): void {
     const isWide = this.raft.count > 1 && command.reach === REACH.all;
     const { lastShard, lastEnd } = this.ctx.keyChanges;
     this.noteWriteAt(isWide ? WIDE_WRITE : lastShard, lastEnd);
   }
 
-  /** Another command has served a blocked client, which has written in one of these shards. The head is not before that write. */
+  /** Notes the write of a blocked client that another command has served, in one of these shards. The head is not before that write. */
   noteServed({ server }: Session, shards: readonly number[]): void {
     const { journals } = server;
     const open = shards.filter((shard) => journals[shard].durable() < journals[shard].head());
@@ -74,7 +76,7 @@ export class DataReplies implements ReplyLedger {
     this.position = position;
   }
 
-  /** A command on data has ended. Its reply is [start, end) of the reply buffer. */
+  /** Records a data command that has ended. Its reply is [start, end) of the reply buffer. */
   add(session: Session, start: number, end: number): void {
     const { shard, position } = this;
     this.shard = READ;
@@ -84,7 +86,7 @@ export class DataReplies implements ReplyLedger {
     const client = raftClient(session);
     client.lastWriteShard = shard;
     client.lastWritePosition = position;
-    // the commit of this write proves that the node still led after the batch had arrived; with rules the reply may not wait for it
+    // The commit of this write proves that the node still led after the batch had arrived. With rules the reply may not wait for it.
     if (this.ctx.rules === null) this.provedIn[this.raft.regionOfShard[shard]] = this.batch;
   }
 

@@ -1,7 +1,7 @@
 /**
  * What outputs wait for with Raft, besides committed positions, and what becomes of them when the leader is deposed.
  *
- * A read of the leader also needs proof that no other node led (rule "a read needs proof"). Its output gets a further stamp: a negative
+ * A read of the leader also needs proof that no other node led (rule "a read needs proof"). Its `positions` get a further pair: a negative
  * number for region and TICKET kind in place of the shard, and the ticket in place of the position.
  */
 import type { BatchEffects } from '../../../engine/dispatch/batch-effects.ts';
@@ -22,10 +22,11 @@ export interface QuorumWaitsParts {
   journals: readonly Journal[];
   uptimeMs: () => number;
   wakeRaftThread: () => void;
-  /** For INFO errorstats. */
+  /** Counts an error reply for INFO errorstats. */
   countError: (line: Buffer) => void;
 }
 
+/** Holds a worker's outputs until their writes are committed and their reads are confirmed. */
 export class QuorumWaits implements CommitWait {
   private readonly replies: DataReplies;
   private readonly parts: QuorumWaitsParts;
@@ -36,7 +37,7 @@ export class QuorumWaits implements CommitWait {
     this.replies = parts.batch.replies as DataReplies;
   }
 
-  /** At the end of a batch: returns `positions`, or a copy with the tickets that its reads need. */
+  /** Returns `positions`, or a copy with the tickets that the reads of the batch need. It is called at the end of a batch. */
   withTickets(positions: number[]): number[] {
     const { raft, batch, uptimeMs } = this.parts;
     const { ledIn, provedIn, readMode, batch: now } = this.replies;
@@ -54,7 +55,7 @@ export class QuorumWaits implements CommitWait {
     return all;
   }
 
-  /** Once for all batches of an event loop iteration. */
+  /** Wakes the Raft thread if there are new tickets. It is called once for all batches of an event loop iteration. */
   announceTickets(): void {
     if (this.hasNewTickets) this.parts.wakeRaftThread();
     this.hasNewTickets = false;
@@ -70,13 +71,13 @@ export class QuorumWaits implements CommitWait {
     return position <= (shard >= 0 ? journals[shard].durable() : raft.regions[~shard >> 1].confirmedTicket(~shard & 1));
   }
 
-  /** False: `areLost` is false for all stamps. */
+  /** If this is false, `areLost` returns false for all positions. */
   get mayLose(): boolean {
     const { raft } = this.parts;
     return raft.count > 1 || !raft.leads(0);
   }
 
-  /** Some stamp will never be met, because the node has stopped leading. */
+  /** Returns true if some position will never be met, because the node has stopped leading. */
   areLost(positions: readonly number[]): boolean {
     const { raft } = this.parts;
     for (let i = 0; i < positions.length; i += 2) {
@@ -106,7 +107,7 @@ export class QuorumWaits implements CommitWait {
   }
 }
 
-/** This error shows no data. Others do: WRONGTYPE. */
+/** Returns true if the reply at `at` is an UNBLOCKED error. It shows no data, unlike other errors such as WRONGTYPE. */
 function isUnblocked(bytes: Buffer, at: number): boolean {
   return bytes.toString('latin1', at, at + UNBLOCKED.length) === UNBLOCKED;
 }

@@ -23,6 +23,7 @@ export interface Relay {
   retry(session: Session, command: Command, args: Args): Verdict;
 }
 
+/** Decides for each command of a worker whether it runs here, goes to the relay, or is refused. */
 export class RaftPlacement extends Placement {
   readonly gate: RegionGate;
   readonly ledger: DataReplies;

@@ -26,15 +26,16 @@ const NO_KEYS = -3;
 
 const CHANGING_FLAGS = FLAG.write | FLAG.may_replicate;
 
-/** False: the transaction has only commands such as INFO and CONFIG. */
+/** Returns false if the transaction has only commands such as INFO and CONFIG. */
 function needsData({ multi, watched, onceNumber }: Session): boolean {
   return watched.length > 0 || onceNumber !== 0 || multi!.commands.some(usesData);
 }
 
+/** Finds the region of a command, and checks that this node can serve it there. */
 export class RegionGate {
-  /** Commands on the whole keyspace use only the regions that this node serves, as cluster clients expect. Else they need all. */
+  /** If true, commands on the whole keyspace use only the regions that this node serves, as cluster clients expect. Otherwise they need all. */
   sharesKeyspace = false;
-  /** By region, while STATE.raft is set: 1 if the running command has been admitted there. */
+  /** Has 1 for each region in which the running command has been admitted. It is valid while STATE.raft is set. */
   readonly admitted: Uint8Array;
   private readonly raft: RaftWords;
   private readonly ctx: CommandContext;
@@ -49,8 +50,8 @@ export class RegionGate {
   }
 
   /**
-   * For a command of the right form that is about to run, not to be queued. Returns HERE, SEVERAL_REGIONS, or the region that this node cannot
-   * serve now. After HERE, `admitted` has the regions that the command may use.
+   * Checks a well-formed command that is about to run, not to be queued. Returns HERE, SEVERAL_REGIONS, or the region that this node cannot serve
+   * now. After HERE, `admitted` has the regions that the command may use.
    */
   admit(session: Session, command: Command, args: Args): number {
     const { multi } = session;
@@ -60,7 +61,7 @@ export class RegionGate {
     const isOnce = session.onceNumber > 0;
     let flags = isExec ? multi!.gateFlags(command) : flagsWithScript(session.server.scripting, command, args);
     if (isOnce) flags |= FLAG.write;
-    // DEBUG DIGEST and its like show the memory of this node
+    // DEBUG DIGEST and its like show the memory of this node.
     if ((flags & (FLAG.admin | CHANGING_FLAGS)) === FLAG.admin) {
       admitted.fill(1);
       return HERE;
@@ -113,7 +114,7 @@ export class RegionGate {
     return region;
   }
 
-  /** `region`: that of the keys so far, NO_KEYS or SEVERAL_REGIONS. */
+  /** Merges the regions of the command's keys into `region`, which is that of the keys so far, NO_KEYS or SEVERAL_REGIONS. */
   private addKeys(region: number, command: Command, args: Args): number {
     const keys = command.spec.keys.length === 0 ? 0 : this.router.keysOf(command, args);
     for (let i = 0; i < keys; i++) {
@@ -123,7 +124,7 @@ export class RegionGate {
     return region;
   }
 
-  /** CLIENT ONCE stores the reply in the same round. */
+  /** Merges in the region of the session's key, because CLIENT ONCE stores the reply in the same round. */
   private addSession(region: number, session: Session, command: Command): number {
     if (command.reach === REACH.all) return SEVERAL_REGIONS;
     const key = sessionKey(session.onceName, session.user.name);

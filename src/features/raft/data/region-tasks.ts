@@ -36,12 +36,13 @@ function taskQueue(): <T>(task: () => Promise<T>) => Promise<T> {
   };
 }
 
+/** Runs on the acceptor, and carries out the RegionTasks that the Raft thread sends through `ports`. */
 export class RegionTasks {
   readonly ports: DataPorts;
   private readonly acceptor: Acceptor;
   private readonly raft: RaftWords;
   private readonly journals: readonly Journal[];
-  /** Two queues: the load of one region must not delay the new leader of another. */
+  /** There are two queues, because the load of one region must not delay the new leader of another. */
   private readonly changes = taskQueue();
   private readonly loads = taskQueue();
 
@@ -60,7 +61,7 @@ export class RegionTasks {
     host.atExit(() => own.port1.close());
   }
 
-  /** Writes what the start has loaded from files of a server without Raft. False: there is nothing. */
+  /** Saves to `path` what the start has loaded from the files of a server without Raft. Returns false if there is nothing. */
   async saveOldData(path: string): Promise<boolean> {
     const { access, memory } = this.acceptor;
     const hasKeys = access.spaces.some((ks) => Array.from({ length: ks.databases }).some((_, db) => ks.count(db) > 0));
@@ -86,7 +87,7 @@ export class RegionTasks {
     }
   }
 
-  /** After a split the shards have their keys already. */
+  /** Assigns the shards to a region. After a split they have their keys already. */
   private open({ region, shards }: RegionOrder): Promise<void> {
     const mode = this.raft.regionOf(shards.first).mode === MODE.following ? MODE.following : MODE.loading;
     return this.setMode(region, mode, () => this.raft.assign(region, shards));
@@ -98,7 +99,7 @@ export class RegionTasks {
 
   private async pause({ region, shards }: RegionOrder): Promise<void> {
     await this.setMode(region, MODE.paused);
-    // the last reads take their tickets while the node can still confirm them
+    // The last reads take their tickets while the node can still confirm them.
     await this.onAllWorkers('flush', shards);
   }
 
@@ -109,7 +110,7 @@ export class RegionTasks {
   private async depose({ region, shards }: RegionOrder): Promise<RegionOutcome> {
     await this.setMode(region, MODE.deposed);
     await this.onAllWorkers('fail', shards);
-    // keys without durability are in no round, so the next leader cannot change them here
+    // Keys without durability are in no round, so the next leader cannot change them here.
     const needsRebuild =
       this.journalsOf(shards).some((journal) => journal.head() > journal.durable()) ||
       new DurabilityRules(this.acceptor.settings.text('durability-rule')).hasNone;
@@ -160,7 +161,7 @@ export class RegionTasks {
     return errorText === '' ? {} : { errorText };
   }
 
-  /** `also` runs under the same latches. */
+  /** Sets the mode of a region under all latches. `also` runs under the same latches. */
   private async setMode(region: number, mode: number, also?: () => void): Promise<void> {
     const { raft } = this;
     const { access } = this.acceptor;

@@ -23,6 +23,7 @@ import { BadRoundError, partsOfRound, type RoundPart, timeOfRound } from '../dat
 /** A shard's time follows the leader's clock by at most this much. Else one wrong clock would stop time in the whole group. */
 export const MAX_AHEAD_MS = 5000;
 
+/** Runs the records of committed rounds on the shards, one round at a time. */
 export class RoundApplier {
   private readonly executor: Executor;
   private readonly applier: RecordApplier;
@@ -34,7 +35,7 @@ export class RoundApplier {
   private readonly onBadRecord: (error: BadRoundError) => void;
 
   /**
-   * `executor`: its context has no sinks, and only this object uses it. `onBadRecord` is called for a record that cannot be applied, under
+   * The context of `executor` must have no sinks, and only this object may use it. `onBadRecord` is called for a record that cannot be applied, under
    * the latches of what the round has changed. If it returns, the record is skipped. If it throws, `apply` ends with that error.
    */
   constructor(executor: Executor, onBadRecord: (error: BadRoundError) => void) {
@@ -60,13 +61,13 @@ export class RoundApplier {
     return DONE;
   }
 
-  /** The round has been applied or given up. Frees the values that no key has taken. */
+  /** Frees the values that no key has taken, after the round has been applied or given up. */
   endRound(cleanup: DeferredCleanup): void {
     for (const build of this.builds?.values() ?? []) endBuild(this.executor, build, cleanup);
     this.builds = null;
   }
 
-  /** It leaves whatever is malformed to `apply`, which reports it. */
+  /** Begins a build for each long RESTORE of the round. It leaves whatever is malformed to `apply`, which reports it. */
   private findBuilds(round: Buffer, { first, end }: ShardRange): Map<number, PayloadBuild> {
     const builds = new Map<number, PayloadBuild>();
     // Records name their commands in capitals, so most rounds need not be parsed twice.
@@ -90,8 +91,8 @@ export class RoundApplier {
   }
 
   /**
-   * Applies the parts for `shards`. False: a latch is busy, nothing has happened, and the doorbell will ring. `priority` as in
-   * Executor.executeWaiting.
+   * Applies the parts for `shards`. Returns false if a latch is busy: then nothing has happened, and the thread will be woken.
+   * `priority` means the same as in Executor.executeWaiting.
    */
   apply(round: Buffer, shards: ShardRange, nowMs: number, priority = false): boolean {
     const { executor } = this;
@@ -132,7 +133,7 @@ export class RoundApplier {
     return Math.max(shardsMs, roundMs);
   }
 
-  /** Returns null if the round is malformed, and has been skipped. */
+  /** Returns the parts of a round, or null if it is malformed and has been skipped. */
   private partsOf(round: Buffer): RoundPart[] | null {
     try {
       return partsOfRound(round);
@@ -155,7 +156,7 @@ export class RoundApplier {
     for (const { shard } of parts) ctx.held[ctx.heldCount++] = shard;
   }
 
-  /** `start`: where the records begin in their round. */
+  /** Applies the records of one shard. `start` is their offset in the round. */
   private applyPart({ shard, records }: RoundPart, start: number): void {
     const { pipeline } = this;
     let db = 0;
@@ -186,7 +187,7 @@ export class RoundApplier {
       this.onBadRecord(new BadRoundError(describeFailedRecord(executor, command, args, db, error), offset));
   }
 
-  /** Returns the error of the record, or null. */
+  /** Runs a record. Returns its error, or null. */
   private runRouted(command: Command, args: Args, db: number, offset: number): string | null {
     const { executor, reply } = this;
     try {
@@ -200,7 +201,7 @@ export class RoundApplier {
   }
 }
 
-/** Returns no parts for a malformed round. */
+/** Returns the parts of a round, or none if it is malformed. */
 function soundParts(round: Buffer): RoundPart[] {
   try {
     return partsOfRound(round);

@@ -17,11 +17,12 @@ import { RoundApplier } from './round-applier.ts';
 
 const SLICE_MS = 4;
 
+/** Queues the ApplyOrders that arrive on `port`, and answers each when its rounds are applied or one has failed. */
 export class RoundQueue {
   private readonly worker: WorkerThread;
   private readonly port: MessagePort;
   private readonly applier: RoundApplier;
-  /** Those of the applier's context. INFO counts only its changes. */
+  /** The counters of the applier's context. INFO counts only its changes. */
   private readonly counters: Float64Array;
   private readonly orders = new Denque<ApplyOrder>();
   /** The next round of the first order. */
@@ -47,13 +48,13 @@ export class RoundQueue {
     host.atExit(() => port.close());
   }
 
-  /** Also called when the doorbell rings. */
+  /** Applies the next slice of the queued rounds. It is also called whenever the worker is woken. */
   continue(): void {
     if (this.orders.length === 0) return;
     const { worker, counters } = this;
     worker.readClock();
     const { changes, reads } = worker.pushes;
-    // subscribers get the keyspace events of the leader
+    // Subscribers get the keyspace events of the leader.
     const { eventBits } = changes;
     changes.eventBits = 0;
     reads.beginForwarded(-1, -1, false);
@@ -73,7 +74,7 @@ export class RoundQueue {
     worker.dispatcher.publish();
   }
 
-  /** Runs under the latches of a round that is half applied. Reads that have passed the gate go back to it, and find no data here. */
+  /** Marks the region as loading, under the latches of a half-applied round. Reads that have passed the gate go back to it, and find no data. */
   private hideRegion(): void {
     const { access } = this.worker;
     const region = this.worker.server.features.raft!.regions[this.orders.peekFront()!.region];

@@ -16,13 +16,13 @@ export const REGION_STEPS: Record<RegionStep, Step> = {
   empty: removeKeys,
 };
 
-/** Afterwards this worker keeps no reply or push that shows an uncommitted change of the shards. */
+/** Fails all that waits for the shards. Afterwards this worker keeps no reply or push that shows an uncommitted change of them. */
 async function failWaiting(worker: WorkerThread, { first, end }: ShardRange): Promise<void> {
   const { blocked, dispatcher, clients, outbox, pushes, executor, durability } = worker;
   const isInside = (shard: number): boolean => shard >= first && shard < end;
   worker.readClock();
   clients.breakWatches(isInside);
-  // another worker may have served a client of this one: its reply is on the way
+  // Another worker may have served a client of this one: its reply is on the way.
   while (!blocked.endInShards(isInside)) {
     await pause(POLL_MS);
     dispatcher.poll();
@@ -35,7 +35,7 @@ async function failWaiting(worker: WorkerThread, { first, end }: ShardRange): Pr
   outbox.release();
 }
 
-/** As FLUSHALL without a record, so that client caches are invalidated. */
+/** Empties the shards like FLUSHALL, so that client caches are invalidated, but writes no record. */
 async function removeKeys(worker: WorkerThread, { first, end }: ShardRange): Promise<void> {
   const { access, executor, args, reply, scripting } = worker;
   const { ctx } = executor;

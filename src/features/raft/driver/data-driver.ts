@@ -17,6 +17,7 @@ const MAX_UNSTORED_BATCHES = 64;
 
 type Order = 'load' | 'apply' | 'lead' | 'pause' | 'depose' | 'save';
 
+/** Gives the data of a region its next order: load, apply, lead, pause, depose or save. */
 export class DataDriver {
   readonly repair: DataRepair;
   /** Memory has the committed rounds up to here. During a repair only the splits among them are carried out. */
@@ -28,7 +29,7 @@ export class DataDriver {
   private readonly region: DriverContext;
   private readonly writer: LogWriter;
   private order: Order | null = null;
-  /** The data leads for this leadership, which may be over. */
+  /** The leadership for which the data leads. It may be over. */
   private led: Leadership | null = null;
   private isPaused = false;
   private isCutAfterPause = false;
@@ -45,7 +46,7 @@ export class DataDriver {
     return this.led !== null && this.led === this.region.core.leadership && this.order !== 'depose';
   }
 
-  /** Memory holds what `applied` says, and beyond that only changes whose replies are held. */
+  /** True if memory holds what `applied` says, and beyond that only changes whose replies are held. */
   get isValid(): boolean {
     return !this.needsLoad && (this.led === null || this.serves);
   }
@@ -54,7 +55,7 @@ export class DataDriver {
     return this.order === null && this.led === null;
   }
 
-  /** Writes are paused, and all earlier ones are committed. */
+  /** True if writes are paused, and all earlier ones are committed. */
   get isDrained(): boolean {
     return this.serves && this.isCutAfterPause && this.applied === this.region.core.log.lastIndex;
   }
@@ -80,7 +81,7 @@ export class DataDriver {
   releaseReplies(): void {
     const { log } = this.region.core;
     if (this.led === null || this.order === 'depose' || this.applied === log.committed) return;
-    // a later leader may have committed other rounds at the indexes of these cuts
+    // A later leader may have committed other rounds at the indexes of these cuts.
     if (log.termAt(log.committed) !== this.led.term) return;
     this.applied = log.committed;
     this.region.data.committed(log.committed);
@@ -102,7 +103,7 @@ export class DataDriver {
     else if (leadership && this.applied === log.lastIndex && this.wanted !== 'following') this.lead(leadership);
   }
 
-  /** `begun` gets the position that the file shows, or null if there is none. On a leader it is not committed yet. */
+  /** Saves a snapshot. `begun` gets the log position that the file shows, or null if there is none. On a leader it is not committed yet. */
   save(path: string, begun: (position: LogPosition | null) => void, done: Done): void {
     this.order = 'save';
     this.isSaving = true;
@@ -142,7 +143,7 @@ export class DataDriver {
   private applyBatch(): void {
     const { core, data, batchBytes, nextChild } = this.region;
     const batch = core.log.read(this.applied + 1, core.log.committed, batchBytes);
-    // other splits have happened on this node before
+    // Other splits have happened on this node before.
     const splitAt = batch.findIndex((round) => round.kind === 'split' && childOfSplit(round) === nextChild);
     if (splitAt === 0) return this.split(batch[0].index);
     const last = this.applied + (splitAt < 0 ? batch.length : splitAt);

@@ -14,7 +14,7 @@ const STUCK_ELECTIONS = 5;
 const REMINDER_MS = 60_000;
 
 export class DataRepair {
-  /** Null while the data is sound. */
+  /** The round that cannot be applied, or null while the data is sound. */
   failure: ApplyFailure | null = null;
   /** Counts the failures since the start. */
   count = 0;
@@ -26,7 +26,7 @@ export class DataRepair {
     this.region = region;
   }
 
-  /** The data has been discarded because of `failure`. */
+  /** Begins a repair, after the data has been discarded because of `failure`. */
   begin(failure: ApplyFailure): void {
     this.failure = failure;
     this.count++;

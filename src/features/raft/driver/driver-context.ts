@@ -12,11 +12,11 @@ export interface DriverContext extends RegionPorts {
   readonly batchBytes: number;
   /** The region that the next split makes. */
   readonly nextChild: number;
-  /** This region and those that split off from it have each committed a round of their own. */
+  /** True once this region and those that split off from it have each committed a round of their own. */
   readonly isSettled: boolean;
-  /** A process writes one snapshot at a time. */
+  /** True while any region of the node saves. A process writes one snapshot at a time. */
   readonly isNodeSaving: boolean;
-  /** The members of the regions that copy this one's. Null until they have all followed its last removal. */
+  /** Returns the members of the regions that copy this one's, or null until they have all followed its last removal. */
   membersOfDependents(): Members[] | null;
   /** Asks for another turn. */
   wake(): void;
@@ -24,6 +24,6 @@ export interface DriverContext extends RegionPorts {
   report(text: string): void;
   warn(text: string): void;
   fail(error: Error): void;
-  /** Gives shards to `nextChild`. `forkIndex`: the split that its directory and memory have reached, or 0 if its data has to be loaded. */
+  /** Gives shards to `nextChild`. `forkIndex` is the split that its directory and memory have reached, or 0 if its data has to be loaded. */
   splitOff(forkIndex: number): void;
 }

@@ -12,7 +12,7 @@ import type { DataDriver } from './data-driver.ts';
 import type { DriverContext } from './driver-context.ts';
 
 type Condition = () => boolean;
-/** Returns the reason if it refuses. */
+/** The steps of a task. The generator returns the reason if it refuses. */
 type Steps = Generator<Condition, string | undefined>;
 
 interface Task {
@@ -23,10 +23,11 @@ interface Task {
   waitsSinceMs: number;
 }
 
-/** How many election timeouts a step may take: few while clients wait for it. */
+/** How many election timeouts a step may take. The limit is short while writes are paused, because clients wait. */
 const TIMEOUT = 20;
 const TIMEOUT_WITH_PAUSE = 2;
 
+/** Queues the tasks of a leader. A task fails if this node stops leading before its end, or if a step times out. */
 export class LeaderTasks {
   private readonly region: DriverContext;
   private readonly driver: DataDriver;
@@ -103,7 +104,10 @@ export class LeaderTasks {
     return this.region.core.leadership === leadership;
   }
 
-  /** After a split the members stay until the new region stands: it needs them, and they learn of it only from this log. */
+  /**
+   * Waits until a change of members or a split may begin. After a split the members stay until the new region is settled: it needs them, and they
+   * learn of it only from this log.
+   */
   private mayReshape(leadership: Leadership): Condition {
     return () => this.leads(leadership) && leadership.mayChangeMembers && this.driver.serves && this.region.isSettled;
   }
@@ -140,7 +144,7 @@ export class LeaderTasks {
     if (id === core.id) yield () => !this.leads(leadership);
   }
 
-  /** Whether the data of this leader may be the only sound copy. Without a working disk it could not help. */
+  /** Returns true if the data of this leader may be the only sound copy. Without a working disk it could not help. */
   private isNeededForRepair(leadership: Leadership): boolean {
     const { core, store, host } = this.region;
     const failedIndex = leadership.highestFailedIndex(host.nowMs());
@@ -160,7 +164,7 @@ export class LeaderTasks {
     yield () => !this.leads(leadership);
   }
 
-  /** The data stops leading first: once the round is out, the new region can elect another leader for its shards. */
+  /** Proposes a split. The data stops leading first: once the round is out, the new region can elect another leader for its shards. */
   private *proposeSplit(leadership: Leadership): Steps {
     yield this.mayReshape(leadership);
     yield () => this.leads(leadership) && !this.isNeededForRepair(leadership);

@@ -9,10 +9,11 @@ const BATCHES_PER_WRITE = 16;
 /** A write hangs when it takes longer than this many election timeouts. */
 const HANG_ELECTIONS = 10;
 
+/** Writes the core's vote and rounds to the store. It retries a full disk after an election timeout; any other error is final. */
 export class LogWriter {
   disk: DiskState = 'ok';
   isWriting = false;
-  /** The size of the rounds behind the snapshot at the start, and of all that were stored since. */
+  /** The size of the rounds after the snapshot at the start, and of all that were stored since. */
   storedBytes = 0;
   /** The index of the split that made this region, if it was among those rounds. */
   splitIndex = Infinity;
@@ -24,7 +25,7 @@ export class LogWriter {
     this.region = region;
   }
 
-  /** Others may change the store now. */
+  /** True if others may change the store now. */
   get isFree(): boolean {
     return !this.isWriting && this.disk === 'ok';
   }
@@ -38,7 +39,7 @@ export class LogWriter {
     if (round.kind === 'split' && childOfSplit(round) === this.region.number) this.splitIndex = round.index;
   }
 
-  /** Returns whether the core's vote is on stable storage. */
+  /** Saves the core's vote if it has changed. Returns true if it is on stable storage. */
   saveVote(): boolean {
     const { store, core } = this.region;
     if (store.vote.term === core.vote.term && store.vote.votedFor === core.vote.votedFor) return true;
@@ -56,7 +57,7 @@ export class LogWriter {
     else this.recover();
   }
 
-  /** Drops rounds that the snapshot covers. */
+  /** Drops rounds that the snapshot covers. Returns false if the store has failed. */
   compact(keepBytes: number): boolean {
     const { store, core } = this.region;
     const { snapshot } = store;
@@ -65,7 +66,7 @@ export class LogWriter {
     return isDone;
   }
 
-  /** Returns whether a change of the store has worked. */
+  /** Runs a change of the store. If it throws, this marks the disk as full or failed, and returns false. */
   attempt(change: () => void): boolean {
     try {
       change();
@@ -76,7 +77,7 @@ export class LogWriter {
     }
   }
 
-  /** Rule "a failed fsync is final". */
+  /** Marks the disk as failed until the next start. Rule "a failed fsync is final" gives the reason. */
   giveUp(reason: string): void {
     this.setDisk('failed', `the disk has failed (${reason}). This node takes no part until it is restarted`);
   }

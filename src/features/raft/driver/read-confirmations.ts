@@ -18,7 +18,7 @@ class Tickets {
     this.goal = goal;
   }
 
-  /** Returns whether tickets were confirmed. */
+  /** Confirms the asked tickets if `reached` has reached the goal. Returns true if it did. */
   reach(reached: number): boolean {
     if (reached < this.goal) return false;
     this.confirmed = this.asked;
@@ -27,6 +27,7 @@ class Tickets {
   }
 }
 
+/** Turns the read tickets of a region into broadcasts (`byIndex`) and rounds (`byLog`), and tracks which are confirmed. */
 export class ReadConfirmations {
   readonly byIndex = new Tickets();
   readonly byLog = new Tickets();
@@ -37,7 +38,7 @@ export class ReadConfirmations {
     this.region = region;
   }
 
-  /** Returns whether tickets were confirmed. */
+  /** Confirms the tickets whose broadcast or round a majority has. Returns true if there were any. */
   collect(leadership: Leadership): boolean {
     if (this.term !== leadership.term) this.byIndex.goal = this.byLog.goal = Infinity;
     this.term = leadership.term;
@@ -50,7 +51,7 @@ export class ReadConfirmations {
     if (this.byIndex.needsConfirmation(ticket)) this.byIndex.ask(ticket, leadership.confirmReads());
   }
 
-  /** The round at `unsentIndex` has not left this node. If no writes have made it, a no-op does. */
+  /** Ties new `log` tickets to the round at `unsentIndex`, which has not left this node. If no write has created that round, a no-op does. */
   askForRound(leadership: Leadership, unsentIndex: number): void {
     const ticket = this.region.data.readTicket('log');
     if (!this.byLog.needsConfirmation(ticket)) return;

@@ -19,6 +19,7 @@ interface Draft {
   head: SnapshotHead | null;
 }
 
+/** Manages the snapshots of one region. `request` and `receive` only note the work; `step` does it in the region's turn. */
 export class RegionSnapshots {
   private readonly region: DriverContext;
   private readonly writer: LogWriter;
@@ -75,9 +76,9 @@ export class RegionSnapshots {
     const failedIndex = core.leadership?.highestFailedIndex(nowMs) ?? 0;
     if (failedIndex > snapshotIndex) return this.driver.applied >= failedIndex && nowMs >= this.failedUntilMs;
     if (!this.isLogLong) return false;
-    // a follower that gets the present snapshot will need the rounds behind it
+    // A follower that gets the present snapshot will need the rounds after it.
     if (this.sending > 0 || nowMs < this.retryAtMs) return false;
-    // while the data catches up, a snapshot would cover little of the log
+    // While the data catches up, a snapshot would cover little of the log.
     return this.driver.applied - snapshotIndex > core.log.lastIndex - this.driver.applied;
   }
 
@@ -98,7 +99,7 @@ export class RegionSnapshots {
     );
   }
 
-  /** A leader's file shows writes that were not committed. It counts only once exactly those rounds are. */
+  /** Makes a saved draft the snapshot. A leader's file shows writes that were not committed, so it counts only once exactly those rounds are. */
   private adopt(draft: Draft): void {
     const { store, core, host } = this.region;
     const { head } = draft;
@@ -110,7 +111,7 @@ export class RegionSnapshots {
     const { failure } = this.driver.repair;
     if (failure && head.index < failure.index) return this.drop(draft, new Error(NO_DATA));
     if (core.log.stored < head.index || !this.writer.isFree) return;
-    // `applied` waits for the commit, and for a rebuild, which reads the old snapshot and the rounds behind it
+    // `applied` waits for the commit, and for a rebuild, which reads the old snapshot and the rounds after it.
     if (failure ? core.log.committed < head.index : !this.hasReached(head)) return;
     if (!this.writer.attempt(() => store.adoptSnapshot(draft.path, head))) return;
     this.driver.repair.onSnapshot(head.index);
@@ -151,7 +152,7 @@ export class RegionSnapshots {
     const { core, store, peers, host } = this.region;
     const { leadership } = core;
     if (!leadership || !store.snapshot) return;
-    // transfers that fail and overlap would put off the next snapshot for ever
+    // Transfers that fail and overlap would put off the next snapshot forever.
     if (this.sending > 0 && this.isLogLong) return;
     const to = leadership.takeSnapshotReceiver(store.snapshot.head.index, nowMs);
     if (to === NOBODY) return;
@@ -167,10 +168,10 @@ export class RegionSnapshots {
     });
   }
 
-  /** Memory still has the data. */
+  /** Requests a new snapshot in place of a damaged file. Memory still has the data. */
   private replaceDamaged(): void {
     if (this.draft || this.waiting.length > 0) return;
-    // only a snapshot at a later round is adopted
+    // Only a snapshot at a later round is adopted.
     if (this.driver.mayCut) this.region.core.leadership!.propose('noop', NO_BYTES);
     this.request(() => {});
   }
@@ -179,7 +180,7 @@ export class RegionSnapshots {
     const { core, store } = this.region;
     const mustWait = this.writer.isWriting || !this.driver.isIdleFollower || this.driver.isSaving;
     const { head } = offer;
-    // The rounds behind such a snapshot may be acknowledged, so the log stays. It must reach the snapshot on the disk first.
+    // The rounds after such a snapshot may be acknowledged, so the log stays. It must reach the snapshot on the disk first.
     const keepsLog = core.failedIndex > 0 && core.failedIndex <= head.index && core.canStore && core.log.has(head);
     if ((mustWait || (keepsLog && core.log.stored < head.index)) && offer.term >= core.term) return;
     this.received = null;

@@ -5,7 +5,7 @@ import type { RegionStore } from '../region-ports.ts';
 
 const READ_BYTES = 1 << 20;
 
-/** Reads the stored log once, and shows `visit` each round behind the snapshot. */
+/** Builds the RaftLog by reading the stored log once, and calls `visit` for each round after the snapshot. */
 export function restoreLog(store: RegionStore, visit: (round: Round) => void): RaftLog {
   const log = new RaftLog(store);
   const head = store.snapshot?.head;
@@ -13,7 +13,7 @@ export function restoreLog(store: RegionStore, visit: (round: Round) => void): R
   if (store.firstIndex > snapshotIndex + 1)
     throw new Error(`The Raft log lacks the rounds ${snapshotIndex + 1} to ${store.firstIndex - 1}`);
   if (head) {
-    // a crash has interrupted the installation of the snapshot
+    // A crash may have interrupted the installation of the snapshot.
     if (!continues(store, head)) store.resetLog(head.index);
     log.reset(head, store.firstIndex > head.index ? head : positionAt(store, store.firstIndex));
   }
@@ -26,7 +26,7 @@ export function restoreLog(store: RegionStore, visit: (round: Round) => void): R
   return log;
 }
 
-/** A node that has missed a split begins the new region empty. It cannot lead that region before another node has filled it. */
+/** Returns false for a region that began empty because this node missed its split. The node cannot lead it before another node has filled it. */
 export function isRegionFilled(store: RegionStore, region: number, shardCount: number): boolean {
   if (region === 0 || store.snapshot?.head.shards.first === firstShardOf(region, shardCount)) return true;
   let hasSplit = false;

@@ -1,4 +1,4 @@
-/** Tells the data, the peers and the server's log how a region stands. */
+/** Tells the data, the peers and the server's log the status of a region. */
 import { NO_MEMBERS } from '../core/members.ts';
 import { NOBODY } from '../core/raft-types.ts';
 import type { RegionStatus } from '../region-ports.ts';
@@ -9,7 +9,7 @@ import type { ReadConfirmations } from './read-confirmations.ts';
 
 const NO_FOLLOWERS: RegionStatus['followers'] = [];
 
-/** Before the first turn of a region. */
+/** The status before the first turn of a region. */
 export const NO_STATUS: Readonly<RegionStatus> = {
   role: 'follower',
   term: 0,
@@ -31,6 +31,7 @@ export const NO_STATUS: Readonly<RegionStatus> = {
   followers: NO_FOLLOWERS,
 };
 
+/** Collects the RegionStatus from the parts of the driver, and logs changes of the leader and the members. */
 export class StatusPublisher {
   readonly status: RegionStatus = { ...NO_STATUS };
   private readonly region: DriverContext;

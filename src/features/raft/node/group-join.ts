@@ -21,10 +21,10 @@ const RETRY_MS = 100;
 const ANSWER_MS = 5000;
 const PASSING_ERRORS = /^-(LOADING|CLUSTERDOWN|TRYAGAIN|BUSY) /;
 
-/** The node cannot start. The message is a line for the log. */
+/** Thrown when the node cannot start. The message is a line for the log. */
 export class RaftStartError extends Error {}
 
-/** `check` throws RaftStartError if this node does not fit the group. */
+/** Joins the group, and retries for up to TIMEOUT_MS. `check` must throw RaftStartError if this node does not fit the group. */
 export async function joinGroup(
   settings: SettingsStore,
   check: (group: GroupFacts) => void,
@@ -43,7 +43,7 @@ export async function joinGroup(
       return own;
     } catch (error) {
       const { message, code } = error as NodeJS.ErrnoException;
-      // a name with several addresses fails with a code alone
+      // A name with several addresses fails with only a code.
       const errorText = message || String(code);
       if (error instanceof RaftStartError || systemClock.uptimeMs() > endMs)
         throw new RaftStartError(`${title}: ${errorText}`);
@@ -56,7 +56,7 @@ function command(...words: string[]): string {
   return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
 }
 
-/** Authenticates as a replica does. `seen`: the own address on that connection. */
+/** Asks the member at `raft-join` for an invitation, and authenticates as a replica does. `seen` is this node's address on that connection. */
 async function askMember(settings: SettingsStore, transport: Transport): Promise<Invitation & { seen: string }> {
   const { host, port } = splitAddress(settings.text('raft-join'))!;
   const socket = transport.connect(host, port);

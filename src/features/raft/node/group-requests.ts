@@ -10,7 +10,7 @@ import { isSameAddress, ownAddress } from './own-address.ts';
 import type { RaftThread } from './raft-thread.ts';
 
 const POLL_MS = 5;
-/** Election timeouts that a request waits for a step. */
+/** The number of election timeouts that a request waits for a step. */
 const TIMEOUT = 10;
 const NO_LEADER = 'the group has no leader';
 
@@ -58,7 +58,7 @@ export class GroupRequests {
     return `$${json.length}\r\n${json}\r\n`;
   }
 
-  /** One after the other, because the process writes one snapshot at a time. */
+  /** Saves a snapshot of each region, one after the other, because the process writes one snapshot at a time. */
   private async compact(): Promise<void> {
     const errors: Error[] = [];
     for (const region of [...this.thread.regions.all])
@@ -69,12 +69,12 @@ export class GroupRequests {
   private async forget(node: NodeId): Promise<void> {
     const { regions, id } = this.thread;
     await this.askLeader({ kind: 'remove', node });
-    // a removed node may not hear of the other regions
+    // A removed node may not hear of the other regions.
     const isGone = () => node === id || regions.all.every(({ status }) => !memberOf(status.members, node));
     if (!(await this.until(isGone))) throw new Error('the node is removed, but some regions have not followed yet');
   }
 
-  /** The other regions follow region 0 by themselves. */
+  /** Makes this node the leader of region 0. The other regions follow by themselves. */
   private async takeOver(): Promise<void> {
     const { thread } = this;
     await finished((done) => this.first.takeOver(done));
@@ -97,7 +97,7 @@ export class GroupRequests {
       .finally(() => (this.isAnnouncing = false));
   }
 
-  /** Before the end: gives the rounds of a leader without a successor the time to commit. */
+  /** Gives the rounds of a leader without a successor the time to commit before the server ends. */
   async finishRounds(): Promise<void> {
     const { regions } = this.thread;
     regions.wake();
@@ -117,7 +117,7 @@ export class GroupRequests {
     return leader.id === id ? this.carryOut(call) : callLeader(network.port, leader, call);
   }
 
-  /** On the leader. `seen`: its address on the connection of the caller. */
+  /** Carries out a call on the leader. `seen` is the leader's address on the connection of the caller. */
   async carryOut(call: LeaderCall, seen?: string): Promise<void> {
     const { first } = this;
     if (call.kind === 'hand-over') return finished((done) => first.handOver(NOBODY, done));
@@ -131,14 +131,14 @@ export class GroupRequests {
     const { first, thread } = this;
     const { nodes } = first.status.members;
     if (nodes.some(({ id }) => id === node)) throw new Error(`there is a node ${node} already`);
-    // the founder learns here by which address others reach it
+    // The founder learns here by which address others reach it.
     if (nodes.length === 1)
       await finished((done) => first.addMember(thread.id, ownAddress(thread.settings, seen), done));
     const earlierAttempts = nodes.filter((other) => !other.isVoter && isSameAddress(other, address));
     for (const { id } of earlierAttempts) await finished((done) => first.removeMember(id, done));
   }
 
-  /** False: the time is over. */
+  /** Polls `condition`. Returns false if it does not hold within `elections` election timeouts. */
   private async until(condition: () => boolean, elections = TIMEOUT): Promise<boolean> {
     const { nowMs, timing } = this.thread;
     for (const endMs = nowMs() + elections * timing.electionMs; !condition(); await pause(POLL_MS))

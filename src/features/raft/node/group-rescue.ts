@@ -12,7 +12,7 @@ import { RaftStartError } from './group-join.ts';
 import { NodeStores } from './node-stores.ts';
 import { ownAddress } from './own-address.ts';
 
-/** Returns the identity that counts now. The setting may stay: it names the old group, so it works only once. */
+/** Carries out `raft-rescue`, and returns the identity that counts now. The setting may stay: it names the old group, so it works only once. */
 export async function rescueIfWanted(
   directory: string,
   identity: NodeIdentity,
@@ -22,7 +22,7 @@ export async function rescueIfWanted(
   const from = settings.text('raft-rescue');
   if (from === identity.group.id) {
     checkRegions(new NodeStores(directory, identity, settings), identity.group.shards);
-    // first: the old group must never see the changed logs
+    // The new identity comes first: the old group must never see the changed logs.
     identity = { ...identity, group: { ...identity.group, ...newGroupKeys() }, rescue: { from, isDone: false } };
     writeIdentity(systemFiles, directory, identity);
   }
@@ -37,7 +37,7 @@ export async function rescueIfWanted(
   return rescued;
 }
 
-/** `splits`: those behind the snapshot, as the index by the number of the new region. */
+/** Reads the end of the log. `splits` has the index of each split after the snapshot, by the number of the new region. */
 function readLog(store: RegionStore): { lastIndex: number; lastTerm: number; splits: Map<number, number> } {
   const splits = new Map<number, number>();
   const { lastIndex, lastTerm } = restoreLog(store, (round) => {
@@ -63,7 +63,7 @@ async function dropOtherMembers(directory: string, identity: NodeIdentity, setti
   for (const region of regions) {
     const store = stores.open(region);
     const { lastIndex, lastTerm, splits } = readLog(store);
-    // a region that split off after the rescue would inherit the old members, and never elect a leader
+    // A region that split off after the rescue would inherit the old members, and never elect a leader.
     for (const [child, index] of splits) {
       if (regions.includes(child)) continue;
       store.fork(child, index);

@@ -12,11 +12,11 @@ export type LeaderCall =
 export interface Invitation {
   readonly group: GroupFacts;
   readonly leader: Callee;
-  /** The group has no other member yet, so the leader may not know its own address. */
+  /** True if the group has no other member yet, so the leader may not know its own address. */
   readonly mayLackAddress: boolean;
 }
 
-/** Returns when it is done. */
+/** Sends a call to the leader. Resolves when the leader has carried it out, and rejects with the reason otherwise. */
 export async function callLeader(port: PeerPort, leader: Callee, call: LeaderCall): Promise<void> {
   const frames = await port.dial(leader, 'call');
   try {

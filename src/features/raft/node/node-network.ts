@@ -18,7 +18,7 @@ export class NodeNetwork {
   readonly port: PeerPort;
   readonly links: PeerLinks;
   private readonly thread: RaftThread;
-  /** By region and addressee: the last `append` or `appended`. */
+  /** The last `append` or `appended` that was sent, by region and addressee. */
   private readonly lastSent = new Map<number, Map<NodeId, Message>>();
   private repeatAtMs = 0;
 
@@ -36,7 +36,7 @@ export class NodeNetwork {
     thread.settings.onChange(() => this.renewTransport());
   }
 
-  /** CONFIG SET may have brought new certificates. */
+  /** Creates the transport again, because CONFIG SET may have brought new certificates. */
   private renewTransport(): void {
     try {
       this.port.transport = transportOf(this.thread.settings);
@@ -72,7 +72,7 @@ export class NodeNetwork {
     };
   }
 
-  /** During long work. A repeated message is always safe, and keeps the other side from an election or from stepping down. */
+  /** Repeats the last heartbeats during long work. That is always safe, and keeps the other side from an election or from stepping down. */
   repeatHeartbeats(): void {
     const { nowMs, timing, regions } = this.thread;
     if (nowMs() < this.repeatAtMs) return;
@@ -85,12 +85,12 @@ export class NodeNetwork {
     }
   }
 
-  /** It still stores rounds and votes for others. */
+  /** True while the node is stuck or shutting down. It still stores rounds and votes for others. */
   private get mustNotLead(): boolean {
     return this.thread.isStuck || this.thread.regions.isRetiring;
   }
 
-  /** A stuck leader cannot hand over, because that needs the latches. So it falls silent, and the others elect a new one. */
+  /** Sends a message unless it is held back. A stuck leader cannot hand over, as that needs the latches, so it falls silent and is replaced. */
   private send(region: number, message: Message): void {
     const { kind } = message;
     const isHeldBack =

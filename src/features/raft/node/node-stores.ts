@@ -54,7 +54,7 @@ export class NodeStores implements StoreParts, RegionLimits {
     return Math.min(Math.ceil(this.snapshotAfterBytes / SEGMENTS_PER_SNAPSHOT), MAX_SEGMENT_BYTES);
   }
 
-  /** Grows with the data, so snapshots at most double what is written. */
+  /** The limit grows with the data, so snapshots at most double what is written. */
   get snapshotAfterBytes(): number {
     let bytes = this.settings.number('raft-snapshot-after');
     for (const store of this.stores) bytes = Math.max(bytes, store.snapshotBytes);

@@ -11,16 +11,17 @@ export function raftPort(settings: SettingsStore): number {
   return settings.number('raft-port') || mainPort(settings) + PORT_DISTANCE;
 }
 
-/** The port for clients that the other members use, too. */
+/** Returns the setting with the client port that the other members use, too. */
 export function clientPortSetting(settings: SettingsStore): 'port' | 'tls-port' {
   return settings.flag('tls-cluster') ? 'tls-port' : 'port';
 }
 
+/** Returns the options to listen on `port` at the addresses of the setting `bind`. */
 export function listenOptions(settings: SettingsStore, port: number): ListenOptions {
   return { bind: settings.text('bind').split(' '), port, backlog: settings.number('tcp-backlog'), keepAliveSeconds: 0 };
 }
 
-/** `seen`: the address of this node on a connection with a member. It counts unless the settings say otherwise. */
+/** Returns the address to announce. `seen` is this node's address on a connection with a member; it counts unless the settings say otherwise. */
 export function ownAddress(settings: SettingsStore, seen = '127.0.0.1'): NodeAddress {
   const bound = settings
     .text('bind')

@@ -14,7 +14,7 @@ const SHUTDOWN_STEP_MS = 10_000;
 
 export class RaftNode {
   readonly identity: NodeIdentity;
-  /** It makes a new group, with the data that the directory has. */
+  /** True if this node creates a new group, with the data that the directory has. */
   readonly founds: boolean;
   private readonly directory: string;
   private readonly waiting = new Map<number, (reply: string) => void>();
@@ -28,7 +28,7 @@ export class RaftNode {
     this.founds = founds;
   }
 
-  /** The workers run, and have loaded the data of a founder. */
+  /** Starts the Raft thread, and waits until its regions are open. The workers must be running, and have loaded the data of a founder. */
   async start(acceptor: Acceptor): Promise<void> {
     const { memory, settings, startup, supervisor } = acceptor;
     const { directory } = this;
@@ -62,12 +62,12 @@ export class RaftNode {
     return this.isOpen ? this.send(request) : '-LOADING Raft is not running yet\r\n';
   }
 
-  /** Returns null, or why it failed. */
+  /** Lets all regions take a snapshot and shorten their logs. Returns null, or the reason of a failure. */
   async compactLogs(): Promise<string | null> {
     return /^-\w+ (.*)/.exec(await this.ask({ kind: 'compact' }))?.[1] ?? null;
   }
 
-  /** A step of the shutdown, see ThreadRequest. */
+  /** Runs a step of the shutdown (see ThreadRequest), and waits for it at most SHUTDOWN_STEP_MS. */
   async shutdownStep(kind: 'retire' | 'resume' | 'stop'): Promise<void> {
     await Promise.race([this.ask({ kind }), pause(SHUTDOWN_STEP_MS)]);
   }

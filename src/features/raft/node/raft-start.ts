@@ -40,7 +40,7 @@ export async function prepareRaft(
 ): Promise<{ loaded: LoadedSettings; raft: RaftNode }> {
   const settings = new SettingsStore(SettingsStore.create(given.values));
   const startedIn = process.cwd();
-  // enters `dir`: the paths of certificates may be relative to it
+  // This enters `dir`, because the paths of certificates may be relative to it.
   const startup = new Startup(settings, host, given.configFile === '');
   try {
     const raft = await findNode(given, settings, host, (text) => startup.log.line('notice', text));
@@ -62,7 +62,7 @@ async function findNode(
   const directory = raftDirectory(settings.path('dir'));
   const errorText = conflictOf(settings) ?? claimDirectory({ ...placeOf(settings), directory }, host);
   if (errorText !== null) throw new RaftStartError(errorText);
-  // certificates and ports must work before the group hears of this node
+  // Certificates and ports must work before the group hears of this node.
   transportOf(settings);
   await probePort(settings, clientPortSetting(settings), settings.number(clientPortSetting(settings)));
   await probePort(settings, 'raft-port', raftPort(settings));
@@ -76,7 +76,7 @@ async function findNode(
   const founds = settings.text('raft-join') === '';
   if (!founds) refuseOldData(settings);
   prepareNewDirectory(systemFiles, directory);
-  // the identity has the secret of the group
+  // The identity has the secret of the group.
   chmodSync(directory, 0o700);
   if (founds) return new RaftNode(directory, newIdentity(settings), true);
   const identity = { ...(await joinGroup(settings, (group) => checkFit(given, group), log)), salt: random32() };
@@ -84,7 +84,7 @@ async function findNode(
   return new RaftNode(directory, identity, false);
 }
 
-/** Earlier versions let everybody read this file, which has the secret of the group. */
+/** Restricts the identity file to its owner. It has the secret of the group, and earlier versions let everybody read it. */
 function protectIdentity(path: string, log: (text: string) => void): void {
   try {
     if ((statSync(path).mode & constants.S_IROTH) !== 0) chmodSync(path, OWNER_ONLY);
@@ -128,7 +128,7 @@ function refuseOldData(settings: SettingsStore): void {
   );
 }
 
-/** The number of shards may still be 0: `RaftNode.start` knows it. */
+/** Creates the identity of a founder. The number of shards may still be 0: `RaftNode.start` fills it in. */
 function newIdentity(settings: SettingsStore): NodeIdentity {
   const group: GroupFacts = {
     ...newGroupKeys(),
@@ -149,7 +149,7 @@ function fixedSettings({ shards, databases, electionMs, rules = '' }: GroupFacts
   ] as const;
 }
 
-/** Settings that are left at their defaults follow the group. Others must agree with it. */
+/** Throws RaftStartError if a setting disagrees with the group. Settings that are left at their defaults follow the group. */
 function checkFit({ values }: LoadedSettings, group: GroupFacts): void {
   for (const [name, fixed] of fixedSettings(group)) {
     const value = values.get(name);

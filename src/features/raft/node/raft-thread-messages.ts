@@ -1,4 +1,4 @@
-/** Between the acceptor and the Raft thread. */
+/** The messages between the acceptor and the Raft thread. */
 import type { LogLevel } from '../../../engine/stats/log.ts';
 import type { ProcessMemory } from '../../../server/main/process-memory.ts';
 import type { RegionTasks } from '../data/region-tasks.ts';
@@ -10,13 +10,13 @@ export interface RaftThreadData {
   readonly ports: RegionTasks['ports'];
   readonly directory: string;
   readonly identity: NodeIdentity;
-  /** The thread makes a new group, with the keys of the RDB file `data`, and then stores the identity. */
+  /** If it is not null, the thread creates a new group with the keys of the RDB file `data`, and then stores the identity. */
   readonly founding: { readonly data: string | null } | null;
 }
 
 export type ThreadRequest =
   | RaftRequest
-  /** Answered when the regions are open. */
+  /** The answer comes when the regions are open. */
   | { kind: 'start' }
   /** A shutdown begins: hand over, and do not lead again. */
   | { kind: 'retire' }
@@ -31,7 +31,7 @@ export interface ToRaftThread {
 }
 
 export type FromRaftThread =
-  /** RESP in latin1. */
+  /** `reply` is RESP in latin1. */
   | { kind: 'reply'; id: number; reply: string }
   | { kind: 'log'; level: LogLevel; text: string }
   /** The node cannot go on, and it is no bug. */

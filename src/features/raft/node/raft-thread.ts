@@ -29,6 +29,7 @@ const MAX_HEARTBEAT_MS = 100;
 const CLOCK_DRIFT = 0.1;
 const UPKEEP_MS = 100;
 
+/** Connects the regions to the node's stores, network and data, ticks them, and answers the requests of the acceptor. */
 export class RaftThread implements RegionHost {
   readonly id: NodeId;
   readonly shardCount: number;
@@ -40,7 +41,7 @@ export class RaftThread implements RegionHost {
   readonly requests = new GroupRequests(this);
   readonly nowMs = systemClock.uptimeMs;
   readonly random = Math.random;
-  /** A thread of this process keeps clients waiting (rule "stuck workers"). */
+  /** True while a thread of this process keeps clients waiting (rule "stuck workers"). */
   isStuck = false;
   private readonly acceptor: MessagePort;
   private readonly stores: NodeStores;
@@ -64,7 +65,7 @@ export class RaftThread implements RegionHost {
     this.network = new NodeNetwork(this);
     this.dataLink = new DataLink(memory, data.ports);
     this.words = new RaftWords(memory.features.raft!);
-    // it takes no latch, so it needs no thread number of its own
+    // This thread takes no latch, so it needs no thread number of its own.
     this.stuckThreads = new StuckThreads(new ShardAccess(memory.shared, ACCEPTOR, ACCEPTOR), this.settings);
   }
 
@@ -75,7 +76,7 @@ export class RaftThread implements RegionHost {
     });
   }
 
-  /** Undefined: OK. */
+  /** Returns the reply in RESP, or undefined for OK. */
   private async answer(request: ThreadRequest): Promise<string | undefined> {
     if (request.kind === 'start') await this.start().catch((error: Error) => this.fatal(error));
     else if (request.kind === 'retire') await new Promise<void>((resolve) => this.regions.retire(resolve));
@@ -103,7 +104,7 @@ export class RaftThread implements RegionHost {
     this.stores.seal();
   }
 
-  /** After a stall of this thread, the messages that wait come first: they may prevent an election. */
+  /** Ticks the regions. After a stall of this thread it skips one tick, because the messages that wait may prevent an election. */
   private tick(): void {
     const nowMs = this.nowMs();
     this.skipsTick = !this.skipsTick && nowMs - this.tickedAtMs > this.timing.electionMs / 2;

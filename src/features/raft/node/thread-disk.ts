@@ -10,12 +10,12 @@ import type { Done } from '../region-ports.ts';
 import { blockingDisk, errorOf, type StoreDisk } from '../store/store-disk.ts';
 
 const FAST_SYNC_MS = 3;
-/** On such a disk, even a write into the page cache may wait. */
+/** If a sync takes this long, even a write into the page cache may wait. */
 const SLOW_SYNC_MS = 50;
 const SHORT_WRITE_BYTES = 2 ** 20;
 const MAX_WRITE_BYTES = 2 ** 26;
 
-/** The system frees the blocks of a removed file at its last close, which takes long for a large one. */
+/** Removes a file, and closes it in the background. The system frees its blocks at the last close, which takes long for a large file. */
 function removeInBackground(path: string): void {
   let fd = -1;
   if (process.platform !== 'win32') errorOf(() => (fd = fs.openSync(path, 'r')));
@@ -40,7 +40,7 @@ async function writeInBackground(fd: number, parts: Uint8Array[], bytes: number,
 
 async function syncInBackground(fd: number, directory: string | null): Promise<void> {
   await promisify(fs.fdatasync)(fd);
-  // see `systemFiles.syncDirectory`
+  // See `systemFiles.syncDirectory` for the exception of Windows.
   if (directory === null || process.platform === 'win32') return;
   const handle = await fs.promises.open(directory, 'r');
   await handle.sync().finally(() => handle.close());
@@ -50,12 +50,12 @@ export class ThreadDisk implements StoreDisk {
   readonly files: Files = { ...systemFiles, remove: removeInBackground };
   private readonly blocking = blockingDisk(this.files, this.link);
   private lastSyncMs = FAST_SYNC_MS;
-  /** Of the last write. */
+  /** True if the last write was short. */
   private isShort = true;
 
   link(from: string, to: string): void {
     if (errorOf(() => fs.linkSync(from, to)) === null) return;
-    // some file systems have no hard links
+    // Some file systems have no hard links.
     fs.copyFileSync(from, to);
     const fd = fs.openSync(to, 'r+');
     try {

@@ -17,11 +17,12 @@ const CHECK_MS = 250;
 
 type OnFrame = (type: number, body: Buffer) => void;
 
+/** Sends and receives frames on a socket. Callers take frames one by one with `next`, or all further ones with `follow`. */
 export class FrameSocket {
   readonly socket: Socket;
-  /** Resolves with the reason. */
+  /** Resolves with the reason when the connection closes. */
   readonly closed: Promise<string>;
-  /** Null while it is open. */
+  /** Why the connection was closed, or null while it is open. */
   reason: string | null = null;
   private readonly resolveClosed: (reason: string) => void;
   private readonly timer = setInterval(() => this.check(), CHECK_MS);
@@ -41,7 +42,7 @@ export class FrameSocket {
     this.wake();
   };
 
-  /** `trust` must follow within `handshakeMs`. */
+  /** The connection closes unless `trust` is called within `handshakeMs`. */
   constructor(socket: Socket, handshakeMs: number, maxUntrustedBytes = Number.POSITIVE_INFINITY) {
     this.maxUntrustedBytes = maxUntrustedBytes;
     this.socket = socket;
@@ -54,14 +55,14 @@ export class FrameSocket {
     socket.resume();
   }
 
-  /** The handshake is over. From now on the other side may be silent for `timeoutMs`. */
+  /** Ends the handshake. From now on the other side may be silent for `timeoutMs`. */
   trust(timeoutMs: number): void {
     this.isTrusted = true;
     this.timeoutMs = timeoutMs;
     this.silentMs = 0;
   }
 
-  /** `parts` have `bytes` together, at most MAX_FRAME_BYTES. */
+  /** Sends one frame. `bytes` is the total length of `parts`, at most MAX_FRAME_BYTES. */
   send(type: number, parts: readonly Uint8Array[], bytes: number): void {
     if (this.reason !== null) return;
     const frame = Buffer.allocUnsafe(HEADER_BYTES + bytes);
@@ -79,7 +80,7 @@ export class FrameSocket {
     this.send(FRAME.json, [body], body.length);
   }
 
-  /** The body of the next frame. Rejects if it has another type, or if none comes. */
+  /** Returns the body of the next frame. Rejects if it has another type, or if none comes. */
   async next(wanted: number): Promise<Buffer> {
     if (this.unread.length === 0 && this.reason === null) await new Promise<void>((resolve) => (this.wake = resolve));
     const [type, body] = this.unread.shift() ?? [];
@@ -87,14 +88,14 @@ export class FrameSocket {
     return body!;
   }
 
-  /** Also rejects if the other side has called `refuse`. */
+  /** Returns the value of the next JSON frame. Rejects like `next`, and also if the other side has called `refuse`. */
   async nextJson<T>(): Promise<T> {
     const value = JSON.parse((await this.next(FRAME.json)).toString()) as T & { problem?: string };
     if (value.problem !== undefined) throw new Error(value.problem);
     return value;
   }
 
-  /** In place of `next`: all further frames go to `onFrame`, which may throw BadMessageError. */
+  /** Passes all further frames to `onFrame` instead of `next`. `onFrame` may throw BadMessageError. */
   follow(onFrame: OnFrame): void {
     this.onFrame = onFrame;
     for (let left = this.unread.length; left > 0; left--) this.deliver(...this.unread.shift()!);

@@ -12,7 +12,7 @@ import type { FrameSocket } from './frame-socket.ts';
 const VERSION = 1;
 const NONCE_BYTES = 16;
 
-/** Raft's messages, one snapshot, or one request with its answer. */
+/** What a connection carries: Raft's messages, one snapshot, or one request with its answer. */
 export type Purpose = 'link' | 'snapshot' | 'call';
 
 export interface Credentials {

@@ -9,7 +9,7 @@ import type { Append, Message, NodeId } from '../core/raft-types.ts';
 import { BadMessageError, decodeMessage, encodeMessage, regionOfMessage } from '../message-codec.ts';
 import { FRAME, type FrameSocket, MAX_FRAME_BYTES } from './frame-socket.ts';
 
-/** Beyond this, further rounds are dropped. The leader finds the gap by its next heartbeat. */
+/** If more bytes than this wait, further rounds are dropped. The leader finds the gap by its next heartbeat. */
 const MAX_WAITING_BYTES = 64 * 2 ** 20;
 /** Other work of the thread comes between bursts of this many pieces. */
 const BURST_PIECES = 8;
@@ -24,12 +24,12 @@ interface WaitingFrame {
   bytes: number;
 }
 
-/** It fits every log. */
+/** Returns the message as a heartbeat that fits every log. */
 export function heartbeatOf(message: Append): Append {
   return { ...message, rounds: [], previousIndex: 0, previousTerm: 0 };
 }
 
-/** The frames of a long message. */
+/** Yields the frames of a long message. */
 function* inPieces(region: number, parts: Uint8Array[], bytes: number): Generator<WaitingFrame> {
   const length = Buffer.alloc(LENGTH_BYTES);
   length.writeUIntLE(bytes, 0, LENGTH_BYTES);
@@ -54,7 +54,7 @@ export class PeerLink {
   private readonly deliver: Deliver;
   private readonly waiting = new Denque<WaitingFrame>();
   private waitingBytes = 0;
-  /** The long message that arrives. */
+  /** The buffer of the long message that is arriving. */
   private long: Buffer | null = null;
   private longBytes = 0;
 
@@ -71,7 +71,7 @@ export class PeerLink {
   send(region: number, message: Message): void {
     const { frames, waiting } = this;
     const hasRounds = message.kind === 'append' && message.rounds.length > 0;
-    // a heartbeat must not name a round that it overtakes: the follower would ask for it again
+    // A heartbeat must not name a round that it overtakes: the follower would ask for it again.
     if (message.kind === 'append' && !hasRounds && waiting.toArray().some((frame) => frame.region === region))
       message = heartbeatOf(message);
     const parts = encodeMessage(region, message);
@@ -80,14 +80,14 @@ export class PeerLink {
     const wasIdle = waiting.length === 0;
     if (!hasRounds || (wasIdle && bytes <= MAX_FRAME_BYTES && !frames.socket.writableNeedDrain))
       return frames.send(FRAME.message, parts, bytes);
-    // the leader counts this message as a heartbeat, but it may take long to arrive
+    // The leader counts this message as a heartbeat, but it may take long to arrive.
     this.send(region, heartbeatOf(message as Append));
     if (this.waitingBytes > MAX_WAITING_BYTES) return;
     for (const frame of inPieces(region, parts, bytes)) {
       waiting.push(frame);
       this.waitingBytes += frame.bytes;
     }
-    // not in this turn: a full socket would hold back the heartbeats between slices (src/features/raft/long-work.ts)
+    // Sending waits for the end of this turn: a full socket would hold back the heartbeats between slices (src/features/raft/long-work.ts).
     if (wasIdle) setImmediate(() => this.sendWaiting());
   }
 

@@ -8,19 +8,20 @@ import { type Deliver, PeerLink } from './peer-link.ts';
 import type { PeerPort } from './peer-port.ts';
 
 class Peer {
-  /** Two if both sides have dialed at the same time. Messages take the last, which is the newest. */
+  /** There are two links if both sides have dialed at the same time. Messages take the last, which is the newest. */
   links: PeerLink[] = [];
   isDialing = false;
-  /** What the log has said last. */
+  /** The last line that was logged about this peer. */
   state = '';
 }
 
+/** The links of a node, which all its regions share. Arriving messages go to `deliver`. */
 export class PeerLinks {
   private readonly port: PeerPort;
   private readonly deliver: Deliver;
   private readonly log: (text: string) => void;
   private readonly peers = new Map<NodeId, Peer>();
-  /** By region. */
+  /** The members of each region. */
   private readonly members: Members[] = [];
   private addresses = new Map<NodeId, Member>();
 
@@ -32,7 +33,7 @@ export class PeerLinks {
 
   setMembers(region: number, members: Members): void {
     this.members[region] = members;
-    // region 0 comes last: it learns a new address first
+    // Region 0 comes last, so that it wins: it learns a new address first.
     const all = this.members.flatMap(({ nodes }) => nodes).reverse();
     this.addresses = new Map(all.map((member) => [member.id, member]));
     this.dialMissing();
@@ -46,7 +47,7 @@ export class PeerLinks {
     return this.peer(id).links.length > 0;
   }
 
-  /** Members that this node has tried to reach in vain. */
+  /** Returns the members that this node has tried to reach in vain. */
   unreachable(): NodeId[] {
     return [...this.addresses.keys()].filter((id) => !this.isLinked(id) && this.peer(id).state !== '');
   }
@@ -55,7 +56,7 @@ export class PeerLinks {
     this.peers.get(message.to)?.links.at(-1)?.send(region, message);
   }
 
-  /** Call it several times a second. */
+  /** Dials the members that have no link. Call it several times a second. */
   dialMissing(): void {
     for (const member of this.addresses.values()) {
       const { id, host, raftPort } = member;

@@ -5,17 +5,18 @@ import type { Member } from '../core/raft-types.ts';
 import { FrameSocket } from './frame-socket.ts';
 import { answerGreeting, type Credentials, greet, type Hello, type Purpose } from './peer-handshake.ts';
 
-/** Strangers must not use up the file descriptors. The oldest goes first, so they cannot keep a member out by waiting. */
+/** Limits the unfinished handshakes, which use file descriptors. The oldest is closed first, so strangers cannot keep a member out by waiting. */
 const MAX_STRANGERS = 64;
 const MAX_STRANGER_BYTES = 32 * 1024;
 const MIN_LINK_TIMEOUT_MS = 1250;
-/** For all that costs more to begin again than a link. */
+/** The timeout for everything that costs more to begin again than a link does. */
 const LONG_TIMEOUT_MS = 10_000;
 
 export type Callee = Pick<Member, 'id' | 'host' | 'raftPort'>;
 
+/** Dials and accepts connections with this node's credentials, and hands out only those whose handshake has succeeded. */
 export class PeerPort {
-  /** For new connections. */
+  /** The transport for new connections. */
   transport: Transport;
   readonly own: Credentials;
   private readonly strangers = new Set<Socket>();
@@ -41,7 +42,7 @@ export class PeerPort {
     return frames;
   }
 
-  /** Calls `use` if the other side proves to be of the group. */
+  /** Runs the handshake on an incoming socket, and calls `use` if the other side proves that it belongs to the group. */
   accept(socket: Socket, use: (frames: FrameSocket, hello: Hello) => void): void {
     const { strangers } = this;
     const [oldest] = strangers;

@@ -5,15 +5,15 @@ import { FLAG } from '../../../engine/api/spec.ts';
 /** From `subscribe` on, the relay has work even at a node that leads all regions. */
 export const PLACE = {
   local: 0,
-  /** Local, but it waits for an election, because clients ask it for the leader. */
+  /** The command runs locally, but waits for an election, because clients use it to find the leader. */
   discovery: 1,
   /** The region gate decides. */
   data: 2,
-  /** Data, but never at a follower. */
+  /** The command uses data, but never runs at a follower. */
   watch: 3,
   snapshot: 4,
   leader: 5,
-  /** At the leader, and here for the scripts that read at this node. */
+  /** The command runs at the leader, and also here for the scripts that read at this node. */
   both: 6,
   subscribe: 7,
   token: 8,

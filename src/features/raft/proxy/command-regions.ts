@@ -14,7 +14,7 @@ import { MODE, type RaftWords, READ_MODE } from '../raft-memory.ts';
 import { PLACE } from './command-places.ts';
 import type { LeaderRequests } from './leader-requests.ts';
 
-/** False: the dispatcher of this node refuses the command, or queues it. */
+/** Returns false if the dispatcher of this node will refuse the command, or queue it. */
 export function isWellFormed(session: Session, command: Command, args: Args): boolean {
   const { multi, user } = session;
   if (command.isContainer || !command.arityFits(args.count)) return false;
@@ -25,7 +25,7 @@ export function isWellFormed(session: Session, command: Command, args: Args): bo
 }
 
 export class CommandRegions {
-  /** The setting raft-redirect is `moved`. */
+  /** True if the setting raft-redirect is `moved`. */
   redirects = false;
   private readonly worker: WorkerThread;
   private readonly raft: RaftWords;
@@ -40,7 +40,7 @@ export class CommandRegions {
     });
   }
 
-  /** Returns HERE, or a region that this node cannot serve now. `bits`: the state of the server. */
+  /** Returns HERE, or a region that this node cannot serve now. `bits` is the state of the server. */
   find(
     session: Session,
     requests: LeaderRequests | undefined,
@@ -50,16 +50,16 @@ export class CommandRegions {
     bits: number,
   ): number {
     if (place < PLACE.data || place === PLACE.subscribe) return HERE;
-    // SCRIPT KILL is meant for a slow script of this node
+    // SCRIPT KILL is meant for a slow script of this node.
     if (place >= PLACE.leader) return (bits & BUSY_BITS) !== 0 ? HERE : this.withoutKeys(place);
     const isBound = requests !== undefined && (requests.watch === 'open' || requests.snapshot === 'open');
     const { readMode } = raftClient(session);
-    // a stale read after WATCH would miss a change that EXEC does not see either
+    // A stale read after WATCH would miss a change that EXEC does not see either.
     if (isBound || place === PLACE.watch) raftClient(session).readMode = READ_MODE.standard;
     const region = this.gate.admit(session, command, args);
     raftClient(session).readMode = readMode;
     if (region >= 0) return region;
-    // also for CROSSSLOT, which the node with the watch then answers
+    // This also holds for CROSSSLOT, which the node with the watch then answers.
     return isBound && !this.leads(requests.region) ? requests.region : HERE;
   }
 
@@ -69,14 +69,14 @@ export class CommandRegions {
 
   private withoutKeys(place: number): number {
     const { regionOfShard } = this.raft;
-    // the leader of region 0 may not know yet what this node has committed in another region
+    // The leader of region 0 may not know yet what this node has committed in another region.
     if (this.redirects && place === PLACE.token) return HERE;
     if (this.redirects) return regionOfShard.some((region) => this.leads(region)) ? HERE : 0;
     if (place === PLACE.token) return regionOfShard.find((region) => !this.leads(region)) ?? HERE;
     return this.leads(0) ? HERE : 0;
   }
 
-  /** The slot of the first key of a command or transaction; -1: it has none. */
+  /** Returns the slot of the first key of a command or transaction, or -1 if it has none. */
   slotOf({ multi }: Session, command: Command, args: Args): number {
     if (multi === null) return this.firstSlot(command, args);
     const queued = new Args();

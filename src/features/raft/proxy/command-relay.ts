@@ -27,14 +27,15 @@ import { CHANGES, RelayedClient } from './relayed-client.ts';
 const ONLY_AT_LEADER = 'ERR This command acts on the node that gets it, and needs the leader: connect to the leader';
 const NO_REDIRECT = 'ERR CLIENT TRACKING with REDIRECT needs BCAST, or a connection to the leader';
 const RETRY_MS = 50;
-/** Nobody rings when a round is applied or committed. */
+/** The interval for polling, because nobody wakes the worker when a round is applied or committed. */
 const POLL_MS = 1;
 const PIPELINE_FAILS_MS = 20;
 
+/** The Relay of one worker. It keeps a RelayedClient for each client that waits for a leader or has links to other members. */
 export class CommandRelay implements Relay {
   private readonly worker: WorkerThread;
   private readonly raft: RaftWords;
-  /** By Command.id. */
+  /** The PLACE of each command, indexed by Command.id. */
   private readonly places: Uint8Array;
   private readonly regions: CommandRegions;
   private readonly changes: GroupChanges;
@@ -57,7 +58,7 @@ export class CommandRelay implements Relay {
     });
   }
 
-  /** Called when the worker is rung. */
+  /** Lets waiting clients go on if the group has changed. It is called whenever the worker is woken. */
   noteChanges(): void {
     if (this.changes.take()) this.sweep(true);
   }
@@ -88,7 +89,7 @@ export class CommandRelay implements Relay {
     return outcome;
   }
 
-  /** The region has changed since `take`, or the command must not leave this node. */
+  /** Takes a command that the gate has not admitted: the region has changed since `take`, or the command must not leave this node. */
   retry(session: Session, command: Command, args: Args): Verdict {
     if (this.places[command.id] === PLACE.local) return this.refuse(session, command, ONLY_AT_LEADER);
     return this.clientOf(session).park(args, POLL_MS);
@@ -141,7 +142,7 @@ export class CommandRelay implements Relay {
     return this.raft.regions[region].status[STATUS.leader];
   }
 
-  /** Watches and snapshots are at one node. A command that runs at another one must not ignore them. RUN: it may go on. */
+  /** Keeps a command from ignoring a watch or snapshot that is held at another node. Returns RUN if it may go on. */
   private checkHeldState(
     session: Session,
     client: RelayedClient | undefined,
@@ -188,7 +189,7 @@ export class CommandRelay implements Relay {
     return waits && this.mayWait(session, 'raft-wait') ? this.clientOf(session).park(args, RETRY_MS) : RUN;
   }
 
-  /** Do this node's commit indexes cover the writes of a connection? Those of a follower lag, and those of a new region begin at 0. */
+  /** Returns true if this node's commit indexes cover the connection's writes. Those of a follower lag, and those of a new region begin at 0. */
   private knowsCommits(session: Session, client: RelayedClient): boolean {
     const wroteOnlyHere = !raftClient(session).hasUsedOtherNode && raftClient(session).linkState === LINK_STATE.none;
     const sinceMs = wroteOnlyHere ? -Infinity : client.waitsSinceMs || Infinity;
@@ -197,7 +198,7 @@ export class CommandRelay implements Relay {
     );
   }
 
-  /** After its reply the client must get every message, so the reply waits for the other members. */
+  /** Runs a subscribe command. After its reply the client must get every message, so the reply waits for the other members. */
   private subscribe(session: Session, command: Command, args: Args): Verdict {
     const { reply, dispatcher } = this.worker;
     const start = reply.pos;
@@ -239,7 +240,7 @@ export class CommandRelay implements Relay {
     return ANSWERED;
   }
 
-  /** A read AFTER a token waits for a follower that is in touch with the leader. */
+  /** Returns true if a read AFTER a token should wait for this follower, because it is in touch with the leader. */
   private catchesUp(session: Session, client: RelayedClient, command: Command, region: number): boolean {
     if (raftClient(session).readMode !== READ_MODE.after || this.places[command.id] !== PLACE.data || !client.isNeutral)
       return false;
@@ -284,13 +285,13 @@ export class CommandRelay implements Relay {
 
   private refuse(session: Session, command: Command, error: string): Verdict {
     const { dispatcher, reply } = this.worker;
-    // cluster clients must see these codes, not EXECABORT
+    // Cluster clients must see these codes, not EXECABORT.
     const isBare = command.runsTransaction && /^(MOVED|CLUSTERDOWN|TRYAGAIN) /.test(error);
     if (isBare) session.leave();
     return dispatcher.replies.refuse(session, isBare ? null : command, error, reply.pos);
   }
 
-  /** A link is never passed on, so there are no chains or loops. Its node finds the leader. */
+  /** Answers a link with NOTLEADER. A link is never passed on, so there are no chains or loops. Its node finds the leader. */
   private refuseLink(session: Session): Verdict {
     raftClient(session).linkState = LINK_STATE.refused;
     this.worker.reply.error(notLeaderError(raftClient(session).linkNonce));

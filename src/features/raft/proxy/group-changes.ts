@@ -11,7 +11,7 @@ import { LINK_STATE } from '../relayed.ts';
 export class GroupChanges {
   private readonly worker: WorkerThread;
   private readonly raft: RaftWords;
-  /** For each region: leader, mode, and version of the description. */
+  /** The last seen leader, mode, and version of the description of each region. */
   private readonly seen: Float64Array;
   private timer: Timer | null = null;
   /** The last known leader of region 0. */
@@ -24,7 +24,7 @@ export class GroupChanges {
     this.master = leaderOf(this.raft);
   }
 
-  /** True if something has changed since the last call. */
+  /** Returns true if something has changed since the last call. */
   take(): boolean {
     let changes = 0;
     for (let region = 0; region < this.raft.count; region++) {
@@ -44,8 +44,8 @@ export class GroupChanges {
   }
 
   /**
-   * The message comes one election timeout late, and only to connections from before the change. Clients that waited for the election have
-   * found the leader by then. ioredis gives up for good if it gets the message while it asks for the master.
+   * Schedules `+switch-master` for a new leader. It comes one election timeout late, and only to connections from before the change. Clients that
+   * waited for the election have found the leader by then. ioredis gives up for good if it gets the message while it asks for the master.
    */
   private noteMaster(): void {
     const { host, settings, server } = this.worker;
@@ -63,7 +63,7 @@ export class GroupChanges {
     const text = [settings.text('raft-name'), before.host, before.port, master.host, master.port].join(' ');
     pushes.announce('+switch-master', text, ({ id }) => {
       const session = clients.find(id);
-      // clients of other members hear it from their own node
+      // Clients of other members hear it from their own node.
       return session !== null && raftClient(session).linkState === LINK_STATE.none && session.createdMs <= changedMs;
     });
   }

@@ -18,7 +18,7 @@ import { REQUEST, RequestQueue } from './request-queue.ts';
 export const NO_LEADER = 'CLUSTERDOWN The group has no leader that this node can reach';
 export const SNAPSHOT_LOST =
   'SNAPSHOT The snapshot of this connection was lost with its leader. End it by CLIENT SNAPSHOT OFF';
-/** For EXEC with CLIENT ONCE. A null reply would deny that an earlier attempt has run. */
+/** The error for EXEC with CLIENT ONCE. A null reply would deny that an earlier attempt has run. */
 export const WATCH_LOST = 'TRYAGAIN The watched keys were lost with their leader';
 const UNKNOWN = 'UNKNOWN The leader was lost before it replied. The command may or may not have taken effect';
 const TRY_AGAIN = 'TRYAGAIN The leader was lost before it replied. The command had no effect';
@@ -42,11 +42,11 @@ export class LeaderRequests implements LinkEvents {
   region = 0;
   watch: Held = 'none';
   snapshot: Held = 'none';
-  /** A local command has run since the link got the state. */
+  /** True if a local command has run since the link got the state. */
   mayHaveChanged = false;
-  /** If the first request is a transaction: its commands, whose replies QUEUED the client has already, and the database that it selects. */
+  /** Describes the first request if it is a transaction: how many commands the client has seen QUEUED already, and the database that it selects. */
   transaction: { readonly commands: number; readonly db: number } | null = null;
-  /** The last request is the step has-snapshot. */
+  /** True if the last request is the step has-snapshot. */
   asksForSnapshot = false;
   private readonly worker: WorkerThread;
   private readonly session: Session;
@@ -59,11 +59,11 @@ export class LeaderRequests implements LinkEvents {
   private queuedReplies = 0;
   private timer: Timer | null = null;
   private isScheduled = false;
-  /** Steady ms: since when requests find no leader, since when a former leader is silent, and when the next link may open. */
+  /** Three uptimes in ms: since when requests find no leader, since when a former leader is silent, and when the next link may open. */
   private stalledMs = NEVER;
   private silentMs = NEVER;
   private retryMs = 0;
-  /** Since when a former leader is silent, unreachable and replaced. */
+  /** The uptime in ms since which a former leader is silent, unreachable and replaced. */
   private goneMs = NEVER;
   /** Neighbouring replies go to the client together. */
   private out: Buffer | null = null;
@@ -82,7 +82,7 @@ export class LeaderRequests implements LinkEvents {
     return this.link !== null;
   }
 
-  /** The next command depends on a reply. */
+  /** True if the next command depends on a reply. */
   get awaitsState(): boolean {
     return this.asksForSnapshot || (this.transaction !== null && this.transaction.db >= 0);
   }
@@ -103,7 +103,7 @@ export class LeaderRequests implements LinkEvents {
     if (this.link !== null && this.link.member.id !== leader?.id) this.leaveFormer(leader);
     else this.silentMs = NEVER;
     if (queue.count > queue.sent) this.send(leader);
-    // requests that were under way when this node became the leader have used a link to itself
+    // Requests that were under way when this node became the leader have used a link to itself.
     else if (queue.count === 0 && this.link?.member.id === ownId(raft)) this.ended(BROKEN);
     this.onProgress();
   };
@@ -111,12 +111,12 @@ export class LeaderRequests implements LinkEvents {
   private retryLater(): void {
     this.timer ??= this.worker.host.after(RETRY_MS, () => {
       this.timer = null;
-      // after the sockets were read: this process may have been the one that stood still
+      // The retry runs after the sockets were read: this process may have been the one that stood still.
       this.schedule();
     });
   }
 
-  /** A former leader that is alive says what it has run. One that is frozen or cut off stays silent. */
+  /** Ends the link to a former leader after a grace period. One that is alive says what it has run; one that is frozen or cut off stays silent. */
   private leaveFormer(leader: Member | null): void {
     if (this.queue.sent === 0) return this.ended(BROKEN);
     const { settings, server } = this.worker;
@@ -145,7 +145,7 @@ export class LeaderRequests implements LinkEvents {
     }
     if (queue.sent > 0) return;
     const nowMs = worker.server.uptimeMs();
-    // a handshake has its own limit, so that a short raft-wait does not end it
+    // A handshake has its own timeout, so that a short raft-wait does not end it.
     if (link !== null) return;
     const isUntried = leader !== null && leader.id !== this.lastTried;
     if (!isUntried && nowMs - this.stalledMs > worker.settings.number('raft-wait')) return this.failAll(NO_LEADER);
@@ -179,7 +179,7 @@ export class LeaderRequests implements LinkEvents {
 
   ended({ ranNothing, refusal }: LinkEnd): void {
     const { queue, session, isLinkUsed } = this;
-    // reads before a write that may have run cannot be repeated: they could show it
+    // Reads before a write that may have run cannot be repeated: they could show it.
     let lost = ranNothing ? 0 : queue.sent;
     while (lost > 0 && (queue.bitsOf(lost - 1) & REQUEST.writes) === 0) lost--;
     this.closeLink();
@@ -191,7 +191,7 @@ export class LeaderRequests implements LinkEvents {
       else this.answerText(session.resp === 3 ? '_' : '*-1');
     }
     if (isLinkUsed && this.watch === 'open') this.watch = 'lost';
-    // without its answer, a snapshot may have been opened
+    // If has-snapshot got no answer, a snapshot may have been opened.
     if (this.snapshot === 'open' || (this.asksForSnapshot && queue.count === 1)) {
       this.snapshot = 'lost';
       this.failAll(SNAPSHOT_LOST);
@@ -254,7 +254,7 @@ export class LeaderRequests implements LinkEvents {
     if (readable !== null) this.deliver(readable, 0, readable.length);
   }
 
-  /** Replies are on their way from here to the connection. */
+  /** True while replies are on their way from here to the connection. */
   get isDelivering(): boolean {
     return this.out !== null;
   }
@@ -268,7 +268,7 @@ export class LeaderRequests implements LinkEvents {
     return (this.session.peer?.unsentBytes ?? 0) > OUTPUT_PAUSE_BYTES;
   }
 
-  /** The link is not read while the client does not read. */
+  /** Pauses reading from the link while the client does not read, and resumes it afterwards. */
   regulate(): void {
     this.link?.setPaused(this.link.isReady && this.isClientSlow);
   }

@@ -39,12 +39,12 @@ function sign(secret: string, ...words: (string | number)[]): string {
     .digest('hex');
 }
 
-/** It counts for one link to one member. */
+/** Returns the proof of membership for the step `adopt`. It is valid for one link to one member. */
 export function proofOf(secret: string, nonce: string, to: NodeId, state: string): string {
   return sign(secret, 'adopt', nonce, to, state);
 }
 
-/** Lets members compare passwords without sending their hashes. */
+/** Returns signatures of password hashes, so that members can compare passwords without sending the hashes. */
 export function passwordMarks(secret: string, hashes: readonly string[]): string[] {
   return hashes.map((hash) => sign(secret, 'password', hash));
 }
@@ -60,12 +60,12 @@ export function stateOf(session: Session): LinkedState {
   };
 }
 
-/** This command and all later ones of the link have not run. A script cannot forge the error, because it does not know the nonce. */
+/** Returns the error that says that this command and all later ones of the link have not run. A script cannot forge it without the nonce. */
 export function notLeaderError(nonce: string): string {
   return `NOTLEADER ${nonce}`;
 }
 
-/** Words have one character per byte. */
+/** Encodes words as a RESP array. The words have one character per byte. */
 export function frameOf(words: readonly string[]): Buffer {
   return Buffer.from(`*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`, 'latin1');
 }

@@ -15,7 +15,7 @@ const NO_MEMBER = 'NOTMEMBER Only members of the group may pass on a client';
 
 export function runStep(session: Session, args: Args, reply: ReplyWriter): void {
   const step = args.count > 1 ? args.text(1) : '';
-  // a client cannot reach this through a link: its own node answers unknown commands
+  // A client cannot reach this through a link: its own node answers unknown commands.
   if (step === 'challenge') reply.simple((raftClient(session).linkNonce = randomHex(16)));
   else if (step === 'adopt' && args.count === 4) adopt(session, args, reply);
   else if (raftClient(session).linkState === LINK_STATE.none) reply.error(NO_MEMBER);
@@ -28,7 +28,7 @@ export function runStep(session: Session, args: Args, reply: ReplyWriter): void 
   else if (step === 'caching' && session.tracking !== null) session.tracking.caching = args.text(2) === 'yes';
 }
 
-/** `text` has the client's rights at its own node, and is empty if it may do everything there. */
+/** Sets the rights for the link's scripts. `text` has the client's rights at its own node, and is empty if it may do everything there. */
 function takeRights(session: Session, text: string): void {
   const client = raftClient(session);
   if (text === '') client.linkRights = null;
@@ -59,7 +59,7 @@ function adopt(session: Session, args: Args, reply: ReplyWriter): void {
   else reply.error(NO_CAPACITY_FOR_PREFIXES);
 }
 
-/** The client gets no more than it would get if it connected to this node itself. */
+/** Returns the error that refuses a client, or null. The client gets no more than it would get if it connected to this node itself. */
 function refusalOf({ server }: Session, state: LinkedState, secret: string): string | null {
   const { users, settings } = server;
   if (settings.flag('protected-mode') && users.isOpen && !isLocal(state))
@@ -87,7 +87,7 @@ function takeState(session: Session, state: LinkedState): void {
   clients.describe(record, { libName: 'skein-relay', libVersion: state.addr });
 }
 
-/** False: there is no memory for the client's prefixes. */
+/** Takes over the client's tracking options. Returns false if there is no memory for its prefixes. */
 function takeTracking(session: Session, state: LinkedState): boolean {
   if (session.tracking !== null && session.tracking.broadcast !== state.tracking?.broadcast) clearTracking(session);
   if (state.tracking === null) return true;

@@ -15,11 +15,11 @@ const HANDSHAKE_MS = 5000;
 const KEEP_ALIVE_MS = 5000;
 const MINUS = 45;
 const PUSH = 62;
-/** All links of a thread read into it. */
+/** The buffer into which all links of a thread read. */
 const readBuffer = Buffer.allocUnsafeSlow(64 * 1024);
 
 export interface LinkEnd {
-  /** The member has said that it did not run the commands without a reply. */
+  /** True if the member has said that it did not run the commands without a reply. */
   readonly ranNothing: boolean;
   /** Why the member does not take this client; another attempt would fail, too. */
   readonly refusal: string | null;
@@ -27,12 +27,12 @@ export interface LinkEnd {
 
 export const BROKEN: LinkEnd = { ranNothing: false, refusal: null };
 
-/** None is called after `close` or `ended`, or by a method of the link. */
+/** The callbacks of a link. None is called after `close` or `ended`, or from within a method of the link. */
 export interface LinkEvents {
   ready(): void;
-  /** A whole reply or push. The bytes stay valid until `received` or `ended`. */
+  /** Gets a whole reply or push. The bytes stay valid until `received` or `ended`. */
   reply(buf: Buffer, start: number, end: number): void;
-  /** After the replies of one read. */
+  /** Is called after the replies of one read. */
   received(): void;
   ended(end: LinkEnd): void;
 }
@@ -83,7 +83,7 @@ export class MemberLink {
     return this.phase === 'closed';
   }
 
-  /** For a ready link that expects no reply. If the state is new, the link is not ready until the member has taken it. */
+  /** Sends the state if it is new; then the link is not ready until the member has taken it. The link must be ready, and expect no reply. */
   update(state: LinkedState): void {
     const text = JSON.stringify(state);
     if (text === this.state) return;
@@ -91,7 +91,7 @@ export class MemberLink {
     this.sendState();
   }
 
-  /** A command has changed the state at the member. */
+  /** Makes the next `update` send the state, because a command has changed it at the member. */
   forgetState(): void {
     this.state = '';
   }
@@ -103,7 +103,7 @@ export class MemberLink {
     this.send(frameOf([STEP, 'adopt', proofOf(secret, this.nonce, this.member.id, state), state]));
   }
 
-  /** The link keeps the bytes. */
+  /** Sends the bytes without copying them, so the caller must not change them. */
   send(bytes: Buffer): void {
     this.socket?.write(bytes);
   }
@@ -139,7 +139,7 @@ export class MemberLink {
     if (error !== null && error === notLeaderError(this.nonce)) this.end({ ranNothing: true, refusal: null });
     else if (error !== null && error === outputLimitError(this.nonce)) this.closeClient();
     else if (this.isReady || buf[start] === PUSH) this.events.reply(buf, start, end);
-    // a member that starts does not know its id yet
+    // NOTMEMBER is not final: a member that starts does not know its id yet.
     else if (error !== null) this.end({ ranNothing: true, refusal: error.startsWith('NOTMEMBER') ? null : error });
     else if (this.phase === 'challenge') {
       this.nonce = buf.toString('latin1', start + 1, end - 2);
@@ -151,7 +151,7 @@ export class MemberLink {
     }
   }
 
-  /** A reply exceeds the client's output limit, here or at the member. */
+  /** Closes the client, because a reply exceeds its output limit, here or at the member. */
   private closeClient(): false {
     this.close();
     this.client.peer?.closeOverOutput();

@@ -20,16 +20,16 @@ import { SubscriptionLinks } from './subscription-links.ts';
 
 /** With more bytes of requests under way, the next command waits. */
 const WINDOW_BYTES = 1 << 20;
-/** SUBSCRIBE waits no longer for members that do not lead. */
+/** The max time that SUBSCRIBE waits for members that do not lead. */
 const FOLLOWERS_MS = 250;
 export const CHANGES = FLAG.write | FLAG.may_replicate;
 
 export class RelayedClient implements Relayed {
   readonly requests: LeaderRequests;
   subscriptions: SubscriptionLinks | null = null;
-  /** Steady ms when the present command began to wait for the group; 0: it has not. */
+  /** The uptime in ms at which the present command began to wait for the group, or 0 if it has not. */
   waitsSinceMs = 0;
-  /** Until then commands do not wait: they were in the pipeline behind one that has waited in vain. */
+  /** The uptime until which commands do not wait: they were in the pipeline behind one that has waited in vain. */
   failsUntilMs = 0;
   /** The journal positions for which CLIENT TOKEN waits. */
   positions: number[] | null = null;
@@ -44,10 +44,10 @@ export class RelayedClient implements Relayed {
   private lastWords: Buffer | null = null;
   private timer: Timer | null = null;
   private owesUnwatch = false;
-  /** The rights that went with the last script. Null: the user was unrestricted for all scripts so far. */
+  /** The rights that went with the last script, or null if the user was unrestricted for all scripts so far. */
   private rights: { readonly selectors: readonly Selector[]; readonly text: string } | null = null;
 
-  /** It is in `all` until it ends. */
+  /** The client adds itself to `all`, and stays there until it ends. */
   constructor(worker: WorkerThread, session: Session, all: Map<Session, RelayedClient>) {
     this.worker = worker;
     this.session = session;
@@ -93,10 +93,10 @@ export class RelayedClient implements Relayed {
 
   // ---- waiting
 
-  /** The command is dispatched again when requests have ended, when the group has changed, or after `retryMs`. */
+  /** Parks a command. It is dispatched again when requests have ended, when the group has changed, or after `retryMs`. */
   park(args: Args, retryMs = 0): typeof PARKED {
     this.session.park();
-    // a command that is tried again has its own bytes already
+    // A command that is tried again has its own bytes already.
     if (args !== this.parked) this.parked = args.copyOwned();
     this.isParked = true;
     if (retryMs > 0) this.timer = this.worker.host.after(retryMs, this.continue);
@@ -113,7 +113,7 @@ export class RelayedClient implements Relayed {
     return PARKED;
   }
 
-  /** Must not be called during a batch. */
+  /** Goes on with what waits, and ends this object if nothing needs it any more. It must not be called during a batch. */
   readonly continue = (): void => {
     const { session, requests, lastWords } = this;
     if (raftClient(session).relayed !== this) return;
@@ -124,7 +124,7 @@ export class RelayedClient implements Relayed {
       session.peer?.passOn(lastWords, 0, lastWords.length);
       this.lastWords = null;
     }
-    // a connection that ends or moves has waited for this
+    // A connection that ends or moves has waited for this.
     session.peer?.onOutputSent();
     const isUsed = this.isParked || this.held !== null || requests.hasLink || this.subscriptions !== null;
     if (
@@ -163,7 +163,7 @@ export class RelayedClient implements Relayed {
 
   // ---- requests
 
-  /** Another request may follow those that are under way. */
+  /** True if another request may follow those that are under way. */
   get hasCapacity(): boolean {
     return this.requests.queue.bytes < WINDOW_BYTES && !this.requests.awaitsState;
   }
@@ -189,7 +189,7 @@ export class RelayedClient implements Relayed {
     requests.schedule();
   }
 
-  /** Steps are part of the request, so they reach each leader that gets the command. */
+  /** Writes the steps before a command. They are part of the request, so they reach each leader that gets the command. */
   private writeSteps(command: Command): void {
     const { session } = this;
     const { queue } = this.requests;
@@ -206,7 +206,7 @@ export class RelayedClient implements Relayed {
     tracking.caching = null;
   }
 
-  /** Only the leader sees what a script calls, so it must know the rights at this node. */
+  /** Writes the client's rights at this node. The leader must know them, because only it sees what a script calls. */
   private writeRights(): void {
     const { user } = this.session;
     const { selectors, isUnrestricted } = user;
@@ -245,7 +245,7 @@ export class RelayedClient implements Relayed {
   }
 }
 
-/** A read that blocks is not repeated either: XREAD would take `$` for a later entry, and skip those between. */
+/** Returns a command's REQUEST bits. A blocking read is not repeated either: XREAD would take `$` for a later entry, and skip those between. */
 function bitsOf({ flagBits, spec }: Command): number {
   if ((flagBits & FLAG.blocking) !== 0) return REQUEST.writes | REQUEST.blocks;
   return (flagBits & CHANGES) !== 0 || spec.name === 'kill' ? REQUEST.writes : 0;

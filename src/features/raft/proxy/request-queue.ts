@@ -6,12 +6,12 @@ import { frameOf } from './link-protocol.ts';
 
 /** Bits that describe a request. */
 export const REQUEST = {
-  /** It must not run twice. */
+  /** The request must not run twice. */
   writes: 1,
   /** The client does not get its reply. */
   silent: 2,
   blocks: 4,
-  /** An EXEC that relies on WATCH at the present link. */
+  /** The request is an EXEC that relies on WATCH at the present link. */
   watched: 8,
   once: 16,
 } as const;
@@ -20,16 +20,16 @@ const KEPT_BYTES = 4096;
 const MAX_UNUSED_PLACES = 1024;
 
 export class RequestQueue {
-  /** The first requests, which the present link has got. */
+  /** The number of requests, from the oldest on, that the present link has got. */
   sent = 0;
-  /** Requests that may block. */
+  /** The number of requests that may block. */
   blocking = 0;
   private readonly frames: UnparsedInput;
   private readonly lengths: number[] = [];
   private readonly bits: number[] = [];
   private first = 0;
   private sentBytes = 0;
-  /** Bytes of the request that is being written. */
+  /** The length so far of the request that is being written. */
   private openBytes = 0;
 
   constructor(buffers: InputBuffers) {
@@ -72,7 +72,7 @@ export class RequestQueue {
     this.openBytes += end - start;
   }
 
-  /** What was written since the last call is one request. */
+  /** Ends a request, which consists of all that was written since the last call. */
   add(bits: number): void {
     this.lengths.push(this.openBytes);
     this.bits.push(bits);

@@ -11,7 +11,7 @@ import type { RaftWords } from '../raft-memory.ts';
 import { frameOf, stateOf } from './link-protocol.ts';
 import { type LinkEvents, MemberLink } from './member-link.ts';
 
-/** By TOPIC: how its commands and messages begin. */
+/** The prefixes of the commands and messages of each TOPIC. */
 const PREFIXES = ['', 'p', 's'];
 const MESSAGE_HEAD = /^>\d\r\n\$\d\r\n([ps]?)message\r\n\$(\d+)\r\n/;
 const LONGEST_HEAD = 32;
@@ -22,11 +22,11 @@ const MINUS = 45;
 
 interface Mirror {
   link: MemberLink | null;
-  /** Commands without a reply. */
+  /** The number of replies that are still missing. */
   unconfirmed: number;
-  /** For some time the member did not have the subscriptions. */
+  /** True if the member lacked the subscriptions for some time. */
   hasGap: boolean;
-  /** Steady ms. */
+  /** The uptime in ms before which no new link is opened. */
   retryMs: number;
 }
 
@@ -45,7 +45,7 @@ export class SubscriptionLinks {
     this.connect();
   }
 
-  /** All members that can be reached have the subscriptions. */
+  /** Returns true if all members that can be reached, or only the leaders, have the subscriptions. */
   isConfirmed(byLeadersOnly: boolean): boolean {
     for (const [id, { link, unconfirmed }] of this.mirrors) {
       const counts = leadsAny(this.raft, id) || (!byLeadersOnly && isReachable(this.raft, id));
@@ -99,14 +99,14 @@ export class SubscriptionLinks {
     };
   }
 
-  /** False: it is no message. */
+  /** Passes a published message on to the client. Returns false if the push is not a message. */
   private takeMessage(buf: Buffer, start: number, end: number): boolean {
     const { session } = this;
     const head = MESSAGE_HEAD.exec(buf.toString('latin1', start, Math.min(end, start + LONGEST_HEAD)));
     if (head === null) return false;
     const nameAt = start + head[0].length;
     const name = buf.toString('latin1', nameAt, nameAt + Number(head[2]));
-    // the client may have unsubscribed while the message was on its way
+    // The client may have unsubscribed while the message was on its way.
     if (!session.subscriptions!.byTopic[PREFIXES.indexOf(head[1])].has(name)) return true;
     if (session.resp === 2) buf[start] = ARRAY;
     session.peer?.push(buf, start, end, -1);

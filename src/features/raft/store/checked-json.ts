@@ -11,7 +11,7 @@ export function checkedJson(value: object): Buffer {
   return Buffer.from(withSum(JSON.stringify(value)));
 }
 
-/** Null: there is no such file. Throws DamageError. */
+/** Returns the value in the file, or null if there is no such file. Throws DamageError. */
 export function readCheckedJson<T>(files: Files, path: string): T | null {
   if (!files.exists(path)) return null;
   const text = readWhole(files, path).toString();

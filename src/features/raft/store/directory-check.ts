@@ -11,7 +11,7 @@ function valid(path: string, line: string): CheckedFile {
   return { path, lines: [line], errorText: '', advice: '', cutTo: -1 };
 }
 
-/** The directory has an identity. Ends at the first damage. A torn end of a log is valid: no node has acknowledged it. */
+/** Checks a directory that has an identity, up to the first damage. A torn end of a log is valid: no node has acknowledged it. */
 export function* checkNodeDirectory(
   files: Files,
   directory: string,

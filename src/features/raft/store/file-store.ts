@@ -13,7 +13,7 @@ import { readVote, VoteFile } from './vote-file.ts';
 const HEAD_FILE = 'head';
 
 export interface StoreParts extends LogParts {
-  /** Of the node. */
+  /** The directory of the node. */
   readonly directory: string;
 }
 
@@ -21,7 +21,7 @@ function snapshotPath(directory: string, { index }: SnapshotHead): string {
   return `${directory}/snapshot-${index}.rdb`;
 }
 
-/** Throws DamageError. */
+/** Returns the head and path of the region's snapshot, or null if it has none. Throws DamageError. */
 export function readSnapshot(files: Files, directory: string): StoredSnapshot | null {
   const head = readCheckedJson<SnapshotHead>(files, `${directory}/${HEAD_FILE}`);
   if (head === null) return null;
@@ -30,7 +30,7 @@ export function readSnapshot(files: Files, directory: string): StoredSnapshot | 
   return { head, path };
 }
 
-/** After a crash the directory is complete, or does not exist. */
+/** Creates the directory of a region atomically: after a crash it is complete, or does not exist. */
 function createDirectory(files: Files, directory: string, region: number, fill: (making: string) => void): void {
   const making = `${regionDirectory(directory, region)}.making`;
   files.removeDirectory(making);
@@ -46,7 +46,10 @@ function createEmptyDirectory(files: Files, directory: string, region: number): 
   createDirectory(files, directory, region, (making) => SegmentLog.create(files, making));
 }
 
-/** For a node without an identity: removes what an interrupted first start has left. Throws DamageError if the node has been a member. */
+/**
+ * Prepares the directory of a node without an identity, and removes what an interrupted first start has left.
+ * Throws DamageError if the node has been a member.
+ */
 export function prepareNewDirectory(files: Files, directory: string): void {
   const first = regionDirectory(directory, 0);
   if (files.exists(first)) {
@@ -58,6 +61,7 @@ export function prepareNewDirectory(files: Files, directory: string): void {
   createEmptyDirectory(files, directory, 0);
 }
 
+/** The RegionStore on real files. That interface describes what is durable when, and which errors are final. */
 export class FileStore implements RegionStore {
   snapshot: StoredSnapshot | null;
   snapshotBytes = 0;
@@ -74,7 +78,7 @@ export class FileStore implements RegionStore {
     const directory = (this.directory = regionDirectory(parts.directory, region));
     this.parts = parts;
     if (!files.exists(directory)) createEmptyDirectory(files, parts.directory, region);
-    // a killed process may have left names that are not durable yet
+    // A killed process may have left names that are not durable yet.
     files.syncDirectory(parts.directory);
     files.syncDirectory(directory);
     this.snapshot = readSnapshot(files, directory);
@@ -158,7 +162,7 @@ export class FileStore implements RegionStore {
     });
   }
 
-  /** Call it now and then, see `SegmentLog.seal`. */
+  /** Marks the last write as complete (see `SegmentLog.seal`). Call it now and then. */
   seal(): void {
     this.log.seal();
   }

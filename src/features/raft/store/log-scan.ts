@@ -22,7 +22,7 @@ export class Segment {
     this.name = `log-${String(first).padStart(15, '0')}`;
   }
 
-  /** The index behind its last round. */
+  /** The index after its last round. */
   get next(): number {
     return this.first + this.offsets.length - 1;
   }
@@ -37,13 +37,13 @@ export class Segment {
 }
 
 export interface ScannedLog {
-  /** At least one; their rounds follow each other without a gap. */
+  /** There is at least one segment, and their rounds follow each other without a gap. */
   readonly segments: Segment[];
   /** Segments before a gap, which the snapshot covers. A crash has interrupted their removal. */
   readonly obsolete: Segment[];
 }
 
-/** The bytes of a file from `start` up to `end`, or up to its end. */
+/** Returns the bytes of a file from `start` up to `end`, or up to its end. */
 export function readRange(files: Files, path: string, start: number, end: number): Buffer {
   const fd = files.open(path, OPEN.read);
   try {
@@ -55,7 +55,7 @@ export function readRange(files: Files, path: string, start: number, end: number
   }
 }
 
-/** Throws DamageError. */
+/** Finds the segments of a log and the intact rounds in them. Throws DamageError. */
 export function scanLog(files: Files, directory: string, salt: number, snapshotIndex: number): ScannedLog {
   const names = files.list(directory).filter((name) => /^log-\d{15}$/.test(name));
   const all = names.sort().map((name) => new Segment(Number(name.slice('log-'.length))));
@@ -107,7 +107,7 @@ function findRounds(segment: Segment, bytes: Buffer, salt: number): void {
   }
 }
 
-/** Is there a header that was written after the sync of round `next`? */
+/** Returns true if there is a header that was written after the sync of round `next`. */
 function hasLaterWrite({ bytes: end, next }: Segment, bytes: Buffer, salt: number): boolean {
   for (let at = end; at < bytes.length; at += ALIGNMENT) {
     const header = decodeHeader(bytes, at, next + 1, next + (at - end) / HEADER_BYTES, salt);

@@ -8,7 +8,7 @@ import { checkedJson, readCheckedJson } from './checked-json.ts';
 import { damage } from './store-disk.ts';
 
 export const IDENTITY_FILE = 'identity';
-/** Of all files in the directory. */
+/** The format version of all files in the directory. */
 const FORMAT = 1;
 
 /** What the first member fixes for all. */
@@ -29,19 +29,21 @@ export interface NodeIdentity {
   readonly node: NodeId;
   /** Begins the checksums of the log, so that no client can write a value that looks like a round. */
   readonly salt: number;
-  /** Set by `raft-rescue`: the id of the group before, and whether the logs name this node as the only member yet. */
+  /** `raft-rescue` sets this: the id of the former group, and whether the logs name this node as the only member yet. */
   readonly rescue?: { readonly from: string; readonly isDone: boolean };
 }
 
+/** Returns a random id and secret for a new group, both in hexadecimal. */
 export function newGroupKeys(): Pick<GroupFacts, 'id' | 'secret'> {
   return { id: randomHex(16), secret: randomHex(32) };
 }
 
+/** Returns a random id from 1 to 2^31 - 1. */
 export function newNodeId(): NodeId {
   return 1 + (random32() % (2 ** 31 - 1));
 }
 
-/** Null: the node has none yet. Throws DamageError. */
+/** Returns the stored identity, or null if the node has none yet. Throws DamageError. */
 export function readIdentity(files: Files, directory: string): NodeIdentity | null {
   const path = `${directory}/${IDENTITY_FILE}`;
   const stored = readCheckedJson<NodeIdentity & { format: number }>(files, path);
@@ -52,16 +54,17 @@ export function readIdentity(files: Files, directory: string): NodeIdentity | nu
   return identity;
 }
 
-/** The file has the secret of the group, with which one can be any user at any member. */
+/** Replaces the identity file. Only its owner may read it: with the secret of the group one can be any user at any member. */
 export function writeIdentity(files: Files, directory: string, identity: NodeIdentity): void {
   replaceFile(files, directory, IDENTITY_FILE, checkedJson({ format: FORMAT, ...identity }), OWNER_ONLY);
 }
 
+/** Returns the path of a region's directory inside the node's `directory`. */
 export function regionDirectory(directory: string, region: number): string {
   return `${directory}/region-${region}`;
 }
 
-/** The regions that have a directory, ascending. Throws DamageError. */
+/** Returns the regions that have a directory, in ascending order. Throws DamageError. */
 export function storedRegions(files: Files, directory: string): number[] {
   if (!files.exists(regionDirectory(directory, 0)))
     throw damage(regionDirectory(directory, 0), 0, 'the folder is missing');

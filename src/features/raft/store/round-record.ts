@@ -48,12 +48,12 @@ export function roundHeader({ index, term, kind, bytes }: Round, place: number, 
   return encodeHeader({ index, term, length: bytes.length, kind: ROUND_KINDS.indexOf(kind), place, bodySum }, salt);
 }
 
-/** `index`: that of the next round, which will overwrite the seal. */
+/** Returns the header of a seal. `index` is that of the next round, which will overwrite the seal. */
 export function sealHeader(index: number, salt: number): Buffer {
   return encodeHeader({ index, term: 0, length: 0, kind: SEAL, place: 0, bodySum: 0 }, salt);
 }
 
-/** Null: no header with an index from `min` to `max` begins at `at`. */
+/** Returns the header at `at`, or null if no valid one with an index from `min` to `max` begins there. */
 export function decodeHeader(bytes: Buffer, at: number, min: number, max: number, salt: number): RecordHeader | null {
   if (at + HEADER_BYTES > bytes.length) return null;
   const index = bytes.readUIntLE(at + AT.index, 6);
@@ -70,7 +70,7 @@ export function decodeHeader(bytes: Buffer, at: number, min: number, max: number
   };
 }
 
-/** Null: the round `index` is not at `at`, or not intact. Its bytes are a part of `bytes`. */
+/** Returns the round `index` at the offset `at`, or null if it is not there or not intact. Its bytes refer to `bytes` and are not copied. */
 export function decodeRound(bytes: Buffer, at: number, index: number, salt: number): Round | null {
   const header = decodeHeader(bytes, at, index, index, salt);
   if (header === null || header.kind >= ROUND_KINDS.length || at + recordBytes(header.length) > bytes.length)

@@ -2,8 +2,8 @@
  * The log of a region, in segment files.
  *
  * Invariant 1: there is always a segment, and only the last one is written. It is complete and synced before the next one is created.
- * Invariant 2: when a write begins, the disk has only zeros or a seal behind the last round. So a dropped round cannot come back.
- * Invariant 3: a segment never changes again once a later one begins with a committed round, or just behind one. So regions can share it.
+ * Invariant 2: when a write begins, the disk has only zeros or a seal after the last round. So a dropped round cannot come back.
+ * Invariant 3: a segment never changes again once a later one begins with a committed round, or just after one. So regions can share it.
  */
 import { closeQuietly, type Files, OPEN, removeQuietly, writeAllParts, writeSynced } from '../../../env/files.ts';
 import type { Round } from '../core/raft-types.ts';
@@ -24,12 +24,12 @@ export interface LogParts {
 }
 
 export class SegmentLog {
-  /** The first segment may begin earlier. */
+  /** The index of the first round. The first segment may begin earlier. */
   firstIndex: number;
   private readonly parts: LogParts;
   private readonly directory: string;
   private readonly segments: Segment[];
-  /** Of the last segment. */
+  /** The file descriptor of the last segment. */
   private fd: number;
   private fileBytes = 0;
   private isNameDurable = true;
@@ -39,7 +39,7 @@ export class SegmentLog {
     writeSynced(files, `${directory}/${new Segment(1).name}`, ZEROS.subarray(0, HEADER_BYTES));
   }
 
-  /** The directory is synced. Cuts off a torn end. Throws DamageError. */
+  /** Opens the log, and cuts off a torn end. The directory must be synced. Throws DamageError. */
   constructor(parts: LogParts, directory: string, snapshotIndex: number) {
     const { files } = parts.disk;
     const { segments, obsolete } = scanLog(files, directory, parts.salt, snapshotIndex);
@@ -64,12 +64,12 @@ export class SegmentLog {
     return `${this.directory}/${segment.name}`;
   }
 
-  /** The segment that has the round, or will get it. */
+  /** Returns the segment that has the round, or will get it. */
   private segmentOf(index: number): Segment {
     return this.segments.findLast((segment) => segment.first <= index)!;
   }
 
-  /** The file that has a stored round, and the offset of the round's bytes in it. */
+  /** Returns the file that has a stored round, and the offset of the round's bytes in it. */
   locate(index: number): { path: string; offset: number } {
     const segment = this.segmentOf(index);
     return { path: this.pathOf(segment), offset: segment.offsetOf(index) + HEADER_BYTES };
@@ -87,7 +87,7 @@ export class SegmentLog {
     disk.write(fd, parts, bytes, last.bytes, (writeError) => {
       if (writeError !== null) return done(this.undoWrite(writeError));
       disk.sync(fd, this.isNameDurable ? null : this.directory, (syncError) => {
-        // undone, too: the next start would find the bytes in the page cache, and take them for stored
+        // A failed sync is undone, too: the next start would find the bytes in the page cache, and take them for stored.
         if (syncError !== null) return done(this.undoWrite(finalError(syncError)));
         this.fileBytes = Math.max(this.fileBytes, last.bytes + bytes);
         for (const round of rounds) last.offsets.push(last.bytes + recordBytes(round.bytes.length));
@@ -114,12 +114,12 @@ export class SegmentLog {
     return { parts: [...parts, ZEROS.subarray(0, ahead)], bytes: bytes + ahead };
   }
 
-  /** Returns the error for the driver. */
+  /** Removes the bytes of a failed write. Returns the error for the driver, which is final if the removal fails. */
   private undoWrite(error: Error): Error {
     return errorOf(() => this.cutFile()) === null ? error : finalError(error);
   }
 
-  /** Removes all behind the last round (invariant 2). */
+  /** Removes everything after the last round (invariant 2). */
   private cutFile(): void {
     const { files } = this.parts.disk;
     this.fileBytes = this.last.bytes;
@@ -171,7 +171,7 @@ export class SegmentLog {
     const { files } = this.parts.disk;
     const kept = this.segmentOf(index + 1);
     this.useFile(files.open(this.pathOf(kept), OPEN.update));
-    // one by one from the end: a crash must leave no gap
+    // Segments are removed one by one from the end: a crash must leave no gap.
     while (this.last !== kept) {
       files.remove(this.pathOf(this.segments.pop()!));
       files.syncDirectory(this.directory);
@@ -180,7 +180,7 @@ export class SegmentLog {
     this.cutFile();
   }
 
-  /** The snapshot must cover `index`. */
+  /** Drops all rounds, so that the next one is `index + 1`. The snapshot must cover `index`. */
   reset(index: number): void {
     const { files } = this.parts.disk;
     this.dropAfter(index);
@@ -191,7 +191,7 @@ export class SegmentLog {
     this.firstIndex = index + 1;
   }
 
-  /** The snapshot must cover `index`. */
+  /** Drops rounds up to `index`, but keeps about `keepBytes` of them. The snapshot must cover `index`. */
   compact(index: number, keepBytes: number): void {
     const { files } = this.parts.disk;
     const { segments } = this;
@@ -201,7 +201,7 @@ export class SegmentLog {
       removeQuietly(files, this.pathOf(segments.shift()!));
   }
 
-  /** The earliest round that begins at most `bytes` before round `index`. */
+  /** Returns the earliest round that begins at most `bytes` before round `index`. */
   private indexBefore(index: number, bytes: number): number {
     for (const segment of this.segments.filter(({ first }) => first <= index).reverse()) {
       const end = segment.offsetOf(Math.min(index, segment.next));

@@ -7,7 +7,7 @@ export interface StoreDisk {
   readonly files: Files;
   /** Gives a file a second name. */
   link(from: string, to: string): void;
-  /** Writes all of `parts`, which have `bytes` together. This and `sync` may work in the background. */
+  /** Writes all of `parts`, whose total length is `bytes`. This and `sync` may work in the background. */
   write(fd: number, parts: Uint8Array[], bytes: number, position: number, done: Done): void;
   /** Syncs a file, and then `directory` unless it is null. */
   sync(fd: number, directory: string | null, done: Done): void;
@@ -16,7 +16,7 @@ export interface StoreDisk {
 /** The most parts that the system takes in one write. */
 const MAX_PARTS = 1024;
 
-/** A disk that works on the calling thread. */
+/** Returns a disk that works on the calling thread. */
 export function blockingDisk(files: Files, link: StoreDisk['link']): StoreDisk {
   return {
     files,
@@ -41,6 +41,7 @@ function writeManyParts(files: Files, fd: number, parts: Uint8Array[], position:
   }
 }
 
+/** Calls `run`, and returns what it throws, or null. */
 export function errorOf(run: () => void): Error | null {
   try {
     run();
@@ -50,12 +51,12 @@ export function errorOf(run: () => void): Error | null {
   }
 }
 
-/** Hides the system's code: after ENOSPC the driver would try again (rule "a failed fsync is final"). */
+/** Returns the error without the system's code: after ENOSPC the driver would try again (rule "a failed fsync is final"). */
 export function finalError(cause: Error): Error {
   return new Error(cause.message, { cause });
 }
 
-/** For steps that cannot be repeated after an error. */
+/** Runs a step that cannot be repeated after an error, and makes any error final. */
 export function once(run: () => void): void {
   const error = errorOf(run);
   if (error !== null) throw finalError(error);

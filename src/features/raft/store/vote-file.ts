@@ -26,12 +26,12 @@ function decodeSlot(slot: Buffer): Vote | null {
   return { term: slot.readUIntLE(SLOT.term, 6), votedFor: slot.readUIntLE(SLOT.votedFor, 6) };
 }
 
-/** Rises with each change. */
+/** Returns a number that rises with each change of the vote, or -1 for an invalid slot. */
 function rank(vote: Vote | null): number {
   return vote === null ? -1 : 2 * vote.term + Number(vote.votedFor !== NOBODY);
 }
 
-/** Throws DamageError. */
+/** Returns the newer valid vote and the number of its slot. Throws DamageError. */
 export function readVote(files: Files, directory: string): { vote: Vote; slot: number } {
   const path = `${directory}/${VOTE_FILE}`;
   if (!files.exists(path)) throw damage(path, 0, 'the file is missing');

@@ -21,14 +21,14 @@ export class FeedChanges {
     this.pattern = pattern;
   }
 
-  /** Writes `[db, keys, command]`. False: the reader does not want the record. */
+  /** Writes `[db, keys, command]`. Returns false, and writes nothing, if the reader does not want the record. */
   write(db: number, record: Args, out: ReplyWriter): boolean {
     const args = unwrapRecord(record, this.unwrapped) ? this.unwrapped : record;
     const command = this.commands.lookupOwn(args);
     if (command !== null && NO_CHANGES.has(command.fullName)) return false;
     if (args.count > this.keys.length) this.keys = new Int32Array(args.count);
     const { keys } = this;
-    // a script, which old masters send, may change keys that it does not name
+    // A script, which old masters send, may change keys that it does not name.
     const namesKeys = command !== null && !command.isScript && command.arityFits(args.count);
     const count = namesKeys ? Math.max(keyPositions(command, args, keys), 0) : 0;
     if (count > 0 && !this.matches(args, count)) return false;

@@ -1,5 +1,5 @@
 /**
- * One FEED READ: checks the client's position, and collects the transactions behind it (docs/guide/feed.md).
+ * One FEED READ: checks the client's position, and collects the transactions after it (docs/guide/feed.md).
  *
  * Invariant 1: parsing begins at a mark of the stream, never at a position that a client has sent.
  * Invariant 2: the position moves over whole transactions only.
@@ -35,7 +35,7 @@ export function positionText(id: string, offset: number): string {
   return `${id}-${offset}`;
 }
 
-/** Why the feed cannot be read at all, or null. */
+/** Returns the error that says why the feed cannot be read at all, or null. */
 export function feedRefusal(log: StreamLog): string | null {
   if (log.marks.feedBytes === 0) return FEED_ERROR.off;
   return log.isOpen ? null : FEED_ERROR.notBegun;
@@ -47,13 +47,13 @@ export class FeedRead {
   private readonly maxEntries: number;
   private id: string;
   private offset: number;
-  /** The database in force at the position; null: the position has not been checked. */
+  /** The database in force at the position, or null until the position has been checked. */
   private db: number | null = null;
   private head = 0;
   private error: string | null = null;
   /** The changes of all entries, one after the other. */
   private readonly written = new ReplyWriter(FIRST_BYTES);
-  /** For each entry: the offset behind it, the number of its changes, and their end in `written`. */
+  /** Three numbers for each entry: the offset after it, the number of its changes, and their end in `written`. */
   private readonly entries: number[] = [];
 
   constructor(log: StreamLog, from: FeedPosition, changes: FeedChanges, maxEntries: number) {
@@ -64,7 +64,7 @@ export class FeedRead {
     this.maxEntries = maxEntries;
   }
 
-  /** Reads on. False: it has reached the end of the stream and found nothing, so the client may wait. */
+  /** Reads on. Returns false if it has reached the end of the stream and found nothing, so the client may wait. */
   advance(): boolean {
     const history = this.log.history();
     this.error = feedRefusal(this.log) ?? this.refusal(history);
@@ -73,7 +73,7 @@ export class FeedRead {
     this.head = history.head;
     if (this.offset === this.head) return false;
     const error = this.checkPosition() ?? this.collect();
-    // a full synchronization may have replaced the bytes meanwhile
+    // A full synchronization may have replaced the bytes meanwhile.
     this.error = this.isIn(this.log.history()) ? error : FEED_ERROR.unknown;
     return this.error !== null || this.entries.length > 0 || this.offset < this.head;
   }
@@ -102,7 +102,7 @@ export class FeedRead {
     return null;
   }
 
-  /** Returns the error, or null. */
+  /** Collects transactions into `entries`. Returns the error, or null. */
   private collect(): string | null {
     const { entries, written } = this;
     const records = new FeedRecords(this.log, { offset: this.offset, db: this.db! }, this.head);
@@ -111,7 +111,7 @@ export class FeedRead {
     while (this.offset < stop && entries.length < 3 * this.maxEntries) {
       const found = records.next();
       if (found === 'end') break;
-      // after entries, the next call gets the error
+      // If there are entries already, the next call gets the error.
       if (found === 'gone' || found === 'too large') return entries.length > 0 ? null : FEED_ERROR[found];
       if (found === 'command' && this.changes.write(records.db, records.args, written)) changes++;
       if (records.inTransaction) continue;

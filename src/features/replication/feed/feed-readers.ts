@@ -9,11 +9,12 @@ import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { FeedRead } from './feed-read.ts';
 
+/** Runs the FeedReads of one worker. The worker must call `continue` whenever it is woken. */
 export class FeedReaders {
   private readonly blocked: BlockedClients;
   private readonly batch: BatchEffects;
   private readonly worker: number;
-  /** Clients that have disconnected stay until the next `continue`, or until the map has grown to `purgeAt`. */
+  /** The waiting clients. Those that have disconnected stay until the next `continue`, or until the map has grown to `purgeAt`. */
   private readonly waiting = new Map<BlockedCommand, FeedRead>();
   private purgeAt = 1;
 
@@ -27,7 +28,7 @@ export class FeedReaders {
   read(session: Session, args: Args, read: FeedRead, timeoutMs: number | null, reply: ReplyWriter): void {
     if (read.advance() || timeoutMs === null) return this.answer(session, read, reply);
     const { replication } = session.server;
-    // rule "register, then check again"
+    // The second read finds what came before the registration (rule "register, then check again").
     replication.countFeeder(this.worker, 1);
     if (read.advance()) {
       replication.countFeeder(this.worker, -1);
@@ -41,10 +42,10 @@ export class FeedReaders {
     this.purgeAt = 2 * this.waiting.size;
   }
 
-  /** The stream may have grown, or its history may have ended. */
+  /** Lets the waiting clients read again, because the stream may have grown, or its history may have ended. */
   continue(): void {
     if (this.waiting.size === 0) return;
-    // a copy: a client that gets its reply may wait again at once
+    // The loop runs over a copy: a client that gets its reply may wait again at once.
     for (const [blocked, read] of [...this.waiting]) {
       const isWaiting = blocked.session.blocked === blocked;
       if (isWaiting && !read.advance()) continue;
@@ -67,7 +68,7 @@ export class FeedReaders {
   }
 
   private answer(session: Session, read: FeedRead, reply: ReplyWriter): void {
-    // a record is in its journal before it is in the stream (rule "durable before visible")
+    // A record is in its journal before it is in the stream (rule "durable before visible").
     for (let shard = 0; shard < session.server.shards; shard++) this.batch.touch(shard);
     read.answer(reply);
   }

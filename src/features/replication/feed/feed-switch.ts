@@ -5,13 +5,13 @@ import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { NOTIFY, PROCESS } from '../../../storage/shard/shared-memory.ts';
 
-/** Called under all latches: when the data is loaded, and when the setting or the role has changed. */
+/** Applies feed-backlog-size. Call it under all latches when the data is loaded, and when the setting or the role has changed. */
 export function switchFeed(settings: SettingsStore, access: ShardAccess, stream: StreamLog): void {
   const bytes = settings.number('feed-backlog-size');
   stream.marks.keepForFeed(bytes);
-  // a replica gets its history from its master
+  // A replica gets its history from its master.
   if (bytes === 0 || stream.isOpen || stream.follows || settings.text('replicaof') !== '') return;
-  // a new id: the old one has been shown while changes were not recorded
+  // The history needs a new id: the old one has been shown while changes were not recorded.
   stream.adopt({ id: newHistoryId(), offset: stream.headNow(), db: -1 });
   Atomics.or(access.process, PROCESS.notify, NOTIFY.stream);
 }

@@ -24,7 +24,7 @@ export function feedRead(session: Session, args: Args, reply: ReplyWriter): void
     if (args.equalsIgnoreCase(at, 'count'))
       count = rangeArgument(args, at + 1, 1, Number.POSITIVE_INFINITY, reply, ERR.NOT_POSITIVE);
     else if (args.equalsIgnoreCase(at, 'block')) timeoutMs = msArgument(args, at + 1, session.nowMs, reply);
-    // a copy (rule "waiting clients own their input")
+    // The pattern gets a copy of the bytes (rule "waiting clients own their input").
     else if (args.equalsIgnoreCase(at, 'match')) pattern.set(args.bytes(at + 1), 0, args.length(at + 1));
     else return reply.error(ERR.SYNTAX);
     if (Number.isNaN(count) || Number.isNaN(timeoutMs)) return;

@@ -25,12 +25,12 @@ export class DurableHead {
     this.parts = parts;
   }
 
-  /** If the result is less than the head, the doorbell rings when it has grown. */
+  /** Returns the offset up to which the stream may be sent. If that is less than the head, the thread is woken when it has grown. */
   now(): number {
     const { log, durability, ctx } = this.parts;
     const head = log.headNow();
     ctx.refreshRules();
-    // as for replies of reads, a broken disk delays nothing
+    // A broken disk delays nothing here, just as it delays no reply of a read.
     if (!durability.journals.some(this.mustBeSynced) || durability.diskBroken()) return this.synced.skipTo(head);
     return this.synced.update(head, durability.journals.filter(this.mustBeSynced));
   }
@@ -41,7 +41,7 @@ export class DurableHead {
   private isSynced(positions: number[]): boolean {
     const { durability } = this.parts;
     if (areSynced(durability.journals, positions)) return true;
-    // rule "register, then check again"
+    // The second check finds a sync that came before the registration (rule "register, then check again").
     durability.awaitDurable(positions);
     return areSynced(durability.journals, positions);
   }

@@ -26,6 +26,7 @@ export interface FailoverParts {
   readonly log: Log;
 }
 
+/** Runs one FAILOVER at a time. Writes stay paused from `start` until it has succeeded or failed. */
 export class Failover {
   private readonly parts: FailoverParts;
   private order: FailoverOrder | null = null;
@@ -37,7 +38,7 @@ export class Failover {
 
   async start(order: FailoverOrder): Promise<void> {
     const { host, stream, clientPause, log } = this.parts;
-    // two clients may have asked at the same time
+    // Two clients may have asked at the same time.
     if (this.order !== null) return;
     this.order = order;
     this.endMs = order.timeoutMs === 0 ? Number.POSITIVE_INFINITY : host.clock.uptimeMs() + order.timeoutMs;
@@ -50,9 +51,9 @@ export class Failover {
   private look(order: FailoverOrder): void {
     const { host, stream, clientPause } = this.parts;
     if (this.order !== order) return;
-    // before the offset, which must include the deletions
+    // This is read before the offset, which must include the deletions.
     const { isMovingKeys } = clientPause;
-    // each time, because a PUBLISH that began before the pause needs no latch
+    // The offset is read each time, because a PUBLISH that began before the pause needs no latch.
     const offset = stream.askForAll();
     const replicas = stream.replicas.all();
     const complete = order.candidates.find(({ client }) =>
@@ -65,7 +66,7 @@ export class Failover {
     else host.after(POLL_MS, () => this.look(order));
   }
 
-  /** `address`: as in the setting replicaof. */
+  /** Makes this server a replica of `address`, which has the form of the setting replicaof. */
   private async handOver(address: string, why: string): Promise<void> {
     const { settings, stream, role, log } = this.parts;
     log.line('notice', `FAILOVER to ${address.replace(' ', ':')} ${why}, failing over.`);
@@ -74,7 +75,7 @@ export class Failover {
     await role.follow();
   }
 
-  /** The chosen replica has answered, or cannot be reached. `errorText` '': it is the master now. */
+  /** Ends the hand-over after the chosen replica has answered, or cannot be reached. An empty `errorText` means that it is the master now. */
   answered(errorText: string): Promise<void> {
     return this.endHandOver(
       errorText === '' ? '' : `Failover target rejected psync request, or was not reached: ${errorText}`,
@@ -91,7 +92,7 @@ export class Failover {
     this.end(errorText);
   }
 
-  /** FAILOVER ABORT. */
+  /** Runs FAILOVER ABORT. */
   async abort(): Promise<void> {
     if (this.parts.stream.failover === FAILOVER.handingOver) await this.endHandOver('aborted by FAILOVER ABORT');
     else if (this.order !== null) this.end('aborted by FAILOVER ABORT');

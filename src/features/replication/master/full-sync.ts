@@ -1,7 +1,7 @@
 /**
- * One snapshot for a group of replicas. On the acceptor.
+ * One snapshot for a group of replicas. It runs on the acceptor.
  *
- *   cut: under all latches the replicas get their place in the stream ──► +FULLRESYNC
+ *   cut: under all latches the replicas get their position in the stream ──► +FULLRESYNC
  *    ├──► to disk:   the background thread writes a file; more replicas can join ──► workers send it
  *    └──► diskless:  the background thread writes into a pipe, while workers send from it
  */
@@ -28,14 +28,14 @@ export interface FullSyncParts {
   readonly log: Log;
   readonly files: Files;
   readonly access: ShardAccess;
-  /** Words of SAVE. */
+  /** The shared words that SAVE indexes. */
   readonly saves: Float64Array;
   readonly snapshots: Snapshots;
   readonly stream: StreamLog;
   readonly supervisor: Supervisor;
 }
 
-/** A type that Redis 7.0 does not know would end a stock replica. A backup has everything, as the file of SAVE. */
+/** Returns true if the snapshot must avoid types that Redis 7.0 does not know, which would end a stock replica. A backup has all, as with SAVE. */
 function needsStockForm({ options }: WaitingReplica): boolean {
   return !options.isSkein && !options.isRdbOnly;
 }
@@ -46,12 +46,12 @@ export function canShareSnapshot(a: WaitingReplica, b: WaitingReplica): boolean 
 }
 
 export class FullSync {
-  /** A diskless transfer has lost a replica while the memory for snapshots was full. */
+  /** True if a diskless transfer has lost a replica while the memory for snapshots was full. */
   wasTooSlow = false;
   private readonly parts: FullSyncParts;
   private readonly replicas: WaitingReplica[];
   private readonly isDiskless: boolean;
-  /** The place of the snapshot in the stream; null before the cut. */
+  /** The position of the snapshot in the stream, or null before the cut. */
   private start: Extract<SyncStep, { kind: 'cut' }> | null = null;
   private isStopped = false;
 
@@ -61,7 +61,7 @@ export class FullSync {
     this.isDiskless = isDiskless;
   }
 
-  /** True: the replica gets this snapshot, too. A backup does not join: it must have all that was written before it was asked for. */
+  /** Returns true if the replica gets this snapshot, too. A backup does not join: it must have all that was written before it was asked for. */
   join(replica: WaitingReplica): boolean {
     const { start } = this;
     const { stream } = this.parts;
@@ -94,7 +94,7 @@ export class FullSync {
     for (const replica of this.replicas) this.send(replica, { kind: 'failed', errorText });
   }
 
-  /** Returns the problem, or ''. */
+  /** Takes the snapshot and passes it to the workers. Returns the error, or ''. */
   private async transfer(): Promise<string> {
     const cut = await this.parts.snapshots.cut(() => this.beginStream());
     if (cut === null) return 'the data set is being loaded';
@@ -106,11 +106,11 @@ export class FullSync {
     return this.isDiskless ? this.throughPipe(cut, shards) : this.throughFile(cut, shards);
   }
 
-  /** Under all latches. False: there is no data to send. */
+  /** Notes the snapshot's position in the stream, under all latches. Returns false if there is no data to send. */
   private beginStream(): boolean {
     const { stream, access } = this.parts;
     if ((access.stateBits() & LOADING_BITS) !== 0) return false;
-    // a backup needs no stream, which would cost each write until repl-backlog-ttl is over
+    // A backup needs no stream, which would cost each write until repl-backlog-ttl is over.
     const { isRdbOnly } = this.replicas[0].options;
     const offset = isRdbOnly ? stream.headNow() : stream.cut(this.replicas);
     if (!isRdbOnly) Atomics.or(access.process, PROCESS.notify, NOTIFY.stream);

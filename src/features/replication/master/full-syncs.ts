@@ -1,14 +1,15 @@
-/** Decides when the replicas that wait get a snapshot, and which of them share it. On the acceptor. */
+/** Decides when the replicas that wait get a snapshot, and which of them share it. It runs on the acceptor. */
 import { STATE } from '../../../storage/shard/shared-memory.ts';
 import type { WaitingReplica } from '../sync-messages.ts';
 import { canShareSnapshot, FullSync, type FullSyncParts } from './full-sync.ts';
 
+/** Queues the replicas that need a snapshot, and runs one FullSync at a time. */
 export class FullSyncs {
   private readonly parts: FullSyncParts;
-  /** Oldest first. `sinceMs`: steady ms. */
+  /** The waiting replicas, oldest first. `sinceMs` is an uptime in ms. */
   private waiting: (WaitingReplica & { sinceMs: number })[] = [];
   private running: FullSync | null = null;
-  /** A replica was too slow for the last diskless transfer. From a file it can read at its own pace. */
+  /** True if a replica was too slow for the last diskless transfer. From a file it can read at its own pace. */
   private needsFile = false;
 
   constructor(parts: FullSyncParts) {
@@ -24,7 +25,7 @@ export class FullSyncs {
     this.tick();
   }
 
-  /** Called ten times a second, and when a replica has come or gone. */
+  /** Begins the next full sync if one is due. It is called ten times a second, and when a replica has come or gone. */
   tick(): void {
     const { host, stream, snapshots, access } = this.parts;
     this.waiting = this.waiting.filter((one) => stream.replicas.isConnected(one) && this.running?.join(one) !== true);
@@ -44,7 +45,7 @@ export class FullSyncs {
     return isWanted && group.every(({ options }) => options.takesMarkedEnd);
   }
 
-  /** No replica can join a diskless transfer that has begun. */
+  /** Returns true while a diskless transfer should wait for more replicas. None can join once it has begun. */
   private waitsForMore(sinceMs: number): boolean {
     const { host, settings } = this.parts;
     const enough = settings.number('repl-diskless-sync-max-replicas');

@@ -30,19 +30,19 @@ export interface ReplicaFeedParts extends DurableHeadParts {
   readonly host: Pick<Host, 'soon' | 'clock'>;
   readonly settings: SettingsStore;
   readonly limits: ConnectionLimits;
-  /** This thread's. */
+  /** The counters of this thread. */
   readonly counters: Float64Array;
   readonly control: Pick<WorkerControl, 'log' | 'logAt' | 'send'>;
 }
 
 interface Replica {
   readonly session: Session;
-  /** In the table of replicas. */
+  /** The index in the table of replicas. */
   readonly place: number;
-  /** For the log. */
+  /** The name that the log shows. */
   readonly name: string;
   readonly options: ReplicaOptions;
-  /** False: it has sent SYNC. It expects no +FULLRESYNC, and need not acknowledge. */
+  /** False if the replica has sent SYNC. Then it expects no +FULLRESYNC, and need not acknowledge. */
   readonly usesPsync: boolean;
   onEnd(): void;
 }
@@ -51,16 +51,16 @@ export class ReplicaFeed implements ReplicaFeedLink {
   private readonly parts: ReplicaFeedParts;
   private readonly replica: Replica;
   private readonly head: DurableHead;
-  /** Filled only while the connection has no unsent bytes, so one is enough. */
+  /** The buffer is filled only while the connection has no unsent bytes, so one is enough. */
   private readonly buf = Buffer.allocUnsafeSlow(CHUNK_BYTES);
   private phase: 'waiting' | 'snapshot' | 'sent' | 'stream' = 'waiting';
   /** Lines that leave before everything else. */
   private lines = '';
   private snapshot: SnapshotSource | null = null;
-  /** See StreamLog.historyName; '': the replica has no place in the stream. */
+  /** The replica's StreamLog.historyName, or '' while it has no position in the stream. */
   private historyName = '';
   private isScheduled = false;
-  /** Monotonic ms: when it took a part of its snapshot last, and since when it is beyond the soft limit (0: it is not). */
+  /** Two times in monotonic ms: when the replica last took a part of its snapshot, and since when it is beyond the soft limit (0 if it is not). */
   private progressMs = 0;
   private behindSinceMs = 0;
 
@@ -70,11 +70,11 @@ export class ReplicaFeed implements ReplicaFeedLink {
     this.head = new DurableHead(parts);
   }
 
-  /** False: the backlog does not have the place where the replica wants to continue. */
+  /** Begins a partial synchronization. Returns false if the backlog does not have the offset at which the replica wants to continue. */
   resume(request: SyncRequest): boolean {
     const { log, control } = this.parts;
     const { place, options, name } = this.replica;
-    // read first: if they change meanwhile, the replica is disconnected
+    // These are read first: if they change meanwhile, the replica is disconnected.
     const { historyName, id } = log;
     if (!log.resume(place, request.id, request.position)) return false;
     this.historyName = historyName;
@@ -82,7 +82,7 @@ export class ReplicaFeed implements ReplicaFeedLink {
     this.phase = 'stream';
     control.log(`Partial resynchronization request from ${name} accepted, from offset ${request.position + 1}`);
     control.send({ kind: 'replicas-changed' });
-    // not now: replies to its earlier commands leave first
+    // Nothing is sent yet: the replies to its earlier commands leave first.
     this.continueSoon();
     return true;
   }
@@ -99,7 +99,7 @@ export class ReplicaFeed implements ReplicaFeedLink {
     this.lines += snapshot.header;
     this.phase = 'snapshot';
     this.progressMs = host.clock.monotonicMs();
-    // as in Redis, a replica counts as waiting during a diskless transfer
+    // As in Redis, a replica counts as waiting during a diskless transfer.
     if (!snapshot.endsWithMark) log.replicas.setState(this.replica.place, REPLICA_STATE.loading);
     this.continue();
   }
@@ -137,14 +137,14 @@ export class ReplicaFeed implements ReplicaFeedLink {
     });
   }
 
-  /** False: there is nothing more to send now. */
+  /** Sends the next chunk. Returns false if there is nothing more to send now. */
   private sendChunk(peer: Peer): boolean {
     const isStream = this.phase === 'stream' && this.lines === '';
     const bytes = isStream ? this.readStream() : this.lines === '' ? this.readSnapshot() : this.readLines();
     if (bytes <= 0) return false;
     this.parts.counters[COUNTER.replicaOutputBytes] += bytes;
     peer.stream(this.buf, 0, bytes);
-    // a thread that appends meanwhile rings; without this, small writes would chase it
+    // A thread that appends meanwhile wakes this one. Without this stop, the loop would chase small writes.
     return !isStream || bytes === CHUNK_BYTES;
   }
 
@@ -203,7 +203,7 @@ export class ReplicaFeed implements ReplicaFeedLink {
     else this.behindSinceMs = 0;
   }
 
-  /** client-output-buffer-limit for replicas. As in Redis, the hard limit is at least the backlog, which is kept anyway. */
+  /** Enforces client-output-buffer-limit for replicas. As in Redis, the hard limit is at least the backlog, which is kept anyway. */
   private checkLag(): void {
     const { log, limits, host, counters } = this.parts;
     const { hardBytes, softBytes, softMs } = limits.output[OUTPUT_CLASS.replica];
@@ -217,9 +217,9 @@ export class ReplicaFeed implements ReplicaFeedLink {
     this.drop(`it is ${bytes} bytes behind (client-output-buffer-limit replica)`);
   }
 
-  /** Called every second. */
+  /** Keeps a waiting replica alive, and disconnects a silent one. It is called every second. */
   sweep(nowMs: number): void {
-    // tells a waiting replica that its master is alive; later it would count the byte
+    // The newline tells a waiting replica that its master is alive. Later the replica would count the byte.
     if (this.phase === 'waiting') this.lines ||= '\n';
     else if (this.isSilent(nowMs)) {
       const { session, name } = this.replica;
@@ -234,7 +234,7 @@ export class ReplicaFeed implements ReplicaFeedLink {
     const { session, usesPsync } = this.replica;
     const timeoutMs = this.parts.settings.number('repl-timeout') * 1000;
     if (this.phase === 'snapshot') return session.peer!.unsentBytes > 0 && nowMs - this.progressMs > timeoutMs;
-    // a replica that loads its snapshot sends empty lines
+    // A replica that loads its snapshot sends empty lines.
     return (usesPsync || this.phase === 'sent') && nowMs - Math.max(session.nowMs, this.progressMs) > timeoutMs;
   }
 

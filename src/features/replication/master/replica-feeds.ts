@@ -19,9 +19,10 @@ export interface ReplicaFeedsParts extends ReplicaFeedParts {
   readonly worker: number;
 }
 
+/** Keeps a ReplicaFeed for each replica of one worker, and passes the steps of full synchronizations on to them. */
 export class ReplicaFeeds {
   private readonly parts: ReplicaFeedsParts;
-  /** By the id of the connection. */
+  /** The feeds, by the id of the connection. */
   private readonly feeds = new Map<number, ReplicaFeed>();
 
   constructor(parts: ReplicaFeedsParts) {
@@ -70,7 +71,7 @@ export class ReplicaFeeds {
     control.send({ kind: 'replicas-changed' });
   }
 
-  /** The replica may have gone meanwhile. */
+  /** Passes a step of a full synchronization to the replica's feed. The replica may have gone meanwhile. */
   takeStep(client: number, step: SyncStep): void {
     const feed = this.feeds.get(client);
     if (step.kind === 'cut') return feed?.announceSnapshot(step);
@@ -83,12 +84,12 @@ export class ReplicaFeeds {
     else feed.sendSnapshot(source);
   }
 
-  /** There may be more in the stream or in a pipe, or the stream may have another id. */
+  /** Lets all feeds go on: there may be more in the stream or in a pipe, or the stream may have another id. */
   continue(): void {
     if (this.feeds.size > 0) for (const feed of this.feeds.values()) feed.continue();
   }
 
-  /** Called every second. */
+  /** Checks the timeouts of all feeds. It is called every second. */
   sweep(nowMs: number): void {
     for (const feed of this.feeds.values()) feed.sweep(nowMs);
   }

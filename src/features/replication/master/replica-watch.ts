@@ -7,11 +7,12 @@ import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { NOTIFY, PROCESS, STATE } from '../../../storage/shard/shared-memory.ts';
 import { hasFewReplicas } from './good-replicas.ts';
 
+/** Enforces min-replicas-to-write and repl-backlog-ttl. */
 export class ReplicaWatch {
   private readonly settings: SettingsStore;
   private readonly access: ShardAccess;
   private readonly stream: StreamLog;
-  /** Monotonic ms; 0: nobody has looked yet. */
+  /** The last time at which the stream was needed, in monotonic ms, or 0 before the first tick. */
   private lastReplicaMs = 0;
 
   constructor(settings: SettingsStore, access: ShardAccess, stream: StreamLog) {
@@ -20,18 +21,18 @@ export class ReplicaWatch {
     this.stream = stream;
   }
 
-  /** Called every second. */
+  /** Counts the good replicas, and closes a stream that has been unused for repl-backlog-ttl. It is called every second. */
   async tick(nowMs: number): Promise<void> {
     await this.countGoodReplicas(nowMs);
     const { stream } = this;
-    // a replica keeps its history for the master that it may become
+    // A replica keeps its history for the master that it may become.
     const isNeeded = !stream.isOpen || stream.follows || stream.marks.feedBytes > 0 || stream.replicas.all().length > 0;
     if (isNeeded || this.lastReplicaMs === 0) this.lastReplicaMs = nowMs;
     const keptMs = this.settings.number('repl-backlog-ttl') * 1000;
     if (stream.isOpen && keptMs > 0 && nowMs - this.lastReplicaMs > keptMs) await this.closeStream();
   }
 
-  /** min-replicas-to-write. */
+  /** Sets or clears STATE.fewReplicas, as min-replicas-to-write demands. */
   async countGoodReplicas(nowMs: number): Promise<void> {
     const { settings, access, stream } = this;
     const areFew = (): boolean => hasFewReplicas(settings, stream.replicas, nowMs);
@@ -39,7 +40,7 @@ export class ReplicaWatch {
     await underAllLatchesSoon(access, () => access.setState(STATE.fewReplicas, areFew()));
   }
 
-  /** No replica has come back in time: changes are no longer recorded, so a later one must begin with a snapshot. */
+  /** Stops recording changes, because no replica has come back in time. A later one must begin with a snapshot. */
   private async closeStream(): Promise<void> {
     const { access, stream } = this;
     await underAllLatchesSoon(access, () => {

@@ -18,6 +18,7 @@ export interface ShutdownWaitParts {
   readonly clientPause: ClientPause;
 }
 
+/** The step of a shutdown that lets replicas catch up. It logs those that still lag at its end. */
 export class ShutdownWait {
   private readonly parts: ShutdownWaitParts;
   private state: 'idle' | 'waiting' | 'hurried' | 'aborted' = 'idle';
@@ -26,7 +27,7 @@ export class ShutdownWait {
     this.parts = parts;
   }
 
-  /** False: the shutdown was aborted. Writes stay paused until `release`. */
+  /** Waits for MIGRATE and the replicas. Returns false if the shutdown was aborted. Writes stay paused until `release`. */
   async wait(): Promise<boolean> {
     const { host, settings, stream, clientPause } = this.parts;
     if (stream.follows || (this.online().length === 0 && !clientPause.isMovingKeys)) return true;
@@ -63,14 +64,14 @@ export class ShutdownWait {
     return this.online().filter(({ acked }) => acked < offset);
   }
 
-  /** Ends the wait early. False: there is none. */
+  /** Ends the wait early. Returns false if there is none. */
   interrupt(how: 'hurried' | 'aborted'): boolean {
     if (this.state !== 'waiting') return false;
     this.state = how;
     return true;
   }
 
-  /** The server goes on. */
+  /** Ends the pause of writes, because the server goes on. */
   release(): void {
     this.parts.stream.shutdownMs = 0;
     this.parts.clientPause.release(this);

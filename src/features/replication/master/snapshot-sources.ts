@@ -12,7 +12,7 @@ export interface SnapshotSource {
   readonly isComplete: boolean;
   /** Why the rest will not come, or ''. */
   readonly errorText: string;
-  /** Copies the next bytes into `to`. Returns how many; 0: there are none now. */
+  /** Copies the next bytes into `to`. Returns their number, which is 0 if there are none now. */
   read(to: Buffer): number;
   close(): void;
 }

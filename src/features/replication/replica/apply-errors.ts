@@ -29,7 +29,7 @@ export function restoreApplyError(settings: SettingsStore, stream: StreamLog, lo
   log.line('warning', `Before the restart this server could not follow its master: ${stream.applyError.text}`);
 }
 
-/** Runs on worker 0. */
+/** Sets and clears the apply error, in shared memory and in its file. It runs on worker 0. */
 export class ApplyErrors {
   private readonly worker: WorkerThread;
 
@@ -37,7 +37,7 @@ export class ApplyErrors {
     this.worker = worker;
   }
 
-  /** The operator accepts data that differs from the master's. */
+  /** True if the operator accepts data that differs from the master's. */
   get areIgnored(): boolean {
     return this.worker.settings.flag('replica-ignore-apply-errors');
   }
@@ -55,7 +55,7 @@ export class ApplyErrors {
     this.changeFile(() => replaceFile(systemFiles, settings.path('dir'), fileName(settings), content));
   }
 
-  /** Ends the state if the replica has now applied the stream beyond the place of the error. */
+  /** Ends the state if the replica has now applied the stream beyond the offset of the error. */
   noteApplied(offset: number): void {
     const { applyError } = this.worker.replication;
     if (applyError.exists && offset > applyError.offset) this.end('the stream could be applied this time');
@@ -78,7 +78,7 @@ export class ApplyErrors {
     control.logAt('warning', `The replication error is cleared: ${reason}`);
   }
 
-  /** A replica needs no writable disk, so a failure only gets a warning. */
+  /** Runs a change of the file. A replica needs no writable disk, so a failure only gets a warning. */
   private changeFile(change: () => void): void {
     try {
       change();

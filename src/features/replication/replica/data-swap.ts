@@ -7,13 +7,14 @@ import { openJournal } from '../../../storage/journal/journal-memory.ts';
 import type { DataSwap } from '../sync-messages.ts';
 import { adoptHistory } from './role-switch.ts';
 
+/** Swaps in the loaded data with its history, libraries and journals, under all latches. Then it sends `data-swapped` to the acceptor. */
 export async function swapData(worker: WorkerThread, { place, libraries, journals }: DataSwap): Promise<void> {
   const { access, replication, scripting, start, executor } = worker;
   worker.readClock();
   await underAllLatchesSoon(access, () => {
     for (const [shard, file] of journals.entries()) openJournal(start.journal, shard, file);
     adoptHistory(access, replication, place);
-    // FAILOVER ABORT can promote the server at any moment
+    // FAILOVER ABORT can promote the server at any moment.
     if (!replication.follows) replication.promote(newHistoryId());
     scripting.store.flushLibraries();
     for (const code of libraries) scripting.storeLibrary(Buffer.from(code, 'latin1'));
@@ -33,7 +34,7 @@ function swapDatabases({ executor, args, reply }: WorkerThread): void {
   for (const ks of ctx.spaces) {
     for (let db = 0; db < ks.databases; db++) {
       ctx.flush(ks, db);
-      // only new keys count, or a save point would replace the last snapshot by nothing after a failed load
+      // Only new keys count, or a save point would replace the last snapshot with nothing after a failed load.
       ctx.dirty += ks.count(ks.databases + db);
       ctx.signalSwap(ks, db, ks.databases + db);
       ks.swap(db, ks.databases + db);

@@ -10,10 +10,10 @@ import { UNSUMMED } from '../../../storage/files/rdb-input.ts';
 import { beginShardLoad } from '../../../storage/shard/load-progress.ts';
 import type { SyncLoaded, SyncSource } from '../sync-messages.ts';
 
-/** Returns when no worker loads any more. */
+/** Loads the snapshot on the workers. Resolves with the outcome when no worker loads any more, also after a failure. */
 export async function loadHidden(acceptor: Acceptor, source: SyncSource): Promise<SyncLoaded> {
   const of = loadingWorkers(acceptor.access);
-  // the pipe has a place for each worker that could run
+  // The pipe has a reader for each worker that could run.
   if (typeof source !== 'string') new BroadcastPipe(source).removeAll(of);
   const outcomes = await Promise.all(Array.from({ length: of }, (_, part) => loadBy(acceptor, source, { part, of })));
   const failures = outcomes.filter((outcome) => 'errorText' in outcome);
@@ -58,7 +58,7 @@ async function loadBy(acceptor: Acceptor, source: SyncSource, share: LoadShare):
   supervisor.send(worker, { kind: 'load-sync', source, share, sumShare, freesFirst });
   const { outcome } = await done;
   if ('errorText' in outcome && typeof source !== 'string') {
-    // the others would wait for bytes that have no room in the pipe
+    // The other workers would wait for bytes for which the pipe has no free space.
     new BroadcastPipe(source).removeAll();
     access.wakeWorkers();
   }

@@ -15,7 +15,7 @@ import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { LOADING_BITS } from '../../../storage/shard/shared-memory.ts';
 import { adoptHistory, switchRole } from './role-switch.ts';
 
-/** At the end of a clean shutdown. */
+/** Saves the position in the stream at the end of a clean shutdown, if the journals have all data. */
 export function saveHistory({ settings, access, memory, stream, log }: Acceptor): void {
   const place = stream.place();
   const home = placeOf(settings);
@@ -31,16 +31,16 @@ export function saveHistory({ settings, access, memory, stream, log }: Acceptor)
   }
 }
 
-/** At the start, under all latches, when the data is loaded: takes the role, and the place that the files name. */
+/** Takes up the role, and the stream position that the files name. It runs at the start, under all latches, when the data is loaded. */
 export function resumeHistory({ host, settings, access, memory, stream, dataDirectory }: Acceptor): void {
   const place = dataDirectory.streamPosition;
   switchRole(settings, access, stream);
   if (place === null) return;
   adoptHistory(access, stream, place);
   if (stream.follows) return;
-  // replicas may have changes that came after the files were written
+  // Replicas may have changes that came after the files were written.
   stream.promote(newHistoryId());
-  // with a journal, maintenance removes expired keys and journals that
+  // With a journal, maintenance removes the expired keys and records that.
   if (dataDirectory.hasDataSet) return;
   const saves = new Float64Array(memory.saves);
   for (const ks of access.spaces) {
@@ -50,7 +50,7 @@ export function resumeHistory({ host, settings, access, memory, stream, dataDire
   }
 }
 
-/** Replicas still have these keys, so each needs a DEL. Returns their number. */
+/** Removes the expired keys, and returns their number. Replicas still have them, so each gets a DEL in the stream. */
 function removeExpired(ks: Keyspace, stream: StreamLog, nowMs: number): number {
   const record = new ReplyWriter();
   let count = 0;

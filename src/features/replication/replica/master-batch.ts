@@ -40,8 +40,8 @@ export class MasterBatch {
   }
 
   /**
-   * Runs commands of the pipeline from place `from` on, which begins at buf[start]. Returns the place of the next one; `from`: that command
-   * must run alone. The batch ends behind a command that fails, and the stream before it if the replica stops there.
+   * Runs commands of the pipeline from the index `from` on, whose command begins at buf[start]. Returns the index of the next one, or `from` if that
+   * command must run alone. The batch ends after a command that fails, and the stream before it if the replica stops there.
    */
   run(from: number, buf: Buffer, start: number): number {
     const { executor, transactions, reply, log, session } = this.parts;
@@ -65,7 +65,7 @@ export class MasterBatch {
     return i;
   }
 
-  /** Returns the place behind the commands whose latches it has taken. */
+  /** Takes the latches for the commands from the index `from` on. Returns the index after the last of them, or `from` if it has taken none. */
   private latch(from: number): number {
     const { executor, transactions, reply, session } = this.parts;
     const { commands, args, count } = this.pipeline;
@@ -77,12 +77,12 @@ export class MasterBatch {
     atomicBatch.beginCollecting();
     while (to < count && fits(commands[to], args[to])) atomicBatch.collectShard(args[to++].keyShard);
     if (atomicBatch.latchCollected(reply, true, false, false) !== DONE) return from;
-    // to serve a blocked client, a command may take other latches
+    // To serve a blocked client, a command may take other latches.
     if ((ctx.listening & INTEREST.waiters) !== 0) {
       atomicBatch.releaseLatches();
       return from;
     }
-    // each command is an operation of its own in the journal, and the stream needs no records
+    // Each command is an operation of its own in the journal, and the stream needs no records.
     ctx.isBatch = false;
     ctx.heldCount = 1;
     ctx.records.follow(false);

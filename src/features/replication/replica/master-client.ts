@@ -23,14 +23,14 @@ export class MasterClient {
   private readonly synced: SyncedOffset;
   private readonly applyErrors: ApplyErrors;
   private readonly resume: () => void;
-  /** Offset of the first byte of the input. */
+  /** The stream offset of the first byte of the input. */
   private offset: number;
   private spentMs = 0;
   /** The offset of the last GETACK, and the last FACK. */
   private asked = -1;
   private toldSynced = -1;
 
-  /** `resume`: has `apply` called again. */
+  /** `resume` must cause another call of `apply`. */
   constructor(worker: WorkerThread, socket: MasterSocket, applyErrors: ApplyErrors, resume: () => void) {
     const { executor, dispatcher, scripting, evictor, reply, replication: log, access } = worker;
     this.worker = worker;
@@ -56,12 +56,12 @@ export class MasterClient {
     return this.worker.clientRecords.killWanted(this.session.record);
   }
 
-  /** A write has failed. Only a new connection can bring it again. */
+  /** True after a write has failed. Only a new connection can bring that write again. */
   get hasStopped(): boolean {
     return this.commands.stop === STOP.failed;
   }
 
-  /** Runs commands that have come. True: it needs more input. `turnMs`: how long it may take. Throws LinkError. */
+  /** Runs the commands that have come, for about `turnMs` at most. Returns true if it needs more input. Throws LinkError. */
   apply(turnMs = TURN_MS): boolean {
     const { socket, worker } = this;
     worker.replication.link.noteRead(this.offset + socket.bytes);
@@ -73,7 +73,7 @@ export class MasterClient {
     return needsMore || this.hasStopped;
   }
 
-  /** Unread input would fill the master's memory until it closes the connection, and then it would make a snapshot for nothing. */
+  /** Drops the input. Unread, it would fill the master's memory until that closes the connection, and then makes a snapshot for nothing. */
   private discardInput(): void {
     const { socket } = this;
     this.offset += socket.bytes;
@@ -103,7 +103,7 @@ export class MasterClient {
       this.applyErrors.report(`the stream of the master cannot be read: ${commands.reader.error}`);
       throw new LinkError(commands.reader.error);
     }
-    // one iteration of the event loop brings many reads, so their times add up
+    // One iteration of the event loop brings many reads, so their times add up.
     this.spentMs += clock.uptimeMs() - beganMs;
     if (this.spentMs >= turnMs || commands.stop === STOP.time) worker.host.soon(this.nextTurn);
     return commands.stop === STOP.input;
@@ -123,7 +123,7 @@ export class MasterClient {
     dispatcher.publish();
   }
 
-  /** A client of the master may be in WAITAOF: acknowledges as soon as more is synced (rule "register, then check again"). */
+  /** Acknowledges as soon as more is synced, because a client of the master may be in WAITAOF (rule "register, then check again"). */
   private reportSynced(): void {
     const { durability, replication, start } = this.worker;
     if (!durability.journals[0].enabled) return;
@@ -133,7 +133,7 @@ export class MasterClient {
 
   acknowledge(): void {
     const { durability, replication } = this.worker;
-    // what is acknowledged must survive the end of the process
+    // What is acknowledged must survive the end of the process.
     durability.drainAll();
     const offset = replication.headNow();
     this.toldSynced = this.syncedUpTo(offset);
@@ -143,13 +143,13 @@ export class MasterClient {
     this.socket.send(['REPLCONF', 'ACK', offset, ...synced, ...stopped]);
   }
 
-  /** The FACK of an acknowledgement; -1: there is none. */
+  /** Returns the FACK offset for an acknowledgement, or -1 if there is none. */
   private syncedUpTo(applied: number): number {
     const { journals } = this.worker.durability;
     return journals.every((journal) => journal.enabled) ? this.synced.update(applied, journals) : -1;
   }
 
-  /** Clients of a writable replica can cause such errors, so propagation-error-behavior never ends that one. */
+  /** Reports a failed command. Clients of a writable replica can cause such errors, so propagation-error-behavior never ends that replica. */
   private reportFailure({ name, error, isFatal }: MasterError): void {
     const { control, settings, counters } = this.worker;
     const text = `The command '${name}' of the master has failed: ${error}`;

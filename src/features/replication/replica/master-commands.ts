@@ -46,14 +46,14 @@ import { type MasterError, MasterErrors } from './master-errors.ts';
 import { MasterUndo } from './master-undo.ts';
 
 /**
- * Why `run` has returned. `input`: no whole command is left. `time`: call again soon. `waiting`: call again when this thread's doorbell
- * rings. `failed`: a write could not be applied, and no further command runs.
+ * Says why `run` has returned. `input` means that no whole command is left. After `time`, call again soon; after `waiting`, call again when this
+ * thread is woken. `failed` means that a write could not be applied, and no further command runs.
  */
 export const STOP = { input: 0, time: 1, waiting: 2, malformed: 3, failed: 4 } as const;
 
 const LF = 10;
 const HOLDING_BITS = WAIT_BITS | STATE.loading | STATE.shuttingDown;
-/** More than for clients: one thread applies what all workers of the master have taken. */
+/** Batches are larger than those of clients: one thread applies what all workers of the master have taken. */
 const BATCH_COMMANDS = 64;
 const QUEUE_BYTES = 64 * 1024;
 /** It stands for any argument of SELECT that is no possible database. */
@@ -73,11 +73,11 @@ export interface MasterCommandsParts {
   readonly log: StreamLog;
   readonly session: Session;
   stateBits(): number;
-  /** The setting replica-ignore-apply-errors. */
+  /** Returns the setting replica-ignore-apply-errors. */
   ignoresErrors(): boolean;
-  /** A command has failed. No latch is held. */
+  /** Is called after a command has failed. No latch is held. */
   failed(error: MasterError): void;
-  /** REPLCONF GETACK. Its own bytes are not in the stream yet. */
+  /** Is called for REPLCONF GETACK, whose own bytes are not in the stream yet. */
   askedForAck(): void;
 }
 
@@ -96,7 +96,7 @@ export class MasterCommands implements OwingClient {
   private attempts = 0;
   /** Where the next command begins. */
   private pos = 0;
-  /** The end of the turn, steady ms. Infinite: the link is lost, and no further turn comes. */
+  /** The end of the turn, as an uptime in ms. It is Infinity if the link is lost, and no further turn comes. */
   private endMs = 0;
   /** The value of the next command, if that has a long payload. */
   private build: PayloadBuild | null = null;
@@ -110,16 +110,16 @@ export class MasterCommands implements OwingClient {
     const { commands } = parts.executor;
     this.parts = parts;
     this.applier = new RecordApplier(parts.executor, FROM_SERVER);
-    // rename-command concerns clients
+    // The setting rename-command concerns only clients.
     this.pipeline = new PipelineReader(parts.executor, { lookup: (args) => commands.lookupOwn(args) }, BATCH_COMMANDS);
     this.errors = new MasterErrors(parts.reply);
     this.undo = new MasterUndo(parts, this.errors);
     this.batch = new MasterBatch(parts, this.pipeline, this.errors);
-    // the master sends no SELECT where it continues
+    // The master sends no SELECT where it continues.
     const db = Math.max(parts.log.database, 0);
     if (this.hasDatabase(db)) parts.session.db = db;
     else this.missingDb = db;
-    // the master has accepted the command already
+    // The master has accepted the command already.
     this.reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
   }
 
@@ -131,7 +131,7 @@ export class MasterCommands implements OwingClient {
     return this.errors.hasStopped || (this.running !== null && this.errors.isFatal(this.running, this.replyAt));
   }
 
-  /** Runs commands from the beginning of `input`, at most until the steady time `endMs`. Returns their length, and sets `stop`. */
+  /** Runs commands from the beginning of `input`, at most until the uptime `endMs`. Returns their length in bytes, and sets `stop`. */
   run(input: Buffer, endMs: number): number {
     const { executor, session } = this.parts;
     const { ctx } = executor;
@@ -188,7 +188,7 @@ export class MasterCommands implements OwingClient {
     return DONE;
   }
 
-  /** The frame is input[pos, end). */
+  /** Runs or queues one command, whose frame is input[pos, end). */
   private runAlone(named: Command | null, sent: Args, input: Buffer, end: number): Verdict {
     const { executor, transactions, session, log } = this.parts;
     const args = unwrapRecord(sent, this.unwrapped) ? this.unwrapped : sent;
@@ -206,7 +206,7 @@ export class MasterCommands implements OwingClient {
     return this.settle(command === null ? DONE : this.call(command, args));
   }
 
-  /** Null: there is nothing to run. */
+  /** Returns the command if it can run. Returns null for an empty one, and after it has noted an error. */
   private checked(command: Command | null, args: Args): Command | null {
     if (args.count === 0) return null;
     if (command === null || command.isContainer) {
@@ -233,7 +233,7 @@ export class MasterCommands implements OwingClient {
     return db >= 0 && db < (placement?.splitsBySlot ? 1 : databases);
   }
 
-  /** Masters before Redis 7 can send a script instead of its effects. It runs as a transaction, so that a failure leaves nothing behind. */
+  /** Runs a script, which masters before Redis 7 can send instead of its effects. It runs as a transaction, so a failure leaves nothing behind. */
   private runScript(command: Command, args: Args, input: Buffer, end: number): Verdict {
     const { executor, transactions, session } = this.parts;
     session.multi = newTransaction();
@@ -260,7 +260,7 @@ export class MasterCommands implements OwingClient {
     return DONE;
   }
 
-  /** A command that took no latch is not in the stream yet. */
+  /** Puts a finished command into the stream if it took no latch, and so is not there yet. Returns `outcome`. */
   private settle(outcome: Verdict): Verdict {
     const { log } = this.parts;
     if (outcome === DONE) log.putOwed();
@@ -281,7 +281,7 @@ export class MasterCommands implements OwingClient {
     this.running = null;
     if (outcome !== DONE) return outcome;
     session.lastCommand = command.id;
-    // the pings of an idle master do not end the rest of its replica (src/server/threads/idle-mode.ts)
+    // The pings of an idle master must not wake its replica from idle mode (src/server/threads/idle-mode.ts).
     if (command.fullName !== 'ping') executor.ctx.counters[COUNTER.commandsProcessed]++;
     countCall(server, command, reply, mark, false);
     if (server.pushes.log.anyMonitor) feedMonitors(server.pushes.log, session, command, args);
@@ -306,7 +306,7 @@ export class MasterCommands implements OwingClient {
     return DONE;
   }
 
-  /** GATE: the turn is over, and the value is not complete yet. */
+  /** Runs a command with a long payload. Returns GATE if the turn is over, and the value is not complete yet. */
   private runWithBuild(command: Command, args: Args): Verdict {
     const { executor, session, reply } = this.parts;
     const build = (this.build ??= beginBuild(executor, command, args.copyOwned()));
@@ -325,14 +325,14 @@ export class MasterCommands implements OwingClient {
     this.build = null;
   }
 
-  /** The connection is lost: the rest of an open transaction will not come. */
+  /** Cleans up after the connection is lost: the rest of an open transaction will not come. */
   close(): void {
     this.parts.session.leave();
     this.endBuild();
     this.leavePriority();
   }
 
-  /** No command waits for latches now. WaitingCommands passes the priority on. */
+  /** Gives up the priority for latches, because no command waits for them now. WaitingCommands passes it on. */
   leavePriority(): void {
     this.parts.executor.latching.keepsPriority = false;
   }

@@ -19,7 +19,7 @@ export interface MasterError {
 export class MasterErrors {
   /** The setting replica-ignore-apply-errors. */
   areIgnored = false;
-  /** A write has failed, and nothing runs on this connection any more. */
+  /** True after a write has failed. Then nothing runs on this connection any more. */
   hasStopped = false;
   private readonly reply: ReplyWriter;
   private readonly found: MasterError[] = [];

@@ -12,7 +12,7 @@ const VALKEY_VERSION = '9.0.0';
 
 /** The master's answer to PSYNC. */
 export interface SyncStart {
-  /** A snapshot follows. */
+  /** True if a snapshot follows. */
   isFull: boolean;
   id: string;
   offset: number;

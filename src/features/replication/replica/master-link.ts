@@ -7,7 +7,7 @@
  *
  * Each full sync costs the master a snapshot, so the wait doubles with each one that fails in a row.
  *
- * Invariant: there is no new connection while the acceptor loads a snapshot, because the place to continue from is not known yet.
+ * Invariant: there is no new connection while the acceptor loads a snapshot, because the offset to continue from is not known yet.
  */
 import type { Timer } from '../../../env/host.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
@@ -22,7 +22,7 @@ import { SnapshotReceiver } from './snapshot-receiver.ts';
 import { SnapshotTargets } from './snapshot-targets.ts';
 
 const RETRY_MS = 1000;
-/** In each second. A master that closes every connection must not keep the replica busy. */
+/** The max number of immediate retries per second. A master that closes every connection must not keep the replica busy. */
 const MAX_QUICK_RETRIES = 50;
 
 type Phase =
@@ -32,17 +32,18 @@ type Phase =
   | { name: 'snapshot'; receiver: SnapshotReceiver }
   | { name: 'online'; client: MasterClient };
 
-/** By phase: what INFO and ROLE show. */
+/** The LINK state that INFO and ROLE show for each phase. */
 const SHOWN: Readonly<Record<Phase['name'], number>> = {
   ...{ down: LINK.down, connecting: LINK.connecting, handshake: LINK.handshake },
   ...{ header: LINK.syncing, snapshot: LINK.syncing, loading: LINK.syncing, online: LINK.connected },
 };
 
+/** Keeps the connection to the master that the setting replicaof names, and reconnects after failures. */
 export class MasterLink {
   private readonly worker: WorkerThread;
   private readonly targets: SnapshotTargets;
   private readonly applyErrors: ApplyErrors;
-  /** As the setting replicaof. */
+  /** The master's address, in the form of the setting replicaof. */
   private master = '';
   private socket: MasterSocket | null = null;
   private phase: Phase = { name: 'down' };
@@ -50,12 +51,12 @@ export class MasterLink {
   private quickRetries = 0;
   /** The number of full syncs that have begun since this master's data was last complete here. */
   private fullSyncs = 0;
-  /** The last connection has begun a full sync. */
+  /** True if the last connection has begun a full sync. */
   private hasCostSnapshot = false;
-  /** Counted, not measured: while this thread stands still, the master is not silent. */
+  /** The seconds are counted, not measured: while this thread stands still, the master is not silent. */
   private silentSeconds = 0;
   private isLoading = false;
-  /** After FAILOVER: the replica has become the master, so a lost connection is like any other. */
+  /** True once the replica has become the master in a FAILOVER. From then on a lost connection is like any other. */
   private isHandedOver = false;
 
   constructor(worker: WorkerThread) {
@@ -65,7 +66,7 @@ export class MasterLink {
     worker.host.atExit(() => this.socket?.close());
   }
 
-  /** The setting replicaof, or one that belongs to it, may have changed. */
+  /** Connects or disconnects as needed, after the setting replicaof or one that belongs to it may have changed. */
   follow(): void {
     const { settings, replication } = this.worker;
     const master = replication.follows ? settings.text('replicaof') : '';
@@ -91,7 +92,7 @@ export class MasterLink {
     refuseStaleReads(settings, access, replication);
   }
 
-  /** After REPLICAOF on any thread the connection is not used any more. `follow` comes soon. */
+  /** Runs `work`, and ends the connection on a LinkError. After REPLICAOF on any thread it does nothing, because `follow` comes soon. */
   private attempt(work: () => void): void {
     try {
       if (this.worker.replication.link.state !== LINK.none) work();
@@ -130,7 +131,7 @@ export class MasterLink {
 
   private lost(reason: string): void {
     const { phase } = this;
-    // these may be the last commands of a master that has died
+    // These may be the last commands of a master that has died.
     if (phase.name === 'online') this.attempt(() => phase.client.apply(Number.POSITIVE_INFINITY));
     if (this.phase === phase) this.fail(reason, phase.name === 'online' || phase.name === 'snapshot');
   }
@@ -168,7 +169,10 @@ export class MasterLink {
     else this.retry = host.after(Math.max(backoffMs, RETRY_MS), () => this.connect());
   }
 
-  /** One failure may be chance. An attempt that did not reach the master has cost it nothing, and is repeated as usual. */
+  /**
+   * Returns the wait after failed full syncs. One failure may be chance. An attempt that did not reach the master has cost it nothing, and is
+   * repeated as usual.
+   */
   private backoffMs(): number {
     if (!this.hasCostSnapshot || this.fullSyncs < 2) return 0;
     return Math.min(RETRY_MS * 2 ** (this.fullSyncs - 1), this.worker.settings.number('repl-sync-max-backoff') * 1000);
@@ -176,7 +180,7 @@ export class MasterLink {
 
   // ---- input
 
-  /** Uses the input. Also called when the thread's doorbell rings: what the input has waited for may be over. */
+  /** Uses the input. It is also called whenever the thread is woken: what the input has waited for may be over. */
   continue(): void {
     if (this.socket !== null) this.attempt(this.useInput);
   }
@@ -235,7 +239,7 @@ export class MasterLink {
     this.enter({ name: 'snapshot', receiver });
   }
 
-  /** The acceptor has loaded the snapshot, or has failed to. The connection may have been lost meanwhile. */
+  /** Goes on after the acceptor has loaded the snapshot, or has failed to. The connection may have been lost meanwhile. */
   syncEnded(failure: SyncFailure | null): void {
     this.isLoading = false;
     this.silentSeconds = 0;
@@ -263,20 +267,20 @@ export class MasterLink {
 
   // ---- supervision
 
-  /** After CLIENT KILL. It connects again. */
+  /** Ends the connection if CLIENT KILL has hit it, and connects again. */
   closeIfKilled(): void {
     if (this.phase.name === 'online' && this.phase.client.isKilled) this.fail('CLIENT KILL', true);
   }
 
-  /** Called every second. */
+  /** Acknowledges to the master, and notices its silence. It is called every second. */
   sweep(): void {
     const { phase, socket } = this;
     const { settings, access, replication } = this.worker;
     this.quickRetries = 0;
-    // other threads decide upon the same facts
+    // Other threads decide on the same facts.
     refuseStaleReads(settings, access, replication);
     if (socket === null) return;
-    // a master disconnects a replica that is silent for repl-timeout
+    // A master disconnects a replica that is silent for repl-timeout.
     if (this.isLoading) socket.socket.write('\n');
     if (phase.name === 'online') this.attempt(() => phase.client.acknowledge());
     const waitsForMaster = phase.name !== 'loading' && !socket.socket.isPaused();

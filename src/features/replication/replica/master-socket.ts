@@ -15,12 +15,12 @@ const MAX_LINE_BYTES = 64 * 1024;
 const LF = 10;
 const NO_BYTES = Buffer.alloc(0);
 
-/** Ends the connection, not the server. */
+/** An error that ends the connection, not the server. */
 export class LinkError extends Error {}
 
 export type Words = readonly (string | number)[];
 
-/** None is called after `close`. */
+/** The callbacks of a MasterSocket. None is called after `close`. */
 export interface SocketEvents {
   connected(): void;
   received(): void;
@@ -34,7 +34,7 @@ export class MasterSocket {
   private readonly input: UnparsedInput;
   private isClosed = false;
 
-  /** `master`: as the setting replicaof. Throws LinkError. */
+  /** Connects to `master`, which has the form of the setting replicaof. Throws LinkError. */
   constructor(worker: WorkerThread, master: string, events: SocketEvents) {
     const { host, settings, counters } = worker;
     const buffer = Buffer.allocUnsafeSlow(READ_BYTES);
@@ -75,7 +75,7 @@ export class MasterSocket {
     if (input.bytes === 0) input.rewind(KEPT_BYTES);
   }
 
-  /** The next line; null: it has not come yet. Skips the empty lines by which the master shows that it is alive. Throws LinkError. */
+  /** Returns the next line, or null if it has not come yet. Skips the empty lines by which the master shows that it is alive. Throws LinkError. */
   line(): string | null {
     for (;;) {
       const input = this.unread();
@@ -88,13 +88,13 @@ export class MasterSocket {
     }
   }
 
-  /** `needsMore`: the input cannot be used before more of it comes. */
+  /** Pauses the socket while too much input waits, and resumes it otherwise. `needsMore` says that the input cannot be used before more comes. */
   regulate(needsMore: boolean): void {
     if (!needsMore && this.bytes > MAX_WAITING_BYTES) this.socket.pause();
     else if (this.socket.isPaused()) this.socket.resume();
   }
 
-  /** Texts have one character per byte, as settings do. */
+  /** Sends a command. Its strings have one character per byte, as settings do. */
   send(words: Words): void {
     const bulks = words.map(String).map((text) => `$${text.length}\r\n${text}\r\n`);
     this.socket.write(`*${words.length}\r\n${bulks.join('')}`, 'latin1');

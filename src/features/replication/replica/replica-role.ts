@@ -6,9 +6,10 @@ import { switchRole } from './role-switch.ts';
 
 type ReplicaRoleParts = Pick<Acceptor, 'settings' | 'access' | 'stream' | 'supervisor' | 'log'>;
 
+/** Applies the setting replicaof under all latches, and then tells the workers. */
 export class ReplicaRole {
   private readonly parts: ReplicaRoleParts;
-  /** As the setting replicaof: `host port`, or ''. */
+  /** The last applied value of the setting replicaof: `host port`, or ''. */
   private master = '';
   /** Changes run one after the other. */
   private last: Promise<void> = Promise.resolve();
@@ -17,7 +18,7 @@ export class ReplicaRole {
     this.parts = parts;
   }
 
-  /** The setting replicaof, or one that belongs to it, has changed. */
+  /** Updates the role after the setting replicaof, or one that belongs to it, has changed. */
   follow(): Promise<void> {
     this.last = this.last.then(() => this.followNow());
     return this.last;

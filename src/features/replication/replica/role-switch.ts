@@ -9,7 +9,7 @@ import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { NOTIFY, PROCESS, STATE } from '../../../storage/shard/shared-memory.ts';
 import { switchFeed } from '../feed/feed-switch.ts';
 
-/** Called under all latches. */
+/** Sets the state bits and the stream's role from the settings. The caller must hold all latches. */
 export function switchRole(settings: SettingsStore, access: ShardAccess, stream: StreamLog): void {
   const isReplica = settings.text('replicaof') !== '';
   const isReadOnly = settings.flag('replica-read-only');
@@ -23,13 +23,13 @@ export function switchRole(settings: SettingsStore, access: ShardAccess, stream:
   refuseStaleReads(settings, access, stream);
 }
 
-/** Called under all latches: the data is that of `place`, and the stream goes on from there. */
+/** Lets the stream go on from `place`, the position that the data has. The caller must hold all latches. */
 export function adoptHistory(access: ShardAccess, stream: StreamLog, place: StreamPosition): void {
   stream.adopt(place);
   Atomics.or(access.process, PROCESS.notify, NOTIFY.stream);
 }
 
-/** replica-serve-stale-data. Called when the setting, the role or the connection to the master has changed. */
+/** Applies replica-serve-stale-data. Call it when the setting, the role or the connection to the master has changed. */
 export function refuseStaleReads(settings: SettingsStore, access: ShardAccess, stream: StreamLog): void {
   const isStale = stream.isStopped || (stream.follows && stream.link.state !== LINK.connected);
   access.setState(STATE.stale, isStale && !settings.flag('replica-serve-stale-data'));

@@ -5,13 +5,13 @@ import type { SnapshotTarget } from './snapshot-targets.ts';
 const MARK_BYTES = 40;
 
 export class SnapshotReceiver {
-  /** 0: the master does not know it. */
+  /** The length of the snapshot in bytes, or 0 if the master does not know it. */
   readonly total: number;
   received = 0;
   private readonly mark: Buffer | null;
   private readonly target: SnapshotTarget;
 
-  /** `header`: the line before the snapshot. Throws LinkError. */
+  /** `header` is the line before the snapshot. Throws LinkError. */
   constructor(header: string, openTarget: () => SnapshotTarget) {
     const match = /^\$(?:EOF:(.{40})|(\d{1,15}))$/.exec(header);
     if (match === null) throw new LinkError(`instead of a snapshot came: ${header.slice(0, 200)}`);
@@ -20,12 +20,12 @@ export class SnapshotReceiver {
     this.target = openTarget();
   }
 
-  /** Passes on as much as the target takes. True: the snapshot is complete. Throws LinkError. */
+  /** Passes on as much as the target takes. Returns true when the snapshot is complete. Throws LinkError. */
   take(from: MasterSocket): boolean {
     const input = from.unread();
     const markBytes = this.mark === null ? 0 : MARK_BYTES;
     const end = this.mark === null ? this.total - this.received : input.indexOf(this.mark);
-    // the last bytes may be the beginning of the mark
+    // The last bytes may be the beginning of the mark.
     const bytes = this.target.write(input.subarray(0, end >= 0 ? end : Math.max(input.length - markBytes, 0)));
     const isComplete = bytes === end;
     this.received += bytes;
@@ -34,7 +34,7 @@ export class SnapshotReceiver {
     return isComplete;
   }
 
-  /** The rest will not come. */
+  /** Gives up the snapshot, because the rest will not come. */
   abandon(): void {
     this.target.abandon();
   }

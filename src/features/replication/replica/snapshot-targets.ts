@@ -12,7 +12,7 @@ const PIPE_BYTES = 4 * 2 ** 20;
 const WAKE_EVERY_BYTES = 128 * 1024;
 
 export interface SnapshotTarget {
-  /** Returns how many bytes it took. The worker's doorbell rings when it takes more. Throws LinkError. */
+  /** Returns how many bytes it took. The worker is woken when the target can take more. Throws LinkError. */
   write(bytes: Buffer): number;
   complete(): void;
   abandon(): void;
@@ -21,10 +21,10 @@ export interface SnapshotTarget {
 type Load = (source: SyncSource) => void;
 
 export class SnapshotTargets {
-  /** The last snapshot had an entry that is too large for the pipe. */
+  /** True if the last snapshot had an entry that is too large for the pipe. */
   needsFile = false;
   private readonly worker: WorkerThread;
-  /** Used again, because shared memory is freed only after every thread has collected its garbage. */
+  /** The pipe is reused, because shared memory is freed only after every thread has collected its garbage. */
   private pipe: PipeMemory | null = null;
 
   constructor(worker: WorkerThread) {
@@ -59,7 +59,7 @@ export class SnapshotTargets {
     return {
       write: (bytes) => {
         let count = pipe.write(bytes, 0);
-        // a write stops at the end of the ring
+        // A write stops at the end of the ring.
         count += pipe.write(bytes, count);
         unannounced += count;
         if (unannounced >= WAKE_EVERY_BYTES) wakeReaders();
@@ -78,7 +78,7 @@ export class SnapshotTargets {
 
   private openFile(load: Load): SnapshotTarget {
     const { settings } = this.worker;
-    // the same name after a restart, so that crashes do not fill the disk
+    // The name is the same after a restart, so that crashes do not fill the disk.
     const path = `${settings.path('dir')}/temp-master-${mainPort(settings) || process.pid}.rdb`;
     removeQuietly(systemFiles, path);
     const fd = onDisk(() => systemFiles.open(path, OPEN.create));

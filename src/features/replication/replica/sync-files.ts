@@ -1,4 +1,4 @@
-/** The files of a replica after a full synchronization: its journal, and the snapshot that it has received. On the acceptor. */
+/** The files of a replica after a full synchronization: its journal, and the snapshot that it has received. This runs on the acceptor. */
 import { open, rename } from 'node:fs/promises';
 import { SAVE } from '../../../engine/stats/save-state.ts';
 import { errnoOf, removeQuietly, systemFiles } from '../../../env/files.ts';
@@ -34,7 +34,7 @@ export async function replaceJournal(
     const written = await writeBases(place, memory.journal.shards, snapshots, () => {}, { libraries });
     if (typeof written === 'string') return written;
     if (!isWanted() || rules !== settings.text('durability-rule')) return STOPPED;
-    // from here on, changes concern only the old data
+    // From here on, changes concern only the old data.
     await underAllLatchesSoon(access, () => closeUnwritten(memory.journal));
     new Float64Array(memory.saves)[SAVE.baseBytes] = written.fileBytes;
     return placeDataSet(acceptor, place, written.bases);
@@ -59,7 +59,7 @@ function placeDataSet(
     return shards.map((one) => startOf(one, policies[one.shard]));
   } catch (error) {
     if (!(error instanceof Error && 'syscall' in error)) throw error;
-    // the old files are closed: no change is made until JournalRenewal has written new ones
+    // The old files are closed: no change is made until JournalRenewal has written new ones.
     const control = new JournalControl(journal);
     control.reportSyncFailure(0, errnoOf(error));
     control.wakeJournalThread();
@@ -67,7 +67,7 @@ function placeDataSet(
   }
 }
 
-/** As in Redis, the received file becomes `dbfilename`, unless rdb-del-sync-files is set on a server without persistence. */
+/** Renames the received file to `dbfilename`, as Redis does, unless rdb-del-sync-files is set on a server without persistence. */
 export async function keepSyncFile({ settings, log }: Acceptor, source: SyncSource): Promise<void> {
   const isPersistent = settings.flag('appendonly') || settings.text('save') !== '';
   if (typeof source !== 'string' || (settings.flag('rdb-del-sync-files') && !isPersistent)) return;

@@ -19,14 +19,14 @@ const FREED_PER_STEP = 256;
 
 export interface SyncLoadParts extends RdbLoadParts {
   sumShare: SumShare;
-  /** Number of the worker. */
+  /** The number of the worker. */
   reader: number;
-  /** Frees the memory of dropped keys before the load. */
+  /** If true, the memory of dropped keys is freed before the load. */
   freesFirst: boolean;
   wakeWorker: (worker: number) => void;
 }
 
-/** A snapshot that cannot be loaded is an outcome, not an error: the server goes on. */
+/** Loads the worker's share in steps. A snapshot that cannot be loaded is returned as a failure, not thrown: the server goes on. */
 export function* syncLoadSteps(source: SyncSource, given: SyncLoadParts): LoadSteps<SyncLoaded> {
   const libraries: string[] = [];
   const parts = { ...given, firstDb: given.spaces[0].databases, library: (code: string) => void libraries.push(code) };
@@ -59,7 +59,7 @@ function* freeDropped({ spaces, latches, owns }: RdbLoadParts): LoadSteps<void> 
   for (const [shard, latch] of latches.entries()) {
     for (let more = owns(shard); more; yield) {
       if (!latch.tryAcquire()) continue;
-      // during a snapshot, freed memory would be copied for it
+      // During a snapshot, freed memory would be copied for it.
       more = !spaces[shard].arena.capturing() && spaces[shard].freeDropped(FREED_PER_STEP);
       latch.release();
     }

@@ -4,7 +4,7 @@
  *   lock ─► drop the old data, unless it is kept ─► workers load the hidden databases ─► write them as a new data set ─► swap
  *
  * Invariant 1: the files hold the old data set until the new one is complete, and the new one before any client sees it. So the journal
- *              keeps its promises for every change behind the snapshot, also after a promotion.
+ *              keeps its promises for every change after the snapshot, also after a promotion.
  * Invariant 2: when it ends, with or without success, memory and journal hold the same data, and the hidden databases are empty.
  */
 
@@ -32,6 +32,7 @@ const LOCK_POLL_MS = 2;
 const BRIEF_LOAD_MS = 1000;
 const NOT_WANTED: SyncFailure = { errorText: 'the server does not follow this master any more', cause: 'other' };
 
+/** Carries out one SyncOrder. `run` reports the outcome to worker 0 with `sync-ended`. */
 export class SyncRun {
   private readonly acceptor: Acceptor;
   private readonly order: SyncOrder;
@@ -39,7 +40,7 @@ export class SyncRun {
 
   constructor(acceptor: Acceptor, order: SyncOrder) {
     this.acceptor = acceptor;
-    // a journal that cannot be written could not bring the old data back
+    // A journal that cannot be written could not bring the old data back.
     const isDiskBroken = new JournalControl(acceptor.memory.journal).state !== 0;
     this.order = { ...order, keepsOld: order.keepsOld || isDiskBroken };
   }
@@ -65,7 +66,7 @@ export class SyncRun {
     return new JournalControl(this.acceptor.memory.journal).policy(0) !== POLICY.none;
   }
 
-  /** From now on REPLICAOF is refused, or waits. Returns why the load cannot begin, or null. */
+  /** Enters the loading state, in which REPLICAOF is refused or waits. Returns why the load cannot begin, or null. */
   private async begin(): Promise<SyncFailure | null> {
     const { settings, access, stream, snapshots, host } = this.acceptor;
     if (this.hasJournal && !isClaimed(access.process, placeOf(settings)))
@@ -75,11 +76,11 @@ export class SyncRun {
     let begins = false;
     await underAllLatchesSoon(access, () => {
       begins = this.isWanted();
-      // as in Redis, clients read the old data only if it is an earlier state of the same history
+      // As in Redis, clients read the old data only if it is an earlier state of the same history.
       if (begins) access.setState(briefBit | (keepsOld && id === stream.id ? STATE.asyncLoading : STATE.loading), true);
     });
     this.timeout = host.after(BRIEF_LOAD_MS, () => this.endBriefLoad());
-    // a snapshot of the old data would keep its memory, and could replace the newer file
+    // A snapshot of the old data would keep its memory, and could replace the newer file.
     if (begins) await snapshots.stop();
     return begins ? null : NOT_WANTED;
   }
@@ -90,7 +91,7 @@ export class SyncRun {
     return bytes !== undefined && bytes < this.acceptor.settings.number('loading-process-events-interval-bytes');
   }
 
-  /** Needs no latch: while the load goes on, its other bit refuses the commands that have waited. */
+  /** Stops holding commands back. It needs no latch: while the load goes on, its other bit refuses the commands that have waited. */
   private endBriefLoad(): void {
     const { access } = this.acceptor;
     this.timeout?.close();

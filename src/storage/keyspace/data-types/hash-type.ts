@@ -80,7 +80,7 @@ function fieldCopier(to: Keyspace, rdbType: number, encoding: number): CopyBuild
       from.length();
       hashes.create(Number.POSITIVE_INFINITY, 0, 0, 0);
     } else hashes.open(copy.root, copy.encoding, 0);
-    // There is room for the whole piece already.
+    // Space for the whole piece is already reserved.
     while (from.pos < from.end) readPairs(to, from, 1, rdbType, earliest, () => {});
     return hashes;
   };

@@ -61,7 +61,7 @@ function skipLengths(from: RdbReader, count: number): void {
 
 function skipStream(rdbType: number, from: RdbReader): void {
   from.skipStrings(from.length() * 2);
-  // length, last id; then first id, greatest deleted id, entries added
+  // These are the length and the last id; newer forms add the first id, the max deleted id and the number of added entries.
   skipLengths(from, rdbType === RDB_TYPE.streamListpacks ? 3 : 8);
   for (let groups = from.length(); groups > 0; groups--) {
     from.skipString();
@@ -83,7 +83,7 @@ function skipStream(rdbType: number, from: RdbReader): void {
 }
 
 function skipProducers(from: RdbReader): void {
-  // duration, most ids
+  // These are the duration and the max number of ids.
   skipLengths(from, 2);
   for (let producers = from.length(); producers > 0; producers--) {
     from.skipString();
@@ -92,7 +92,7 @@ function skipProducers(from: RdbReader): void {
       skipLengths(from, 2);
     }
   }
-  // ids added, repetitions
+  // These are the counts of added ids and of duplicates.
   skipLengths(from, 2);
 }
 

@@ -16,7 +16,7 @@ export interface BigKey {
 
 export interface BigKeysState {
   readonly status: 'never' | 'running' | 'stopped' | 'done';
-  /** Largest first. */
+  /** The keys found so far, largest first. */
   readonly found: readonly BigKey[];
   readonly seen: number;
   readonly total: number;
@@ -67,7 +67,7 @@ export class BigKeySearch {
       );
       const refusal = sizes.find((size) => size instanceof CommandError);
       if (refusal instanceof CommandError) throw refusal;
-      // a key that has expired since has none
+      // A key that has expired since the scan has no size.
       await this.merge(
         db,
         names.map((name, i) => ({ db, name, bytes: Number(sizes[i] ?? 0), type: '' })),

@@ -19,7 +19,7 @@ function bytesOfArray(array: Uint8Array): Bytes {
   return bytes;
 }
 
-/** The text that these bytes are in UTF-8, or null if they are none. */
+/** Decodes the bytes as UTF-8. Returns null if they are not valid. */
 export function textOfBytes(bytes: Bytes): string | null {
   try {
     return strictUtf8.decode(Uint8Array.from(bytes, (char) => char.charCodeAt(0)));
@@ -28,7 +28,7 @@ export function textOfBytes(bytes: Bytes): string | null {
   }
 }
 
-// control characters, and those that change the direction or the width of the text around them
+// This matches control characters, and those that change the direction or the width of the text around them.
 const UNSEEN = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Co}\p{Cn}]/gu;
 const SHORT: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' };
 
@@ -40,19 +40,19 @@ function escapeByte(byte: string): string {
   return `\\x${byte.charCodeAt(0).toString(16).padStart(2, '0')}`;
 }
 
-/** For one line on the screen: what cannot be seen is written as an escape (`\n`, `\x00`). */
+/** Returns the bytes as one line for the screen. What cannot be seen is written as an escape (`\n`, `\x00`). */
 export function shownBytes(bytes: Bytes): string {
   const text = textOfBytes(bytes);
   if (text !== null) return text.replace(UNSEEN, escapeCharacter);
   return bytes.replace(/[^\x20-\x7e]/g, (byte) => SHORT[byte] ?? escapeByte(byte));
 }
 
-/** In quotes, so that the bytes can be told from their escapes. The console reads the same form. */
+/** Returns the bytes in quotes, so that they can be told from their escapes. The console reads the same form. */
 export function quotedBytes(bytes: Bytes): string {
   return `"${shownBytes(bytes.replace(/["\\]/g, '\\$&'))}"`;
 }
 
-/** At most this many bytes, and none of a character that would be cut in two. */
+/** Returns at most the first `max` bytes, without cutting a character in two. */
 export function beginningOf(bytes: Bytes, max: number): Bytes {
   if (bytes.length <= max) return bytes;
   let end = max;
@@ -60,12 +60,12 @@ export function beginningOf(bytes: Bytes, max: number): Bytes {
   return bytes.slice(0, end);
 }
 
-/** False for bytes that are better shown as numbers. */
+/** Returns false for bytes that are better shown as numbers. */
 export function isText(bytes: Bytes): boolean {
   return !bytes.includes('\0') && textOfBytes(bytes) !== null;
 }
 
-/** True if an input field gives these bytes back as they were. Fields make one kind of line break of all. */
+/** Returns true if an input field gives these bytes back as they were. Fields turn all line breaks into one kind. */
 export function isEditable(bytes: Bytes): boolean {
   return isText(bytes) && !bytes.includes('\r');
 }

@@ -1,11 +1,11 @@
-/** How uPlot draws a chart over time: its scales, axes and colours. */
+/** Defines how uPlot draws a chart over time: its scales, axes and colours. */
 import type uPlot from 'uplot';
 import type { Measure, Sample } from './live-rates.ts';
 
 export interface Line {
   readonly measure: Measure;
   readonly label: string;
-  /** Name of a custom property of the style sheet. */
+  /** The name of a custom property of the style sheet. */
   readonly color: string;
 }
 
@@ -14,21 +14,24 @@ export interface ChartForm {
   readonly format: (value: number) => string;
   readonly isLogarithmic?: boolean;
   readonly isBytes?: boolean;
-  /** Upper end of the axis, if it is always the same. */
+  /** The upper end of the axis, if it is always the same. */
   readonly highest?: number;
 }
 
-/** Distances between the marks of an axis. */
+/** The possible distances between the marks of an axis. */
 const BYTE_STEPS = Array.from({ length: 40 }, (_, i) => 1024 * 2 ** i);
 const NUMBER_STEPS = Array.from({ length: 12 }, (_, i) => [1, 2, 5].map((step) => step * 10 ** i)).flat();
 const SHARE_STEPS = [0.25, 0.5, 1];
-/** Pixels: space on the right, and half the width of a time. */
+/** The space on the right, and half the width of a time label, in pixels. */
 const RIGHT = 16;
 const HALF_TIME = 26;
 /** Charts with the same key have one cursor. */
 const SYNC_KEY = 'time';
 
-/** `rangeOf`: the time that is shown, in unix seconds. `onPoint`: which sample is under the pointer. */
+/**
+ * Returns the options of a chart. `rangeOf` gives the time that is shown, in Unix seconds. `onPoint` gets the index of the sample under the
+ * pointer.
+ */
 export function chartOptions(
   form: ChartForm,
   element: HTMLElement,
@@ -77,7 +80,7 @@ function axesOf(
     space: 60,
     size: 28,
     gap: 8,
-    // half of the first or the last one would be cut off
+    // Half of the first or the last label would be cut off.
     filter: (chart, times) => times.map((one) => (hasCapacity(chart, one) ? one : null)),
     values: (_, times: (number | null)[]) =>
       times.map((one) => (one === null ? '' : clockTime(one * 1000).replace(/:00$/, ''))),
@@ -89,7 +92,7 @@ function axesOf(
     space: 28,
     incrs: isBytes ? BYTE_STEPS : highest === 1 ? SHARE_STEPS : NUMBER_STEPS,
     splits: isLogarithmic ? (_, _axis, low, high) => powersOfTen(low, high) : undefined,
-    // null: there is no room for this one
+    // A value is null if there is no space for its label.
     values: (_, values: (number | null)[]) => values.map((one) => (one === null ? '' : format(one))),
   };
   return [time, value];
@@ -105,14 +108,14 @@ function powersOfTen(low: number, high: number): number[] {
   return Array.from({ length: Math.round(Math.log10(high)) - first + 1 }, (_, i) => 10 ** (first + i));
 }
 
-/** At least two whole decades. */
+/** Returns a range of at least two whole decades. */
 function decades(low: number, high: number): [number, number] {
   if (!(low > 0)) return [1, 1000];
   const first = Math.floor(Math.log10(low));
   return [10 ** first, 10 ** Math.max(first + 2, Math.ceil(Math.log10(high)))];
 }
 
-/** Times first, then a column for each line. */
+/** Returns the data of a chart: first the times, then a column for each line. */
 export function columnsOf(lines: readonly Line[], samples: readonly Sample[]): uPlot.AlignedData {
   return [
     samples.map(({ timeMs }) => timeMs / 1000),

@@ -2,7 +2,7 @@
 import { pairsOf, type Reply, type ServerApi } from './server-api.ts';
 
 export interface CommandHelp {
-  /** In capitals, with its subcommand: `CONFIG GET`. */
+  /** The name in capitals, with its subcommand: `CONFIG GET`. */
   readonly name: string;
   readonly syntax: string;
   readonly summary: string;
@@ -39,13 +39,13 @@ function argumentText(argument: ReadonlyMap<string, Reply>): string {
   return flags.includes('optional') ? `[${all}]` : all;
 }
 
-/** Commands that the line can become. */
+/** Returns the commands to which the line can be completed. */
 export function completionsOf(help: readonly CommandHelp[], line: string): CommandHelp[] {
   const typed = line.trimStart().toUpperCase();
   return typed === '' ? [] : help.filter(({ name }) => name.startsWith(typed) && name !== typed);
 }
 
-/** The command that the line begins with. */
+/** Returns the command that the line begins with. */
 export function helpFor(help: readonly CommandHelp[], line: string): CommandHelp | undefined {
   const typed = `${line.trimStart().toUpperCase().replace(/\s+/g, ' ')} `;
   return help.findLast(({ name }) => typed.startsWith(`${name} `));

@@ -2,10 +2,10 @@
 import { type Bytes, bytesOfText } from './byte-string.ts';
 
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\x07' };
-/** A word in double quotes, one in single quotes, or one without; then a blank or the end. */
+/** Matches a word in double quotes, one in single quotes, or one without; then a blank or the end. */
 const WORD = /\s*(?:"((?:\\[\s\S]|[^"\\])*)"|'((?:\\'|[^'])*)'|([^\s"']\S*))(?=\s|$)/y;
 
-/** Null: a quote is missing, or does not end its word. */
+/** Splits a line into words. Returns null if a quote is missing, or does not end its word. */
 export function wordsOf(line: string): Bytes[] | null {
   const words: Bytes[] = [];
   const text = line.trimEnd();
@@ -20,7 +20,7 @@ export function wordsOf(line: string): Bytes[] | null {
   return words;
 }
 
-/** `\x80` is one byte, `ä` two. */
+/** Returns the bytes of a text with escapes. `\x80` is one byte, and `ä` is two. */
 function unescaped(text: string): Bytes {
   const parts = text.matchAll(/\\x([0-9a-f]{2})|\\([\s\S])|[^\\]+/gi);
   return [...parts]

@@ -10,14 +10,14 @@ const KEPT_ENTRIES = 200;
 const NEEDS_CONNECTION = new Set(
   'AUTH HELLO RESET QUIT MULTI EXEC DISCARD WATCH UNWATCH MONITOR SUBSCRIBE PSUBSCRIBE SSUBSCRIBE'.split(' '),
 );
-/** Their replies are text with lines. */
+/** Matches the commands whose replies are text with lines. */
 const REPLIES_TEXT = /^(INFO|CLIENT (LIST|INFO)|LATENCY (DOCTOR|GRAPH)|MEMORY DOCTOR|LOLWUT)\b/i;
 
 export interface ConsoleEntry {
   readonly id: number;
   readonly db: number;
   readonly line: string;
-  /** Null: not answered yet. */
+  /** The answer, or null until it has come. */
   readonly answer: string | null;
   readonly isError: boolean;
 }
@@ -33,7 +33,7 @@ export class ConsoleLog {
     this.api = api;
   }
 
-  /** A user without the right to see them has no completion. */
+  /** Loads the descriptions of the commands. A user without the right to see them has no completion. */
   async loadHelp(): Promise<void> {
     if (this.help.value.length === 0) this.help.set(await readCommandHelp(this.api).catch(() => []));
   }

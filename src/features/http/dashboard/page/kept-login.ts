@@ -7,7 +7,7 @@ export function keptLogin(): Login | null {
   try {
     return JSON.parse(sessionStorage.getItem(NAME) ?? 'null');
   } catch {
-    return null; // a browser can refuse the storage
+    return null; // A browser can refuse the storage.
   }
 }
 

@@ -12,26 +12,26 @@ const KEYS_PER_STEP = 5000;
 export interface KeyRow {
   readonly name: Bytes;
   readonly type: string;
-  /** Milliseconds to live, or -1. */
+  /** The time to live in milliseconds, or -1. */
   readonly ttlMs: number;
 }
 
 export interface KeyFilter {
   readonly db: number;
-  /** Part of the name, or a pattern as in KEYS. */
+  /** A part of the name, or a pattern as in KEYS. */
   readonly text: string;
-  /** '' for all. */
+  /** The type to show, or '' for all. */
   readonly type: string;
 }
 
 export interface KeyListState {
   readonly filter: KeyFilter;
   readonly rows: readonly KeyRow[];
-  /** From 0. */
+  /** The number of the page, from 0. */
   readonly page: number;
   readonly hasMore: boolean;
   readonly isBusy: boolean;
-  /** Keys that this search has passed. */
+  /** The approximate number of keys that this search has passed. */
   readonly passed: number;
   readonly error: Error | null;
 }
@@ -59,7 +59,7 @@ export class KeyList {
     this.state.set({ ...NOTHING, filter });
     await this.guard(async () => {
       const { db, text } = filter;
-      // a whole name is found at once
+      // A whole name is found at once.
       if (text !== '' && !isPattern(text)) {
         const name = bytesOfText(text);
         if ((await this.api.run(['TYPE', name], db)) !== 'none') this.names.add(name);
@@ -96,7 +96,7 @@ export class KeyList {
   private async show(page: number): Promise<void> {
     const { search } = this;
     const end = (page + 1) * PAGE_KEYS;
-    // one more than shown tells whether there is another page
+    // One more name than is shown tells whether there is another page.
     while (this.cursor !== null && this.names.size <= end) {
       const known = this.names.size;
       await this.step();
@@ -132,14 +132,14 @@ export class KeyList {
     const answers = await this.api.runAll(commands, this.state.value.filter.db);
     if (search !== this.search) return;
     const rows = names.map((name, i) => rowOf(name, answers[i * 2], answers[i * 2 + 1]));
-    // keys that have gone since SCAN saw them
+    // Keys that have gone since SCAN saw them are left out.
     const left = rows.filter(({ type }) => type !== 'none');
     const hasMore = this.names.size > start + PAGE_KEYS || (this.cursor !== null && names.length === PAGE_KEYS);
     this.change({ rows: left, page, hasMore });
   }
 }
 
-/** A user can have the right to see names, but not these keys. */
+/** Returns a row, also if the replies are errors: a user can have the right to see names, but not these keys. */
 function rowOf(name: Bytes, type: Reply | Error, ttlMs: Reply | Error): KeyRow {
   return {
     name,

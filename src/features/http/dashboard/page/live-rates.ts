@@ -1,7 +1,7 @@
-/** What happened between two snapshots: the server only counts from its start. */
+/** Computes what happened between two snapshots, because the server only counts from its start. */
 import type { ServerSnapshot } from './server-snapshot.ts';
 
-/** A column of the charts. Null: nothing to show, such as the latency while no command ran. */
+/** A column of the charts. A value is null if there is nothing to show, such as the latency while no command ran. */
 export interface Sample {
   readonly timeMs: number;
   readonly commands: number | null;
@@ -25,7 +25,7 @@ export function secondsBetween(before: ServerSnapshot, now: ServerSnapshot): num
   return Math.max(0.001, (now.timeMs - before.timeMs) / 1000);
 }
 
-/** A counter can start over by a restart, or by CONFIG RESETSTAT. */
+/** Returns the growth of a counter. It can start over by a restart, or by CONFIG RESETSTAT. */
 function grownBy(before: number, now: number): number {
   return now >= before ? now - before : now;
 }
@@ -50,7 +50,7 @@ export function sampleBetween(before: ServerSnapshot, now: ServerSnapshot): Samp
   };
 }
 
-/** Time in µs that this share of the calls did not exceed. */
+/** Returns, for each share, the time in µs that this share of the calls did not exceed. All are null if there was no call. */
 export function percentilesBetween(
   before: ServerSnapshot,
   now: ServerSnapshot,
@@ -71,15 +71,15 @@ export function percentilesBetween(
 
 export interface CommandRate {
   readonly name: string;
-  /** Per second. */
+  /** The number of calls per second. */
   readonly calls: number;
   readonly errors: number;
   readonly meanMicros: number;
-  /** Of one processor core. */
+  /** The share of one processor core that the command used. */
   readonly load: number;
 }
 
-/** Commands that ran, those that took most time first. */
+/** Returns the commands that ran, those that took most time first. */
 export function commandRates(before: ServerSnapshot, now: ServerSnapshot): CommandRate[] {
   const seconds = secondsBetween(before, now);
   const earlier = new Map(before.info.groups('cmdstat_'));
@@ -101,9 +101,9 @@ export function commandRates(before: ServerSnapshot, now: ServerSnapshot): Comma
 export interface ShardRate {
   readonly keys: number;
   readonly bytes: number;
-  /** Share of the time in which it ran commands. */
+  /** The share of the time in which it ran commands. */
   readonly load: number;
-  /** Per second. */
+  /** The number of waits for its latch per second. */
   readonly latchWaits: number;
   /** Bytes of the journal that are not on stable storage. */
   readonly unsynced: number;

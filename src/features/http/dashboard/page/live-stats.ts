@@ -1,21 +1,21 @@
-/** Asks the server for its figures once a second, for as long as somebody is signed in. */
+/** Asks the server for its statistics once a second, for as long as somebody is signed in. */
 import { Observable } from './observable.ts';
 import { SampleHistory } from './sample-history.ts';
 import { CommandError, LoginError, type ServerApi } from './server-api.ts';
 import { type ServerSnapshot, takeSnapshot } from './server-snapshot.ts';
 
 const EVERY_MS = 1000;
-/** Snapshots over which tables show the average. */
+/** The number of snapshots over which tables show the average. */
 const AVERAGED = 10;
 /** A page that nobody sees still collects samples for its longer ranges. */
 const EVERY_MS_HIDDEN = 10_000;
 
 export interface LiveState {
-  /** Null before the first answer. */
+  /** The latest snapshot, or null before the first answer. */
   readonly now: ServerSnapshot | null;
-  /** An earlier one: tables show the average since then, because figures that jump each second cannot be read. Null at the beginning. */
+  /** An earlier snapshot, or null at the beginning. Tables show the average since then, because numbers that jump each second cannot be read. */
   readonly before: ServerSnapshot | null;
-  /** Why there are no newer figures, or null. */
+  /** The reason why there are no newer statistics, or null. */
   readonly failure: Error | null;
 }
 
@@ -24,7 +24,7 @@ export class LiveStats {
   readonly history = new SampleHistory();
   private readonly api: ServerApi;
   private readonly onLoginRefused: (error: LoginError) => void;
-  /** Of the same run of the server, oldest first. */
+  /** The last snapshots of the same run of the server, oldest first. */
   private recent: ServerSnapshot[] = [];
   private timer = 0;
   private isStopped = false;
@@ -64,7 +64,7 @@ export class LiveStats {
     this.timer = setTimeout(() => void this.poll(), Math.max(100, everyMs - (performance.now() - began)));
   }
 
-  /** Rights seldom change, and each refusal is counted and logged by the server. */
+  /** Returns true after NOPERM. Polling then slows down, because rights seldom change and the server counts and logs each refusal. */
   private isForbidden(): boolean {
     const { failure } = this.state.value;
     return failure instanceof CommandError && failure.isForbidden;
@@ -72,7 +72,7 @@ export class LiveStats {
 
   private accept(now: ServerSnapshot): void {
     const last = this.recent.at(-1);
-    // after a restart, and after the clock was set back, there is nothing to compare with
+    // After a restart, and after the clock was set back, there is nothing to compare with.
     if (last?.runId !== now.runId || last.timeMs >= now.timeMs) {
       this.history.interrupt();
       this.recent = [];

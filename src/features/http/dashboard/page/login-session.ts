@@ -1,4 +1,4 @@
-/** What lasts from signing in to signing out, also while other views are shown. */
+/** The state that lasts from signing in to signing out, also while other views are shown. */
 import { BigKeySearch } from './big-key-search.ts';
 import { ConsoleLog } from './console-log.ts';
 import { KeyList } from './key-list.ts';

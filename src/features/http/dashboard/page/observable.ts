@@ -19,7 +19,7 @@ export class Observable<T> {
     for (const listener of this.listeners) listener();
   }
 
-  /** Returns the function that ends it. */
+  /** Calls `listener` after each change. Returns the function that ends the subscription. */
   subscribe(listener: () => void): () => void {
     this.listeners.add(listener);
     return () => this.listeners.delete(listener);
@@ -31,7 +31,7 @@ export function useObserved<T>(observable: Observable<T>): T {
   const shown = observable.value;
   useEffect(() => {
     const end = observable.subscribe(() => redraw({}));
-    // it may have changed between the drawing and now
+    // The value may have changed between the drawing and now.
     if (!Object.is(shown, observable.value)) redraw({});
     return end;
   }, [observable]);

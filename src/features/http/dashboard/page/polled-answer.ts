@@ -3,7 +3,7 @@ import { useCallback, useEffect, useRef, useState } from 'preact/hooks';
 import { CommandError } from './server-api.ts';
 
 export interface Polled<T> {
-  /** Null before the first answer. */
+  /** The latest answer, or null before the first. */
   readonly value: T | null;
   /** The refusal of the server, or null. Lost connections are shown by the frame of the page. */
   readonly error: CommandError | null;

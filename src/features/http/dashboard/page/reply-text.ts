@@ -1,4 +1,4 @@
-/** Replies as redis-cli writes them: numbered lines, and quotes around strings. */
+/** Formats replies as redis-cli writes them: numbered lines, and quotes around strings. */
 import { beginningOf, quotedBytes, shownBytes } from './byte-string.ts';
 import type { Reply } from './server-api.ts';
 import { wholeNumber } from './units.ts';
@@ -7,7 +7,7 @@ import { wholeNumber } from './units.ts';
 const MAX_LINES = 1000;
 const MAX_BYTES = 100_000;
 
-/** `isText`: the reply is text with lines of its own, as that of INFO. */
+/** Returns the text of a reply. `isText` means that the reply is text with lines of its own, like that of INFO. */
 export function replyText(reply: Reply, isText: boolean): string {
   if (typeof reply === 'string' && isText) return reply.split(/\r?\n/).map(shownBytes).join('\n').trimEnd();
   const lines: string[] = [];

@@ -23,14 +23,14 @@ class RangeSamples {
   }
 
   add(now: ServerSnapshot): void {
-    // the clock of the server was set back, and time runs from left to right
+    // The clock of the server was set back, and a chart's time must run from left to right.
     if (now.timeMs <= (this.samples.at(-1)?.timeMs ?? 0)) this.clear();
     if (this.last !== null && now.timeMs - this.last.timeMs < this.stepMs - EARLY_MS) return;
     if (this.last !== null) this.push(sampleBetween(this.last, now));
     this.last = now;
   }
 
-  /** The lines end here, and begin anew with the next snapshots. */
+  /** Ends the lines of the charts here. They begin anew with the next snapshots. */
   interrupt(): void {
     if (this.last === null) return;
     this.push(emptySample(this.last.timeMs + 1));
@@ -55,12 +55,12 @@ export class SampleHistory {
     for (const range of this.ranges.values()) range.add(snapshot);
   }
 
-  /** The server did not answer. */
+  /** Leaves a gap in all ranges, such as when the server did not answer. */
   interrupt(): void {
     for (const range of this.ranges.values()) range.interrupt();
   }
 
-  /** Oldest first. A long range ends with samples of the shorter ones, since it has none of the last minutes itself. */
+  /** Returns the samples, oldest first. A long range ends with samples of the shorter ones, since it has none of the last minutes itself. */
   samples(range: Range): readonly Sample[] {
     const own = this.ranges.get(range)?.samples ?? [];
     const shorter = RANGES[RANGES.indexOf(range) - 1];

@@ -19,10 +19,10 @@ export class CommandError extends Error {
   }
 }
 
-/** Wrong user name or password, or none where one is needed. */
+/** The user name or password is wrong, or is missing where one is needed. */
 export class LoginError extends Error {}
 
-/** There was no answer, or none of this server. */
+/** There was no answer, or none from this server. */
 export class ConnectionError extends Error {}
 
 const TIMEOUT_MS = 30_000;
@@ -36,7 +36,7 @@ export class ServerApi {
     this.authorization = `Basic ${btoa(bytesOfText(`${login.user}:${login.password}`))}`;
   }
 
-  /** The replies in the order of the commands. They run one after another, but other clients' commands can run between them. */
+  /** Returns the replies in order. The commands run one after another, but other clients' commands can run between them. */
   async runAll(commands: readonly Command[], db = 0): Promise<Answer[]> {
     if (commands.length === 0) return [];
     const select: Command[] = db === 0 ? [] : [['SELECT', db]];
@@ -50,7 +50,7 @@ export class ServerApi {
     return selected instanceof CommandError ? commands.map(() => selected) : decoded;
   }
 
-  /** Throws the CommandError if there is one. */
+  /** Runs one command and returns its reply. Throws the CommandError if there is one. */
   async run(command: Command, db = 0): Promise<Reply> {
     const [answer] = await this.runAll([command], db);
     if (answer instanceof CommandError) throw answer;
@@ -91,20 +91,20 @@ export class ServerApi {
   }
 }
 
-/** Text as it is; bytes that are no text in base64. */
+/** Returns text as it is, and other bytes in base64. */
 function encodeArgument(argument: Bytes | number): string | { base64: string } {
   if (typeof argument === 'number') return String(argument);
   return textOfBytes(argument) ?? { base64: btoa(argument) };
 }
 
-/** Strings come in base64, except OK. */
+/** Decodes a reply. Strings come in base64, except OK. */
 function decodeReply(reply: unknown): Reply {
   if (typeof reply === 'string') return reply === 'OK' ? reply : atob(reply);
   if (Array.isArray(reply)) return reply.map(decodeReply);
   return reply as number | null;
 }
 
-/** Names and values of a flat list. */
+/** Returns the pairs of names and values of a flat list. */
 export function pairsOf(reply: Reply): [Bytes, Reply][] {
   if (!Array.isArray(reply)) return [];
   return Array.from({ length: reply.length / 2 }, (_, i) => [String(reply[i * 2]), reply[i * 2 + 1]]);

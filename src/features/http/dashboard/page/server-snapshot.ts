@@ -1,13 +1,13 @@
-/** What the server tells about itself at one moment: the text of INFO, and the figures of its threads and shards. */
+/** What the server tells about itself at one moment: the text of INFO, and the statistics of its threads and shards. */
 import { textOfBytes } from './byte-string.ts';
 import { CommandError, type ServerApi } from './server-api.ts';
 
 export interface ShardStats {
   readonly keys: number;
   readonly bytes: number;
-  /** Counted since the start. */
+  /** The number of waits for its latch since the start. */
   readonly latchWaits: number;
-  /** Time that its commands took, since the start. Not all commands are timed, so it is an estimate. */
+  /** The time that its commands took, since the start. Not all commands are timed, so it is an estimate. */
   readonly busyMicros: number;
   readonly journalHead: number;
   readonly journalWritten: number;
@@ -15,7 +15,7 @@ export interface ShardStats {
 }
 
 export interface WorkerStats {
-  /** Time in which its event loop was not idle, since the start. */
+  /** The time in which its event loop was not idle, since the start. */
   readonly busyMs: number;
   readonly clients: number;
 }
@@ -49,7 +49,7 @@ export class InfoFields {
     return Number.parseFloat(this.text(name)) || 0;
   }
 
-  /** Fields such as `cmdstat_get:calls=3,usec=12`, by what follows the prefix. */
+  /** Returns fields such as `cmdstat_get:calls=3,usec=12`, by what follows the prefix. */
   groups(prefix: string): [name: string, values: Readonly<Record<string, number>>][] {
     return this.texts(prefix).map(([name, value]) => [name, numbersOf(value)]);
   }

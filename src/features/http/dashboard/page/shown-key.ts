@@ -7,9 +7,9 @@ export interface ShownKey {
   readonly api: ServerApi;
   readonly db: number;
   readonly name: Bytes;
-  /** Memory of key and value, or 0 if unknown. */
+  /** The memory of key and value, or 0 if unknown. */
   readonly bytes: number;
-  /** Grows with each change: the value is read again. */
+  /** A number that grows with each change, so that the value is read again. */
   readonly version: number;
   /** Opens the dialog that asks before a change. */
   readonly ask: (action: Action) => void;

@@ -1,11 +1,11 @@
-/** Numbers as people read them: three digits and a unit. */
+/** Formats numbers as people read them: three digits and a unit. */
 
 const LARGE = ['', ' k', ' M', ' G', ' T'];
 const BYTES = [' B', ' KB', ' MB', ' GB', ' TB'];
 
 function scaled(value: number, step: number, units: readonly string[]): string {
   let unit = 0;
-  // 999.6 would be shown as 1000
+  // Without the margin, 999.6 would be shown as 1000.
   while (Math.abs(value) >= (step === 1000 ? 999.5 : step * 0.9995) && unit < units.length - 1) {
     value /= step;
     unit++;
@@ -23,12 +23,12 @@ export function shortNumber(value: number): string {
   return scaled(value, 1000, LARGE);
 }
 
-/** Every digit, in groups of three. */
+/** Returns every digit, in groups of three. */
 export function wholeNumber(value: number): string {
   return Math.round(value).toLocaleString('en').replaceAll(',', '\u202f');
 }
 
-/** A KB has 1024 bytes, as in the settings. */
+/** Returns a size with its unit. A KB has 1024 bytes, as in the settings. */
 export function shortBytes(bytes: number): string {
   return scaled(bytes, 1024, BYTES);
 }
@@ -50,7 +50,7 @@ const SPANS: readonly [seconds: number, name: string][] = [
   [1, 's'],
 ];
 
-/** The two largest units: `3 d 4 h`. */
+/** Returns a duration in its two largest units: `3 d 4 h`. */
 export function shortDuration(seconds: number): string {
   seconds = Math.max(0, Math.round(seconds));
   const largest = SPANS.findIndex(([size]) => seconds >= size);

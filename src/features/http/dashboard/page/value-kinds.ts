@@ -1,18 +1,18 @@
 /**
- * How the elements of each data type are read in pages, and which commands change them. To show another type, add it to VALUE_KINDS.
+ * Defines how the elements of each data type are read in pages, and which commands change them. To show another type, add it to VALUE_KINDS.
  * (Strings have no elements: string-value.tsx.)
  */
 import type { Bytes } from './byte-string.ts';
 import { type Command, pairsOf, type Reply } from './server-api.ts';
 
 export interface ValueRow {
-  /** As many as there are columns. */
+  /** The cells, one for each column. */
   readonly cells: readonly Bytes[];
 }
 
 export interface ValuePage {
   readonly rows: readonly ValueRow[];
-  /** Where the next page begins. Null: this is the last one. */
+  /** The start of the next page, or null if this is the last one. */
   readonly next: Bytes | null;
 }
 
@@ -20,13 +20,13 @@ export interface ValueKind {
   readonly columns: readonly string[];
   /** What an element is called. */
   readonly element: string;
-  /** Replies how many elements there are. */
+  /** Returns the command that counts the elements. */
   readonly count: (key: Bytes) => Command;
-  /** Where the first page begins. */
+  /** The start of the first page. */
   readonly first: Bytes;
   readonly read: (key: Bytes, from: Bytes, max: number) => Command;
   readonly parse: (reply: Reply, from: Bytes, max: number) => ValuePage;
-  /** The column that can be changed. `read`: replies its value, to see whether somebody else has changed it. */
+  /** The column that can be changed. `read` gives the command that gets its value, to see whether somebody else has changed it. */
   readonly edit?: {
     readonly column: number;
     readonly read: (key: Bytes, row: ValueRow) => Command;
@@ -39,12 +39,12 @@ export interface ValueKind {
 
 const rowsOf = (cells: Bytes[][]): ValueRow[] => cells.map((row) => ({ cells: row }));
 
-/** For types with an order: `from` is the number of the first element. */
+/** Returns a page of a type with an order. `from` is the number of the first element. */
 function ranked(cells: Bytes[][], from: Bytes, max: number): ValuePage {
   return { rows: rowsOf(cells), next: cells.length < max ? null : String(Number(from) + max) };
 }
 
-/** For types that are scanned: `from` is the cursor. */
+/** Returns a page of a type that is scanned. There `from` is the cursor. */
 function scanned(cursor: Reply, cells: Bytes[][]): ValuePage {
   return { rows: rowsOf(cells), next: cursor === '0' ? null : String(cursor) };
 }
@@ -123,7 +123,7 @@ const sortedSet: ValueKind = {
   add: { columns: [0, 1], write: (key, [member, score]) => ['ZADD', key, score, member] },
 };
 
-/** Newest first. The fields of an entry are joined to one text for the screen. */
+/** A stream is shown newest first. The fields of an entry are joined to one text for the screen. */
 const stream: ValueKind = {
   columns: ['Entry', 'Fields'],
   element: 'entry',
@@ -133,7 +133,7 @@ const stream: ValueKind = {
   parse: (reply, _from, max) => {
     const entries = reply as [Bytes, Reply][];
     const cells = entries.map(([id, fields]) => [id, fieldsText(fields)]);
-    // "(": without this entry itself
+    // The "(" excludes this entry itself.
     return { rows: rowsOf(cells), next: cells.length < max ? null : `(${cells[cells.length - 1][0]}` };
   },
   remove: (key, { cells }) => ['XDEL', key, cells[0]],
@@ -145,5 +145,5 @@ function fieldsText(fields: Reply): Bytes {
     .join('\n');
 }
 
-/** By the names that TYPE replies. */
+/** The kinds of values, by the names that TYPE replies. */
 export const VALUE_KINDS: Readonly<Record<string, ValueKind>> = { list, hash, set, zset: sortedSet, stream };
