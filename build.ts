@@ -54,13 +54,14 @@ const BUILTINS_WITHOUT_IMPORT: Plugin = {
   },
 };
 
-/** Features import `<name>-main.ts` only on the main thread, and `<name>-worker.ts` only on workers. So each bundle needs one of them. */
-function withoutOtherThread(entry: string): Plugin {
-  const unused = entry === 'src/main' ? '-worker.ts' : '-main.ts';
+/** Features import `<name>-main.ts` only on the main thread, and `<name>-worker.ts` only on workers. Other threads need neither. */
+function withoutOtherThreads(entry: string): Plugin {
+  const own = { 'src/main': '-main.ts', 'workers/shard': '-worker.ts' }[entry];
+  const isUnused = (id: string): boolean => /-(main|worker)\.ts$/.test(id) && !(own !== undefined && id.endsWith(own));
   return {
-    name: 'without the other thread',
+    name: 'without other threads',
     resolveDynamicImport: (id, importer) =>
-      importer?.endsWith('-feature.ts') && id.endsWith(unused) ? { id, external: true } : null,
+      importer?.endsWith('-feature.ts') && isUnused(id) ? { id, external: true } : null,
   };
 }
 
@@ -87,7 +88,7 @@ async function bundleEntries(entries: readonly string[]): Promise<BuiltFile[]> {
     // the oldest version that package.json promises
     transform: { target: 'node22.12' },
     external: [/^node:/, ...Object.keys(dependencies)],
-    plugins: [BUILTINS_WITHOUT_IMPORT, withoutOtherThread(entries[0])],
+    plugins: [BUILTINS_WITHOUT_IMPORT, withoutOtherThreads(entries[0])],
   });
   const { output } = await build.generate({
     format: 'esm',
@@ -112,6 +113,12 @@ async function bundleEntries(entries: readonly string[]): Promise<BuiltFile[]> {
 }
 
 function groupsOf(entry: string) {
+  // The tasks come first, so that they keep what they share with the list, which is rarely loaded.
+  if (entry === 'workers/background')
+    return [
+      { name: 'tasks', test: /\/(background-save|snapshot-warm-up)\.ts$/, priority: 1 },
+      { name: 'features', test: /\/features\/list\.ts$/ },
+    ];
   const test = ALWAYS_LOADED[entry];
   return test === undefined
     ? []

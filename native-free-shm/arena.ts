@@ -372,7 +372,7 @@ export class Arena {
   }
 
   /** Returns the size of the arena's whole address space in bytes, used or not. */
-  freeBytes(): number {
+  capacityBytes(): number {
     return (this.table.length >> 2) * PAGE_BYTES;
   }
 

@@ -162,10 +162,10 @@ const MEMORY_UNITS: Record<string, bigint> = {
 export function parseMemory(word: string): bigint | null {
   const parts = /^([0-9]*)([a-zA-Z]*)$/.exec(word);
   if (parts === null) return null;
-  const unit = MEMORY_UNITS[parts[2].toLowerCase()];
-  if (unit === undefined) return null;
+  const name = parts[2].toLowerCase();
+  if (!Object.hasOwn(MEMORY_UNITS, name)) return null;
   const digits = digitsValue(parts[1]);
-  return BigInt.asUintN(64, (digits > UINT64_MAX ? UINT64_MAX : digits) * unit);
+  return BigInt.asUintN(64, (digits > UINT64_MAX ? UINT64_MAX : digits) * MEMORY_UNITS[name]);
 }
 
 /** Returns the shortest exact notation of a size: 64mb, 3gb, 1000. */

@@ -145,7 +145,7 @@ export class ReplyWriter {
       this.integer(value ? 1 : 0);
       return;
     }
-    if (!this.capacity(HEADER_BYTES)) return;
+    if (!this.reserve(HEADER_BYTES)) return;
     this.buf[this.pos] = HASH;
     this.buf[this.pos + 1] = value ? LETTER_T : LETTER_F;
     this.endLine(this.pos + 2);
@@ -177,7 +177,7 @@ export class ReplyWriter {
 
   /** Writes null in place of an array. In RESP2 it is the null array. */
   nullArray(): void {
-    if (!this.capacity(HEADER_BYTES)) return;
+    if (!this.reserve(HEADER_BYTES)) return;
     if (this.resp === 2) this.minusOne(STAR);
     else this.underscore();
   }
@@ -229,7 +229,7 @@ export class ReplyWriter {
   /** Writes a text as a bulk string, one byte per character (latin1). */
   bulkText(text: string): void {
     const length = text.length;
-    if (!this.capacity(length + HEADER_BYTES)) return;
+    if (!this.reserve(length + HEADER_BYTES)) return;
     this.header(DOLLAR, length);
     this.characters(text);
     this.endLine(this.pos);
@@ -243,7 +243,7 @@ export class ReplyWriter {
 
   /** Writes a whole number, |n| < 2^53, as a bulk string. */
   bulkNumber(n: number): void {
-    if (!this.capacity(2 * HEADER_BYTES)) return;
+    if (!this.reserve(2 * HEADER_BYTES)) return;
     this.header(DOLLAR, integerBytes(n));
     this.endLine(writeInteger(this.buf, this.pos, n));
   }
@@ -254,7 +254,7 @@ export class ReplyWriter {
       this.bulkText(text);
       return;
     }
-    if (!this.capacity(text.length + 4 + HEADER_BYTES)) return;
+    if (!this.reserve(text.length + 4 + HEADER_BYTES)) return;
     this.header(EQUALS, text.length + 4);
     this.characters(format);
     this.buf[this.pos++] = COLON;
@@ -264,7 +264,7 @@ export class ReplyWriter {
 
   /** Copies bytes that already are one or more replies. */
   raw(bytes: Buffer, start: number, end: number): void {
-    if (!this.capacity(end - start)) return;
+    if (!this.reserve(end - start)) return;
     this.pos += bytes.copy(this.buf, this.pos, start, end);
   }
 
@@ -330,7 +330,7 @@ export class ReplyWriter {
   ): void {
     let bytes = 0;
     for (let i = first; i < count; i++) bytes += bulkBytes(ends[i] - starts[i]);
-    if (!this.capacity(bytes)) return;
+    if (!this.reserve(bytes)) return;
     const { buf } = this;
     let end = this.pos;
     const newEnd = end + bytes;
@@ -413,7 +413,7 @@ export class ReplyWriter {
   }
 
   /** Ensures space for `bytes` more. Returns false if the output is cut instead. Callers that write to `buf` themselves need it, too. */
-  capacity(bytes: number): boolean {
+  reserve(bytes: number): boolean {
     return this.pos + bytes <= this.limit || this.grow(bytes);
   }
 
@@ -458,7 +458,7 @@ export class ReplyWriter {
   }
 
   private aggregate(type: number, count: number): void {
-    if (!this.capacity(HEADER_BYTES)) return;
+    if (!this.reserve(HEADER_BYTES)) return;
     this.header(type, count);
   }
 
@@ -480,7 +480,7 @@ export class ReplyWriter {
   }
 
   private headerBefore(mark: number, type: number, count: number): void {
-    if (!this.capacity(HEADER_BYTES)) return;
+    if (!this.reserve(HEADER_BYTES)) return;
     const bytes = 3 + integerBytes(count);
     const end = this.pos + bytes;
     this.buf.copyWithin(mark + bytes, mark, this.pos);
@@ -511,7 +511,7 @@ export class ReplyWriter {
   private line(type: number, text: string): void {
     let length = text.length;
     while (length > 0 && lineByte(text.charCodeAt(length - 1)) !== text.charCodeAt(length - 1)) length--;
-    if (!this.capacity(length + HEADER_BYTES)) return;
+    if (!this.reserve(length + HEADER_BYTES)) return;
     const buf = this.buf;
     let pos = this.pos;
     buf[pos++] = type;

@@ -24,10 +24,13 @@ const PARTS: readonly [string, RegExp][] = [
   ['Lua code and libraries', /src\/lua|user_script/],
   [
     'Lua values to and from bytes',
-    /src\/scripting\/(redis-library|command-values|byte-texts|script-results)|Buffer::|node:buffer|StringBytes|FromCharCode/,
+    /src\/engine\/scripting\/(redis-library|command-values|byte-texts|script-results)|Buffer::|node:buffer|StringBytes|FromCharCode/,
   ],
-  ['start and end of scripts, checks, routing', /src\/scripting|src\/dispatch|undo-log|siphash|slot\.ts|src\/admin/],
-  ['commands and data', /src\/(command|datatypes|keyspace|shard|journal)|native-free-shm/],
+  [
+    'start and end of scripts, checks, routing',
+    /\/scripting\/|src\/engine\/(dispatch|acl|stats)|undo-log|siphash|slot\.ts/,
+  ],
+  ['commands and data', /src\/(commands|storage|engine\/api)|native-free-shm/],
   ['connections and RESP', /src\/|node:|uv_/],
   ['V8 built-ins, libc', /./],
 ];

@@ -161,7 +161,7 @@ export function memoryMallocStats(session: Session, _args: Args, reply: ReplyWri
   const lines = spaces.map(
     ({ arena }, shard) =>
       `shard ${shard}: ${arena.liveBlocks()} blocks of ${arena.liveBytes()} bytes, ` +
-      `pages in use ${arena.usedPageBytes()} bytes, touched ${arena.committedBytes()} bytes, room ${arena.freeBytes()} bytes`,
+      `pages in use ${arena.usedPageBytes()} bytes, touched ${arena.committedBytes()} bytes, room ${arena.capacityBytes()} bytes`,
   );
   reply.verbatim(`skein-arena\n${lines.join('\n')}\n`, 'txt');
 }

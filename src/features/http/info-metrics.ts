@@ -99,6 +99,7 @@ const COUNTERS: readonly (readonly [string, string])[] = [
   ['used_cpu_sys_children', 'cpu_sys_children_seconds_total'],
   ['used_cpu_user_children', 'cpu_user_children_seconds_total'],
   ['total_error_replies', 'total_error_replies'],
+  ['unexpected_error_replies', 'unexpected_error_replies'],
   ['total_reads_processed', 'total_reads_processed'],
   ['total_writes_processed', 'total_writes_processed'],
   ['io_threaded_reads_processed', 'io_threaded_reads_processed'],

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { SourceMap } from 'node:module';
 import { fileURLToPath } from 'node:url';
 
-/** The end of a line of a stack: `file:///…/dist/src/net/acceptor-x.js:12:34` or `/…/skein.cjs:1:23`, perhaps followed by a bracket. */
+/** The end of a line of a stack: `file:///…/dist/src/server/core-x.js:12:34` or `/…/skein.cjs:1:23`, perhaps followed by a bracket. */
 const PLACE = /((?:file:\/\/|\/)[^\s()]+?\.c?js):(\d+):(\d+)(?=\)?$)/gm;
 
 /** Returns the text of an error for the log, with its stack. */

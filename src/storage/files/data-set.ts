@@ -26,7 +26,7 @@ import {
   type ShardManifest,
 } from './aof-manifest.ts';
 import { DamageError } from './damage.ts';
-import { BaseWriter, baseCapacity, createIncrement } from './journal-file.ts';
+import { BaseWriter, createBaseMemory, createIncrement } from './journal-file.ts';
 import { describeRedisFiles, TAKEN_OVER } from './redis-files.ts';
 import type { ShardFile } from './scan.ts';
 
@@ -212,12 +212,12 @@ export function finishMaking(
 }
 
 function writeBases({ files, directory, prefix }: Place, shards: number, source: StateSource): ManifestFile[] {
-  const capacity = baseCapacity();
+  const memory = createBaseMemory();
   return Array.from({ length: shards }, (_, shard) => {
     const shardPath = `${directory}.making/${shardDirectoryName(shard)}`;
     const writer = new BaseWriter(
       { files, directory: shardPath, prefix, sequence: 1, shard, shards, start: 0 },
-      capacity,
+      memory,
     );
     try {
       source(shard, writer);

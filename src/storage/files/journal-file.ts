@@ -84,7 +84,7 @@ function createFile({ files, directory, sequence, shard, shards, start }: FileOr
 }
 
 /** Creates the journal memory for writing bases, one at a time. */
-export function baseCapacity(): JournalMemory {
+export function createBaseMemory(): JournalMemory {
   return createJournalMemory(1, { backlogBytes: 1024 * 1024 });
 }
 
@@ -99,11 +99,11 @@ export class BaseWriter {
   private readonly files: Files;
   private readonly made: NewFile;
 
-  /** `order.start` must be 0, because a base has positions of its own. `capacity` comes from baseCapacity. */
-  constructor(order: FileOrder, capacity: JournalMemory) {
+  /** `order.start` must be 0, because a base has positions of its own. `baseMemory` comes from createBaseMemory. */
+  constructor(order: FileOrder, baseMemory: JournalMemory) {
     this.files = order.files;
     this.made = createFile(order, baseFileName(order.prefix, order.sequence));
-    const memory = { ...capacity, firstShard: order.shard };
+    const memory = { ...baseMemory, firstShard: order.shard };
     const { fd, salt, fileBytes } = this.made;
     openJournal(memory, 0, { position: order.start, fd, salt, fileBytes, policy: POLICY.no });
     this.journal = new Journal(memory, 0, order.files);

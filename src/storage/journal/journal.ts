@@ -51,7 +51,7 @@ export class Journal extends RecordLog {
   private readonly i32: Int32Array;
   private readonly f64: Float64Array;
   /** The size of the chain in bytes. */
-  private readonly freeBytes: number;
+  private readonly capacityBytes: number;
   private readonly backlogBytes: number;
   private readonly drainer: JournalDrain;
   private epoch = -1;
@@ -68,7 +68,7 @@ export class Journal extends RecordLog {
     this.words = words;
     this.i32 = words.i32;
     this.f64 = words.f64;
-    this.freeBytes = memory.blocks * memory.blockBytes;
+    this.capacityBytes = memory.blocks * memory.blockBytes;
     this.backlogBytes = memory.backlogBytes;
     this.drainer = new JournalDrain(memory, words, shard, files);
   }
@@ -156,7 +156,10 @@ export class Journal extends RecordLog {
   reserve(bytes: number, inTransaction = false): boolean {
     const { i32, words } = this;
     const used = (i32[words.headLow] - i32[words.writtenLow]) >>> 0;
-    return used + bytes + 2 * this.blockBytes <= (inTransaction ? this.freeBytes * TRANSACTION_SHARE : this.freeBytes);
+    return (
+      used + bytes + 2 * this.blockBytes <=
+      (inTransaction ? this.capacityBytes * TRANSACTION_SHARE : this.capacityBytes)
+    );
   }
 
   // ---- without the latch -----------------------------------------------------------------------------------------

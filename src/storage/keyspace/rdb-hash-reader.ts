@@ -27,7 +27,7 @@ const TABLES: ReadonlySet<number> = new Set([
 ]);
 
 /**
- * Reads a value into `ks.values.hashes`, where it becomes the open hash. With `keepsForm`, a table stays a table, however small. `capacity` reserves
+ * Reads a value into `ks.values.hashes`, where it becomes the open hash. With `keepsForm`, a table stays a table, however small. `reserve` claims
  * space in the shard, or throws.
  */
 export function readRdbHash(
@@ -35,15 +35,15 @@ export function readRdbHash(
   rdbType: number,
   from: RdbReader,
   keepsForm: boolean,
-  capacity: (bytes: number) => void,
+  reserve: (bytes: number) => void,
 ): void {
   const { hashes } = ks.values;
-  capacity(0);
+  reserve(0);
   if (TABLES.has(rdbType)) {
     const earliest = rdbType === RDB_TYPE.hashWithExpiries ? from.millis() : 1;
     const count = from.length();
     hashes.create(keepsForm ? Number.POSITIVE_INFINITY : count, 0, 0, 0);
-    fill(ks, () => readPairs(ks, from, count, rdbType, earliest, capacity));
+    fill(ks, () => readPairs(ks, from, count, rdbType, earliest, reserve));
     return;
   }
   if (rdbType === RDB_TYPE.hashListpackWithExpiries) from.millis();
@@ -52,14 +52,14 @@ export function readRdbHash(
   if (rdbType === RDB_TYPE.hashZipmap || rdbType === RDB_TYPE.hashZiplist) {
     const walk = new ZipWalk(sBuf, sStart, sEnd, rdbType === RDB_TYPE.hashZipmap);
     hashes.create(1, 0, 0, 0);
-    return fill(ks, () => readZip(ks, walk, capacity));
+    return fill(ks, () => readZip(ks, walk, reserve));
   }
   if (!isSoundCompactList(sBuf, sStart, sEnd)) throw new DamagedRdbError('damaged listpack');
-  capacity((sEnd - sStart) * 2);
+  reserve((sEnd - sStart) * 2);
   const source = hashes.list.createFrom(sBuf, sStart, sEnd);
   try {
     hashes.create(1, 0, sEnd - sStart, 0);
-    fill(ks, () => readList(ks, source, rdbType !== RDB_TYPE.hashListpack, capacity));
+    fill(ks, () => readList(ks, source, rdbType !== RDB_TYPE.hashListpack, reserve));
   } finally {
     ks.arena.release(source);
   }
@@ -73,18 +73,18 @@ export function* readHashFields(
   ks: Keyspace,
   rdbType: number,
   from: RdbReader,
-  capacity: (bytes: number) => void,
+  reserve: (bytes: number) => void,
   made: () => void,
 ): Generator<void> {
   const { hashes } = ks.values;
   const earliest = rdbType === RDB_TYPE.hashWithExpiries ? from.millis() : 1;
   const count = from.length();
   if (count === 0) throw new EmptyValueError();
-  capacity(0);
+  reserve(0);
   hashes.create(count, 0, 0, 0);
   for (let left = count; left > 0; left--) {
     try {
-      readPairs(ks, from, 1, rdbType, earliest, capacity);
+      readPairs(ks, from, 1, rdbType, earliest, reserve);
     } finally {
       made();
     }
@@ -113,7 +113,7 @@ export function readPairs(
   count: number,
   rdbType: number,
   earliest: number,
-  capacity: (bytes: number) => void,
+  reserve: (bytes: number) => void,
 ): void {
   const isOfValkey = rdbType === RDB_TYPE.hashOfValkey;
   const hasSpans = !isOfValkey && rdbType !== RDB_TYPE.hash;
@@ -122,29 +122,29 @@ export function readPairs(
     from.heldString();
     const { sBuf, sStart, sEnd } = from;
     from.string();
-    add(ks, sBuf, sStart, sEnd, from.sBuf, from.sStart, from.sEnd, capacity);
+    add(ks, sBuf, sStart, sEnd, from.sBuf, from.sStart, from.sEnd, reserve);
     const expiry = isOfValkey ? Math.min(from.millis(), Number.MAX_SAFE_INTEGER) : earliest + span - 1;
     if (isOfValkey ? expiry !== NO_VALKEY_EXPIRY : span > 0) addExpiry(ks, sBuf, sStart, sEnd, expiry);
   }
 }
 
-function readZip(ks: Keyspace, walk: ZipWalk, capacity: (bytes: number) => void): void {
+function readZip(ks: Keyspace, walk: ZipWalk, reserve: (bytes: number) => void): void {
   while (walk.next()) {
     const field = Buffer.from(walk.vBuf.subarray(walk.vStart, walk.vEnd));
     if (!walk.next()) throw new DamagedRdbError('a field without a value');
     const value = Buffer.from(walk.vBuf.subarray(walk.vStart, walk.vEnd));
-    add(ks, field, 0, field.length, value, 0, value.length, capacity);
+    add(ks, field, 0, field.length, value, 0, value.length, reserve);
   }
 }
 
-function readList(ks: Keyspace, source: number, isTimed: boolean, capacity: (bytes: number) => void): void {
+function readList(ks: Keyspace, source: number, isTimed: boolean, reserve: (bytes: number) => void): void {
   const { list } = ks.values.hashes;
   for (let at = list.first(source); at !== 0; at = list.next(source, at)) {
     const field = elementOf(list, source, at);
     at = list.next(source, at);
     if (at === 0) throw new DamagedRdbError('a field without a value');
     const value = elementOf(list, source, at);
-    add(ks, field, 0, field.length, value, 0, value.length, capacity);
+    add(ks, field, 0, field.length, value, 0, value.length, reserve);
     if (!isTimed) continue;
     at = list.next(source, at);
     if (at === 0) throw new DamagedRdbError('a field without a deadline');
@@ -168,12 +168,12 @@ function add(
   vBuf: Buffer,
   vStart: number,
   vEnd: number,
-  capacity: (bytes: number) => void,
+  reserve: (bytes: number) => void,
 ): void {
   const { hashes } = ks.values;
   const bytes = fEnd - fStart + vEnd - vStart;
   if (fEnd - fStart > MAX_FIELD_BYTES) throw new DamagedRdbError('a field is too long');
-  capacity(hashes.growthBytes(1, bytes));
+  reserve(hashes.growthBytes(1, bytes));
   if (!hashes.set(fBuf, fStart, fEnd, vBuf, vStart, vEnd)) throw new DamagedRdbError('duplicate field');
 }
 

@@ -26,23 +26,23 @@ export function countOf(from: RdbReader): number {
 }
 
 /** Reads a list, and leaves its root and encoding in the registers of `lists`. */
-export function readRdbList(ks: Keyspace, rdbType: number, from: RdbReader, capacity: Reserve, made: () => void): void {
+export function readRdbList(ks: Keyspace, rdbType: number, from: RdbReader, reserve: Reserve, made: () => void): void {
   const { lists } = ks.values;
-  capacity(0);
+  reserve(0);
   lists.open(lists.quick.create(), LIST_ENCODING.quick);
   made();
   switch (rdbType) {
     case RDB_TYPE.list:
-      for (let left = countOf(from); left > 0; left--) pushString(ks, from, capacity);
+      for (let left = countOf(from); left > 0; left--) pushString(ks, from, reserve);
       break;
     case RDB_TYPE.listZiplist:
-      pushZiplist(ks, from, capacity);
+      pushZiplist(ks, from, reserve);
       break;
     case RDB_TYPE.listQuicklist:
-      for (let left = countOf(from); left > 0; left--) pushZiplist(ks, from, capacity);
+      for (let left = countOf(from); left > 0; left--) pushZiplist(ks, from, reserve);
       break;
     case RDB_TYPE.listQuicklist2:
-      for (let left = countOf(from); left > 0; left--) readNode(ks, from, capacity);
+      for (let left = countOf(from); left > 0; left--) readNode(ks, from, reserve);
       break;
   }
   if (lists.length() === 0) throw new EmptyValueError();
@@ -50,43 +50,43 @@ export function readRdbList(ks: Keyspace, rdbType: number, from: RdbReader, capa
 }
 
 /** Works like readRdbList, for RDB_TYPE.listQuicklist2. Yields after each node; other lists may be opened then. */
-export function* readListNodes(ks: Keyspace, from: RdbReader, capacity: Reserve, made: () => void): Generator<void> {
+export function* readListNodes(ks: Keyspace, from: RdbReader, reserve: Reserve, made: () => void): Generator<void> {
   const { lists } = ks.values;
-  capacity(0);
+  reserve(0);
   const root = lists.quick.create();
   lists.open(root, LIST_ENCODING.quick);
   made();
   for (let left = countOf(from); left > 0; left--) {
-    readNode(ks, from, capacity);
+    readNode(ks, from, reserve);
     yield;
     lists.open(root, LIST_ENCODING.quick);
   }
   if (lists.length() === 0) throw new EmptyValueError();
-  capacity(0);
+  reserve(0);
   lists.settleLoaded();
   made();
 }
 
-function pushString(ks: Keyspace, from: RdbReader, capacity: Reserve): void {
+function pushString(ks: Keyspace, from: RdbReader, reserve: Reserve): void {
   const { lists } = ks.values;
   from.string();
-  capacity(from.sEnd - from.sStart);
+  reserve(from.sEnd - from.sStart);
   lists.push(false, from.sBuf, from.sStart, from.sEnd);
 }
 
-function pushZiplist(ks: Keyspace, from: RdbReader, capacity: Reserve): void {
+function pushZiplist(ks: Keyspace, from: RdbReader, reserve: Reserve): void {
   const { lists } = ks.values;
   from.heldString();
-  capacity((from.sEnd - from.sStart) * 4);
+  reserve((from.sEnd - from.sStart) * 4);
   const walk = new ZipWalk(from.sBuf, from.sStart, from.sEnd, false);
   while (walk.next()) lists.push(false, walk.vBuf, walk.vStart, walk.vEnd);
 }
 
-function readNode(ks: Keyspace, from: RdbReader, capacity: Reserve): void {
+function readNode(ks: Keyspace, from: RdbReader, reserve: Reserve): void {
   const { lists } = ks.values;
   const kind = from.length();
   if (kind === PLAIN_NODE) {
-    pushString(ks, from, capacity);
+    pushString(ks, from, reserve);
     // Only long elements have a node of their own.
     if (from.sStart === from.sEnd) throw new DamagedRdbError('empty list node');
     return;
@@ -95,7 +95,7 @@ function readNode(ks: Keyspace, from: RdbReader, capacity: Reserve): void {
   from.string();
   const { sBuf, sStart, sEnd } = from;
   if (!isSoundCompactList(sBuf, sStart, sEnd)) throw new DamagedRdbError('damaged listpack');
-  capacity(sEnd - sStart);
+  reserve(sEnd - sStart);
   // Old servers have written empty nodes.
   if (!new CompactWalk().beginsWithOne(sBuf, sStart)) return;
   lists.quick.appendNode(lists.root, sBuf, sStart, sEnd);
@@ -107,17 +107,17 @@ export function readRdbSet(
   rdbType: number,
   from: RdbReader,
   keepsForm: boolean,
-  capacity: Reserve,
+  reserve: Reserve,
   made: () => void,
 ): void {
   const { sets } = ks.values;
-  capacity(0);
+  reserve(0);
   if (rdbType === RDB_TYPE.set) {
     const count = countOf(from);
     for (let i = 0; i < count; i++) {
       from.string();
       const { sBuf, sStart, sEnd } = from;
-      capacity((sEnd - sStart) * 2);
+      reserve((sEnd - sStart) * 2);
       if (i === 0 && keepsForm && count > ks.values.limits.setMaxListpackEntries) sets.createIn(SET_ENCODING.table);
       else if (i === 0) sets.create(sBuf, sStart, sEnd, count);
       if (i === 0) made();
@@ -127,18 +127,18 @@ export function readRdbSet(
   }
   from.heldString();
   const { sBuf, sStart, sEnd } = from;
-  capacity((sEnd - sStart) * 4);
+  reserve((sEnd - sStart) * 4);
   if (rdbType === RDB_TYPE.setIntset) readIntSet(ks, sBuf, sStart, sEnd, made);
   else readListpack(ks, sBuf, sStart, sEnd, made);
 }
 
 /** Works like readRdbSet, for RDB_TYPE.set. Yields after each member; other sets may be used then. */
-export function* readSetMembers(ks: Keyspace, from: RdbReader, capacity: Reserve, made: () => void): Generator<void> {
+export function* readSetMembers(ks: Keyspace, from: RdbReader, reserve: Reserve, made: () => void): Generator<void> {
   const { sets } = ks.values;
   const count = countOf(from);
   for (let i = 0; i < count; i++) {
     from.string();
-    capacity((from.sEnd - from.sStart) * 2);
+    reserve((from.sEnd - from.sStart) * 2);
     if (i === 0) sets.create(from.sBuf, from.sStart, from.sEnd, count);
     made();
     addMember(ks, from.sBuf, from.sStart, from.sEnd, made);

@@ -26,13 +26,13 @@ export function* readRdbStream(
   ks: Keyspace,
   rdbType: number,
   from: RdbReader,
-  capacity: Reserve,
+  reserve: Reserve,
   made: (root: number) => void,
 ): Generator<void> {
-  capacity(0);
+  reserve(0);
   const root = ks.values.streams.create();
   made(root);
-  yield* new StreamRead(ks, root, rdbType, from, capacity).run();
+  yield* new StreamRead(ks, root, rdbType, from, reserve).run();
 }
 
 class StreamRead {
@@ -40,19 +40,19 @@ class StreamRead {
   private readonly root: number;
   private readonly rdbType: number;
   private readonly from: RdbReader;
-  private readonly capacity: Reserve;
+  private readonly reserve: Reserve;
   private readonly id = new StreamId();
   private readonly entries = new NodeEntries();
   private readonly words = new Int32Array(4);
   /** Pending entries of the group that no consumer has named yet. */
   private unassigned = 0;
 
-  constructor(ks: Keyspace, root: number, rdbType: number, from: RdbReader, capacity: Reserve) {
+  constructor(ks: Keyspace, root: number, rdbType: number, from: RdbReader, reserve: Reserve) {
     this.ks = ks;
     this.root = root;
     this.rdbType = rdbType;
     this.from = from;
-    this.capacity = capacity;
+    this.reserve = reserve;
   }
 
   *run(): Generator<void> {
@@ -86,7 +86,7 @@ class StreamRead {
     const { sBuf, sStart, sEnd } = from;
     if (!isSoundCompactList(sBuf, sStart, sEnd)) throw new DamagedRdbError('damaged listpack');
     if (!this.entries.count(sBuf, sStart)) throw new DamagedRdbError('a stream node is damaged');
-    this.capacity((sEnd - sStart) * 2);
+    this.reserve((sEnd - sStart) * 2);
     if (!this.ks.values.streams.addNode(root, this.id, this.entries, sBuf, sStart, sEnd))
       throw new DamagedRdbError('a stream node is out of order');
   }
@@ -121,7 +121,7 @@ class StreamRead {
     from.string();
     const length = from.sEnd - from.sStart;
     if (length > MAX_GROUP_NAME_BYTES) throw new DamagedRdbError('the name of a group or consumer is too long');
-    this.capacity(length);
+    this.reserve(length);
     return Buffer.from(from.sBuf.subarray(from.sStart, from.sEnd));
   }
 
@@ -142,7 +142,7 @@ class StreamRead {
     for (let left = this.unassigned; left > 0; left--) {
       this.rawId();
       if (pending.find(pending.treeOf(group), this.id) !== 0) throw new DamagedRdbError('duplicate pending entry');
-      this.capacity(0);
+      this.reserve(0);
       // Both may exceed the range of stream-pending.ts, which limits them.
       pending.addUnassigned(group, this.id, Math.max(from.millis(), 0), Number(from.bigLength()));
       yield;
@@ -157,7 +157,7 @@ class StreamRead {
     const { pending } = this.ks.values.streams.groups;
     const count = this.from.length();
     if (count === 0) return;
-    this.capacity(pending.byTimeBytes(group, 0));
+    this.reserve(pending.byTimeBytes(group, 0));
     pending.openByTime(group);
     for (let left = count; left > 0; left--) yield pending.assignNacked(group, this.take(group));
   }
@@ -168,7 +168,7 @@ class StreamRead {
     const entry = this.ks.values.streams.groups.pending.findUnassigned(group, this.id);
     if (entry === 0) throw new DamagedRdbError('an entry of a consumer is not pending in its group');
     this.unassigned--;
-    this.capacity(0);
+    this.reserve(0);
     return entry;
   }
 
@@ -193,7 +193,7 @@ class StreamRead {
     const maxIds = from.length();
     if (duration > MAX_IDMP_DURATION_S || maxIds > MAX_IDMP_IDS)
       throw new DamagedRdbError('invalid settings of producers');
-    this.capacity(producers.creationBytes());
+    this.reserve(producers.creationBytes());
     const own = producers.create(duration, maxIds);
     streams.setProducers(root, own);
     const count = from.length();
@@ -208,13 +208,13 @@ class StreamRead {
   }
 
   private producer(own: number): void {
-    const { from, capacity } = this;
+    const { from, reserve } = this;
     const { producers } = this.ks.values.streams;
     const name = this.name();
     for (let left = from.length(); left > 0; left--) {
       const id = this.name();
       this.idNumbers();
-      capacity(producers.growthBytes(own, name, id));
+      reserve(producers.growthBytes(own, name, id));
       producers.add(own, name, id, this.id, Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY);
     }
   }

@@ -35,7 +35,7 @@ export class RdbWriter {
   }
 
   /** Makes space for `bytes` more bytes. */
-  capacity(bytes: number): void {
+  reserve(bytes: number): void {
     if (this.pos + bytes <= this.buf.length) return;
     const next = Buffer.allocUnsafeSlow(Math.max(this.buf.length * 2, this.pos + bytes));
     this.buf.copy(next, 0, 0, this.pos);
@@ -43,25 +43,25 @@ export class RdbWriter {
   }
 
   byte(value: number): void {
-    this.capacity(1);
+    this.reserve(1);
     this.buf[this.pos++] = value;
   }
 
   raw(bytes: Buffer, start: number, end: number): void {
-    this.capacity(end - start);
+    this.reserve(end - start);
     bytes.copy(this.buf, this.pos, start, end);
     this.pos += end - start;
   }
 
   text(latin1: string): void {
-    this.capacity(latin1.length);
+    this.reserve(latin1.length);
     this.buf.write(latin1, this.pos, 'latin1');
     this.pos += latin1.length;
   }
 
   /** Writes a length or number from 0 to 2^53. */
   length(n: number): void {
-    this.capacity(9);
+    this.reserve(9);
     const { buf, pos } = this;
     if (n < 64) {
       buf[pos] = n;
@@ -84,7 +84,7 @@ export class RdbWriter {
   /** Writes a number up to 2^64 - 1 in the encoding of a length. */
   bigLength(n: bigint): void {
     if (n <= 0xffffffffn) return this.length(Number(n));
-    this.capacity(9);
+    this.reserve(9);
     this.buf[this.pos] = 0x81;
     this.buf.writeBigUInt64BE(n, this.pos + 1);
     this.pos += 9;
@@ -108,7 +108,7 @@ export class RdbWriter {
   }
 
   private integerString(value: number): void {
-    this.capacity(5);
+    this.reserve(5);
     const { buf, pos } = this;
     if (value >= -128 && value <= 127) {
       buf[pos] = INT_8;
@@ -139,21 +139,21 @@ export class RdbWriter {
 
   /** Writes a double in 8 bytes, little-endian. */
   double(x: number): void {
-    this.capacity(8);
+    this.reserve(8);
     this.buf.writeDoubleLE(x, this.pos);
     this.pos += 8;
   }
 
   /** Writes unix ms in 8 bytes, little-endian. */
   millis(ms: number): void {
-    this.capacity(8);
+    this.reserve(8);
     this.buf.writeBigInt64LE(BigInt(ms), this.pos);
     this.pos += 8;
   }
 
   /** Writes the end of a DUMP payload: the RDB version, and the checksum of everything from `start` on. */
   sealPayload(start: number, version: number): void {
-    this.capacity(10);
+    this.reserve(10);
     this.buf.writeUInt16LE(version, this.pos);
     this.pos += 2;
     this.crc.reset();

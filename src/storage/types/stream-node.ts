@@ -68,9 +68,9 @@ export class StreamNodes extends CompactList {
     id.load(this.arena.i32[node >>> 26], (node & OFFSET_MASK) << 2);
   }
 
-  /** Creates a node with one entry. `bytes` counts its names and values, and `freeBytes` is the expected length of the list. */
-  begin(id: StreamId, from: EntrySource, first: number, pairs: number, bytes: number, freeBytes: number): number {
-    const capacity = Math.max(freeBytes, LIST_HEADER_BYTES + 1 + StreamNodes.entryBytes(pairs, bytes));
+  /** Creates a node with one entry. `bytes` counts its names and values, and `expectedBytes` is the expected length of the list. */
+  begin(id: StreamId, from: EntrySource, first: number, pairs: number, bytes: number, expectedBytes: number): number {
+    const capacity = Math.max(expectedBytes, LIST_HEADER_BYTES + 1 + StreamNodes.entryBytes(pairs, bytes));
     const node = this.create(capacity + SLACK_BYTES);
     id.store(this.arena.i32[node >>> 26], (node & OFFSET_MASK) << 2);
     this.placed = LIST_HEADER_BYTES;

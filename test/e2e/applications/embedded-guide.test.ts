@@ -110,6 +110,6 @@ test('a failure names its place in the sources', () => {
      await server.closed.catch(({ cause }) => console.log(String(cause)));`,
   );
   const { stdout } = run('failing.mjs');
-  expect(stdout).toMatch(/DEBUG PANIC\n +at .*src\/net\/worker-control\.ts:\d+/);
+  expect(stdout).toMatch(/DEBUG PANIC\n +at .*src\/server\/worker\/worker-control\.ts:\d+/);
   expect(stdout).not.toContain('.cjs');
 });

@@ -180,5 +180,5 @@ test.each(CONTROLS)('the same delays without the fault: %s', async (_, plant, hu
 
 test('a fault whose place is gone is not planted', () => {
   const nowhere: Plant = { file: EXECUTOR, text: 'no such text', replacement: '' };
-  expect(() => planted([nowhere])).toThrow(/plant: src\/dispatch\/executor.ts has 0 times/);
+  expect(() => planted([nowhere])).toThrow(/plant: src\/engine\/dispatch\/executor.ts has 0 times/);
 });

@@ -106,7 +106,8 @@ const FAULTS: readonly Fault[] = [
     name: 'the lease counts from the answer',
     file: LEADER,
     text: 'follower.heardAtMs = nowMs;',
-    replacement: 'follower.heardAtMs = nowMs; this.sentAtMs.fill(nowMs);',
+    replacement:
+      'follower.heardAtMs = nowMs; for (let i = this.sentAtMs.length; i > 0; i--) { this.sentAtMs.shift(); this.sentAtMs.push(nowMs); }',
     check: ['transcript', 'lease-from-sending'],
     finding: /90.5 ms left/,
   },

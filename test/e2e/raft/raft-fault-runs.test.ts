@@ -87,7 +87,7 @@ describe.skipIf(!(await canRunFaults()))('fault runs', { timeout: 900_000 }, () 
   beforeAll(compileSources);
 
   test.each([SEED, SEED + 1])('seed %i keeps all promises', async (seed) => {
-    const replay = `RAFT_FAULT_SEED=${SEED} npx vitest run test/e2e/alone/raft-fault-runs -t 'seed ${seed}'`;
+    const replay = `RAFT_FAULT_SEED=${SEED} npx vitest run test/e2e/raft/raft-fault-runs -t 'seed ${seed}'`;
     expect(reportOf(await runInNamespace(smallPlan(seed))), replay).toBe('');
   });
 

@@ -15,7 +15,7 @@ import { DistantLink } from './distant-link.ts';
 const SECTIONS = [
   'Back up over the network',
   'Back up on the server',
-  'Restore into an empty folder',
+  'Restore into an empty directory',
   'Start the server',
   'Find damage',
   'Restore over a damaged data set',
@@ -142,7 +142,7 @@ describeWith(['redis-cli'], 'docs/guide/backup.md', () => {
     expect(BLOCKS.map(([heading]) => heading)).toEqual(SECTIONS);
   });
 
-  test.each([SECTIONS[0], SECTIONS[1]])('%s under load, and restore into an empty folder', async (section) => {
+  test.each([SECTIONS[0], SECTIONS[1]])('%s under load, and restore into an empty directory', async (section) => {
     const server = await filledServer();
     const writer = new Writer(await server.connect());
     const before = await writer.progress();
@@ -150,7 +150,7 @@ describeWith(['redis-cli'], 'docs/guide/backup.md', () => {
     const after = await writer.progress();
     await server.kill();
     const DIR = join(directory, 'new');
-    await follow('Restore into an empty folder', { DIR });
+    await follow('Restore into an empty directory', { DIR });
     const restored = await startIn(DIR);
     const found = await transactionsIn(restored);
     expect(found).toBeGreaterThanOrEqual(before);

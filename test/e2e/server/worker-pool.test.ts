@@ -9,7 +9,7 @@ import { eventually, haveSameDigest, untilShown } from '../replication/info-wait
 
 const EMBEDDED = `
   import { createServer } from './src/embedded/embedded-server.ts';
-  import { RespClient } from './test/server/resp-client.ts';
+  import { RespClient } from './test/support/resp-client.ts';
   const server = await createServer();
   console.log(String(await (await RespClient.connect(server.port)).callRaw(['CONFIG', 'SET', 'workers', 2])));
   await server.close();

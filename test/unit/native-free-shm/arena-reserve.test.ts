@@ -34,12 +34,12 @@ const SPENDERS: readonly ((left: number, largest: number, random: () => number) 
 
 /** A fragmented arena: filled with blocks of the given sizes, of which some are released. */
 function holedMemory(
-  freeBytes: number,
+  capacityBytes: number,
   sizes: readonly number[],
   releasedShare: number,
   random: () => number,
 ): ArenaMemory {
-  const memory = createArenaMemory(freeBytes);
+  const memory = createArenaMemory(capacityBytes);
   const arena = new Arena(memory);
   const handles: number[] = [];
   try {

@@ -105,7 +105,7 @@ describe('arena', () => {
   it('opens a segment when a block or a reservation needs it', () => {
     const memory = createArenaMemory(4 * GIB);
     const arena = new Arena(memory);
-    expect(arena.freeBytes()).toBe(4 * GIB);
+    expect(arena.capacityBytes()).toBe(4 * GIB);
     expect(checkMemory(memory)).toMatchObject({ freeRuns: 1, freePages: GIB / 4096 - 1 });
     const first = [arena.allocate(700 * MIB), arena.allocate(700 * MIB)];
     expect(checkMemory(memory).freeRuns).toBe(2);
@@ -206,6 +206,6 @@ describe('arena', () => {
     arena.willChange(zeroed);
     arena.release(zeroed);
     expect(arena.mutations).toBe(before + 3);
-    expect(arena.freeBytes()).toBe(MIB);
+    expect(arena.capacityBytes()).toBe(MIB);
   });
 });

@@ -50,7 +50,7 @@ export class OldCopies {
 
   constructor(spaces: readonly Keyspace[]) {
     const { arena, hasher, values, usage } = spaces[0];
-    const memory = createArenaMemory(arena.freeBytes());
+    const memory = createArenaMemory(arena.capacityBytes());
     const roots = new SharedArrayBuffer(rootsBytes(1));
     const attach = () => new Keyspace(spaces.length, new Arena(memory), roots, 1, hasher, values.limits, usage);
     this.ks = attach();

@@ -79,8 +79,8 @@ export class SegmentLog {
     const { disk } = this.parts;
     const { next } = this.last;
     if (rounds.some((round, i) => round.index !== next + i)) throw new Error(`rounds do not continue at ${next}`);
-    const errorText = this.last.bytes < this.parts.segmentBytes() ? null : errorOf(() => this.beginSegment(next));
-    if (errorText !== null) return done(errorText);
+    const error = this.last.bytes < this.parts.segmentBytes() ? null : errorOf(() => this.beginSegment(next));
+    if (error !== null) return done(error);
     const { last, fd } = this;
     const { parts, bytes } = this.encode(rounds);
     this.needsSeal = false;

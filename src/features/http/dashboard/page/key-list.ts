@@ -62,7 +62,8 @@ export class KeyList {
       // A whole name is found at once.
       if (text !== '' && !isPattern(text)) {
         const name = bytesOfText(text);
-        if ((await this.api.run(['TYPE', name], db)) !== 'none') this.names.add(name);
+        const found = await this.api.run(['TYPE', name], db);
+        if (filter.type === '' ? found !== 'none' : found === filter.type) this.names.add(name);
       }
       await this.show(0);
     });
