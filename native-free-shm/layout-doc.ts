@@ -178,7 +178,7 @@ In cluster mode, owners and holds of the slots: src/features/cluster/redirects/s
 Marks of the replication stream: src/storage/backlog/stream-marks.ts.
 The link of a replica to its master: src/storage/backlog/link-state.ts. Each database has a hidden twin, into which a replica loads: src/storage/keyspace/keyspace.ts.
 Shard header and roots: src/storage/shard/shared-memory.ts.
-With Raft, the region of each shard, and mode, status and read tickets of each region: src/features/raft/raft-memory.ts. The bytes of a round: src/features/raft/data-round.ts.
+With Raft, the region of each shard, and mode, status and read tickets of each region: src/features/raft/raft-memory.ts. The bytes of a log entry: src/features/raft/data-entry.ts.
 `;
 }
 

@@ -86,7 +86,7 @@ const LONG_RUNS: NamedRuns = {
   ],
   'raft-random': [
     'over 100,000 random commands while leaders change and nodes restart',
-    `RAFT_STEPS=480 ${vitest('e2e/raft/random-rounds')}`,
+    `RAFT_STEPS=480 ${vitest('e2e/raft/random-entries')}`,
   ],
   'raft-deposals': [
     'a leader is deposed alive, with planted faults',

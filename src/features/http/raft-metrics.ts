@@ -13,14 +13,18 @@ export function addRaftMetrics(metrics: MetricText, { features: { raft }, counte
   gauge('is_leader', 'This node leads the region.', ({ mode }) => +(mode >= MODE.paused));
   gauge('has_leader', 'This node knows a leader.', ({ status }) => +(status[STATUS.leader] !== NOBODY));
   gauge('term', 'Rises with each election.', ({ status }) => status[STATUS.term]);
-  gauge('commit_index', 'The last round that a majority has.', ({ status }) => status[STATUS.committed]);
-  gauge('applied_index', 'The last committed round in memory.', ({ status }) => status[STATUS.applied]);
+  gauge('commit_index', 'The last log entry that a majority has.', ({ status }) => status[STATUS.committed]);
+  gauge('applied_index', 'The last committed log entry in memory.', ({ status }) => status[STATUS.applied]);
   gauge('disk_ok', 'The log can be written.', ({ description }) => +(description.read()?.disk === 'ok'));
-  gauge('is_repairing', 'The data is discarded, because a round cannot be applied.', (region) => +region.isRepairing);
+  gauge(
+    'is_repairing',
+    'The data is discarded, because a log entry cannot be applied.',
+    (region) => +region.isRepairing,
+  );
   metrics.each(
     'skein_raft_repairs_total',
     'counter',
-    'Rounds that could not be applied.',
+    'Log entries that could not be applied.',
     regions,
     ({ number }) => ({ region: number }),
     ({ description }) => description.read()?.repairs ?? 0,

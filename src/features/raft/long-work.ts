@@ -1,5 +1,5 @@
 /**
- * To copy, read or sum a round of a gigabyte takes longer than an election timeout. Such work goes in slices, and between them the Raft thread
+ * To copy, read or sum a log entry of a gigabyte takes longer than an election timeout. Such work goes in slices, and between them the Raft thread
  * shows the other members that it is alive.
  */
 const SLICE_BYTES = 2 ** 20;

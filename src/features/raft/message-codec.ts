@@ -1,11 +1,11 @@
-/** Raft's messages as bytes: kind, region, the fields of the kind as doubles, and for `append` its rounds. docs/internals/formats.md has the table. */
-import { type Message, ROUND_KINDS, type Round } from './core/raft-types.ts';
+/** Raft's messages as bytes: kind, region, the fields of the kind as doubles, and for `append` its log entries. docs/internals/formats.md has the table. */
+import { ENTRY_KINDS, type LogEntry, type Message } from './core/raft-types.ts';
 
 /** Thrown when bytes are not a valid message. It ends the link, not the server. */
 export class BadMessageError extends Error {}
 
 type FieldsOf<K> = Record<
-  Exclude<keyof Extract<Message, { kind: K }>, 'kind' | 'rounds' | 'failedIndex'>,
+  Exclude<keyof Extract<Message, { kind: K }>, 'kind' | 'entries' | 'failedIndex'>,
   'number' | 'flag'
 >;
 
@@ -30,13 +30,13 @@ const KINDS = Object.keys(FIELDS);
 const LAYOUTS = Object.values(FIELDS).map((fields) =>
   Object.entries(fields).map(([name, form], i) => ({ name, isFlag: form === 'flag', at: 2 + 8 * i })),
 );
-const ROUND = { kind: 0, term: 1, length: 7, bytes: 13 } as const;
+const ENTRY = { kind: 0, term: 1, length: 7, bytes: 13 } as const;
 
 function headBytes(kind: number): number {
   return 2 + 8 * LAYOUTS[kind].length;
 }
 
-/** Returns the message as buffers to be sent in order. The bytes of rounds are not copied. */
+/** Returns the message as buffers to be sent in order. The bytes of log entries are not copied. */
 export function encodeMessage(region: number, message: Message): Uint8Array[] {
   const kind = KINDS.indexOf(message.kind);
   const head = Buffer.allocUnsafe(headBytes(kind));
@@ -44,7 +44,7 @@ export function encodeMessage(region: number, message: Message): Uint8Array[] {
   head[1] = region;
   for (const { name, at } of LAYOUTS[kind]) head.writeDoubleLE(Number(message[name as keyof Message]), at);
   const parts: Uint8Array[] = [head];
-  if (message.kind === 'append') for (const round of message.rounds) parts.push(encodeRoundHead(round), round.bytes);
+  if (message.kind === 'append') for (const entry of message.entries) parts.push(encodeEntryHead(entry), entry.bytes);
   else if (message.kind === 'appended' && message.failedIndex !== undefined)
     parts.push(encodeNumber(message.failedIndex));
   return parts;
@@ -62,11 +62,11 @@ function decodeNumber(bytes: Buffer, offset: number, name: string): number {
   return value;
 }
 
-function encodeRoundHead({ kind, term, bytes }: Round): Buffer {
-  const head = Buffer.allocUnsafe(ROUND.bytes);
-  head[ROUND.kind] = ROUND_KINDS.indexOf(kind);
-  head.writeUIntLE(term, ROUND.term, 6);
-  head.writeUIntLE(bytes.length, ROUND.length, 6);
+function encodeEntryHead({ kind, term, bytes }: LogEntry): Buffer {
+  const head = Buffer.allocUnsafe(ENTRY.bytes);
+  head[ENTRY.kind] = ENTRY_KINDS.indexOf(kind);
+  head.writeUIntLE(term, ENTRY.term, 6);
+  head.writeUIntLE(bytes.length, ENTRY.length, 6);
   return head;
 }
 
@@ -75,14 +75,14 @@ export function regionOfMessage(bytes: Buffer): number {
   return bytes[1];
 }
 
-/** Decodes a message. Its rounds refer to `bytes` and are not copied. Throws BadMessageError. */
+/** Decodes a message. Its log entries refer to `bytes` and are not copied. Throws BadMessageError. */
 export function decodeMessage(bytes: Buffer): Message {
   const kind = bytes[0];
   if (!(kind < KINDS.length)) throw new BadMessageError('a message has an unknown kind');
   const end = headBytes(kind);
-  const hasRounds = KINDS[kind] === 'append';
+  const hasEntries = KINDS[kind] === 'append';
   const hasFailedIndex = KINDS[kind] === 'appended' && bytes.length === end + 8;
-  if (hasRounds || hasFailedIndex ? bytes.length < end : bytes.length !== end)
+  if (hasEntries || hasFailedIndex ? bytes.length < end : bytes.length !== end)
     throw new BadMessageError('a message has a wrong length');
   const message: Record<string, unknown> = { kind: KINDS[kind] };
   for (const { name, isFlag, at } of LAYOUTS[kind]) {
@@ -90,20 +90,20 @@ export function decodeMessage(bytes: Buffer): Message {
     message[name] = isFlag ? value !== 0 : value;
   }
   if (hasFailedIndex) message['failedIndex'] = decodeNumber(bytes, end, 'failedIndex');
-  if (hasRounds) message['rounds'] = decodeRounds(bytes, end, message['previousIndex'] as number);
+  if (hasEntries) message['entries'] = decodeEntries(bytes, end, message['previousIndex'] as number);
   return message as unknown as Message;
 }
 
-function decodeRounds(bytes: Buffer, at: number, previousIndex: number): Round[] {
-  const rounds: Round[] = [];
+function decodeEntries(bytes: Buffer, at: number, previousIndex: number): LogEntry[] {
+  const entries: LogEntry[] = [];
   while (at < bytes.length) {
-    const start = at + ROUND.bytes;
-    const end = start > bytes.length ? start : start + bytes.readUIntLE(at + ROUND.length, 6);
-    const kind = ROUND_KINDS.at(bytes[at + ROUND.kind]);
-    if (end > bytes.length || kind === undefined) throw new BadMessageError('a message has a malformed round');
-    const term = bytes.readUIntLE(at + ROUND.term, 6);
-    rounds.push({ index: previousIndex + 1 + rounds.length, term, kind, bytes: bytes.subarray(start, end) });
+    const start = at + ENTRY.bytes;
+    const end = start > bytes.length ? start : start + bytes.readUIntLE(at + ENTRY.length, 6);
+    const kind = ENTRY_KINDS.at(bytes[at + ENTRY.kind]);
+    if (end > bytes.length || kind === undefined) throw new BadMessageError('a message has a malformed log entry');
+    const term = bytes.readUIntLE(at + ENTRY.term, 6);
+    entries.push({ index: previousIndex + 1 + entries.length, term, kind, bytes: bytes.subarray(start, end) });
     at = end;
   }
-  return rounds;
+  return entries;
 }

@@ -6,7 +6,7 @@
  *   descriptions   JSON for each region
  *
  * Invariant 1: a mode changes under all latches, together with the generation of the state word (rule "decide under the latch").
- *              Only a round that fails sets the mode `loading` under fewer latches, namely those of the shards that it has changed.
+ *              Only a log entry that fails sets the mode `loading` under fewer latches, namely those of the shards that it has changed.
  * Invariant 2: only the Raft thread writes the status. It stores `committed` before it moves a durable position.
  */
 import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
@@ -20,7 +20,7 @@ import type { ApplyFailure, DiskState, RegionStatus } from './region-ports.ts';
 export const MODE = {
   /** Memory is empty or incomplete. */
   loading: 0,
-  /** Memory has committed rounds only. */
+  /** Memory has committed log entries only. */
   following: 1,
   /** The node has stopped leading. Workers fail the replies that they hold. */
   deposed: 2,
@@ -32,7 +32,7 @@ export const MODE = {
 /** How a connection reads (CLIENT CONSISTENCY). Up to `lease`, a lower number waits for more. `standard`: the setting raft-reads decides. */
 export const READ_MODE = { standard: 0, log: 1, index: 2, lease: 3, stale: 4, after: 5 } as const;
 
-/** What a read can wait for: a committed round, or the answer of a majority. */
+/** What a read can wait for: a committed log entry, or the answer of a majority. */
 export const TICKET = { log: 0, index: 1 } as const;
 
 /** Float64 words of a region. RegionStatus describes them. */
@@ -52,7 +52,7 @@ export const STATUS = {
 const CONFIRMED = 9;
 /** This word is 1 if WAIT has counted copies, and must be woken when there are more. */
 const COPIES_ASKED = 11;
-/** The number of followers, then the last stored round of each. WAIT counts at most MAX_FOLLOWERS. */
+/** The number of followers, then the last stored log entry of each. WAIT counts at most MAX_FOLLOWERS. */
 const FOLLOWERS = 12;
 const MAX_FOLLOWERS = 35;
 const MODE_WORD = 48;
@@ -128,7 +128,7 @@ export class RegionWords {
     this.status[MODE_WORD] = mode;
   }
 
-  /** True if the region has discarded its data because it cannot apply a round, and has not loaded a snapshot yet. */
+  /** True if the region has discarded its data because it cannot apply a log entry, and has not loaded a snapshot yet. */
   get isRepairing(): boolean {
     return this.status[REPAIRING_WORD] !== 0;
   }
@@ -158,7 +158,7 @@ export class RegionWords {
     return this.status[CONFIRMED + kind];
   }
 
-  /** Returns the number of followers that have stored the round at `index`, and asks to be woken on news. Only a leader knows this. */
+  /** Returns the number of followers that have stored the log entry at `index`, and asks to be woken on news. Only a leader knows this. */
   followersWith(index: number): number {
     const { status } = this;
     status[COPIES_ASKED] = 1;
@@ -237,7 +237,7 @@ export class RaftWords {
     return this.isIncomplete || this.regionOfShard.some((number) => !this.regions[number].hasCaughtUp);
   }
 
-  /** True if some region has discarded its data because it cannot apply a round, and has not loaded a snapshot yet. */
+  /** True if some region has discarded its data because it cannot apply a log entry, and has not loaded a snapshot yet. */
   get isRepairing(): boolean {
     return this.regions.some((region) => region.isRepairing);
   }

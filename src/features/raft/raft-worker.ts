@@ -1,11 +1,11 @@
-/** The worker's part of Raft: it decides where commands run and when their replies leave. Worker 0 also applies the committed rounds. */
+/** The worker's part of Raft: it decides where commands run and when their replies leave. Worker 0 also applies the committed log entries. */
 
 import type { MessageHandlers } from '../../server/threads/message-handlers.ts';
 import type { WorkerPart } from '../../server/worker/worker-part.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
+import { EntryQueue } from './data/entry-queue.ts';
 import { QuorumWaits } from './data/quorum-waits.ts';
 import { RaftPlacement } from './data/raft-placement.ts';
-import { RoundQueue } from './data/round-queue.ts';
 import { REGION_STEPS } from './data/worker-regions.ts';
 import { CommandRelay } from './proxy/command-relay.ts';
 import { raftClient } from './raft-client.ts';
@@ -25,10 +25,10 @@ export function raftWorkerPart(worker: WorkerThread): WorkerPart {
   settings.onChange(() => {
     placement.ledger.standardMode = READ_MODE[settings.text('raft-reads') as keyof typeof READ_MODE];
   });
-  let rounds: RoundQueue | null = null;
+  let entries: EntryQueue | null = null;
   const messages: MessageHandlers<RegionToWorker> = {
     'apply-from': ({ port }) => {
-      rounds = new RoundQueue(worker, port);
+      entries = new EntryQueue(worker, port);
     },
     'region-step': async ({ step, shards }) => {
       await REGION_STEPS[step](worker, shards);
@@ -46,7 +46,7 @@ export function raftWorkerPart(worker: WorkerThread): WorkerPart {
     stopTimeoutMs: STOP_TIMEOUT_MS,
     onWake() {
       relay.noteChanges();
-      rounds?.continue();
+      entries?.continue();
     },
     restoreClient: (session, states) => void Object.assign(raftClient(session), states.raft),
   };

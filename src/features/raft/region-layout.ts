@@ -1,7 +1,7 @@
 /** Which shards a region has. Region 0 begins with all; 1 takes its upper half; 2 and 3 take the upper halves of 0 and 1; and so on. */
 
 import type { ShardRange } from '../../storage/shard/shard-range.ts';
-import type { Round } from './core/raft-types.ts';
+import type { LogEntry } from './core/raft-types.ts';
 
 /** Returns the region from which `region` splits off. `region` must not be 0. */
 export function parentOfRegion(region: number): number {
@@ -34,12 +34,12 @@ export function nextChildOf(region: number, shards: ShardRange, shardCount: numb
   return Infinity;
 }
 
-/** Returns the bytes of a round of the kind `split`: the number of the new region. */
+/** Returns the bytes of a log entry of the kind `split`: the number of the new region. */
 export function encodeSplit(child: number): Uint8Array {
   return Uint8Array.of(child & 0xff, child >> 8);
 }
 
-/** Returns the number of the region that a round of the kind `split` creates. */
-export function childOfSplit(round: Round): number {
-  return round.bytes[0] | (round.bytes[1] << 8);
+/** Returns the number of the region that a log entry of the kind `split` creates. */
+export function childOfSplit(entry: LogEntry): number {
+  return entry.bytes[0] | (entry.bytes[1] << 8);
 }

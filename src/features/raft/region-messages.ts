@@ -12,7 +12,7 @@ export interface DataPorts {
 export type RegionTask =
   | { kind: 'open' | 'lead' | 'pause' | 'resume' | 'depose' }
   | { kind: 'load'; path: string | null }
-  /** A round has failed: the shards are emptied, and stay in the mode `loading`. */
+  /** A log entry has failed: the shards are emptied, and stay in the mode `loading`. */
   | { kind: 'discard' }
   /** Announces that a `save` will come. */
   | { kind: 'prepare' }
@@ -24,7 +24,7 @@ export interface RegionOrder {
   shards: ShardRange;
 }
 
-/** An order for worker 0: the concatenated bytes of rounds, and the offset at which each ends. */
+/** An order for worker 0: the concatenated bytes of log entries, and the offset at which each ends. */
 export interface ApplyOrder extends RegionOrder {
   bytes: ArrayBuffer;
   ends: number[];
@@ -33,7 +33,7 @@ export interface ApplyOrder extends RegionOrder {
 export interface RegionOutcome {
   errorText?: string;
   needsRebuild?: boolean;
-  /** The round at this position of an ApplyOrder cannot be applied. `offset` and `message` are those of BadRoundError. */
+  /** The log entry at this position of an ApplyOrder cannot be applied. `offset` and `message` are those of BadEntryError. */
   failed?: { position: number; offset: number; message: string };
   /** A snapshot has begun at these heads of the region's shards. A second outcome follows. */
   heads?: number[];

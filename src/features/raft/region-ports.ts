@@ -2,11 +2,11 @@
 
 import type { ShardRange } from '../../storage/shard/shard-range.ts';
 import type {
+  LogEntry,
   Members,
   Message,
   NodeId,
   Role,
-  Round,
   SnapshotHead,
   SnapshotOffer,
   Timing,
@@ -18,10 +18,10 @@ export type Done = (error: Error | null) => void;
 /** The error of `RegionData.save` while the process writes another snapshot, such as that of BGSAVE. */
 export const SAVE_LATER = 'another snapshot is in progress';
 
-/** Describes a committed round that the data cannot apply. It is plain data. */
+/** Describes a committed log entry that the data cannot apply. It is plain data. */
 export interface ApplyFailure {
   readonly index: number;
-  /** The offset of the bad record in the bytes of the round. */
+  /** The offset of the bad record in the bytes of the log entry. */
   readonly offset: number;
   /** Names the command and its error. */
   readonly message: string;
@@ -44,16 +44,16 @@ export interface RegionStore {
   readonly firstIndex: number;
   readonly lastIndex: number;
   saveVote(vote: Vote): void;
-  /** Writes rounds after `lastIndex`, and syncs them. */
-  append(rounds: readonly Round[], done: Done): void;
-  /** Returns stored rounds from `first` to at most `last`: at least one, and no further one once they have `maxBytes`. */
-  read(first: number, last: number, maxBytes: number): Round[];
-  /** Returns the file that has a stored round, and the offset of the round's bytes in it. */
+  /** Writes log entries after `lastIndex`, and syncs them. */
+  append(entries: readonly LogEntry[], done: Done): void;
+  /** Returns stored log entries from `first` to at most `last`: at least one, and no further one once they have `maxBytes`. */
+  read(first: number, last: number, maxBytes: number): LogEntry[];
+  /** Returns the file that has a stored log entry, and the offset of the log entry's bytes in it. */
   locate(index: number): { path: string; offset: number };
   dropAfter(index: number): void;
-  /** Drops all rounds; the next one will be `index + 1`. The driver repeats it at the start if the log does not fit the snapshot. */
+  /** Drops all log entries; the next one will be `index + 1`. The driver repeats it at the start if the log does not fit the snapshot. */
   resetLog(index: number): void;
-  /** May drop rounds up to `index`, but keeps about `keepBytes` of them for slow followers. */
+  /** May drop log entries up to `index`, but keeps about `keepBytes` of them for slow followers. */
   compact(index: number, keepBytes: number): void;
   /** Returns a new name for a file that does not count yet. A start removes such files. */
   newSnapshotPath(): string;
@@ -88,13 +88,13 @@ export interface RegionData {
   /** Empties the region's shards and loads a snapshot. It skips keys of other shards: the file may be older than a split. */
   load(path: string | null, done: Done): void;
   /**
-   * Applies committed rounds of the kind `data`, each as one unit. It skips the parts for other shards. After a failure no read has seen a
-   * part of that round, the region's shards are empty, and they serve nothing until the next `load`.
+   * Applies committed log entries of the kind `data`, each as one unit. It skips the parts for other shards. After a failure no read has seen a
+   * part of that log entry, the region's shards are empty, and they serve nothing until the next `load`.
    */
-  apply(rounds: readonly Round[], done: (failure: ApplyFailure | null) => void): void;
-  /** Lets commands run here from now on, with writes not paused. Memory must have all committed rounds. */
+  apply(entries: readonly LogEntry[], done: (failure: ApplyFailure | null) => void): void;
+  /** Lets commands run here from now on, with writes not paused. Memory must have all committed log entries. */
   lead(done: () => void): void;
-  /** Returns all that the leader has published since the last cut, or null. It becomes the round at `index`. */
+  /** Returns all that the leader has published since the last cut, or null. It becomes the log entry at `index`. */
   cut(index: number): Uint8Array | null;
   /** Tells the leader's data that its cuts up to `index` are committed. */
   committed(index: number): void;
@@ -110,7 +110,7 @@ export interface RegionData {
   /** Keeps only these shards after a split; the others keep their keys. The region does not lead at that time, and nothing else runs. */
   narrow(shards: ShardRange): void;
   /**
-   * Returns the newest ticket of the reads that wait for a majority's answer (`index`), or for a round (`log`).
+   * Returns the newest ticket of the reads that wait for a majority's answer (`index`), or for a log entry (`log`).
    * Reads take tickets from these two rising counters after they have run.
    */
   readTicket(kind: 'index' | 'log'): number;
@@ -132,7 +132,7 @@ export interface RegionStatus {
   lastIndex: number;
   stored: number;
   committed: number;
-  /** Memory has the committed rounds up to here; 0 while it loads. */
+  /** Memory has the committed log entries up to here; 0 while it loads. */
   applied: number;
   snapshotIndex: number;
   /** Reads with tickets up to these may leave, unless a `depose` came after they ran. */
@@ -143,7 +143,7 @@ export interface RegionStatus {
   /** Memory has all that was committed anywhere before this time. */
   freshAtMs: number;
   disk: DiskState;
-  /** The round because of which the node has discarded its data and waits for a snapshot. It stays the same object until it changes. */
+  /** The log entry because of which the node has discarded its data and waits for a snapshot. It stays the same object until it changes. */
   failure: ApplyFailure | null;
   /** How often it has discarded its data for such a reason since the start. */
   repairs: number;
@@ -156,7 +156,7 @@ export interface RegionLimits {
   /** A snapshot is due when the log has grown by this much since the last one. */
   readonly snapshotAfterBytes: number;
   readonly logKeepBytes: number;
-  /** Rounds are sent and applied in batches of this size; 1 MiB by default. It is read only once. */
+  /** Log entries are sent and applied in batches of this size; 1 MiB by default. It is read only once. */
   readonly batchBytes?: number;
 }
 

@@ -26,7 +26,7 @@ import { firstShardOf, nextChildOf, parentOfRegion } from './region-layout.ts';
 import type { Done, Peers, RegionData, RegionHost, RegionStatus, RegionStore } from './region-ports.ts';
 
 const BATCH_BYTES = 1 << 20;
-/** Memory keeps this many batches of stored rounds for followers and data that lag. */
+/** Memory keeps this many batches of stored log entries for followers and data that lag. */
 const CACHED_BATCHES = 4;
 const TAKE_OVER_ELECTIONS = 10;
 
@@ -69,7 +69,7 @@ export class Region implements DriverContext {
     this.batchBytes = host.limits.batchBytes ?? BATCH_BYTES;
     ({ store: this.store, peers: this.peers, data: this.data } = host.open(number, shards));
     this.writer = new LogWriter(this);
-    const log = restoreLog(this.store, (round) => this.writer.count(round));
+    const log = restoreLog(this.store, (entry) => this.writer.count(entry));
     log.commit(forkIndex);
     const options = { id: host.id, timing: host.timing, messageBytes: this.batchBytes, random: () => host.random() };
     this.core = new RaftCore(options, this.store.vote, log, host.nowMs());
@@ -143,7 +143,7 @@ export class Region implements DriverContext {
 
   tick(): void {
     const nowMs = this.host.nowMs();
-    // Inherited rounds name members that never were a majority of this region.
+    // Inherited log entries name members that never were a majority of this region.
     this.core.mayCampaign = this.birthIndex !== Infinity;
     this.core.isLoading = this.driver.needsLoad;
     this.core.tick(nowMs);
@@ -254,7 +254,7 @@ export class Region implements DriverContext {
     const hasConfirmed = driver.serves && this.reads.collect(core.leadership!);
     if (hasConfirmed || core.log.committed > committed) this.wake();
     this.transmit(nowMs);
-    this.releaseRounds();
+    this.releaseEntries();
   }
 
   private serve(leadership: Leadership): void {
@@ -263,7 +263,7 @@ export class Region implements DriverContext {
     if (!this.driver.mayCut) return;
     const nextIndex = this.core.log.lastIndex + 1;
     this.driver.cut();
-    this.reads.askForRound(leadership, nextIndex);
+    this.reads.askForEntry(leadership, nextIndex);
   }
 
   /** Sends the outbox. The workers see the end of a lease, and the disk has the vote, before another node can act on them. */
@@ -276,7 +276,7 @@ export class Region implements DriverContext {
     if (this.writer.saveVote()) for (const message of messages) this.peers.send(message);
   }
 
-  private releaseRounds(): void {
+  private releaseEntries(): void {
     const { log, leadership } = this.core;
     let used = this.driver.applied;
     if (leadership) for (const follower of leadership.followers) used = Math.min(used, follower.next - 1);

@@ -39,7 +39,7 @@ export class JournalThreads {
 
   /** Starts the journal thread. */
   start(): void {
-    if (this.parts.memory.journal.feedsRounds) return;
+    if (this.parts.memory.journal.feedsRaftLog) return;
     this.hasStarted = true;
     const { threads } = this.parts;
     const { journal, shared, latencyEvents, settings } = this.parts.memory;

@@ -73,7 +73,7 @@ export function createProcessMemory(
     journal: createJournalMemory(shards, {
       lanes: Math.min(shards - 1, MAX_SYNC_LANES),
       isStriped,
-      feedsRounds: settings.flag('raft'),
+      feedsRaftLog: settings.flag('raft'),
     }),
     // There is a record for every value that CONFIG SET maxclients can accept.
     clients: createClientRecords(workers, clientCapacity()),

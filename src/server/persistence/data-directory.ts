@@ -149,7 +149,7 @@ export class DataDirectory {
       loadTruncated: this.settings.flag('aof-load-truncated'),
       warn: (text) => this.log.line('warning', text),
     });
-    if (memory.feedsRounds) return;
+    if (memory.feedsRaftLog) return;
     for (let shard = 0; shard < memory.shards; shard++) sweepShard(this.place, shard);
     sweepReplaced(this.place);
     const policies = wantedPolicies(this.settings, memory.shards);
@@ -185,7 +185,7 @@ export class DataDirectory {
     memory: JournalMemory,
     snapshots: Snapshots,
   ): Promise<void> {
-    if (this.redis === null || memory.feedsRounds) return;
+    if (this.redis === null || memory.feedsRaftLog) return;
     this.redis = null;
     const shards = access.spaces.length;
     const written = await writeDataSet(this.place, memory, snapshots, () => {});

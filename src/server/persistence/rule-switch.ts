@@ -44,7 +44,7 @@ export function switchRules(targets: RuleTargets, text: string): string | null {
 function journalChanges({ access, memory }: RuleTargets, before: DurabilityRules, after: DurabilityRules): boolean {
   if (!before.hasNone && !after.hasNone) return true;
   // With Raft the rules are set once, before the regions load.
-  if (memory.feedsRounds) return true;
+  if (memory.feedsRaftLog) return true;
   const control = new JournalControl(memory);
   const journals = Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, systemFiles));
   for (const journal of journals) {

@@ -68,8 +68,8 @@ export class JournalDrain {
     }
   }
 
-  /** Wakes the Raft thread. It replaces `drain` for journals that feed rounds. */
-  requestRound(): true {
+  /** Wakes the Raft thread. It replaces `drain` for journals that feed log entries. */
+  requestEntry(): true {
     this.bell.ring();
     return true;
   }

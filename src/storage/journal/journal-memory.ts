@@ -132,8 +132,8 @@ export interface JournalMemory {
   firstShard: number;
   /** The max number of sync lanes. */
   lanes: number;
-  /** True with Raft: the journals have no files. The Raft thread has the journal thread's doorbell, and takes the records into rounds. */
-  feedsRounds: boolean;
+  /** True with Raft: the journals have no files. The Raft thread has the journal thread's doorbell, and takes the records into log entries. */
+  feedsRaftLog: boolean;
   /** How slots are divided among the journals (createSlotMap). Each new data set must name it. */
   isStriped: boolean;
 }
@@ -147,13 +147,13 @@ export interface JournalMemoryOptions {
   backlogBytes?: number;
   firstShard?: number;
   lanes?: number;
-  feedsRounds?: boolean;
+  feedsRaftLog?: boolean;
   isStriped?: boolean;
 }
 
 const SEGMENT_BYTES = 2 ** 30;
 
-/** Creates the memory of `shards` journals, all closed unless they feed rounds. The system commits it when it is used. */
+/** Creates the memory of `shards` journals, all closed unless they feed Raft's log. The system commits it when it is used. */
 export function createJournalMemory(shards: number, options: JournalMemoryOptions = {}): JournalMemory {
   const blockBytes = options.blockBytes ?? 256 * 1024;
   const chainBytes = options.chainBytes ?? 4 * SEGMENT_BYTES - blockBytes;
@@ -162,7 +162,7 @@ export function createJournalMemory(shards: number, options: JournalMemoryOption
     throw new RangeError(`a journal block of ${blockBytes} bytes`);
   if (chainBytes % blockBytes !== 0 || chainBytes >= 2 ** 32)
     throw new RangeError(`a journal chain of ${chainBytes} bytes`);
-  const { firstShard = 0, lanes = 0, feedsRounds = false } = options;
+  const { firstShard = 0, lanes = 0, feedsRaftLog = false } = options;
   if (lanes > MAX_LANES) throw new RangeError(`${lanes} sync lanes, at most ${MAX_LANES}`);
   const blocks = chainBytes / blockBytes;
   const chains: SharedArrayBuffer[][] = [];
@@ -184,13 +184,13 @@ export function createJournalMemory(shards: number, options: JournalMemoryOption
     backlogBytes,
     firstShard,
     lanes,
-    feedsRounds,
+    feedsRaftLog,
     isStriped: options.isStriped === true,
   };
   for (let shard = 0; shard < shards; shard++) {
     const words = new JournalWords(memory, shard);
     words.i32[words.fd] = -1;
-    if (feedsRounds) setStart(memory, words, { position: 0, fd: -1, fileBytes: 0, salt: 0, policy: POLICY.always });
+    if (feedsRaftLog) setStart(memory, words, { position: 0, fd: -1, fileBytes: 0, salt: 0, policy: POLICY.always });
   }
   return memory;
 }

@@ -44,9 +44,9 @@ export class Journal extends RecordLog {
   readonly shard: number;
   readonly changes: ChangeTable;
   /**
-   * True with Raft. A round is atomic and may begin at any operation. So operations need neither MULTI nor marks, and begin and end in database 0.
+   * True with Raft. A log entry is atomic and may begin at any operation. So operations need neither MULTI nor marks, and begin and end in database 0.
    */
-  readonly feedsRounds: boolean;
+  readonly feedsRaftLog: boolean;
   private readonly words: JournalWords;
   private readonly i32: Int32Array;
   private readonly f64: Float64Array;
@@ -64,7 +64,7 @@ export class Journal extends RecordLog {
     super(memory.chains[shard], memory, words);
     this.shard = memory.firstShard + shard;
     this.changes = new ChangeTable(memory.changes, shard);
-    this.feedsRounds = memory.feedsRounds;
+    this.feedsRaftLog = memory.feedsRaftLog;
     this.words = words;
     this.i32 = words.i32;
     this.f64 = words.f64;
@@ -96,7 +96,7 @@ export class Journal extends RecordLog {
       this.epoch = i32[words.epoch];
       this.moveTo(head);
     }
-    this.beginRecords(this.feedsRounds ? 0 : i32[words.db]);
+    this.beginRecords(this.feedsRaftLog ? 0 : i32[words.db]);
     this.nowMs = nowMs;
   }
 
@@ -108,7 +108,7 @@ export class Journal extends RecordLog {
   /** Makes all appended records visible at once. */
   publish(): void {
     this.endRecords();
-    if (this.feedsRounds && this.db !== 0) this.select(0);
+    if (this.feedsRaftLog && this.db !== 0) this.select(0);
     const { f64, i32, words } = this;
     const head = this.end();
     if (head === f64[words.head]) return;
@@ -119,8 +119,8 @@ export class Journal extends RecordLog {
   }
 
   /**
-   * Skips the records so far, with Raft while no rounds are cut: no round gets them, and no reply waits for them. The head moves, so that every key
-   * counts as changed: applied rounds do not pass through the change table.
+   * Skips the records so far, with Raft while no log entries are cut: no log entry gets them, and no reply waits for them. The head moves, so that every key
+   * counts as changed: applied log entries do not pass through the change table.
    */
   skipRecords(): void {
     this.begin(this.nowMs);
@@ -179,7 +179,7 @@ export class Journal extends RecordLog {
    * iteration of the event loop. `written()` returns how far it came; JournalControl.state tells whether the disk has failed.
    */
   drain(): boolean {
-    return this.feedsRounds ? this.drainer.requestRound() : this.drainer.drain();
+    return this.feedsRaftLog ? this.drainer.requestEntry() : this.drainer.drain();
   }
 
   /** Returns a promise that resolves when the other thread has finished writing, or null if it has already. Call it after drain() returned false. */
@@ -289,7 +289,7 @@ export class Journal extends RecordLog {
 export function publishTransaction(journals: readonly Journal[], count = journals.length): void {
   if (count === 1) journals[0].publish();
   if (count <= 1) return;
-  const hasMarks = !journals[0].feedsRounds;
+  const hasMarks = !journals[0].feedsRaftLog;
   if (hasMarks) {
     const parts: string[] = [];
     for (let i = 0; i < count; i++) parts.push(` ${journals[i].shard}:${journals[i].closePart()}`);

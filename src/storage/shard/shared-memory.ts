@@ -193,7 +193,7 @@ export const SHARD_F64 = {
   lifetimesMs: 4,
   /** The uptime in ms until which the shard of a replica or follower waits for deletions while it is ahead of the clock, else 0 (shard-time.ts). */
   deletionTimeoutMs: 5,
-  /** How many ms the Raft leader's clock was ahead of this node's in the last round. The thread that applies rounds writes it. */
+  /** How many ms the Raft leader's clock was ahead of this node's in the last log entry. The thread that applies log entries writes it. */
   leaderOffsetMs: 6,
   /** The unix ms to which the time was last set back by so much that histories began anew, or 0 if never. */
   setBackToMs: 7,

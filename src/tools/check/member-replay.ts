@@ -12,11 +12,11 @@ import { HalfAppliedError } from '../../engine/dispatch/record-errors.ts';
 import { systemClock } from '../../env/clock.ts';
 import { OPEN, systemFiles } from '../../env/files.ts';
 import { randomHex } from '../../env/random.ts';
-import { RoundApplier } from '../../features/raft/data/round-applier.ts';
+import { EntryApplier } from '../../features/raft/data/entry-applier.ts';
 import { isRegionFilled, restoreLog } from '../../features/raft/driver/restore-log.ts';
 import { shardsOfRegion } from '../../features/raft/region-layout.ts';
 import { FileStore, readSnapshot } from '../../features/raft/store/file-store.ts';
-import { roundsAfter } from '../../features/raft/store/log-scan.ts';
+import { entriesAfter } from '../../features/raft/store/log-scan.ts';
 import {
   type NodeIdentity,
   newGroupKeys,
@@ -33,7 +33,7 @@ import { type Replayed, ReplayRefusedError, replayByTrial, type Trial } from './
 const PLAN =
   'It makes this member a new group of one without them, and keeps the old files. Writes that had not reached this member are lost too.';
 
-/** Runs all rounds in the member's directory, also those that may not be committed. Throws ReplayRefusedError, and the errors of a start. */
+/** Runs all log entries in the member's directory, also those that may not be committed. Throws ReplayRefusedError, and the errors of a start. */
 export function replayMember(directory: string): Replayed {
   const member = new MemberFiles(directory);
   const { shards, databases } = member.identity.group;
@@ -63,18 +63,18 @@ class MemberFiles {
     const skippedBefore = trial.skipped.length;
     if (snapshot !== null) data.loadRdb(snapshot.path, shards);
     let place = { path: '', offset: 0 };
-    const applier = new RoundApplier(data.executor, ({ offset, message }) =>
+    const applier = new EntryApplier(data.executor, ({ offset, message }) =>
       trial.skip(place.path, place.offset + offset, message),
     );
-    for (const { round, path, offset } of roundsAfter(systemFiles, directory, this.identity.salt, snapshot?.head)) {
-      if (round.kind !== 'data' || trial.skipsSpoiler(path, offset)) continue;
+    for (const { entry, path, offset } of entriesAfter(systemFiles, directory, this.identity.salt, snapshot?.head)) {
+      if (entry.kind !== 'data' || trial.skipsSpoiler(path, offset)) continue;
       place = { path, offset };
-      const bytes = Buffer.from(round.bytes.buffer, round.bytes.byteOffset, round.bytes.length);
+      const bytes = Buffer.from(entry.bytes.buffer, entry.bytes.byteOffset, entry.bytes.length);
       try {
         if (!applier.apply(bytes, shards, systemClock.wallMs())) throw new Error('a latch is taken');
       } catch (error) {
         if (!(error instanceof HalfAppliedError)) throw error;
-        trial.abandon(path, offset, `all records of round ${round.index}, because of ${error.message}`);
+        trial.abandon(path, offset, `all records of log entry ${entry.index}, because of ${error.message}`);
       }
     }
     return trial.skipped.length === skippedBefore;
@@ -111,7 +111,7 @@ class MemberFiles {
     const path = store.newSnapshotPath();
     data.saveRdb(path, shards);
     store.adoptSnapshot(path, { index, term, members, shards });
-    // Otherwise new members would get the old rounds in place of the snapshot.
+    // Otherwise new members would get the old log entries in place of the snapshot.
     store.resetLog(index);
   }
 

@@ -37,14 +37,14 @@ export class Trial {
     this.skipped.push({ path, offset, message });
   }
 
-  /** Returns true, and notes it as skipped, if the record or round at `offset` has spoilt the data of an earlier attempt. */
+  /** Returns true, and notes it as skipped, if the record or log entry at `offset` has spoilt the data of an earlier attempt. */
   skipsSpoiler(path: string, offset: number): boolean {
     const message = this.spoilers.size === 0 ? undefined : this.spoilers.get(`${path}:${offset}`);
     if (message !== undefined) this.skip(path, offset, message);
     return message !== undefined;
   }
 
-  /** Ends this attempt, because the record or round at `offset` has failed in the middle of a change. */
+  /** Ends this attempt, because the record or log entry at `offset` has failed in the middle of a change. */
   abandon(path: string, offset: number, message: string): never {
     this.spoilers.set(`${path}:${offset}`, message);
     throw new HalfAppliedError(message);

@@ -28,11 +28,11 @@ const FAULTS: readonly Fault[] = [
     text: 'if (failure ? core.log.committed < head.index : !this.hasReached(head)) return;',
     replacement: '',
     check: ['story', 'a snapshot with uncommitted writes never counts'],
-    finding: /never committed came back|committed round \d+ differs|commits round/,
+    finding: /never committed came back|committed log entry \d+ differs|commits log entry/,
   },
   {
     name: 'a reply before the commit',
-    file: 'src/features/raft/round-cutter.ts',
+    file: 'src/features/raft/entry-cutter.ts',
     text: 'this.uncommitted.push({ index, ends });',
     replacement: 'this.uncommitted.push({ index, ends }); this.commit(index);',
     check: ['real story', 'a deposed leader shows nothing of its uncommitted writes'],
@@ -55,7 +55,7 @@ const FAULTS: readonly Fault[] = [
     finding: /grants/,
   },
   {
-    name: 'no check of the round before',
+    name: 'no check of the log entry before',
     file: CORE,
     text: 'log.termAt(previousIndex) === append.previousTerm',
     replacement: 'previousIndex <= log.lastIndex',
@@ -168,7 +168,7 @@ const FAULTS: readonly Fault[] = [
     finding: /6\/2, committed 5/,
   },
   {
-    name: "a commit of an older term's round",
+    name: "a commit of an older term's log entry",
     file: LEADER,
     text: 'if (this.log.termAt(index) === this.term) ',
     replacement: '',
@@ -184,12 +184,12 @@ const FAULTS: readonly Fault[] = [
     finding: /installed/,
   },
   {
-    name: 'a snapshot counts when another round has its index',
+    name: 'a snapshot counts when another log entry has its index',
     file: SNAPSHOTS,
     text: '!head || !core.log.has(head)',
     replacement: '!head',
     check: ['story', 'a snapshot with uncommitted writes never counts'],
-    finding: /never committed came back|commits round/,
+    finding: /never committed came back|commits log entry/,
   },
   {
     name: 'a vote is sent before it is stored',
@@ -236,8 +236,8 @@ const FAULTS: readonly Fault[] = [
     file: SNAPSHOTS,
     text: 'if (keepsLog) this.writer',
     replacement: 'if (false) this.writer',
-    check: ['story', 'followers that cannot apply a round go on storing, serve nothing, and are repaired'],
-    finding: /acknowledged rounds were dropped/,
+    check: ['story', 'followers that cannot apply a log entry go on storing, serve nothing, and are repaired'],
+    finding: /acknowledged log entries were dropped/,
   },
   {
     name: 'a repairing node campaigns',
@@ -268,7 +268,7 @@ const FAULTS: readonly Fault[] = [
     file: DATA,
     text: 'so splits must go on without data.',
     replacement: '\nif (false)',
-    check: ['story', 'a split just after a bad round does not hold up the repair'],
+    check: ['story', 'a split just after a bad log entry does not hold up the repair'],
     finding: /in vain for all members/,
   },
 ];

@@ -16,7 +16,7 @@ const FAULTS: [name: string, finding: string, Plant][] = [
     'a reply before the commit',
     'replies of',
     {
-      file: 'src/features/raft/round-cutter.ts',
+      file: 'src/features/raft/entry-cutter.ts',
       text: 'words.storeWritten(start + length);',
       replacement: 'words.storeWritten(start + length); words.storeDurable(start + length);',
     },

@@ -27,7 +27,7 @@ test('the rules of the first member hold for all: some keys answer without a maj
     expect(await ask(node, 'CLUSTER', 'FAILOVER')).toBe('OK');
     expect(await ask(node, 'MGET', 'cache:a', 'fast:a', 'plain')).toEqual([null, '1', '1']);
   }
-  // alone, it cannot know which rounds are committed
+  // alone, it cannot know which log entries are committed
   await Promise.all([first.kill(), second.kill()]);
   const alone = await group.restart(first);
   expect(await ask(alone, 'BGSAVE')).toEqual(new ReplyError(expect.stringContaining('has not caught up')));

@@ -15,7 +15,7 @@ export class NotedWrites {
     this.group = group;
   }
 
-  /** Sets new keys through `node`, each in a round of its own. */
+  /** Sets new keys through `node`, each in a log entry of its own. */
   async write(node: ServerProcess, count = 10, bytes = 10): Promise<void> {
     const client = await node.connect();
     for (let i = 0; i < count; i++) {

@@ -49,7 +49,7 @@ async function startLink() {
 }
 
 function appendOf(previousIndex: number, ...bodies: Buffer[]): Append {
-  const rounds = bodies.map((bytes, i) => ({ index: previousIndex + 1 + i, term: 1, kind: 'data' as const, bytes }));
+  const entries = bodies.map((bytes, i) => ({ index: previousIndex + 1 + i, term: 1, kind: 'data' as const, bytes }));
   return {
     kind: 'append',
     from: 1,
@@ -57,7 +57,7 @@ function appendOf(previousIndex: number, ...bodies: Buffer[]): Append {
     term: 1,
     previousIndex,
     previousTerm: 1,
-    rounds,
+    entries,
     committed: 0,
     number: 1,
     stamp: 0,
@@ -102,26 +102,26 @@ test('strangers are disconnected, and keep no member out', async () => {
   expect(accepted).toHaveLength(1);
 });
 
-test('rounds keep their order, and a heartbeat overtakes a long one without naming it', async () => {
+test('log entries keep their order, and a heartbeat overtakes a long one without naming it', async () => {
   const { link, received } = await startLink();
   const long = randomBytes(9_000_001);
   for (const message of [appendOf(1, Buffer.from('a'), long), appendOf(3, Buffer.from('b')), appendOf(4)])
     link.send(0, message);
-  await waitUntil('both rounds', () => received.at(-1)?.previousIndex === 3);
+  await waitUntil('both log entries', () => received.at(-1)?.previousIndex === 3);
   link.send(0, appendOf(4));
   await waitUntil('the next heartbeat', () => received.at(-1)?.previousIndex === 4);
   expect(received.map(({ previousIndex }) => previousIndex)).toEqual([0, 0, 0, 1, 3, 4]);
-  expect(long.equals(received[3].rounds[1].bytes)).toBe(true);
+  expect(long.equals(received[3].entries[1].bytes)).toBe(true);
 });
 
-test('rounds for a node that reads too slowly are dropped', async () => {
+test('log entries for a node that reads too slowly are dropped', async () => {
   const { link, received } = await startLink();
   const body = Buffer.alloc(40 << 20);
   for (let index = 1; index <= 20; index++) link.send(0, appendOf(index, body));
-  await waitUntil('two rounds', () => received.at(-1)?.previousIndex === 2);
+  await waitUntil('two log entries', () => received.at(-1)?.previousIndex === 2);
   link.send(0, appendOf(99, Buffer.from('a')));
-  await waitUntil('the last round', () => received.at(-1)!.previousIndex === 99);
-  expect(received.flatMap(({ rounds }) => rounds.map(({ index }) => index))).toEqual([2, 3, 100]);
+  await waitUntil('the last log entry', () => received.at(-1)!.previousIndex === 99);
+  expect(received.flatMap(({ entries }) => entries.map(({ index }) => index))).toEqual([2, 3, 100]);
 });
 
 test.each<[string, (link: PeerLink) => void]>([

@@ -23,7 +23,7 @@ const QUICK: PlantedFault[] = [
     'a reply before the commit',
     ['isolation'],
     {
-      file: 'src/features/raft/round-cutter.ts',
+      file: 'src/features/raft/entry-cutter.ts',
       text: 'words.storeWritten(start + length);',
       replacement: 'words.storeWritten(start + length); words.storeDurable(start + length);',
     },
@@ -51,7 +51,7 @@ const SLOW: PlantedFault[] = [
     {
       file: 'src/features/raft/store/segment-log.ts',
       text: 'disk.sync(fd,',
-      // the first rounds name the members
+      // the first log entries name the members
       replacement: '(next > 8 ? { sync: (...args) => args[2](null) } : disk).sync(fd,',
     },
   ],

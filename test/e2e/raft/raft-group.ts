@@ -98,7 +98,7 @@ export class RaftGroup {
   /** Waits until `among` have applied what is committed now in region 0. */
   async untilApplied(among = this.running): Promise<void> {
     const committed = Number((await raftInfo(await this.leader(among)))['raft_commit_index']);
-    await this.until(`round ${committed} is applied`, async () =>
+    await this.until(`log entry ${committed} is applied`, async () =>
       (await Promise.all(among.map(raftInfo))).every((info) => Number(info['raft_applied_index']) >= committed),
     );
   }

@@ -30,7 +30,7 @@ test('replicas are refused', async () => {
   );
 });
 
-test('the messages of a transaction arrive, and applied rounds invalidate client caches', async () => {
+test('the messages of a transaction arrive, and applied log entries invalidate client caches', async () => {
   const leader = await group.leader();
   const [writer, subscriber, cache] = await Promise.all([
     leader.connect(),

@@ -2,13 +2,13 @@
 import { RaftCore } from '../../../src/features/raft/core/raft-core.ts';
 import { RaftLog } from '../../../src/features/raft/core/raft-log.ts';
 import {
+  type LogEntry,
   type LogPosition,
   type Member,
   type Members,
   type Message,
   NOBODY,
   type NodeId,
-  type Round,
   type SnapshotHead,
   type SnapshotOffer,
   type Timing,
@@ -41,7 +41,7 @@ export class StoryNode {
   }
 
   restart(nowMs: number): void {
-    this.core = this.start(this.core.id, this.core.vote, this.roundsUpTo(this.core.log.stored), nowMs);
+    this.core = this.start(this.core.id, this.core.vote, this.entriesUpTo(this.core.log.stored), nowMs);
   }
 
   stallDisk(): void {
@@ -70,24 +70,24 @@ export class StoryNode {
 
   describe(): string {
     const { id, role, term, log } = this.core;
-    const rounds = [`(${nameOf(this.head)})`, ...this.roundsUpTo(log.lastIndex).map(nameOf)].join(' ');
+    const entries = [`(${nameOf(this.head)})`, ...this.entriesUpTo(log.lastIndex).map(nameOf)].join(' ');
     const stored = log.stored < log.lastIndex ? `, stored ${log.stored}` : '';
-    return `${id}: ${role} in term ${term}, log ${rounds}${stored}, committed ${log.committed}`;
+    return `${id}: ${role} in term ${term}, log ${entries}${stored}, committed ${log.committed}`;
   }
 
   describeMembers(): string {
     return this.core.log.members.nodes.map(({ id, isVoter }) => (isVoter ? id : `learner ${id}`)).join(', ');
   }
 
-  private roundsUpTo(index: number): Round[] {
+  private entriesUpTo(index: number): LogEntry[] {
     return this.core.log.read(this.head.index + 1, index, Infinity);
   }
 
-  private start(id: NodeId, vote: Vote, rounds: readonly Round[], nowMs: number): RaftCore {
-    // nothing releases rounds, so the log never asks its storage
+  private start(id: NodeId, vote: Vote, entries: readonly LogEntry[], nowMs: number): RaftCore {
+    // nothing releases log entries, so the log never asks its storage
     const log = new RaftLog({ read: () => [] });
     log.reset(this.head);
-    for (const round of rounds) log.append(round);
+    for (const entry of entries) log.append(entry);
     log.stored = log.lastIndex;
     const random = 0.5 / ++this.starts;
     return new RaftCore({ id, timing: STORY_TIMING, messageBytes: 64, random: () => random }, vote, log, nowMs);
@@ -105,8 +105,8 @@ function contentOf(message: Message): string {
     case 'voted':
       return `${message.isGranted ? 'grants' : 'refuses'} the ${message.isPreVote ? 'pre-' : ''}vote`;
     case 'append': {
-      const rounds = message.rounds.map(nameOf).join(' ') || 'nothing';
-      return `#${message.number} ${rounds} after ${message.previousIndex}/${message.previousTerm}, committed ${message.committed}`;
+      const entries = message.entries.map(nameOf).join(' ') || 'nothing';
+      return `#${message.number} ${entries} after ${message.previousIndex}/${message.previousTerm}, committed ${message.committed}`;
     }
     case 'appended':
       return `#${message.number} ${message.rejected > 0 ? `rejects ${message.rejected}, may have` : 'has'} ${message.index}`;

@@ -1,6 +1,6 @@
 /**
  * Plays a story on bare cores. A line is a comment (#), a command (see COMMANDS), or, if indented, the output of the command before it.
- * All nodes share one clock, which only `wait` and `timeout` move. Each message carries one round. A round is written `index/term`.
+ * All nodes share one clock, which only `wait` and `timeout` move. Each message carries one log entry. A log entry is written `index/term`.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -64,7 +64,7 @@ const COMMANDS: Record<string, (stage: Stage, ...args: number[]) => unknown> = {
   tick: (stage, id) => stage.nodes[id].core.tick(stage.nowMs),
   /** All timers and leases run out, but only this node notices. */
   timeout: (stage, id) => stage.nodes[id].core.tick((stage.nowMs += 2 * STORY_TIMING.electionMs)),
-  /** The first node campaigns among the named ones. Its first rounds are not delivered yet. */
+  /** The first node campaigns among the named ones. Its first log entries are not delivered yet. */
   elect(stage, ...ids) {
     const leads = () => stage.nodes[ids[0]].core.role === 'leader';
     for (let attempt = 0; attempt < 3 && !leads(); attempt++) {

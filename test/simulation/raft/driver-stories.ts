@@ -57,10 +57,10 @@ class StoryGroup extends SimulatedGroup {
     );
   }
 
-  /** Node 1 writes `value` to key 0, in a round that no node can apply. */
-  writeBadRound(value: number): void {
+  /** Node 1 writes `value` to key 0, in a log entry that no node can apply. */
+  writeBadEntry(value: number): void {
     const index = this.region(1).core.log.lastIndex + 1;
-    this.isBadRound = (round) => round.index === index;
+    this.isBadEntry = (entry) => entry.index === index;
     assert.equal(this.ask(1, set(0, value)), value);
   }
 
@@ -302,7 +302,7 @@ export const STORIES = {
     group.restart(3);
   },
 
-  'writes share rounds, and memory keeps few rounds for a lost follower'(group) {
+  'writes share log entries, and memory keeps few log entries for a lost follower'(group) {
     const { log } = group.region(1).core;
     group.node(3).crash();
     group.conditions.syncMs = 4;
@@ -397,10 +397,10 @@ export const STORIES = {
     group.restart(1);
   },
 
-  'followers that cannot apply a round go on storing, serve nothing, and are repaired'(group) {
+  'followers that cannot apply a log entry go on storing, serve nothing, and are repaired'(group) {
     const release = group.holdSnapshots();
     const { term } = group.region(1).core;
-    group.writeBadRound(5);
+    group.writeBadEntry(5);
     group.untilDiscarded(2, 3);
     group.until('the snapshot', () => group.region(1).status.snapshotIndex > 0);
     assert.equal(group.ask(1, set(1, 6)), 6);
@@ -416,7 +416,7 @@ export const STORIES = {
     const { lastIndex } = group.region(2).store;
     release();
     group.until('the repair', () => group.region(2).status.failure === null);
-    assert.equal(group.region(2).store.lastIndex, lastIndex, 'acknowledged rounds were dropped');
+    assert.equal(group.region(2).store.lastIndex, lastIndex, 'acknowledged log entries were dropped');
     group.converge();
     assert.deepEqual([group.region(2).status.repairs, group.region(2).core.term], [1, term]);
     for (const id of [1, 2, 3]) group.restart(id);
@@ -426,7 +426,7 @@ export const STORIES = {
 
   'nodes without data elect the one that has a snapshot'(group) {
     group.holdSnapshots();
-    group.writeBadRound(5);
+    group.writeBadEntry(5);
     group.until('the snapshot', () => group.region(1).status.snapshotIndex > 0);
     group.node(1).crash();
     group.restart(2);
@@ -457,7 +457,7 @@ export const STORIES = {
 
   'a leader repairs its followers before it hands over'(group) {
     group.conditions.saveMs = 3 * TIMING.electionMs;
-    group.writeBadRound(5);
+    group.writeBadEntry(5);
     group.until('the reports', () =>
       group
         .region(1)
@@ -470,14 +470,14 @@ export const STORIES = {
     group.restart(1);
   },
 
-  'a split just after a bad round does not hold up the repair'(group) {
+  'a split just after a bad log entry does not hold up the repair'(group) {
     // The followers are slow, so the leader splits before it hears of their failure.
     for (const id of [2, 3]) {
       const { data } = group.region(id);
       const apply = data.apply.bind(data);
       data.apply = (...args) => group.node(id).after(TIMING.electionMs, () => apply(...args));
     }
-    group.writeBadRound(5);
+    group.writeBadEntry(5);
     group.wantedRegions = 2;
     group.until('the split', () => group.region(1, 1) !== undefined);
     assert.equal(group.countNotes('has discarded'), 0);

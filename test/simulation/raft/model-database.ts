@@ -1,5 +1,5 @@
 /** A database in maps that executes first and holds its replies, as the server does. It also checks that the driver keeps its side of the contract. */
-import type { Round } from '../../../src/features/raft/core/raft-types.ts';
+import type { LogEntry } from '../../../src/features/raft/core/raft-types.ts';
 import type { ApplyFailure, Done, RegionData, RegionStatus } from '../../../src/features/raft/region-ports.ts';
 import { errorOf } from '../../../src/features/raft/store/store-disk.ts';
 import type { ShardRange } from '../../../src/storage/shard/shard-range.ts';
@@ -26,7 +26,7 @@ const HISTORY_KEYS = 1 << 20;
 /** Each session has two keys in each shard: its sequence number, and its reply. */
 const SESSION_KEYS = 1 << 21;
 
-/** Rounds and snapshots are keys and values in turns. */
+/** Log entries and snapshots are keys and values in turns. */
 function encodePairs(pairs: readonly number[]): Buffer {
   const bytes = Buffer.allocUnsafe(4 * pairs.length);
   for (let i = 0; i < pairs.length; i++) bytes.writeInt32LE(pairs[i], 4 * i);
@@ -118,9 +118,9 @@ class ModelRegion implements RegionData {
     });
   }
 
-  apply(rounds: readonly Round[], done: (failure: ApplyFailure | null) => void): void {
+  apply(entries: readonly LogEntry[], done: (failure: ApplyFailure | null) => void): void {
     this.order(false, () => {
-      const { applied, failure } = this.process.splitAtFailure(rounds);
+      const { applied, failure } = this.process.splitAtFailure(entries);
       for (const { bytes } of applied) this.eachPair(bytes as Buffer, (key, value) => this.put(key, value));
       if (failure !== null) {
         this.removeKeys();

@@ -1,6 +1,6 @@
 /** A store in arrays. It also checks that the driver keeps its side of the contract. */
-import { sizeOfRound } from '../../../src/features/raft/core/raft-log.ts';
-import { NOBODY, type Round, type SnapshotHead, type Vote } from '../../../src/features/raft/core/raft-types.ts';
+import { sizeOfEntry } from '../../../src/features/raft/core/raft-log.ts';
+import { type LogEntry, NOBODY, type SnapshotHead, type Vote } from '../../../src/features/raft/core/raft-types.ts';
 import type { DiskState, Done, RegionStore, StoredSnapshot } from '../../../src/features/raft/region-ports.ts';
 import type { SimulatedProcess } from './simulated-process.ts';
 import { type Disk, diskError } from './simulation-parts.ts';
@@ -40,7 +40,7 @@ export class ModelDisk implements Disk {
     for (const [region, store] of this.stores) {
       const copy = store.copyTo(disk, region, store.lastIndex);
       copy.vote = store.vote;
-      copy.rounds.push(...store.unsynced.slice(0, time.below(store.unsynced.length + 1)));
+      copy.entries.push(...store.unsynced.slice(0, time.below(store.unsynced.length + 1)));
     }
     return disk;
   }
@@ -50,8 +50,8 @@ class ModelStore implements RegionStore {
   vote: Vote = { term: 0, votedFor: NOBODY };
   snapshot: StoredSnapshot | null = null;
   firstIndex = 1;
-  rounds: Round[] = [];
-  unsynced: readonly Round[] = [];
+  entries: LogEntry[] = [];
+  unsynced: readonly LogEntry[] = [];
   process: SimulatedProcess;
   private readonly disk: ModelDisk;
 
@@ -61,7 +61,7 @@ class ModelStore implements RegionStore {
   }
 
   get lastIndex(): number {
-    return this.firstIndex + this.rounds.length - 1;
+    return this.firstIndex + this.entries.length - 1;
   }
 
   saveVote(vote: Vote): void {
@@ -70,24 +70,24 @@ class ModelStore implements RegionStore {
     this.vote = vote;
   }
 
-  append(rounds: readonly Round[], done: Done): void {
-    this.require(this.unsynced.length === 0 && rounds[0].index === this.lastIndex + 1, 'an append out of turn');
-    this.unsynced = rounds;
+  append(entries: readonly LogEntry[], done: Done): void {
+    this.require(this.unsynced.length === 0 && entries[0].index === this.lastIndex + 1, 'an append out of turn');
+    this.unsynced = entries;
     this.process.diskStep();
     this.process.work(this.process.group.conditions.syncMs, () => {
       this.unsynced = [];
       if (this.disk.state !== 'ok') return done(diskError(this.disk.state));
-      this.rounds.push(...rounds);
+      this.entries.push(...entries);
       done(null);
     });
   }
 
-  read(first: number, last: number, maxBytes: number): Round[] {
+  read(first: number, last: number, maxBytes: number): LogEntry[] {
     this.require(this.firstIndex <= first && first <= last && last <= this.lastIndex, 'a read outside of the log');
     let end = first;
     for (let bytes = 0; end <= last && bytes < maxBytes; end++)
-      bytes += sizeOfRound(this.rounds[end - this.firstIndex]);
-    return this.rounds.slice(first - this.firstIndex, end - this.firstIndex);
+      bytes += sizeOfEntry(this.entries[end - this.firstIndex]);
+    return this.entries.slice(first - this.firstIndex, end - this.firstIndex);
   }
 
   locate(index: number): { path: string; offset: number } {
@@ -97,20 +97,20 @@ class ModelStore implements RegionStore {
 
   dropAfter(index: number): void {
     this.beginChange(false);
-    this.rounds.length = index + 1 - this.firstIndex;
+    this.entries.length = index + 1 - this.firstIndex;
   }
 
   resetLog(index: number): void {
     this.beginChange(false);
-    this.rounds = [];
+    this.entries = [];
     this.firstIndex = index + 1;
   }
 
   compact(index: number, keepBytes: number): void {
     this.beginChange(false);
     let count = index + 1 - this.firstIndex;
-    for (let kept = 0; count > 0 && kept < keepBytes; count--) kept += sizeOfRound(this.rounds[count - 1]);
-    this.rounds.splice(0, count);
+    for (let kept = 0; count > 0 && kept < keepBytes; count--) kept += sizeOfEntry(this.entries[count - 1]);
+    this.entries.splice(0, count);
     this.firstIndex += count;
   }
 
@@ -138,7 +138,7 @@ class ModelStore implements RegionStore {
   copyTo(disk: ModelDisk, region: number, index: number): ModelStore {
     const copy = new ModelStore(disk, this.process);
     copy.firstIndex = this.firstIndex;
-    copy.rounds = this.rounds.slice(0, index + 1 - this.firstIndex);
+    copy.entries = this.entries.slice(0, index + 1 - this.firstIndex);
     if (this.snapshot) {
       copy.snapshot = { head: this.snapshot.head, path: copy.newSnapshotPath() };
       disk.files.set(copy.snapshot.path, this.disk.readFile(this.snapshot.path));

@@ -41,7 +41,7 @@ export class RaftInvariants {
   /** A node promises only what its disk has. */
   checkMessage({ store }: Region, message: Message): void {
     if (message.kind === 'appended' && message.rejected === 0 && message.index > store.lastIndex)
-      throw new Error(`round ${message.index} is acknowledged, but not stored`);
+      throw new Error(`log entry ${message.index} is acknowledged, but not stored`);
     if (message.kind === 'append' && store.vote.term < message.term)
       throw new Error(`the leader of term ${message.term} sends before its vote is stored`);
     if (message.kind !== 'voted' || message.isPreVote || !message.isGranted || store.vote.term > message.term) return;
@@ -57,7 +57,9 @@ export class RaftInvariants {
     for (let index = checked + 1; index <= log.committed; index++) {
       const term = log.termAt(index);
       if (term !== NO_TERM && term !== (terms[index] ??= term))
-        throw new Error(`node ${id} commits round ${index} of term ${term}, another one that of term ${terms[index]}`);
+        throw new Error(
+          `node ${id} commits log entry ${index} of term ${term}, another one that of term ${terms[index]}`,
+        );
     }
     this.checkedIndex.set(region, log.committed);
   }

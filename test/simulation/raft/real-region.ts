@@ -1,12 +1,12 @@
 /**
- * The product's cuts, rounds and RDB files behind `RegionData`. In the server, messages between threads join these parts (data-link.ts,
+ * The product's cuts, log entries and RDB files behind `RegionData`. In the server, messages between threads join these parts (data-link.ts,
  * region-tasks.ts); here virtual delays do.
  */
 
-import type { Round } from '../../../src/features/raft/core/raft-types.ts';
+import type { LogEntry } from '../../../src/features/raft/core/raft-types.ts';
+import { EntryCutter } from '../../../src/features/raft/entry-cutter.ts';
 import { MODE, type RegionWords, STATUS, TICKET } from '../../../src/features/raft/raft-memory.ts';
 import type { ApplyFailure, Done, RegionData, RegionStatus } from '../../../src/features/raft/region-ports.ts';
-import { RoundCutter } from '../../../src/features/raft/round-cutter.ts';
 import { errorOf } from '../../../src/features/raft/store/store-disk.ts';
 import type { Outbox } from '../../../src/server/net/outbox.ts';
 import { rdbLoadSteps } from '../../../src/storage/files/rdb-load.ts';
@@ -23,7 +23,7 @@ export class RealRegion implements RegionData {
   private readonly outbox: Outbox;
   private readonly words: RegionWords;
   private shards: ShardRange;
-  private cutter: RoundCutter | null = null;
+  private cutter: EntryCutter | null = null;
 
   constructor(process: SimulatedProcess, data: DataRig, outbox: Outbox, region: number, shards: ShardRange) {
     this.process = process;
@@ -47,9 +47,9 @@ export class RealRegion implements RegionData {
     });
   }
 
-  apply(rounds: readonly Round[], done: (failure: ApplyFailure | null) => void): void {
+  apply(entries: readonly LogEntry[], done: (failure: ApplyFailure | null) => void): void {
     this.later(() => {
-      const { applied, failure } = this.process.splitAtFailure(rounds);
+      const { applied, failure } = this.process.splitAtFailure(entries);
       if (!applied.every(({ bytes }) => this.data.apply(Buffer.from(bytes), this.shards)))
         return this.process.violation(new Error('a latch is taken'));
       if (failure !== null) {
@@ -64,7 +64,7 @@ export class RealRegion implements RegionData {
     for (const journal of this.own(this.data.journals)) journal.skipRecords();
     this.setMode(MODE.leading);
     this.later(() => {
-      this.cutter = new RoundCutter(this.data.memory, this.shards);
+      this.cutter = new EntryCutter(this.data.memory, this.shards);
       done();
     });
   }

@@ -59,8 +59,8 @@ const FAULTS: Record<string, Fault> = {
         time.after(time.between(0, 6 * conditions.latencyMs), () => network.isolate(leader.core.id, ms));
     });
   },
-  // A node that restarts can apply the round, and one node at a time fails, so that the data is never lost for good.
-  'round that cannot be applied'(group, node, ms) {
+  // A node that restarts can apply the log entry, and one node at a time fails, so that the data is never lost for good.
+  'log entry that cannot be applied'(group, node, ms) {
     const untilMs = group.time.nowMs + ms;
     node.cannotApply = () =>
       group.time.nowMs < untilMs && group.time.chance(0.3) && !group.nodes.some(hasDiscardedData);

@@ -1,6 +1,6 @@
 /** A group of nodes in one thread, on virtual time. */
 import { isVoter } from '../../../src/features/raft/core/members.ts';
-import type { NodeAddress, NodeId, Round } from '../../../src/features/raft/core/raft-types.ts';
+import type { LogEntry, NodeAddress, NodeId } from '../../../src/features/raft/core/raft-types.ts';
 import { foundGroup } from '../../../src/features/raft/found-group.ts';
 import type { Region } from '../../../src/features/raft/region.ts';
 import type { Conditions } from './conditions.ts';
@@ -26,8 +26,8 @@ export class SimulatedGroup {
   readonly nodes: SimulatedProcess[] = [];
   readonly notes: { atMs: number; text: string }[] = [];
   wantedRegions = 1;
-  /** Says which rounds no node can apply, also after a restart. */
-  isBadRound: (round: Round) => boolean = () => false;
+  /** Says which log entries no node can apply, also after a restart. */
+  isBadEntry: (entry: LogEntry) => boolean = () => false;
 
   constructor(time: VirtualTime, conditions: Conditions, parts: NodeParts) {
     this.time = time;

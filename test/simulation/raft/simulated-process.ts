@@ -1,6 +1,6 @@
 /** One life of a node: the product's `Regions` on a clock of its own, from the start to the crash. */
 
-import type { NodeId, Round } from '../../../src/features/raft/core/raft-types.ts';
+import type { LogEntry, NodeId } from '../../../src/features/raft/core/raft-types.ts';
 import type { ApplyFailure, RegionHost, RegionLimits, RegionPorts } from '../../../src/features/raft/region-ports.ts';
 import { Regions } from '../../../src/features/raft/regions.ts';
 import { BadRecordError } from '../../../src/storage/files/damage.ts';
@@ -27,8 +27,8 @@ export class SimulatedProcess implements RegionHost {
   pausedUntilMs = 0;
   /** It crashes in the middle of its work, after this many more steps of the disk. */
   stepsToCrash = Infinity;
-  /** Says which rounds its data cannot apply. */
-  cannotApply: (round: Round) => boolean = (round) => this.group.isBadRound(round);
+  /** Says which log entries its data cannot apply. */
+  cannotApply: (entry: LogEntry) => boolean = (entry) => this.group.isBadEntry(entry);
   private clockRate: number;
   private clockOriginMs: number;
   private readonly deferred: (() => void)[] = [];
@@ -65,12 +65,12 @@ export class SimulatedProcess implements RegionHost {
     this.regions.stop();
   }
 
-  /** Returns the rounds that its data applies before one fails, and that failure. */
-  splitAtFailure(rounds: readonly Round[]): { applied: readonly Round[]; failure: ApplyFailure | null } {
-    const position = rounds.findIndex(this.cannotApply);
-    if (position < 0) return { applied: rounds, failure: null };
-    const failure = { index: rounds[position].index, offset: 0, message: 'a bad record' };
-    return { applied: rounds.slice(0, position), failure };
+  /** Returns the log entries that its data applies before one fails, and that failure. */
+  splitAtFailure(entries: readonly LogEntry[]): { applied: readonly LogEntry[]; failure: ApplyFailure | null } {
+    const position = entries.findIndex(this.cannotApply);
+    if (position < 0) return { applied: entries, failure: null };
+    const failure = { index: entries[position].index, offset: 0, message: 'a bad record' };
+    return { applied: entries.slice(0, position), failure };
   }
 
   diskStep(): void {
@@ -133,7 +133,7 @@ export class SimulatedProcess implements RegionHost {
     this.log(text);
   }
 
-  /** A node may exit only because its disk has failed, or as the only voter at a round that it cannot apply. */
+  /** A node may exit only because its disk has failed, or as the only voter at a log entry that it cannot apply. */
   fatal(error: NodeJS.ErrnoException): void {
     if (this.disk.state !== 'ok' && /ENOSPC|EIO/.test(error.message)) this.crash();
     else if (error instanceof BadRecordError) this.crash();

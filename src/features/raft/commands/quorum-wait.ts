@@ -1,4 +1,4 @@
-/** WAIT and WAITAOF with Raft: the followers count as replicas. Each syncs a round before it answers, so both commands count the same. */
+/** WAIT and WAITAOF with Raft: the followers count as replicas. Each syncs a log entry before it answers, so both commands count the same. */
 import type { Session } from '../../../engine/api/session.ts';
 import type { SessionHandler } from '../../../engine/api/spec.ts';
 import type { Args } from '../../../resp/args.ts';
@@ -16,7 +16,7 @@ class Copies {
   private readonly session: Session;
   private readonly region: RegionWords;
   private readonly term: number;
-  /** The index of a round that is not before the write, or Infinity until the write is committed. */
+  /** The index of a log entry that is not before the write, or Infinity until the write is committed. */
   private index = Number.POSITIVE_INFINITY;
 
   constructor(session: Session) {

@@ -1,15 +1,15 @@
 /** What a leader knows about one follower, and how much it may send to it. */
 import Denque from 'denque';
-import { sizeOfRound } from './raft-log.ts';
-import type { NodeId, Round } from './raft-types.ts';
+import { sizeOfEntry } from './raft-log.ts';
+import type { LogEntry, NodeId } from './raft-types.ts';
 
-/** Tracks a follower's log position and the rounds in flight. After a rejection it probes backwards for the last common round. */
+/** Tracks a follower's log position and the log entries in flight. After a rejection it probes backwards for the last common log entry. */
 export class FollowerProgress {
   readonly id: NodeId;
   isVoter = false;
   /** The index up to which the follower has stored the leader's log. */
   match = 0;
-  /** The next round to send. */
+  /** The next log entry to send. */
   next: number;
   /** The newest broadcast that it has answered. */
   number = 0;
@@ -23,7 +23,7 @@ export class FollowerProgress {
   unusedSnapshots = 0;
   /** The number of snapshot transfers to it that have failed in a row. */
   failedTransfers = 0;
-  /** The index of a round that it cannot apply, which keeps it from leading, or 0 while its data is sound. */
+  /** The index of a log entry that it cannot apply, which keeps it from leading, or 0 while its data is sound. */
   failedIndex = 0;
   needsMessage = false;
   /** The bytes that are sent and not yet acknowledged. */
@@ -34,7 +34,7 @@ export class FollowerProgress {
   private waitingStamp = 0;
   private waitingNumber = 0;
   private readonly inFlight = new Denque<{ lastIndex: number; bytes: number }>();
-  /** How far the last probe went back; 0 while rounds flow. */
+  /** How far the last probe went back; 0 while log entries flow. */
   private probeStep = 0;
   private goalIndex = 0;
   private goalUntilMs = -Infinity;
@@ -44,15 +44,15 @@ export class FollowerProgress {
     this.next = next;
   }
 
-  /** True while the leader searches for the last common round, with messages that carry no rounds. */
+  /** True while the leader searches for the last common log entry, with messages that carry no log entries. */
   get isProbing(): boolean {
     return this.probeStep > 0;
   }
 
-  sent(rounds: readonly Round[]): void {
+  sent(entries: readonly LogEntry[]): void {
     let bytes = 0;
-    for (const round of rounds) bytes += sizeOfRound(round);
-    this.next += rounds.length;
+    for (const entry of entries) bytes += sizeOfEntry(entry);
+    this.next += entries.length;
     this.inFlight.push({ lastIndex: this.next - 1, bytes });
     this.bytesInFlight += bytes;
   }

@@ -31,7 +31,7 @@ export class Freshness {
     this.waiting.push({ atMs: this.startMs + (stamp - this.firstStamp), committed });
   }
 
-  /** Returns a time such that the rounds up to `applied` hold all that was committed before it. */
+  /** Returns a time such that the log entries up to `applied` hold all that was committed before it. */
   at(applied: number): number {
     while (this.waiting.length > 0 && this.waiting.peekFront()!.committed <= applied)
       this.freshAtMs = this.waiting.shift()!.atMs;

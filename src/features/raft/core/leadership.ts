@@ -6,21 +6,21 @@ import { NO_BYTES, type RaftLog } from './raft-log.ts';
 import {
   type AppendAnswer,
   type CoreOptions,
+  type EntryKind,
+  type LogEntry,
   type Members,
   type Message,
   NOBODY,
   type NodeId,
-  type Round,
-  type RoundKind,
 } from './raft-types.ts';
 
-const NO_ROUNDS: readonly Round[] = [];
+const NO_ENTRIES: readonly LogEntry[] = [];
 /** A follower may have this many full messages unacknowledged. */
 const WINDOW_MESSAGES = 8;
 /** The max pause between two snapshots for one follower, in election timeouts. */
 const MAX_SNAPSHOT_PAUSE = 16;
 
-/** The leader's side of Raft for one term. It proposes a no-op round when it is created, and puts its messages into the core's outbox. */
+/** The leader's side of Raft for one term. It proposes a no-op log entry when it is created, and puts its messages into the core's outbox. */
 export class Leadership {
   readonly term: number;
   readonly electedAtMs: number;
@@ -96,7 +96,7 @@ export class Leadership {
     return follower?.isVoter === true && follower.failedIndex === 0 && this.isReachable(id, nowMs);
   }
 
-  /** Returns the highest round that a reachable member cannot apply, or 0. The next snapshot must cover it. */
+  /** Returns the highest log entry that a reachable member cannot apply, or 0. The next snapshot must cover it. */
   highestFailedIndex(nowMs: number): number {
     let highest = 0;
     for (const { id, failedIndex, removedAtMs } of this.followers)
@@ -117,14 +117,14 @@ export class Leadership {
     return NOBODY;
   }
 
-  /** Appends a round to the log, and returns its index. */
-  propose(kind: RoundKind, bytes: Uint8Array): number {
+  /** Appends a log entry to the log, and returns its index. */
+  propose(kind: EntryKind, bytes: Uint8Array): number {
     this.log.append({ index: this.log.lastIndex + 1, term: this.term, kind, bytes });
     this.wantsBroadcast = true;
     return this.log.lastIndex;
   }
 
-  /** Proposes new members, and returns the round's index. They must differ from the present ones in one node, so that all majorities overlap. */
+  /** Proposes new members, and returns the log entry's index. They must differ from the present ones in one node, so that all majorities overlap. */
   changeMembers(members: Members, nowMs: number): number {
     if (!this.mayChangeMembers) throw new Error('The members cannot change yet');
     const index = this.propose('members', encodeMembers(members));
@@ -168,7 +168,7 @@ export class Leadership {
     follower.snapshotAtMs = nowMs + Math.min(2 ** doublings, MAX_SNAPSHOT_PAUSE) * this.options.timing.electionMs;
   }
 
-  /** Requests a broadcast if one is due. A commit travels with the next round, and gets its own message only if none has come by the tick. */
+  /** Requests a broadcast if one is due. A commit travels with the next log entry, and gets its own message only if none has come by the tick. */
   tick(nowMs: number): void {
     if (nowMs >= this.heartbeatAtMs || this.announcedCommit < this.log.committed) this.wantsBroadcast = true;
     const sinceMs = nowMs - 2 * this.options.timing.electionMs;
@@ -192,7 +192,7 @@ export class Leadership {
 
   advanceCommit(): void {
     const index = this.reachedByMajority(this.log.stored, matchOf);
-    // A round of an older term can be overwritten even when a majority has it (figure 8 of the Raft paper).
+    // A log entry of an older term can be overwritten even when a majority has it (figure 8 of the Raft paper).
     if (this.log.termAt(index) === this.term) this.log.commit(index);
   }
 
@@ -201,16 +201,16 @@ export class Leadership {
     if (this.wantsBroadcast) this.beginBroadcast(nowMs);
     const { messageBytes } = this.options;
     for (const follower of this.followers) {
-      while (this.hasRoundsFor(follower) && follower.bytesInFlight < WINDOW_MESSAGES * messageBytes) {
-        const rounds = this.log.read(follower.next, this.log.lastIndex, messageBytes);
-        this.sendAppend(follower, rounds);
-        follower.sent(rounds);
+      while (this.hasEntriesFor(follower) && follower.bytesInFlight < WINDOW_MESSAGES * messageBytes) {
+        const entries = this.log.read(follower.next, this.log.lastIndex, messageBytes);
+        this.sendAppend(follower, entries);
+        follower.sent(entries);
       }
-      if (follower.needsMessage) this.sendAppend(follower, NO_ROUNDS);
+      if (follower.needsMessage) this.sendAppend(follower, NO_ENTRIES);
     }
   }
 
-  private hasRoundsFor(follower: FollowerProgress): boolean {
+  private hasEntriesFor(follower: FollowerProgress): boolean {
     return !follower.isProbing && follower.next > this.log.baseIndex && follower.next <= this.log.lastIndex;
   }
 
@@ -227,7 +227,7 @@ export class Leadership {
     if (this.majority === 1) this.advanceConfirmed();
   }
 
-  private sendAppend(follower: FollowerProgress, rounds: readonly Round[]): void {
+  private sendAppend(follower: FollowerProgress, entries: readonly LogEntry[]): void {
     // A follower that waits for a snapshot gets heartbeats that fit every log.
     const previousIndex = follower.next > this.log.baseIndex ? follower.next - 1 : 0;
     follower.needsMessage = false;
@@ -238,7 +238,7 @@ export class Leadership {
       term: this.term,
       previousIndex,
       previousTerm: previousIndex === 0 ? 0 : this.log.termAt(previousIndex),
-      rounds,
+      entries,
       committed: this.log.committed,
       number: this.number,
       stamp: this.knowsCommit ? follower.confirmedStamp : 0,

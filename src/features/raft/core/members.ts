@@ -35,7 +35,7 @@ export function withoutMember(members: Members, id: NodeId): Members {
   return { nodes: members.nodes.filter((node) => node.id !== id) };
 }
 
-/** Returns the bytes of a round of the kind `members`: JSON in UTF-8. */
+/** Returns the bytes of a log entry of the kind `members`: JSON in UTF-8. */
 export function encodeMembers(members: Members): Uint8Array {
   return new TextEncoder().encode(JSON.stringify(members));
 }

@@ -36,13 +36,13 @@ export class RaftCore {
   leadership: Leadership | null = null;
   /** The current term and vote. A change creates a new object. */
   vote: Vote;
-  /** Without a working disk a node takes no rounds, gives no answers and does not vote. It still learns who leads. */
+  /** Without a working disk a node takes no log entries, gives no answers and does not vote. It still learns who leads. */
   canStore = true;
   /** The driver may keep a node from standing for election. */
   mayCampaign = true;
   /** True while the data is loading. The node could not serve, so it starts no election by itself. */
   isLoading = false;
-  /** The committed round that the data cannot apply, or 0. The node goes on storing and voting, and waits for a snapshot that covers it. */
+  /** The committed log entry that the data cannot apply, or 0. The node goes on storing and voting, and waits for a snapshot that covers it. */
   failedIndex = 0;
   private readonly options: CoreOptions;
   private readonly granted = new Set<NodeId>();
@@ -119,7 +119,7 @@ export class RaftCore {
     }
   }
 
-  /** Notes that the log up to `last` has reached stable storage. The write does not count if its rounds were dropped meanwhile. */
+  /** Notes that the log up to `last` has reached stable storage. The write does not count if its log entries were dropped meanwhile. */
   stored(last: LogPosition): void {
     if (!this.log.has(last)) return;
     this.log.stored = Math.max(this.log.stored, last.index);
@@ -133,7 +133,7 @@ export class RaftCore {
     this.observeTerm(term, nowMs);
     this.follow(from, nowMs);
     this.owesAnswer = true;
-    // The rounds after the snapshot may be acknowledged, so they must stay.
+    // The log entries after the snapshot may be acknowledged, so they must stay.
     if (this.log.has(head)) this.log.commit(head.index);
     return this.canStore && head.index > this.log.committed;
   }
@@ -268,19 +268,19 @@ export class RaftCore {
 
   private onAppend(append: Append, nowMs: number): void {
     const { log } = this;
-    const { from, previousIndex, rounds } = append;
+    const { from, previousIndex, entries } = append;
     this.follow(from, nowMs);
     if (!this.canStore) return;
     this.seenNumber = Math.max(this.seenNumber, append.number);
     this.freshness.returned(append.stamp, append.committed, nowMs);
     const fits = previousIndex <= log.committed || log.termAt(previousIndex) === append.previousTerm;
     if (!fits) return this.answer(from, previousIndex, Math.min(previousIndex - 1, log.lastIndex), nowMs);
-    for (const round of rounds) {
-      if (round.index <= log.baseIndex || log.has(round)) continue;
-      if (round.index <= log.lastIndex) log.dropAfter(round.index - 1);
-      log.append(round);
+    for (const entry of entries) {
+      if (entry.index <= log.baseIndex || log.has(entry)) continue;
+      if (entry.index <= log.lastIndex) log.dropAfter(entry.index - 1);
+      log.append(entry);
     }
-    this.verified = Math.max(this.verified, previousIndex + rounds.length);
+    this.verified = Math.max(this.verified, previousIndex + entries.length);
     log.commit(Math.min(append.committed, this.verified));
     this.owesAnswer = true;
   }

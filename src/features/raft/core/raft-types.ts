@@ -26,8 +26,8 @@ export interface Members {
 }
 
 /** Files and messages name a kind by its position here. */
-export const ROUND_KINDS = ['data', 'noop', 'members', 'split'] as const;
-export type RoundKind = (typeof ROUND_KINDS)[number];
+export const ENTRY_KINDS = ['data', 'noop', 'members', 'split'] as const;
+export type EntryKind = (typeof ENTRY_KINDS)[number];
 
 export interface LogPosition {
   readonly index: number;
@@ -35,8 +35,8 @@ export interface LogPosition {
 }
 
 /** One entry of the log. Indexes begin at 1. */
-export interface Round extends LogPosition {
-  readonly kind: RoundKind;
+export interface LogEntry extends LogPosition {
+  readonly kind: EntryKind;
   /** The driver keeps these bytes, so they must not lie in a buffer that is reused. */
   readonly bytes: Uint8Array;
 }
@@ -46,7 +46,7 @@ export interface Vote {
   readonly votedFor: NodeId;
 }
 
-/** Describes the data after the round at `index`. It is plain data that JSON keeps. */
+/** Describes the data after the log entry at `index`. It is plain data that JSON keeps. */
 export interface SnapshotHead extends LogPosition {
   readonly members: Members;
   readonly shards: ShardRange;
@@ -75,12 +75,12 @@ export interface VoteAnswer extends Envelope {
   readonly isGranted: boolean;
 }
 
-/** Carries rounds to a follower. Without rounds it is a heartbeat. */
+/** Carries log entries to a follower. Without log entries it is a heartbeat. */
 export interface Append extends Envelope {
   readonly kind: 'append';
   readonly previousIndex: number;
   readonly previousTerm: number;
-  readonly rounds: readonly Round[];
+  readonly entries: readonly LogEntry[];
   readonly committed: number;
   /** Counts the leader's broadcasts in this term. */
   readonly number: number;
@@ -98,7 +98,7 @@ export interface AppendAnswer extends Envelope {
   readonly number: number;
   /** A timestamp of the sender's own clock. */
   readonly stamp: number;
-  /** The index of a round that the sender cannot apply, so it needs a snapshot that covers it. It is absent while the data is sound. */
+  /** The index of a log entry that the sender cannot apply, so it needs a snapshot that covers it. It is absent while the data is sound. */
   readonly failedIndex?: number;
 }
 
@@ -131,7 +131,7 @@ export interface Timing {
 export interface CoreOptions {
   readonly id: NodeId;
   readonly timing: Timing;
-  /** A message takes no further round once it has this size. */
+  /** A message takes no further log entry once it has this size. */
   readonly messageBytes: number;
   /** Returns a number in [0, 1). */
   random(): number;

@@ -1,6 +1,6 @@
 /**
  * The server's data as the Raft thread uses it. This thread takes no latch, so a slow command cannot stop heartbeats. It cuts and commits in
- * shared memory; worker 0 applies rounds (round-queue.ts), and the acceptor does the rest (region-tasks.ts).
+ * shared memory; worker 0 applies log entries (entry-queue.ts), and the acceptor does the rest (region-tasks.ts).
  */
 
 import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/doorbell.ts';
@@ -10,18 +10,18 @@ import { JournalControl } from '../../../storage/journal/journal-control.ts';
 import type { JournalMemory } from '../../../storage/journal/journal-memory.ts';
 import type { ShardRange } from '../../../storage/shard/shard-range.ts';
 import { FIRST_WORKER, PROCESS } from '../../../storage/shard/shared-memory.ts';
-import type { Round } from '../core/raft-types.ts';
+import type { LogEntry } from '../core/raft-types.ts';
+import { EntryCutter } from '../entry-cutter.ts';
 import { inSlices } from '../long-work.ts';
 import { RaftWords, type RegionDescription, type RegionWords, STATUS, TICKET } from '../raft-memory.ts';
 import type { DataPorts, RegionOutcome, RegionTask } from '../region-messages.ts';
 import type { ApplyFailure, Done, RegionData, RegionStatus } from '../region-ports.ts';
-import { RoundCutter } from '../round-cutter.ts';
 
-/** The min time between two orders to apply. So under load a follower does not wake its worker for each round. */
+/** The min time between two orders to apply. So under load a follower does not wake its worker for each log entry. */
 const APPLY_GAP_MS = 4;
 /** Waiters are also woken at this interval, because a write that waits for free space in a journal does not check again after it has registered. */
 const WAITERS_MS = 100;
-/** The thread for snapshots starts after this many bytes of rounds. It starts early, because a leader cuts no round while a snapshot begins. */
+/** The thread for snapshots starts after this many bytes of log entries. It starts early, because a leader cuts no log entry while a snapshot begins. */
 const PREPARE_AFTER_BYTES = 1 << 20;
 
 /** The Raft thread's connection to the acceptor and the workers. `open` returns the RegionData of a region. */
@@ -101,7 +101,7 @@ class LinkedRegion implements RegionData {
   private readonly words: RegionWords;
   private shards: ShardRange;
   /** It is null while the data does not lead. */
-  private cutter: RoundCutter | null = null;
+  private cutter: EntryCutter | null = null;
   private description: RegionDescription | null = null;
   /** Completes a pause once the last reads are confirmed, so that a planned transfer fails none. */
   private endPause: (() => void) | null = null;
@@ -126,20 +126,20 @@ class LinkedRegion implements RegionData {
     this.ask({ kind: 'load', path }, (outcome) => done(errorOf(outcome)));
   }
 
-  apply(rounds: readonly Round[], done: (failure: ApplyFailure | null) => void): void {
+  apply(entries: readonly LogEntry[], done: (failure: ApplyFailure | null) => void): void {
     const { link, words, shards } = this;
     let length = 0;
-    const ends = rounds.map(({ bytes }) => (length += bytes.length));
+    const ends = entries.map(({ bytes }) => (length += bytes.length));
     const all = Buffer.allocUnsafeSlow(length);
-    for (const [i, { bytes }] of rounds.entries())
+    for (const [i, { bytes }] of entries.entries())
       inSlices(bytes.length, (from, to) => all.set(bytes.subarray(from, to), ends[i] - bytes.length + from));
     const take = ({ failed }: RegionOutcome): void => {
       if (failed === undefined) return done(null);
       const { position, offset, message } = failed;
-      this.ask({ kind: 'discard' }, () => done({ index: rounds[position].index, offset, message }));
+      this.ask({ kind: 'discard' }, () => done({ index: entries[position].index, offset, message }));
     };
     const send = (): void => {
-      // A round that fails changes the mode of its region. That must not reach the shards of a region that has just split off.
+      // A log entry that fails changes the mode of its region. That must not reach the shards of a region that has just split off.
       if (link.openingRegions > 0) return void setTimeout(send, APPLY_GAP_MS);
       this.appliedAtMs = systemClock.uptimeMs();
       const id = link.expect(take);
@@ -152,7 +152,7 @@ class LinkedRegion implements RegionData {
 
   lead(done: () => void): void {
     this.ask({ kind: 'lead' }, () => {
-      this.cutter = new RoundCutter(this.link.journal, this.shards);
+      this.cutter = new EntryCutter(this.link.journal, this.shards);
       done();
       // Commands may have run before this answer came.
       this.link.control.wakeJournalThread();
@@ -160,12 +160,12 @@ class LinkedRegion implements RegionData {
   }
 
   cut(index: number): Uint8Array | null {
-    const round = this.cutter!.cut(index, systemClock.wallMs());
-    if (round !== null && this.bytesUntilPrepare > 0) {
-      this.bytesUntilPrepare -= round.length;
+    const entry = this.cutter!.cut(index, systemClock.wallMs());
+    if (entry !== null && this.bytesUntilPrepare > 0) {
+      this.bytesUntilPrepare -= entry.length;
       if (this.bytesUntilPrepare <= 0) this.ask({ kind: 'prepare' }, () => {});
     }
-    return round;
+    return entry;
   }
 
   committed(index: number): void {

@@ -56,7 +56,7 @@ export class DataReplies implements ReplyLedger {
     if (this.raft.regionOf(shard).mode >= MODE.deposed) this.ledIn[shard] = this.batch;
   }
 
-  /** Notes that the running command has just published records. One of their shards is enough, because no round cuts a transaction. */
+  /** Notes that the running command has just published records. One of their shards is enough, because no log entry cuts a transaction. */
   noteWrite(command: Command): void {
     const isWide = this.raft.count > 1 && command.reach === REACH.all;
     const { lastShard, lastEnd } = this.ctx.keyChanges;

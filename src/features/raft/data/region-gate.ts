@@ -124,7 +124,7 @@ export class RegionGate {
     return region;
   }
 
-  /** Merges in the region of the session's key, because CLIENT ONCE stores the reply in the same round. */
+  /** Merges in the region of the session's key, because CLIENT ONCE stores the reply in the same log entry. */
   private addSession(region: number, session: Session, command: Command): number {
     if (command.reach === REACH.all) return SEVERAL_REGIONS;
     const key = sessionKey(session.onceName, session.user.name);

@@ -110,7 +110,7 @@ export class RegionTasks {
   private async depose({ region, shards }: RegionOrder): Promise<RegionOutcome> {
     await this.setMode(region, MODE.deposed);
     await this.onAllWorkers('fail', shards);
-    // Keys without durability are in no round, so the next leader cannot change them here.
+    // Keys without durability are in no log entry, so the next leader cannot change them here.
     const needsRebuild =
       this.journalsOf(shards).some((journal) => journal.head() > journal.durable()) ||
       new DurabilityRules(this.acceptor.settings.text('durability-rule')).hasNone;

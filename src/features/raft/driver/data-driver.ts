@@ -10,8 +10,8 @@ import { DataRepair } from './data-repair.ts';
 import type { DriverContext } from './driver-context.ts';
 import type { LogWriter } from './log-writer.ts';
 
-/** Writes that come while this many rounds wait for their commit share the next round. */
-const MAX_OPEN_ROUNDS = 2;
+/** Writes that come while this many log entries wait for their commit share the next log entry. */
+const MAX_OPEN_ENTRIES = 2;
 /** The followers can commit without the leader's disk. This bounds the memory for what that disk still has to take. */
 const MAX_UNSTORED_BATCHES = 64;
 
@@ -20,7 +20,7 @@ type Order = 'load' | 'apply' | 'lead' | 'pause' | 'depose' | 'save';
 /** Gives the data of a region its next order: load, apply, lead, pause, depose or save. */
 export class DataDriver {
   readonly repair: DataRepair;
-  /** Memory has the committed rounds up to here. During a repair only the splits among them are carried out. */
+  /** Memory has the committed log entries up to here. During a repair only the splits among them are carried out. */
   applied: number;
   needsLoad: boolean;
   isSaving = false;
@@ -68,10 +68,10 @@ export class DataDriver {
     const { log } = this.region.core;
     if (!this.serves || this.order === 'save' || this.isCutAfterPause) return false;
     if (log.recentBytes > MAX_UNSTORED_BATCHES * this.region.batchBytes) return false;
-    return log.lastIndex - log.committed < MAX_OPEN_ROUNDS;
+    return log.lastIndex - log.committed < MAX_OPEN_ENTRIES;
   }
 
-  /** Makes a round of the writes since the last one, if there are any. */
+  /** Makes a log entry of the writes since the last one, if there are any. */
   cut(): void {
     const bytes = this.region.data.cut(this.region.core.log.lastIndex + 1);
     if (bytes !== null) this.led!.propose('data', bytes);
@@ -81,7 +81,7 @@ export class DataDriver {
   releaseReplies(): void {
     const { log } = this.region.core;
     if (this.led === null || this.order === 'depose' || this.applied === log.committed) return;
-    // A later leader may have committed other rounds at the indexes of these cuts.
+    // A later leader may have committed other log entries at the indexes of these cuts.
     if (log.termAt(log.committed) !== this.led.term) return;
     this.applied = log.committed;
     this.region.data.committed(log.committed);
@@ -144,10 +144,10 @@ export class DataDriver {
     const { core, data, batchBytes, nextChild } = this.region;
     const batch = core.log.read(this.applied + 1, core.log.committed, batchBytes);
     // Other splits have happened on this node before.
-    const splitAt = batch.findIndex((round) => round.kind === 'split' && childOfSplit(round) === nextChild);
+    const splitAt = batch.findIndex((entry) => entry.kind === 'split' && childOfSplit(entry) === nextChild);
     if (splitAt === 0) return this.split(batch[0].index);
     const last = this.applied + (splitAt < 0 ? batch.length : splitAt);
-    const rounds = batch.filter((round) => round.kind === 'data' && round.index <= last);
+    const entries = batch.filter((entry) => entry.kind === 'data' && entry.index <= last);
     const done = (failure: ApplyFailure | null): void => {
       if (failure !== null) {
         this.needsLoad = true;
@@ -157,7 +157,7 @@ export class DataDriver {
       this.endOrder();
     };
     this.order = 'apply';
-    if (rounds.length > 0 && this.repair.failure === null) data.apply(rounds, done);
+    if (entries.length > 0 && this.repair.failure === null) data.apply(entries, done);
     else done(null);
   }
 

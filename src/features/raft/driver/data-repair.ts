@@ -1,9 +1,9 @@
 /**
- * What a node knows and says while it cannot apply a committed round (rule "a bad round costs only a copy").
+ * What a node knows and says while it cannot apply a committed log entry (rule "a bad log entry costs only a copy").
  *
  *   apply fails ─► the data is discarded ─► each answer tells the leader ─► it saves and sends a snapshot ─► the data is loaded
  */
-import { ADVICE_FOR_BAD_ROUNDS, BadRecordError } from '../../../storage/files/damage.ts';
+import { ADVICE_FOR_BAD_ENTRIES, BadRecordError } from '../../../storage/files/damage.ts';
 import { votersOf } from '../core/members.ts';
 import { NOBODY } from '../core/raft-types.ts';
 import type { ApplyFailure } from '../region-ports.ts';
@@ -14,7 +14,7 @@ const STUCK_ELECTIONS = 5;
 const REMINDER_MS = 60_000;
 
 export class DataRepair {
-  /** The round that cannot be applied, or null while the data is sound. */
+  /** The log entry that cannot be applied, or null while the data is sound. */
   failure: ApplyFailure | null = null;
   /** Counts the failures since the start. */
   count = 0;
@@ -35,11 +35,11 @@ export class DataRepair {
     this.postponeReminder(this.region.host.nowMs());
   }
 
-  /** Ends the repair if a snapshot at `snapshotIndex` covers the round. */
+  /** Ends the repair if a snapshot at `snapshotIndex` covers the log entry. */
   onSnapshot(snapshotIndex: number): void {
     if (this.failure === null || snapshotIndex < this.failure.index) return;
     if (!this.isReported) this.report(this.failure);
-    this.region.report(`the snapshot covers round ${this.failure.index}, so the data is repaired`);
+    this.region.report(`the snapshot covers log entry ${this.failure.index}, so the data is repaired`);
     this.failure = null;
     this.region.core.failedIndex = 0;
   }
@@ -50,21 +50,21 @@ export class DataRepair {
     if (failure === null) return;
     const { core } = region;
     const { log } = core;
-    // A round can be committed before it is in a file here, and the report names the file.
+    // A log entry can be committed before it is in a file here, and the report names the file.
     if (log.stored < failure.index && core.canStore) return;
     const isAlone = log.membersIndex <= log.committed && votersOf(log.members).every((id) => id === core.id);
     // A node that may not campaign has only the beginning of an inherited log, whose members are those of the past.
     if (isAlone && core.mayCampaign && log.stored >= failure.index) {
       const { path, offset } = region.store.locate(failure.index);
-      return region.fail(new BadRecordError(path, offset + failure.offset, failure.message, ADVICE_FOR_BAD_ROUNDS));
+      return region.fail(new BadRecordError(path, offset + failure.offset, failure.message, ADVICE_FOR_BAD_ENTRIES));
     }
     if (!this.isReported) this.report(failure);
     if (core.role === 'follower' && core.leader !== NOBODY) this.postponeReminder(nowMs);
     if (nowMs < this.remindAtMs) return;
     this.remindAtMs = nowMs + REMINDER_MS;
     region.warn(
-      `there is no leader that could repair this node, which cannot apply round ${failure.index}. ` +
-        `Start the members that are down: one may have a snapshot. If none has: ${ADVICE_FOR_BAD_ROUNDS}`,
+      `there is no leader that could repair this node, which cannot apply log entry ${failure.index}. ` +
+        `Start the members that are down: one may have a snapshot. If none has: ${ADVICE_FOR_BAD_ENTRIES}`,
     );
   }
 
@@ -78,8 +78,8 @@ export class DataRepair {
     const place = file === null ? '' : ` (${file.path}, byte ${file.offset + offset})`;
     this.isReported = true;
     this.region.warn(
-      `round ${index} cannot be applied${place}: ${message}. This node has discarded its data, and waits for a snapshot of the leader. ` +
-        `If no member can apply the round: ${ADVICE_FOR_BAD_ROUNDS}`,
+      `log entry ${index} cannot be applied${place}: ${message}. This node has discarded its data, and waits for a snapshot of the leader. ` +
+        `If no member can apply the log entry: ${ADVICE_FOR_BAD_ENTRIES}`,
     );
   }
 }

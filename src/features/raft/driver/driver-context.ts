@@ -12,7 +12,7 @@ export interface DriverContext extends RegionPorts {
   readonly batchBytes: number;
   /** The region that the next split makes. */
   readonly nextChild: number;
-  /** True once this region and those that split off from it have each committed a round of their own. */
+  /** True once this region and those that split off from it have each committed a log entry of their own. */
   readonly isSettled: boolean;
   /** True while any region of the node saves. A process writes one snapshot at a time. */
   readonly isNodeSaving: boolean;

@@ -164,7 +164,7 @@ export class LeaderTasks {
     yield () => !this.leads(leadership);
   }
 
-  /** Proposes a split. The data stops leading first: once the round is out, the new region can elect another leader for its shards. */
+  /** Proposes a split. The data stops leading first: once the log entry is out, the new region can elect another leader for its shards. */
   private *proposeSplit(leadership: Leadership): Steps {
     yield this.mayReshape(leadership);
     yield () => this.leads(leadership) && !this.isNeededForRepair(leadership);

@@ -1,6 +1,6 @@
-/** Brings the vote and the log to the store, and knows the state of the disk. One write takes all rounds that came during the one before. */
-import { sizeOfRound } from '../core/raft-log.ts';
-import type { Round } from '../core/raft-types.ts';
+/** Brings the vote and the log to the store, and knows the state of the disk. One write takes all log entries that came during the one before. */
+import { sizeOfEntry } from '../core/raft-log.ts';
+import type { LogEntry } from '../core/raft-types.ts';
 import { childOfSplit } from '../region-layout.ts';
 import type { DiskState } from '../region-ports.ts';
 import type { DriverContext } from './driver-context.ts';
@@ -9,13 +9,13 @@ const BATCHES_PER_WRITE = 16;
 /** A write hangs when it takes longer than this many election timeouts. */
 const HANG_ELECTIONS = 10;
 
-/** Writes the core's vote and rounds to the store. It retries a full disk after an election timeout; any other error is final. */
+/** Writes the core's vote and log entries to the store. It retries a full disk after an election timeout; any other error is final. */
 export class LogWriter {
   disk: DiskState = 'ok';
   isWriting = false;
-  /** The size of the rounds after the snapshot at the start, and of all that were stored since. */
+  /** The size of the log entries after the snapshot at the start, and of all that were stored since. */
   storedBytes = 0;
-  /** The index of the split that made this region, if it was among those rounds. */
+  /** The index of the split that made this region, if it was among those log entries. */
   splitIndex = Infinity;
   private readonly region: DriverContext;
   private retryAtMs = -Infinity;
@@ -34,9 +34,9 @@ export class LogWriter {
     return this.isWriting && nowMs - this.writeBeganAtMs > HANG_ELECTIONS * this.region.host.timing.electionMs;
   }
 
-  count(round: Round): void {
-    this.storedBytes += sizeOfRound(round);
-    if (round.kind === 'split' && childOfSplit(round) === this.region.number) this.splitIndex = round.index;
+  count(entry: LogEntry): void {
+    this.storedBytes += sizeOfEntry(entry);
+    if (entry.kind === 'split' && childOfSplit(entry) === this.region.number) this.splitIndex = entry.index;
   }
 
   /** Saves the core's vote if it has changed. Returns true if it is on stable storage. */
@@ -57,7 +57,7 @@ export class LogWriter {
     else this.recover();
   }
 
-  /** Drops rounds that the snapshot covers. Returns false if the store has failed. */
+  /** Drops log entries that the snapshot covers. Returns false if the store has failed. */
   compact(keepBytes: number): boolean {
     const { store, core } = this.region;
     const { snapshot } = store;
@@ -86,17 +86,17 @@ export class LogWriter {
     return this.disk === 'ok' || (this.disk === 'full' && this.region.host.nowMs() >= this.retryAtMs);
   }
 
-  private write(rounds: readonly Round[]): void {
+  private write(entries: readonly LogEntry[]): void {
     let isInline = true;
     this.isWriting = true;
     this.writeBeganAtMs = this.region.host.nowMs();
-    this.region.store.append(rounds, (error) => {
+    this.region.store.append(entries, (error) => {
       const { core } = this.region;
       this.isWriting = false;
       if (error) return this.onError(error);
-      for (const round of rounds) this.count(round);
+      for (const entry of entries) this.count(entry);
       this.recover();
-      core.stored(rounds[rounds.length - 1]);
+      core.stored(entries[entries.length - 1]);
       if (!isInline || core.log.stored < core.log.lastIndex) this.region.wake();
     });
     isInline = false;

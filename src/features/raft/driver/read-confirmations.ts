@@ -6,7 +6,7 @@ import type { DriverContext } from './driver-context.ts';
 class Tickets {
   confirmed = 0;
   private asked = 0;
-  /** The broadcast or round that confirms `asked`; Infinity if none is on its way. */
+  /** The broadcast or log entry that confirms `asked`; Infinity if none is on its way. */
   goal = Infinity;
 
   needsConfirmation(ticket: number): boolean {
@@ -27,7 +27,7 @@ class Tickets {
   }
 }
 
-/** Turns the read tickets of a region into broadcasts (`byIndex`) and rounds (`byLog`), and tracks which are confirmed. */
+/** Turns the read tickets of a region into broadcasts (`byIndex`) and log entries (`byLog`), and tracks which are confirmed. */
 export class ReadConfirmations {
   readonly byIndex = new Tickets();
   readonly byLog = new Tickets();
@@ -38,7 +38,7 @@ export class ReadConfirmations {
     this.region = region;
   }
 
-  /** Confirms the tickets whose broadcast or round a majority has. Returns true if there were any. */
+  /** Confirms the tickets whose broadcast or log entry a majority has. Returns true if there were any. */
   collect(leadership: Leadership): boolean {
     if (this.term !== leadership.term) this.byIndex.goal = this.byLog.goal = Infinity;
     this.term = leadership.term;
@@ -51,8 +51,8 @@ export class ReadConfirmations {
     if (this.byIndex.needsConfirmation(ticket)) this.byIndex.ask(ticket, leadership.confirmReads());
   }
 
-  /** Ties new `log` tickets to the round at `unsentIndex`, which has not left this node. If no write has created that round, a no-op does. */
-  askForRound(leadership: Leadership, unsentIndex: number): void {
+  /** Ties new `log` tickets to the log entry at `unsentIndex`, which has not left this node. If no write has created that log entry, a no-op does. */
+  askForEntry(leadership: Leadership, unsentIndex: number): void {
     const ticket = this.region.data.readTicket('log');
     if (!this.byLog.needsConfirmation(ticket)) return;
     if (this.region.core.log.lastIndex < unsentIndex) leadership.propose('noop', NO_BYTES);

@@ -76,7 +76,7 @@ export class RegionSnapshots {
     const failedIndex = core.leadership?.highestFailedIndex(nowMs) ?? 0;
     if (failedIndex > snapshotIndex) return this.driver.applied >= failedIndex && nowMs >= this.failedUntilMs;
     if (!this.isLogLong) return false;
-    // A follower that gets the present snapshot will need the rounds after it.
+    // A follower that gets the present snapshot will need the log entries after it.
     if (this.sending > 0 || nowMs < this.retryAtMs) return false;
     // While the data catches up, a snapshot would cover little of the log.
     return this.driver.applied - snapshotIndex > core.log.lastIndex - this.driver.applied;
@@ -99,7 +99,7 @@ export class RegionSnapshots {
     );
   }
 
-  /** Makes a saved draft the snapshot. A leader's file shows writes that were not committed, so it counts only once exactly those rounds are. */
+  /** Makes a saved draft the snapshot. A leader's file shows writes that were not committed, so it counts only once exactly those log entries are. */
   private adopt(draft: Draft): void {
     const { store, core, host } = this.region;
     const { head } = draft;
@@ -107,17 +107,17 @@ export class RegionSnapshots {
     if (head && head.index <= (store.snapshot?.head.index ?? 0)) return this.drop(draft, null);
     if (!head || !core.log.has(head)) return this.drop(draft, new Error('the leader has changed'));
     if (this.writer.disk !== 'ok') return this.drop(draft, this.diskError());
-    // A leader's file can cover a round that its own rebuild has failed at. The file is right if its last round is committed.
+    // A leader's file can cover a log entry that its own rebuild has failed at. The file is right if its last log entry is committed.
     const { failure } = this.driver.repair;
     if (failure && head.index < failure.index) return this.drop(draft, new Error(NO_DATA));
     if (core.log.stored < head.index || !this.writer.isFree) return;
-    // `applied` waits for the commit, and for a rebuild, which reads the old snapshot and the rounds after it.
+    // `applied` waits for the commit, and for a rebuild, which reads the old snapshot and the log entries after it.
     if (failure ? core.log.committed < head.index : !this.hasReached(head)) return;
     if (!this.writer.attempt(() => store.adoptSnapshot(draft.path, head))) return;
     this.driver.repair.onSnapshot(head.index);
     this.writer.compact(host.limits.logKeepBytes);
     this.coveredBytes = draft.storedBytes;
-    this.region.report(`saved a snapshot at round ${head.index}`);
+    this.region.report(`saved a snapshot at log entry ${head.index}`);
     this.end(draft, null);
   }
 
@@ -158,7 +158,7 @@ export class RegionSnapshots {
     if (to === NOBODY) return;
     const { head, path } = store.snapshot;
     this.sending++;
-    this.region.report(`sends the snapshot at round ${head.index} to node ${to}`);
+    this.region.report(`sends the snapshot at log entry ${head.index} to node ${to}`);
     peers.sendSnapshot({ from: core.id, to, term: core.term, head }, path, (error) => {
       this.sending--;
       if (error) this.region.report(`could not send the snapshot to node ${to}: ${error.message}`);
@@ -171,7 +171,7 @@ export class RegionSnapshots {
   /** Requests a new snapshot in place of a damaged file. Memory still has the data. */
   private replaceDamaged(): void {
     if (this.draft || this.waiting.length > 0) return;
-    // Only a snapshot at a later round is adopted.
+    // Only a snapshot at a later log entry is adopted.
     if (this.driver.mayCut) this.region.core.leadership!.propose('noop', NO_BYTES);
     this.request(() => {});
   }
@@ -180,7 +180,7 @@ export class RegionSnapshots {
     const { core, store } = this.region;
     const mustWait = this.writer.isWriting || !this.driver.isIdleFollower || this.driver.isSaving;
     const { head } = offer;
-    // The rounds after such a snapshot may be acknowledged, so the log stays. It must reach the snapshot on the disk first.
+    // The log entries after such a snapshot may be acknowledged, so the log stays. It must reach the snapshot on the disk first.
     const keepsLog = core.failedIndex > 0 && core.failedIndex <= head.index && core.canStore && core.log.has(head);
     if ((mustWait || (keepsLog && core.log.stored < head.index)) && offer.term >= core.term) return;
     this.received = null;
@@ -204,7 +204,7 @@ export class RegionSnapshots {
     }
     this.coveredBytes = this.writer.storedBytes;
     this.driver.needsLoad = true;
-    this.region.report(`installed the leader's snapshot at round ${head.index}`);
+    this.region.report(`installed the leader's snapshot at log entry ${head.index}`);
     return true;
   }
 }

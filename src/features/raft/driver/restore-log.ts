@@ -1,26 +1,26 @@
 import { RaftLog } from '../core/raft-log.ts';
-import type { LogPosition, Round, SnapshotHead } from '../core/raft-types.ts';
+import type { LogEntry, LogPosition, SnapshotHead } from '../core/raft-types.ts';
 import { childOfSplit, firstShardOf } from '../region-layout.ts';
 import type { RegionStore } from '../region-ports.ts';
 
 const READ_BYTES = 1 << 20;
 
-/** Builds the RaftLog by reading the stored log once, and calls `visit` for each round after the snapshot. */
-export function restoreLog(store: RegionStore, visit: (round: Round) => void): RaftLog {
+/** Builds the RaftLog by reading the stored log once, and calls `visit` for each log entry after the snapshot. */
+export function restoreLog(store: RegionStore, visit: (entry: LogEntry) => void): RaftLog {
   const log = new RaftLog(store);
   const head = store.snapshot?.head;
   const snapshotIndex = head?.index ?? 0;
   if (store.firstIndex > snapshotIndex + 1)
-    throw new Error(`The Raft log lacks the rounds ${snapshotIndex + 1} to ${store.firstIndex - 1}`);
+    throw new Error(`The Raft log lacks the log entries ${snapshotIndex + 1} to ${store.firstIndex - 1}`);
   if (head) {
     // A crash may have interrupted the installation of the snapshot.
     if (!continues(store, head)) store.resetLog(head.index);
     log.reset(head, store.firstIndex > head.index ? head : positionAt(store, store.firstIndex));
   }
   while (log.lastIndex < store.lastIndex) {
-    for (const round of store.read(log.lastIndex + 1, store.lastIndex, READ_BYTES)) {
-      log.restore(round);
-      if (round.index > snapshotIndex) visit(round);
+    for (const entry of store.read(log.lastIndex + 1, store.lastIndex, READ_BYTES)) {
+      log.restore(entry);
+      if (entry.index > snapshotIndex) visit(entry);
     }
   }
   return log;
@@ -30,8 +30,8 @@ export function restoreLog(store: RegionStore, visit: (round: Round) => void): R
 export function isRegionFilled(store: RegionStore, region: number, shardCount: number): boolean {
   if (region === 0 || store.snapshot?.head.shards.first === firstShardOf(region, shardCount)) return true;
   let hasSplit = false;
-  restoreLog(store, (round) => {
-    hasSplit ||= round.kind === 'split' && childOfSplit(round) === region;
+  restoreLog(store, (entry) => {
+    hasSplit ||= entry.kind === 'split' && childOfSplit(entry) === region;
   });
   return hasSplit;
 }

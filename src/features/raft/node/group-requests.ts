@@ -97,8 +97,8 @@ export class GroupRequests {
       .finally(() => (this.isAnnouncing = false));
   }
 
-  /** Gives the rounds of a leader without a successor the time to commit before the server ends. */
-  async finishRounds(): Promise<void> {
+  /** Gives the log entries of a leader without a successor the time to commit before the server ends. */
+  async finishEntries(): Promise<void> {
     const { regions } = this.thread;
     regions.wake();
     await pause(POLL_MS);

@@ -40,8 +40,8 @@ export async function rescueIfWanted(
 /** Reads the end of the log. `splits` has the index of each split after the snapshot, by the number of the new region. */
 function readLog(store: RegionStore): { lastIndex: number; lastTerm: number; splits: Map<number, number> } {
   const splits = new Map<number, number>();
-  const { lastIndex, lastTerm } = restoreLog(store, (round) => {
-    if (round.kind === 'split') splits.set(childOfSplit(round), round.index);
+  const { lastIndex, lastTerm } = restoreLog(store, (entry) => {
+    if (entry.kind === 'split') splits.set(childOfSplit(entry), entry.index);
   });
   return { lastIndex, lastTerm, splits };
 }

@@ -85,7 +85,7 @@ export class NodeNetwork {
     }
   }
 
-  /** True while the node is stuck or shutting down. It still stores rounds and votes for others. */
+  /** True while the node is stuck or shutting down. It still stores log entries and votes for others. */
   private get mustNotLead(): boolean {
     return this.thread.isStuck || this.thread.regions.isRetiring;
   }

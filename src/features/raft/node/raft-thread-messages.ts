@@ -22,7 +22,7 @@ export type ThreadRequest =
   | { kind: 'retire' }
   /** The shutdown has failed. */
   | { kind: 'resume' }
-  /** No command changes data any more: finish the last rounds, and store no more. */
+  /** No command changes data any more: finish the last log entries, and store no more. */
   | { kind: 'stop' };
 
 export interface ToRaftThread {

@@ -99,7 +99,7 @@ export class RaftThread implements RegionHost {
   }
 
   private async stop(): Promise<void> {
-    await this.requests.finishRounds();
+    await this.requests.finishEntries();
     this.regions.stop();
     this.stores.seal();
   }

@@ -1,15 +1,15 @@
 /**
  * Raft's messages of all regions between two nodes, in both directions.
  *
- * Rounds keep their order. If they are long or the network is slow, they wait here and leave in pieces. All other messages overtake them,
- * so a round of a gigabyte causes no election.
+ * Log entries keep their order. If they are long or the network is slow, they wait here and leave in pieces. All other messages overtake them,
+ * so a log entry of a gigabyte causes no election.
  */
 import Denque from 'denque';
 import type { Append, Message, NodeId } from '../core/raft-types.ts';
 import { BadMessageError, decodeMessage, encodeMessage, regionOfMessage } from '../message-codec.ts';
 import { FRAME, type FrameSocket, MAX_FRAME_BYTES } from './frame-socket.ts';
 
-/** If more bytes than this wait, further rounds are dropped. The leader finds the gap by its next heartbeat. */
+/** If more bytes than this wait, further log entries are dropped. The leader finds the gap by its next heartbeat. */
 const MAX_WAITING_BYTES = 64 * 2 ** 20;
 /** Other work of the thread comes between bursts of this many pieces. */
 const BURST_PIECES = 8;
@@ -26,7 +26,7 @@ interface WaitingFrame {
 
 /** Returns the message as a heartbeat that fits every log. */
 export function heartbeatOf(message: Append): Append {
-  return { ...message, rounds: [], previousIndex: 0, previousTerm: 0 };
+  return { ...message, entries: [], previousIndex: 0, previousTerm: 0 };
 }
 
 /** Yields the frames of a long message. */
@@ -70,15 +70,15 @@ export class PeerLink {
 
   send(region: number, message: Message): void {
     const { frames, waiting } = this;
-    const hasRounds = message.kind === 'append' && message.rounds.length > 0;
-    // A heartbeat must not name a round that it overtakes: the follower would ask for it again.
-    if (message.kind === 'append' && !hasRounds && waiting.toArray().some((frame) => frame.region === region))
+    const hasEntries = message.kind === 'append' && message.entries.length > 0;
+    // A heartbeat must not name a log entry that it overtakes: the follower would ask for it again.
+    if (message.kind === 'append' && !hasEntries && waiting.toArray().some((frame) => frame.region === region))
       message = heartbeatOf(message);
     const parts = encodeMessage(region, message);
     let bytes = 0;
     for (const part of parts) bytes += part.length;
     const wasIdle = waiting.length === 0;
-    if (!hasRounds || (wasIdle && bytes <= MAX_FRAME_BYTES && !frames.socket.writableNeedDrain))
+    if (!hasEntries || (wasIdle && bytes <= MAX_FRAME_BYTES && !frames.socket.writableNeedDrain))
       return frames.send(FRAME.message, parts, bytes);
     // The leader counts this message as a heartbeat, but it may take long to arrive.
     this.send(region, heartbeatOf(message as Append));

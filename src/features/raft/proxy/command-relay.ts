@@ -27,7 +27,7 @@ import { CHANGES, RelayedClient } from './relayed-client.ts';
 const ONLY_AT_LEADER = 'ERR This command acts on the node that gets it, and needs the leader: connect to the leader';
 const NO_REDIRECT = 'ERR CLIENT TRACKING with REDIRECT needs BCAST, or a connection to the leader';
 const RETRY_MS = 50;
-/** The interval for polling, because nobody wakes the worker when a round is applied or committed. */
+/** The interval for polling, because nobody wakes the worker when a log entry is applied or committed. */
 const POLL_MS = 1;
 const PIPELINE_FAILS_MS = 20;
 

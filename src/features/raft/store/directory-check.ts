@@ -26,7 +26,7 @@ export function* checkNodeDirectory(
       const snapshot = readSnapshot(files, path);
       const covered = snapshot?.head.index ?? 0;
       const last = scanLog(files, path, salt, covered).segments.at(-1)!.next - 1;
-      yield valid(path, `term ${term}, snapshot up to round ${covered}, log up to round ${last}`);
+      yield valid(path, `term ${term}, snapshot up to log entry ${covered}, log up to log entry ${last}`);
       if (snapshot !== null) yield* checkRdb(snapshot.path);
     }
   } catch (error) {

@@ -1,7 +1,7 @@
 /** The directory of a region: its vote, its log and its snapshot. docs/internals/formats.md describes the files. */
 import { dirname } from 'node:path';
 import { closeQuietly, type Files, OPEN, removeQuietly, writeSynced } from '../../../env/files.ts';
-import type { Round, SnapshotHead, Vote } from '../core/raft-types.ts';
+import type { LogEntry, SnapshotHead, Vote } from '../core/raft-types.ts';
 import type { Done, RegionStore, StoredSnapshot } from '../region-ports.ts';
 import { checkedJson, readCheckedJson } from './checked-json.ts';
 import { IDENTITY_FILE, regionDirectory } from './node-identity.ts';
@@ -104,11 +104,11 @@ export class FileStore implements RegionStore {
     once(() => this.votes.save(vote));
   }
 
-  append(rounds: readonly Round[], done: Done): void {
-    this.log.append(rounds, done);
+  append(entries: readonly LogEntry[], done: Done): void {
+    this.log.append(entries, done);
   }
 
-  read(first: number, last: number, maxBytes: number): Round[] {
+  read(first: number, last: number, maxBytes: number): LogEntry[] {
     return this.log.read(first, last, maxBytes);
   }
 

@@ -1,20 +1,20 @@
 /**
  * Reads the segments of a log at the start, and tells a torn end from damage. It changes nothing.
  *
- * A crash can tear only the rounds of the last write, in any order of their pages. So a bad round is damage if a later segment, a round of a
+ * A crash can tear only the log entries of the last write, in any order of their pages. So a bad log entry is damage if a later segment, a log entry of a
  * later write, or a seal follows it.
  */
 
 import { closeQuietly, type Files, OPEN, readFully } from '../../../env/files.ts';
-import type { LogPosition, Round } from '../core/raft-types.ts';
+import type { LogEntry, LogPosition } from '../core/raft-types.ts';
 import { inSlices } from '../long-work.ts';
-import { ALIGNMENT, decodeHeader, decodeRound, HEADER_BYTES, recordBytes } from './round-record.ts';
+import { ALIGNMENT, decodeEntry, decodeHeader, HEADER_BYTES, recordBytes } from './entry-record.ts';
 import { damage } from './store-disk.ts';
 
 export class Segment {
   readonly first: number;
   readonly name: string;
-  /** Where each round begins, and where the last one ends. */
+  /** Where each log entry begins, and where the last one ends. */
   readonly offsets = [0];
 
   constructor(first: number) {
@@ -22,7 +22,7 @@ export class Segment {
     this.name = `log-${String(first).padStart(15, '0')}`;
   }
 
-  /** The index after its last round. */
+  /** The index after its last log entry. */
   get next(): number {
     return this.first + this.offsets.length - 1;
   }
@@ -37,7 +37,7 @@ export class Segment {
 }
 
 export interface ScannedLog {
-  /** There is at least one segment, and their rounds follow each other without a gap. */
+  /** There is at least one segment, and their log entries follow each other without a gap. */
   readonly segments: Segment[];
   /** Segments before a gap, which the snapshot covers. A crash has interrupted their removal. */
   readonly obsolete: Segment[];
@@ -55,59 +55,59 @@ export function readRange(files: Files, path: string, start: number, end: number
   }
 }
 
-/** Finds the segments of a log and the intact rounds in them. Throws DamageError. */
+/** Finds the segments of a log and the intact log entries in them. Throws DamageError. */
 export function scanLog(files: Files, directory: string, salt: number, snapshotIndex: number): ScannedLog {
   const names = files.list(directory).filter((name) => /^log-\d{15}$/.test(name));
   const all = names.sort().map((name) => new Segment(Number(name.slice('log-'.length))));
   if (all.length === 0 || all[0].first > snapshotIndex + 1)
-    throw damage(directory, 0, `the segment with round ${snapshotIndex + 1} is missing`);
+    throw damage(directory, 0, `the segment with log entry ${snapshotIndex + 1} is missing`);
   let start = 0;
   for (const [i, segment] of all.entries()) {
     const path = `${directory}/${segment.name}`;
     const bytes = readRange(files, path, 0, Number.POSITIVE_INFINITY);
-    findRounds(segment, bytes, salt);
+    findEntries(segment, bytes, salt);
     const following = all.at(i + 1);
     if (following === undefined ? !hasLaterWrite(segment, bytes, salt) : following.first === segment.next) continue;
     if (following === undefined || following.first > snapshotIndex + 1)
-      throw damage(path, segment.bytes, `round ${segment.next} was stored, but is missing or has a wrong checksum`);
+      throw damage(path, segment.bytes, `log entry ${segment.next} was stored, but is missing or has a wrong checksum`);
     start = i + 1;
   }
   return { segments: all.slice(start), obsolete: all.slice(0, start) };
 }
 
 /**
- * Reads the rounds that a start would apply after the snapshot at `snapshot`, each with its file and the offset of its bytes there. It changes
+ * Reads the log entries that a start would apply after the snapshot at `snapshot`, each with its file and the offset of its bytes there. It changes
  * nothing. Throws DamageError.
  */
-export function* roundsAfter(
+export function* entriesAfter(
   files: Files,
   directory: string,
   salt: number,
   snapshot: LogPosition = { index: 0, term: 0 },
-): Generator<{ round: Round; path: string; offset: number }> {
+): Generator<{ entry: LogEntry; path: string; offset: number }> {
   for (const segment of scanLog(files, directory, salt, snapshot.index).segments) {
     if (segment.next <= snapshot.index) continue;
     const path = `${directory}/${segment.name}`;
     const bytes = readRange(files, path, 0, segment.bytes);
     for (let index = Math.max(segment.first, snapshot.index); index < segment.next; index++) {
-      const round = decodeRound(bytes, segment.offsetOf(index), index, salt);
-      if (round === null) throw damage(path, segment.offsetOf(index), 'the file has changed while it was read');
-      if (index > snapshot.index) yield { round, path, offset: segment.offsetOf(index) + HEADER_BYTES };
+      const entry = decodeEntry(bytes, segment.offsetOf(index), index, salt);
+      if (entry === null) throw damage(path, segment.offsetOf(index), 'the file has changed while it was read');
+      if (index > snapshot.index) yield { entry, path, offset: segment.offsetOf(index) + HEADER_BYTES };
       // A crash has interrupted the installation of the snapshot, so a start drops this log.
-      else if (round.term !== snapshot.term) return;
+      else if (entry.term !== snapshot.term) return;
     }
   }
 }
 
-function findRounds(segment: Segment, bytes: Buffer, salt: number): void {
+function findEntries(segment: Segment, bytes: Buffer, salt: number): void {
   for (;;) {
-    const round = decodeRound(bytes, segment.bytes, segment.next, salt);
-    if (round === null) return;
-    segment.offsets.push(segment.bytes + recordBytes(round.bytes.length));
+    const entry = decodeEntry(bytes, segment.bytes, segment.next, salt);
+    if (entry === null) return;
+    segment.offsets.push(segment.bytes + recordBytes(entry.bytes.length));
   }
 }
 
-/** Returns true if there is a header that was written after the sync of round `next`. */
+/** Returns true if there is a header that was written after the sync of log entry `next`. */
 function hasLaterWrite({ bytes: end, next }: Segment, bytes: Buffer, salt: number): boolean {
   for (let at = end; at < bytes.length; at += ALIGNMENT) {
     const header = decodeHeader(bytes, at, next + 1, next + (at - end) / HEADER_BYTES, salt);

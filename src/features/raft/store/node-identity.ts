@@ -20,14 +20,14 @@ export interface GroupFacts {
   readonly databases: number;
   readonly hashKey: [number, number];
   readonly electionMs: number;
-  /** The setting durability-rule. With different rules, the snapshot of one member would lack keys that the rounds of another change. */
+  /** The setting durability-rule. With different rules, the snapshot of one member would lack keys that the log entries of another change. */
   readonly rules?: string;
 }
 
 export interface NodeIdentity {
   readonly group: GroupFacts;
   readonly node: NodeId;
-  /** Begins the checksums of the log, so that no client can write a value that looks like a round. */
+  /** Begins the checksums of the log, so that no client can write a value that looks like a log entry. */
   readonly salt: number;
   /** `raft-rescue` sets this: the id of the former group, and whether the logs name this node as the only member yet. */
   readonly rescue?: { readonly from: string; readonly isDone: boolean };

@@ -2,14 +2,14 @@
  * The log of a region, in segment files.
  *
  * Invariant 1: there is always a segment, and only the last one is written. It is complete and synced before the next one is created.
- * Invariant 2: when a write begins, the disk has only zeros or a seal after the last round. So a dropped round cannot come back.
- * Invariant 3: a segment never changes again once a later one begins with a committed round, or just after one. So regions can share it.
+ * Invariant 2: when a write begins, the disk has only zeros or a seal after the last log entry. So a dropped log entry cannot come back.
+ * Invariant 3: a segment never changes again once a later one begins with a committed log entry, or just after one. So regions can share it.
  */
 import { closeQuietly, type Files, OPEN, removeQuietly, writeAllParts, writeSynced } from '../../../env/files.ts';
-import type { Round } from '../core/raft-types.ts';
+import type { LogEntry } from '../core/raft-types.ts';
 import type { Done } from '../region-ports.ts';
+import { decodeEntry, entryHeader, HEADER_BYTES, recordBytes, sealHeader } from './entry-record.ts';
 import { readRange, Segment, scanLog } from './log-scan.ts';
-import { decodeRound, HEADER_BYTES, recordBytes, roundHeader, sealHeader } from './round-record.ts';
 import { damage, errorOf, finalError, type StoreDisk } from './store-disk.ts';
 
 /** Small writes fill the file ahead with zeros: a sync is cheaper if the size of the file stays the same. */
@@ -24,7 +24,7 @@ export interface LogParts {
 }
 
 export class SegmentLog {
-  /** The index of the first round. The first segment may begin earlier. */
+  /** The index of the first log entry. The first segment may begin earlier. */
   firstIndex: number;
   private readonly parts: LogParts;
   private readonly directory: string;
@@ -64,25 +64,25 @@ export class SegmentLog {
     return `${this.directory}/${segment.name}`;
   }
 
-  /** Returns the segment that has the round, or will get it. */
+  /** Returns the segment that has the log entry, or will get it. */
   private segmentOf(index: number): Segment {
     return this.segments.findLast((segment) => segment.first <= index)!;
   }
 
-  /** Returns the file that has a stored round, and the offset of the round's bytes in it. */
+  /** Returns the file that has a stored log entry, and the offset of the log entry's bytes in it. */
   locate(index: number): { path: string; offset: number } {
     const segment = this.segmentOf(index);
     return { path: this.pathOf(segment), offset: segment.offsetOf(index) + HEADER_BYTES };
   }
 
-  append(rounds: readonly Round[], done: Done): void {
+  append(entries: readonly LogEntry[], done: Done): void {
     const { disk } = this.parts;
     const { next } = this.last;
-    if (rounds.some((round, i) => round.index !== next + i)) throw new Error(`rounds do not continue at ${next}`);
+    if (entries.some((entry, i) => entry.index !== next + i)) throw new Error(`log entries do not continue at ${next}`);
     const error = this.last.bytes < this.parts.segmentBytes() ? null : errorOf(() => this.beginSegment(next));
     if (error !== null) return done(error);
     const { last, fd } = this;
-    const { parts, bytes } = this.encode(rounds);
+    const { parts, bytes } = this.encode(entries);
     this.needsSeal = false;
     disk.write(fd, parts, bytes, last.bytes, (writeError) => {
       if (writeError !== null) return done(this.undoWrite(writeError));
@@ -90,20 +90,20 @@ export class SegmentLog {
         // A failed sync is undone, too: the next start would find the bytes in the page cache, and take them for stored.
         if (syncError !== null) return done(this.undoWrite(finalError(syncError)));
         this.fileBytes = Math.max(this.fileBytes, last.bytes + bytes);
-        for (const round of rounds) last.offsets.push(last.bytes + recordBytes(round.bytes.length));
+        for (const entry of entries) last.offsets.push(last.bytes + recordBytes(entry.bytes.length));
         this.isNameDurable = this.needsSeal = true;
         done(null);
       });
     });
   }
 
-  private encode(rounds: readonly Round[]): { parts: Uint8Array[]; bytes: number } {
+  private encode(entries: readonly LogEntry[]): { parts: Uint8Array[]; bytes: number } {
     const parts: Uint8Array[] = [];
     let bytes = 0;
-    for (let place = 0; place < rounds.length; place++) {
-      const body = rounds[place].bytes;
+    for (let place = 0; place < entries.length; place++) {
+      const body = entries[place].bytes;
       const padding = recordBytes(body.length) - HEADER_BYTES - body.length;
-      parts.push(roundHeader(rounds[place], place, this.parts.salt));
+      parts.push(entryHeader(entries[place], place, this.parts.salt));
       if (body.length > 0) parts.push(body);
       if (padding > 0) parts.push(ZEROS.subarray(0, padding));
       bytes += recordBytes(body.length);
@@ -119,7 +119,7 @@ export class SegmentLog {
     return errorOf(() => this.cutFile()) === null ? error : finalError(error);
   }
 
-  /** Removes everything after the last round (invariant 2). */
+  /** Removes everything after the last log entry (invariant 2). */
   private cutFile(): void {
     const { files } = this.parts.disk;
     this.fileBytes = this.last.bytes;
@@ -150,8 +150,8 @@ export class SegmentLog {
   }
 
   /** Reads from one segment. Throws DamageError. */
-  read(first: number, last: number, maxBytes: number): Round[] {
-    if (first < this.firstIndex || first > this.lastIndex) throw new Error(`round ${first} is not in the log`);
+  read(first: number, last: number, maxBytes: number): LogEntry[] {
+    if (first < this.firstIndex || first > this.lastIndex) throw new Error(`log entry ${first} is not in the log`);
     const segment = this.segmentOf(first);
     const start = segment.offsetOf(first);
     let next = first + 1;
@@ -160,9 +160,9 @@ export class SegmentLog {
     const bytes = readRange(this.parts.disk.files, path, start, segment.offsetOf(next));
     return Array.from({ length: next - first }, (_, i) => {
       const offset = segment.offsetOf(first + i);
-      const round = decodeRound(bytes, offset - start, first + i, this.parts.salt);
-      if (round === null) throw damage(path, offset, `round ${first + i} has a wrong checksum`);
-      return round;
+      const entry = decodeEntry(bytes, offset - start, first + i, this.parts.salt);
+      if (entry === null) throw damage(path, offset, `log entry ${first + i} has a wrong checksum`);
+      return entry;
     });
   }
 
@@ -180,7 +180,7 @@ export class SegmentLog {
     this.cutFile();
   }
 
-  /** Drops all rounds, so that the next one is `index + 1`. The snapshot must cover `index`. */
+  /** Drops all log entries, so that the next one is `index + 1`. The snapshot must cover `index`. */
   reset(index: number): void {
     const { files } = this.parts.disk;
     this.dropAfter(index);
@@ -191,7 +191,7 @@ export class SegmentLog {
     this.firstIndex = index + 1;
   }
 
-  /** Drops rounds up to `index`, but keeps about `keepBytes` of them. The snapshot must cover `index`. */
+  /** Drops log entries up to `index`, but keeps about `keepBytes` of them. The snapshot must cover `index`. */
   compact(index: number, keepBytes: number): void {
     const { files } = this.parts.disk;
     const { segments } = this;
@@ -201,7 +201,7 @@ export class SegmentLog {
       removeQuietly(files, this.pathOf(segments.shift()!));
   }
 
-  /** Returns the earliest round that begins at most `bytes` before round `index`. */
+  /** Returns the earliest log entry that begins at most `bytes` before log entry `index`. */
   private indexBefore(index: number, bytes: number): number {
     for (const segment of this.segments.filter(({ first }) => first <= index).reverse()) {
       const end = segment.offsetOf(Math.min(index, segment.next));
@@ -211,15 +211,15 @@ export class SegmentLog {
     return this.firstIndex;
   }
 
-  /** Gives another directory the log up to the committed round `index` (invariant 3). */
+  /** Gives another directory the log up to the committed log entry `index` (invariant 3). */
   copyTo(directory: string, index: number): void {
     const { disk, salt } = this.parts;
     const open = this.segmentOf(index + 1);
     if (!this.isNameDurable) disk.files.syncDirectory(this.directory);
     for (const segment of this.segments)
       if (segment.first < open.first) disk.link(this.pathOf(segment), `${directory}/${segment.name}`);
-    const rounds = readRange(disk.files, this.pathOf(open), 0, open.offsetOf(index + 1));
-    writeSynced(disk.files, `${directory}/${open.name}`, Buffer.concat([rounds, sealHeader(index + 1, salt)]));
+    const entries = readRange(disk.files, this.pathOf(open), 0, open.offsetOf(index + 1));
+    writeSynced(disk.files, `${directory}/${open.name}`, Buffer.concat([entries, sealHeader(index + 1, salt)]));
   }
 
   close(): void {

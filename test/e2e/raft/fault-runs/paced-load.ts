@@ -9,7 +9,7 @@ import { QueueLoad } from './queue-load.ts';
 import { diceFor, type RunPlan } from './run-plan.ts';
 import { StringLoad } from './string-load.ts';
 
-/** Requests start in bursts: they race, and they share rounds, which saves CPU. */
+/** Requests start in bursts: they race, and they share log entries, which saves CPU. */
 const BURST_MS = 30;
 const BURST = 10;
 const NOISE = randomBytes(1_200_000);

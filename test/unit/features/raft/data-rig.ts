@@ -1,11 +1,11 @@
-/** The data of a Raft node in one thread: real commands, journals, cuts and applied rounds. */
+/** The data of a Raft node in one thread: real commands, journals, cuts and applied log entries. */
 import { HalfSipHash } from '../../../../native-free-shm/half-siphash.ts';
 import { CommandContext } from '../../../../src/engine/api/command-context.ts';
 import { Executor } from '../../../../src/engine/dispatch/executor.ts';
 import { systemFiles } from '../../../../src/env/files.ts';
-import { RoundApplier } from '../../../../src/features/raft/data/round-applier.ts';
+import { EntryApplier } from '../../../../src/features/raft/data/entry-applier.ts';
+import { EntryCutter } from '../../../../src/features/raft/entry-cutter.ts';
 import { MODE, RaftWords } from '../../../../src/features/raft/raft-memory.ts';
-import { RoundCutter } from '../../../../src/features/raft/round-cutter.ts';
 import { Journal } from '../../../../src/storage/journal/journal.ts';
 import { createJournalMemory } from '../../../../src/storage/journal/journal-memory.ts';
 import { FIRST_WORKER, STATE } from '../../../../src/storage/shard/shared-memory.ts';
@@ -21,19 +21,19 @@ export class DataRig {
   readonly raft;
   readonly client;
   readonly cutter;
-  readonly applier: RoundApplier;
+  readonly applier: EntryApplier;
   private index = 0;
 
   constructor(mode: number, shards = ALL.end) {
-    const memory = createJournalMemory(shards, { feedsRounds: true, blockBytes: 4096, chainBytes: 1 << 23 });
+    const memory = createJournalMemory(shards, { feedsRaftLog: true, blockBytes: 4096, chainBytes: 1 << 23 });
     this.memory = memory;
     this.journals = Array.from({ length: shards }, (_, shard) => new Journal(memory, shard, systemFiles));
     this.rig = new WorkerRig({ shards, hasRaft: true, journals: () => this.journals });
     this.worker = this.rig.workers[0];
     this.raft = new RaftWords(this.rig.raftMemory!);
     this.client = this.worker.connect();
-    this.cutter = new RoundCutter(memory, { first: 0, end: shards });
-    this.applier = new RoundApplier(this.replayExecutor(), (error) => {
+    this.cutter = new EntryCutter(memory, { first: 0, end: shards });
+    this.applier = new EntryApplier(this.replayExecutor(), (error) => {
       throw error;
     });
     Object.assign(this.worker.server, { journals: this.journals, databases: this.rig.shared.databases });
@@ -59,8 +59,8 @@ export class DataRig {
     this.cutter.commit(this.index);
   }
 
-  apply(round: Buffer | null, shards = ALL): boolean {
-    return this.applier.apply(round!, shards, this.rig.nowMs);
+  apply(entry: Buffer | null, shards = ALL): boolean {
+    return this.applier.apply(entry!, shards, this.rig.nowMs);
   }
 
   private replayExecutor(): Executor {

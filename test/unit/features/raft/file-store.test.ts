@@ -1,20 +1,20 @@
 /** The bytes of a region's files (docs/internals/formats.md), damage to them, and errors of the disk. */
 import { describe, expect, test } from 'vitest';
 import { readWhole, writeSynced } from '../../../../src/env/files.ts';
+import { sealHeader } from '../../../../src/features/raft/store/entry-record.ts';
 import { prepareNewDirectory } from '../../../../src/features/raft/store/file-store.ts';
 import { readIdentity, writeIdentity } from '../../../../src/features/raft/store/node-identity.ts';
-import { sealHeader } from '../../../../src/features/raft/store/round-record.ts';
 import type { ReorderingFiles } from './reordering-files.ts';
-import { adopt, append, DIRECTORY, dataRound, newFiles, openStore, REGION, roundsOf, SALT } from './store-samples.ts';
+import { adopt, append, DIRECTORY, dataEntry, entriesOf, newFiles, openStore, REGION, SALT } from './store-samples.ts';
 
 const RECORD_BYTES = 48;
 const segment = (first: number) => `${REGION}/log-${String(first).padStart(15, '0')}`;
 
-/** Each round is a write of its own; a segment has five. */
-function storeWith(rounds: number) {
+/** Each log entry is a write of its own; a segment has five. */
+function storeWith(entries: number) {
   const files = newFiles();
   const store = openStore(files);
-  for (let index = 1; index <= rounds; index++) append(store, dataRound(index));
+  for (let index = 1; index <= entries; index++) append(store, dataEntry(index));
   return { files, store };
 }
 
@@ -26,7 +26,7 @@ function flip(files: ReorderingFiles, path: string, at: number): void {
 
 test('the files have the bytes of format 1', () => {
   const { files, store } = storeWith(0);
-  append(store, dataRound(1, 2, 3), { index: 2, term: 3, kind: 'noop', bytes: Buffer.alloc(0) });
+  append(store, dataEntry(1, 2, 3), { index: 2, term: 3, kind: 'noop', bytes: Buffer.alloc(0) });
   store.saveVote({ term: 3, votedFor: 7 });
   adopt(files, store, 1, 2);
   store.close();
@@ -90,7 +90,9 @@ describe('damage', () => {
     ]) {
       for (let at = place * RECORD_BYTES; at < place * RECORD_BYTES + 42; at++) {
         flip(files, segment(first), at);
-        expect(() => openStore(files)).toThrow(`at byte ${place * RECORD_BYTES}: round ${first + place} was stored`);
+        expect(() => openStore(files)).toThrow(
+          `at byte ${place * RECORD_BYTES}: log entry ${first + place} was stored`,
+        );
         flip(files, segment(first), at);
       }
     }
@@ -99,18 +101,18 @@ describe('damage', () => {
 
   test('without a seal, only the last write may be torn', () => {
     const { files, store } = storeWith(1);
-    append(store, dataRound(2), dataRound(3), { ...dataRound(4), bytes: sealHeader(4, 0) });
+    append(store, dataEntry(2), dataEntry(3), { ...dataEntry(4), bytes: sealHeader(4, 0) });
     flip(files, segment(1), 0);
-    expect(() => openStore(files)).toThrow('round 1 was stored');
+    expect(() => openStore(files)).toThrow('log entry 1 was stored');
     flip(files, segment(1), 0);
     flip(files, segment(1), RECORD_BYTES);
-    expect(roundsOf(openStore(files))).toEqual([dataRound(1)]);
+    expect(entriesOf(openStore(files))).toEqual([dataEntry(1)]);
   });
 
-  test('a round that is damaged later is not given to a follower', () => {
+  test('a log entry that is damaged later is not given to a follower', () => {
     const { files, store } = storeWith(7);
     flip(files, segment(1), RECORD_BYTES + 35);
-    expect(() => store.read(1, 7, 1000)).toThrow('round 2 has a wrong checksum');
+    expect(() => store.read(1, 7, 1000)).toThrow('log entry 2 has a wrong checksum');
   });
 
   test.each([segment(1), segment(6), `${REGION}/vote`, `${REGION}/snapshot-2.rdb`])('a start misses %s', (path) => {
@@ -143,20 +145,20 @@ test('compaction keeps the wanted bytes before the snapshot', () => {
   const { files, store } = storeWith(22);
   adopt(files, store, 17, 1);
   store.compact(17, 6 * RECORD_BYTES);
-  expect(roundsOf(store)[0].index).toBe(12);
+  expect(entriesOf(store)[0].index).toBe(12);
   expect([6, 11].map((first) => files.exists(segment(first)))).toEqual([false, true]);
   store.compact(17, 0);
   expect(store.firstIndex).toBe(18);
 });
 
-test('a failed sync is final even if the disk is only full, and its rounds do not come back', () => {
+test('a failed sync is final even if the disk is only full, and its log entries do not come back', () => {
   const { files, store } = storeWith(1);
   files.syncData = () => {
     files.syncData = () => {};
     throw Object.assign(new Error('no space'), { code: 'ENOSPC' });
   };
   const errors: (NodeJS.ErrnoException | null)[] = [];
-  store.append([dataRound(2)], (error) => errors.push(error));
+  store.append([dataEntry(2)], (error) => errors.push(error));
   expect(errors.map((error) => [error?.message, error?.code])).toEqual([['no space', undefined]]);
   expect(openStore(files).lastIndex).toBe(1);
 });
@@ -166,7 +168,7 @@ describe('a full disk leaves a new segment empty, and later the power fails', ()
     const { files, store } = storeWith(5);
     adopt(files, store, 5, 1);
     files.sectorsLeft = 0;
-    expect(() => append(store, dataRound(6))).toThrow('ENOSPC');
+    expect(() => append(store, dataEntry(6))).toThrow('ENOSPC');
     files.sectorsLeft = Number.POSITIVE_INFINITY;
     return { files, store };
   }
@@ -187,7 +189,7 @@ describe('a full disk leaves a new segment empty, and later the power fails', ()
     store.fork(1, 5);
     const shared = readWhole(files, segment(1));
     files.losePower(() => false);
-    append(openStore(files, 0, 1000), dataRound(6));
+    append(openStore(files, 0, 1000), dataEntry(6));
     expect(readWhole(files, segment(1))).toEqual(shared);
   });
 });

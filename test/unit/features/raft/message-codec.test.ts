@@ -7,14 +7,23 @@ import {
   encodeMessage,
   regionOfMessage,
 } from '../../../../src/features/raft/message-codec.ts';
-import { dataRound } from './store-samples.ts';
+import { dataEntry } from './store-samples.ts';
 
 const ENVELOPE = { from: 1, to: 2, term: 3 };
-const ROUNDS = [dataRound(5, 2, 3), { ...dataRound(6, 3, 0), kind: 'split' as const }];
+const ENTRIES = [dataEntry(5, 2, 3), { ...dataEntry(6, 3, 0), kind: 'split' as const }];
 const SAMPLES: Message[] = [
   { ...ENVELOPE, kind: 'vote', isPreVote: true, isTransfer: false, lastIndex: 2 ** 53 - 1, lastTerm: 2 },
   { ...ENVELOPE, kind: 'voted', isPreVote: false, isGranted: true },
-  { ...ENVELOPE, kind: 'append', previousIndex: 4, previousTerm: 2, committed: 1, number: 7, stamp: 8, rounds: ROUNDS },
+  {
+    ...ENVELOPE,
+    kind: 'append',
+    previousIndex: 4,
+    previousTerm: 2,
+    committed: 1,
+    number: 7,
+    stamp: 8,
+    entries: ENTRIES,
+  },
   { ...ENVELOPE, kind: 'appended', rejected: 4, index: 5, number: 6, stamp: 7 },
   { ...ENVELOPE, kind: 'timeoutNow' },
   { ...ENVELOPE, kind: 'transfer' },
@@ -36,7 +45,7 @@ test('messages have the bytes of version 1, and come back from them', () => {
   `);
 });
 
-test('an answer names a round that cannot be applied in eight further bytes', () => {
+test('an answer names a log entry that cannot be applied in eight further bytes', () => {
   const answer: Message = { ...ENVELOPE, kind: 'appended', rejected: 4, index: 5, number: 6, stamp: 7, failedIndex: 2 };
   expect(decodeMessage(encode(answer))).toEqual(answer);
   expect(encode(answer).subarray(0, -8)).toEqual(encode(SAMPLES[3]));

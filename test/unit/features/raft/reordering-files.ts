@@ -5,7 +5,7 @@
 import { basename, dirname } from 'node:path';
 import { type Files, OPEN } from '../../../../src/env/files.ts';
 
-/** Small, so that short rounds tear. */
+/** Small, so that short log entries tear. */
 const SECTOR_BYTES = 24;
 
 /** A value, and the changes to it since its last sync. Changes make new values. */

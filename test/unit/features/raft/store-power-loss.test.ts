@@ -6,10 +6,10 @@ import assert from 'node:assert';
 import fc from 'fast-check';
 import { test } from 'vitest';
 import { readWhole } from '../../../../src/env/files.ts';
-import type { Round } from '../../../../src/features/raft/core/raft-types.ts';
+import type { LogEntry } from '../../../../src/features/raft/core/raft-types.ts';
 import { restoreLog } from '../../../../src/features/raft/driver/restore-log.ts';
 import type { FileStore } from '../../../../src/features/raft/store/file-store.ts';
-import { adopt, append, DIRECTORY, dataRound, newFiles, openStore, roundsOf } from './store-samples.ts';
+import { adopt, append, DIRECTORY, dataEntry, entriesOf, newFiles, openStore } from './store-samples.ts';
 
 const RUNS = Number(process.env['STORE_RUNS'] ?? 80);
 const STEPS = 60;
@@ -18,7 +18,7 @@ interface State {
   readonly term: number;
   readonly snapshot: number;
   /** Behind the snapshot. */
-  readonly rounds: readonly Round[];
+  readonly entries: readonly LogEntry[];
 }
 
 /** The state that a step leads to, and the step. */
@@ -27,8 +27,8 @@ type Step = [State, () => void];
 class Run {
   private readonly files = newFiles();
   private store = openStore(this.files);
-  private state: State = { term: 0, snapshot: 0, rounds: [] };
-  /** Rounds up to here are never dropped. */
+  private state: State = { term: 0, snapshot: 0, entries: [] };
+  /** Log entries up to here are never dropped. */
   private committed = 0;
   private lastTerm = 0;
   /** By region, from 1. */
@@ -48,7 +48,7 @@ class Run {
     restoreLog(store, () => {});
     const snapshot = store.snapshot?.head.index ?? 0;
     if (store.snapshot) assert.equal(String(readWhole(this.files, store.snapshot.path)), `data at ${snapshot}`);
-    return { term: store.vote.term, snapshot, rounds: roundsOf(store, snapshot + 1) };
+    return { term: store.vote.term, snapshot, entries: entriesOf(store, snapshot + 1) };
   }
 
   private nextStep(): Step {
@@ -56,34 +56,34 @@ class Run {
     const term = ++this.lastTerm;
     const min = Math.max(this.committed, state.snapshot);
     const index = min + this.below(store.lastIndex - min + 1);
-    const upToIndex = state.rounds.slice(0, index - state.snapshot);
+    const upToIndex = state.entries.slice(0, index - state.snapshot);
     const added = Array.from({ length: 1 + this.below(4) }, (_, i) =>
-      dataRound(store.lastIndex + 1 + i, term, this.below(3) * 21),
+      dataEntry(store.lastIndex + 1 + i, term, this.below(3) * 21),
     );
     const installed = index + 1 + this.below(3);
-    const appends: Step = [{ ...state, rounds: [...state.rounds, ...added] }, () => append(store, ...added)];
+    const appends: Step = [{ ...state, entries: [...state.entries, ...added] }, () => append(store, ...added)];
     const steps: Step[] = [
       ...[appends, appends, appends, appends, appends],
       [appends[0], () => this.appendOnFullDisk(added)],
       [state, () => store.seal()],
       [{ ...state, term }, () => store.saveVote({ term, votedFor: 1 })],
-      [{ ...state, rounds: upToIndex }, () => store.dropAfter(index)],
+      [{ ...state, entries: upToIndex }, () => store.dropAfter(index)],
       [state, () => store.compact(state.snapshot, this.below(3) * 100)],
-      [{ ...state, snapshot: installed, rounds: [] }, () => this.install(installed, term)],
-      [state, () => this.fork(index, { ...state, term: 0, rounds: upToIndex })],
+      [{ ...state, snapshot: installed, entries: [] }, () => this.install(installed, term)],
+      [state, () => this.fork(index, { ...state, term: 0, entries: upToIndex })],
     ];
-    const rest = state.rounds.slice(upToIndex.length);
+    const rest = state.entries.slice(upToIndex.length);
     if (upToIndex.length > 0)
       steps.push([
-        { ...state, snapshot: index, rounds: rest },
+        { ...state, snapshot: index, entries: rest },
         () => adopt(files, store, index, upToIndex.at(-1)!.term),
       ]);
     return steps[this.below(steps.length)];
   }
 
-  private appendOnFullDisk(rounds: Round[]): void {
+  private appendOnFullDisk(entries: LogEntry[]): void {
     this.files.sectorsLeft = this.below(6);
-    this.store.append(rounds, (error) => {
+    this.store.append(entries, (error) => {
       this.files.sectorsLeft = Number.POSITIVE_INFINITY;
       if (error !== null) throw error;
     });
@@ -128,11 +128,11 @@ class Run {
     const found = this.stateOf(this.store);
     const [shorter, longer = shorter] = [state, next]
       .filter(({ snapshot }) => snapshot === found.snapshot)
-      .sort((a, b) => a.rounds.length - b.rounds.length);
+      .sort((a, b) => a.entries.length - b.entries.length);
     // two torn writes can complete a vote between the two, of which no other node has heard
     assert(state.term <= found.term && found.term <= next.term, 'the vote is lost');
     assert(shorter !== undefined, 'the snapshot is lost');
-    assert.deepEqual(found.rounds, longer.rounds.slice(0, Math.max(found.rounds.length, shorter.rounds.length)));
+    assert.deepEqual(found.entries, longer.entries.slice(0, Math.max(found.entries.length, shorter.entries.length)));
     this.state = found;
   }
 

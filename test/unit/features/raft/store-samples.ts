@@ -1,6 +1,6 @@
 /** Stores over files in memory, and what tests put into them. */
 import { writeSynced } from '../../../../src/env/files.ts';
-import type { Round } from '../../../../src/features/raft/core/raft-types.ts';
+import type { LogEntry } from '../../../../src/features/raft/core/raft-types.ts';
 import { FileStore, prepareNewDirectory } from '../../../../src/features/raft/store/file-store.ts';
 import { blockingDisk } from '../../../../src/features/raft/store/store-disk.ts';
 import { ReorderingFiles } from './reordering-files.ts';
@@ -20,21 +20,21 @@ export function openStore(files: ReorderingFiles, region = 0, segmentBytes = 200
   return new FileStore({ disk, directory: DIRECTORY, salt: SALT, segmentBytes: () => segmentBytes }, region);
 }
 
-export function dataRound(index: number, term = 1, length = 10): Round {
+export function dataEntry(index: number, term = 1, length = 10): LogEntry {
   return { index, term, kind: 'data', bytes: Buffer.alloc(length, `${index}/${term} `) };
 }
 
-export function append(store: FileStore, ...rounds: Round[]): void {
-  store.append(rounds, (error) => {
+export function append(store: FileStore, ...entries: LogEntry[]): void {
+  store.append(entries, (error) => {
     if (error !== null) throw error;
   });
 }
 
-export function roundsOf(store: FileStore, first = store.firstIndex): Round[] {
-  const rounds: Round[] = [];
-  while (first + rounds.length <= store.lastIndex)
-    rounds.push(...store.read(first + rounds.length, store.lastIndex, 100));
-  return rounds;
+export function entriesOf(store: FileStore, first = store.firstIndex): LogEntry[] {
+  const entries: LogEntry[] = [];
+  while (first + entries.length <= store.lastIndex)
+    entries.push(...store.read(first + entries.length, store.lastIndex, 100));
+  return entries;
 }
 
 export function adopt(files: ReorderingFiles, store: FileStore, index: number, term: number): void {

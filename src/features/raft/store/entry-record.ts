@@ -1,22 +1,22 @@
-/** A round in a log segment: a header, its bytes, and zeros up to a multiple of 8. docs/internals/formats.md has the table. */
+/** A log entry in a log segment: a header, its bytes, and zeros up to a multiple of 8. docs/internals/formats.md has the table. */
 
 import { crc32 } from 'node:zlib';
-import { ROUND_KINDS, type Round } from '../core/raft-types.ts';
+import { ENTRY_KINDS, type LogEntry } from '../core/raft-types.ts';
 import { inSlices } from '../long-work.ts';
 
 const AT = { headerSum: 0, bodySum: 4, index: 8, term: 14, length: 20, kind: 26, place: 28 } as const;
 export const HEADER_BYTES = 32;
 export const ALIGNMENT = 8;
-/** The kind of a header without a round. It says that all before it was synced. */
+/** The kind of a header without a log entry. It says that all before it was synced. */
 export const SEAL = 0xffff;
 
 export interface RecordHeader {
   readonly index: number;
   readonly term: number;
   readonly length: number;
-  /** A position in ROUND_KINDS, or SEAL. */
+  /** A position in ENTRY_KINDS, or SEAL. */
   readonly kind: number;
-  /** How many rounds before this one were synced together with it. */
+  /** How many log entries before this one were synced together with it. */
   readonly place: number;
   readonly bodySum: number;
 }
@@ -43,12 +43,12 @@ function encodeHeader(header: RecordHeader, salt: number): Buffer {
   return bytes;
 }
 
-export function roundHeader({ index, term, kind, bytes }: Round, place: number, salt: number): Buffer {
+export function entryHeader({ index, term, kind, bytes }: LogEntry, place: number, salt: number): Buffer {
   const bodySum = bodySumOf(bytes);
-  return encodeHeader({ index, term, length: bytes.length, kind: ROUND_KINDS.indexOf(kind), place, bodySum }, salt);
+  return encodeHeader({ index, term, length: bytes.length, kind: ENTRY_KINDS.indexOf(kind), place, bodySum }, salt);
 }
 
-/** Returns the header of a seal. `index` is that of the next round, which will overwrite the seal. */
+/** Returns the header of a seal. `index` is that of the next log entry, which will overwrite the seal. */
 export function sealHeader(index: number, salt: number): Buffer {
   return encodeHeader({ index, term: 0, length: 0, kind: SEAL, place: 0, bodySum: 0 }, salt);
 }
@@ -70,12 +70,12 @@ export function decodeHeader(bytes: Buffer, at: number, min: number, max: number
   };
 }
 
-/** Returns the round `index` at the offset `at`, or null if it is not there or not intact. Its bytes refer to `bytes` and are not copied. */
-export function decodeRound(bytes: Buffer, at: number, index: number, salt: number): Round | null {
+/** Returns the log entry `index` at the offset `at`, or null if it is not there or not intact. Its bytes refer to `bytes` and are not copied. */
+export function decodeEntry(bytes: Buffer, at: number, index: number, salt: number): LogEntry | null {
   const header = decodeHeader(bytes, at, index, index, salt);
-  if (header === null || header.kind >= ROUND_KINDS.length || at + recordBytes(header.length) > bytes.length)
+  if (header === null || header.kind >= ENTRY_KINDS.length || at + recordBytes(header.length) > bytes.length)
     return null;
   const body = bytes.subarray(at + HEADER_BYTES, at + HEADER_BYTES + header.length);
   if (bodySumOf(body) !== header.bodySum) return null;
-  return { index, term: header.term, kind: ROUND_KINDS[header.kind], bytes: body };
+  return { index, term: header.term, kind: ENTRY_KINDS[header.kind], bytes: body };
 }

@@ -1,12 +1,12 @@
 /**
- * The leader's side of the journals: copies published records into rounds, and moves the durable positions when rounds commit.
+ * The leader's side of the journals: copies published records into log entries, and moves the durable positions when log entries commit.
  *
  *                  durable              written               head
  *   journal  ─────────┬────────────────────┬───────────────────┬────
- *           committed │ in rounds          │ for the next cut  │
+ *           committed │ in log entries          │ for the next cut  │
  *
- * Invariant 1: a round ends at heads that all shards had at one moment, between transactions. So each operation in the log has in front of
- *              it all operations that it may have seen (rule "a round is a moment").
+ * Invariant 1: a log entry ends at heads that all shards had at one moment, between transactions. So each operation in the log has in front of
+ *              it all operations that it may have seen (rule "a log entry is a moment").
  */
 
 import Denque from 'denque';
@@ -14,13 +14,13 @@ import { ChainReader } from '../../../native-free-shm/block-chain.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { GLOBAL, type JournalMemory, JournalWords } from '../../storage/journal/journal-memory.ts';
 import type { ShardRange } from '../../storage/shard/shard-range.ts';
-import { PART_HEAD_BYTES, ROUND_HEAD_BYTES, writePartHead, writeRoundHead } from './data-round.ts';
+import { ENTRY_HEAD_BYTES, PART_HEAD_BYTES, writeEntryHead, writePartHead } from './data-entry.ts';
 import { inSlices } from './long-work.ts';
 
 const TRIES_PER_NAP = 64;
 
-/** Cuts the rounds of one region from the journals of its shards, without taking a latch. */
-export class RoundCutter {
+/** Cuts the log entries of one region from the journals of its shards, without taking a latch. */
+export class EntryCutter {
   private readonly first: number;
   private readonly control: JournalControl;
   /** These three arrays are indexed by shard, counted from `first`. */
@@ -48,30 +48,30 @@ export class RoundCutter {
     this.hasFence = true;
   }
 
-  /** Returns the bytes of the round at `index`, or null if nothing was published. `nowMs` is in unix ms. */
+  /** Returns the bytes of the log entry at `index`, or null if nothing was published. `nowMs` is in unix ms. */
   cut(index: number, nowMs: number): Buffer | null {
     if (this.hasFence) this.hasFence = false;
     else this.captureHeads();
     let bytes = 0;
     for (let i = 0; i < this.words.length; i++) if (this.lengthOf(i) > 0) bytes += PART_HEAD_BYTES + this.lengthOf(i);
     if (bytes === 0) return null;
-    const round = Buffer.allocUnsafe(ROUND_HEAD_BYTES + bytes);
-    let at = writeRoundHead(round, nowMs);
+    const entry = Buffer.allocUnsafe(ENTRY_HEAD_BYTES + bytes);
+    let at = writeEntryHead(entry, nowMs);
     const ends = this.words.map((words, i) => {
       const start = words.loadPosition(words.written);
       const length = this.lengthOf(i);
       if (length === 0) return start;
-      at = writePartHead(round, at, this.first + i, length);
-      inSlices(length, (from, to) => this.chains[i].copyOut(start + from, start + to, round, at + from));
+      at = writePartHead(entry, at, this.first + i, length);
+      inSlices(length, (from, to) => this.chains[i].copyOut(start + from, start + to, entry, at + from));
       at += length;
       words.storeWritten(start + length);
       return start + length;
     });
     this.uncommitted.push({ index, ends });
-    return round;
+    return entry;
   }
 
-  /** Moves the durable positions past the rounds up to `index`. Returns false if none has moved. */
+  /** Moves the durable positions past the log entries up to `index`. Returns false if none has moved. */
   commit(index: number): boolean {
     const { uncommitted, words } = this;
     let ends: number[] | null = null;

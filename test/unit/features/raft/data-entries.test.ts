@@ -1,8 +1,8 @@
 import { describe, expect, test, vi } from 'vitest';
 import { GATE } from '../../../../src/engine/api/verdict.ts';
+import { MAX_AHEAD_MS } from '../../../../src/features/raft/data/entry-applier.ts';
 import { QuorumWaits } from '../../../../src/features/raft/data/quorum-waits.ts';
-import { MAX_AHEAD_MS } from '../../../../src/features/raft/data/round-applier.ts';
-import { BadRoundError, partsOfRound } from '../../../../src/features/raft/data-round.ts';
+import { BadEntryError, partsOfEntry } from '../../../../src/features/raft/data-entry.ts';
 import { raftClient } from '../../../../src/features/raft/raft-client.ts';
 import { MODE, READ_MODE, STATUS, TICKET } from '../../../../src/features/raft/raft-memory.ts';
 import { Args } from '../../../../src/resp/args.ts';
@@ -21,8 +21,8 @@ function pair(): [leader: DataRig, follower: DataRig] {
   return [new DataRig(MODE.leading), follower];
 }
 
-describe('a round', () => {
-  test('does not need the database of the round before', () => {
+describe('a log entry', () => {
+  test('does not need the database of the log entry before', () => {
     const [leader, follower] = pair();
     leader.send('SELECT', 1);
     leader.send('SET', A, 'first');
@@ -50,9 +50,9 @@ describe('a round', () => {
       }
       return value;
     });
-    const round = leader.cut();
+    const entry = leader.cut();
     spy.mockRestore();
-    expect(partsOfRound(round!).map(({ shard }) => shard)).toEqual([0, 1]);
+    expect(partsOfEntry(entry!).map(({ shard }) => shard)).toEqual([0, 1]);
   });
 
   test.each(['applied', 'given up'])('builds a long RESTORE in steps without a key, and is then %s', (end) => {
@@ -62,14 +62,14 @@ describe('a round', () => {
     follower.apply(leader.cut());
     const liveBytes = worker.access.liveBytes();
     leader.send('COPY', A, B);
-    const round = leader.cut()!;
+    const entry = leader.cut()!;
     let steps = 0;
-    for (; applier.prepare(round, ALL, false, () => false) === GATE; steps++)
+    for (; applier.prepare(entry, ALL, false, () => false) === GATE; steps++)
       expect(follower.send('EXISTS', B)).toBe(':0\r\n');
     expect(steps).toBeGreaterThan(10);
     const builtBytes = worker.access.liveBytes();
-    if (end === 'applied') follower.apply(round);
-    applier.endRound(worker.server.cleanup);
+    if (end === 'applied') follower.apply(entry);
+    applier.endEntry(worker.server.cleanup);
     worker.server.cleanup.work();
     for (const ks of worker.access.spaces) while (ks.freeDropped(1000));
     expect(follower.send('SCARD', B)).toBe(end === 'applied' ? ':10000\r\n' : ':0\r\n');
@@ -91,22 +91,22 @@ describe('a round', () => {
   test('waits for all its latches, and skips the shards of other regions', () => {
     const [leader, follower] = pair();
     leader.send('MSET', A, 1, B, 1);
-    const round = leader.cut();
+    const entry = leader.cut();
     follower.rig.outside.latches[1].tryAcquire();
-    expect(follower.apply(round)).toBe(false);
+    expect(follower.apply(entry)).toBe(false);
     follower.rig.outside.latches[1].release();
     expect(follower.send('EXISTS', A, B)).toBe(':0\r\n');
-    follower.apply(round, { first: 1, end: 2 });
+    follower.apply(entry, { first: 1, end: 2 });
     expect(follower.send('MGET', A, B)).toBe(`*2\r\n${NIL}$1\r\n1\r\n`);
   });
 
   test('is refused if it is cut short, or if a record fails', () => {
     const [leader, follower] = pair();
     leader.send('SET', A, 'text');
-    const round = leader.cut()!;
-    for (const length of [3, 12, round.length - 1])
-      expect(() => follower.apply(round.subarray(0, length))).toThrow(BadRoundError);
-    follower.apply(round);
+    const entry = leader.cut()!;
+    for (const length of [3, 12, entry.length - 1])
+      expect(() => follower.apply(entry.subarray(0, length))).toThrow(BadEntryError);
+    follower.apply(entry);
     leader.send('DEL', A);
     leader.cut();
     leader.send('INCR', A);
@@ -123,7 +123,7 @@ describe('a round', () => {
 });
 
 describe('a node that does not lead', () => {
-  test('hides an expired key, but keeps it for later rounds', () => {
+  test('hides an expired key, but keeps it for later log entries', () => {
     const [leader, follower] = pair();
     leader.send('SET', A, 1, 'PX', 10);
     follower.apply(leader.cut());
@@ -202,7 +202,7 @@ describe('with two regions', () => {
     expect(node.send('DBSIZE')).toBe(':1\r\n');
     expect(node.send('SCAN', 0)).toBe(`*2\r\n$1\r\n0\r\n*1\r\n$1\r\n${A}\r\n`);
     node.send('FLUSHALL');
-    expect(partsOfRound(node.cut()!).map(({ shard }) => shard)).toEqual([0]);
+    expect(partsOfEntry(node.cut()!).map(({ shard }) => shard)).toEqual([0]);
     expect(node.worker.access.spaces.map((ks) => ks.count(0))).toEqual([0, 1]);
   });
 });
@@ -240,7 +240,7 @@ describe('the replies of a batch', () => {
     expect([region.newestTicket(TICKET.log), region.newestTicket(TICKET.index)]).toEqual(tickets);
   });
 
-  test('get their own outcomes if only the first round was committed', () => {
+  test('get their own outcomes if only the first log entry was committed', () => {
     const node = new DataRig(MODE.leading);
     const { waits, run } = batchOf(node);
     const { reply, executor } = node.worker;

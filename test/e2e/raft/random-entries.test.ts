@@ -14,7 +14,7 @@ import { untilSameData } from './same-data.ts';
 
 const STEPS = Number(process.env['RAFT_STEPS'] ?? 24);
 const SEED = fc.readConfigureGlobal()?.seed ?? Date.now() % 1_000_000;
-const REPLAY = `PROPERTY_SEED=${SEED} RAFT_STEPS=${STEPS} npx vitest run test/e2e/raft/random-rounds`;
+const REPLAY = `PROPERTY_SEED=${SEED} RAFT_STEPS=${STEPS} npx vitest run test/e2e/raft/random-entries`;
 /** The long run has time for both. */
 const REGIONS = process.env['RAFT_STEPS'] === undefined ? [1] : [1, 2];
 const CLIENTS = 4;

@@ -1,4 +1,4 @@
-/** A round whose copies and checksums take longer than an election timeout. */
+/** A log entry whose copies and checksums take longer than an election timeout. */
 import { afterEach, expect, test } from 'vitest';
 import { planted } from '../../support/planted-server.ts';
 import { ask, RaftGroup } from './raft-group.ts';

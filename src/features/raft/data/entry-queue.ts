@@ -1,4 +1,4 @@
-/** Worker 0 applies the rounds that the Raft thread sends, in slices, so that it keeps serving its clients. */
+/** Worker 0 applies the log entries that the Raft thread sends, in slices, so that it keeps serving its clients. */
 
 import type { MessagePort } from 'node:worker_threads';
 import Denque from 'denque';
@@ -8,24 +8,24 @@ import { HalfAppliedError } from '../../../engine/dispatch/record-errors.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import { replayExecutor } from '../../../server/worker/worker-loading.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
-import { ADVICE_FOR_BAD_ROUNDS } from '../../../storage/files/damage.ts';
+import { ADVICE_FOR_BAD_ENTRIES } from '../../../storage/files/damage.ts';
 import { STATE } from '../../../storage/shard/shared-memory.ts';
-import { BadRoundError } from '../data-round.ts';
+import { BadEntryError } from '../data-entry.ts';
 import { MODE } from '../raft-memory.ts';
 import type { ApplyOrder, RegionOutcome } from '../region-messages.ts';
-import { RoundApplier } from './round-applier.ts';
+import { EntryApplier } from './entry-applier.ts';
 
 const SLICE_MS = 4;
 
-/** Queues the ApplyOrders that arrive on `port`, and answers each when its rounds are applied or one has failed. */
-export class RoundQueue {
+/** Queues the ApplyOrders that arrive on `port`, and answers each when its log entries are applied or one has failed. */
+export class EntryQueue {
   private readonly worker: WorkerThread;
   private readonly port: MessagePort;
-  private readonly applier: RoundApplier;
+  private readonly applier: EntryApplier;
   /** The counters of the applier's context. INFO counts only its changes. */
   private readonly counters: Float64Array;
   private readonly orders = new Denque<ApplyOrder>();
-  /** The next round of the first order. */
+  /** The next log entry of the first order. */
   private next = 0;
   private attempts = 0;
 
@@ -35,7 +35,7 @@ export class RoundQueue {
     executor.ctx.listeners = worker.executor.ctx.listeners;
     this.worker = worker;
     this.port = port;
-    this.applier = new RoundApplier(executor, (error) => {
+    this.applier = new EntryApplier(executor, (error) => {
       this.hideRegion();
       throw error;
     });
@@ -48,7 +48,7 @@ export class RoundQueue {
     host.atExit(() => port.close());
   }
 
-  /** Applies the next slice of the queued rounds. It is also called whenever the worker is woken. */
+  /** Applies the next slice of the queued log entries. It is also called whenever the worker is woken. */
   continue(): void {
     if (this.orders.length === 0) return;
     const { worker, counters } = this;
@@ -62,10 +62,10 @@ export class RoundQueue {
       this.applySlice(worker.executor.clockMs);
     } catch (error) {
       if (error instanceof HalfAppliedError) {
-        const advice = `Replace this member. If no member can apply the round: ${ADVICE_FOR_BAD_ROUNDS}`;
-        worker.control.die(new Error(`A round cannot be applied: ${error.message}. ${advice}\n${error.stack}`));
+        const advice = `Replace this member. If no member can apply the log entry: ${ADVICE_FOR_BAD_ENTRIES}`;
+        worker.control.die(new Error(`A log entry cannot be applied: ${error.message}. ${advice}\n${error.stack}`));
       }
-      if (!(error instanceof BadRoundError)) throw error;
+      if (!(error instanceof BadEntryError)) throw error;
       this.abandonOrder(error);
     }
     changes.eventBits = eventBits;
@@ -74,7 +74,7 @@ export class RoundQueue {
     worker.dispatcher.publish();
   }
 
-  /** Marks the region as loading, under the latches of a half-applied round. Reads that have passed the gate go back to it, and find no data. */
+  /** Marks the region as loading, under the latches of a half-applied log entry. Reads that have passed the gate go back to it, and find no data. */
   private hideRegion(): void {
     const { access } = this.worker;
     const region = this.worker.server.features.raft!.regions[this.orders.peekFront()!.region];
@@ -84,12 +84,12 @@ export class RoundQueue {
   }
 
   /** Drops the rest of the first order. Those of other regions go on. */
-  private abandonOrder({ offset, message }: BadRoundError): void {
+  private abandonOrder({ offset, message }: BadEntryError): void {
     const { id } = this.orders.shift()!;
     this.port.postMessage({ id, failed: { position: this.next, offset, message } } satisfies RegionOutcome & {
       id: number;
     });
-    this.applier.endRound(this.worker.cleanup);
+    this.applier.endEntry(this.worker.cleanup);
     this.next = this.attempts = 0;
     this.worker.doorbell.ring();
   }
@@ -112,15 +112,15 @@ export class RoundQueue {
       }
       if (host.clock.uptimeMs() > endMs) return doorbell.ring();
       const start = this.next === 0 ? 0 : ends[this.next - 1];
-      const round = Buffer.from(bytes, start, ends[this.next] - start);
+      const entry = Buffer.from(bytes, start, ends[this.next] - start);
       const priority = ++this.attempts > ATTEMPTS_BEFORE_PRIORITY;
-      const prepared = this.applier.prepare(round, shards, priority, mayGoOn);
+      const prepared = this.applier.prepare(entry, shards, priority, mayGoOn);
       if (prepared === GATE) return doorbell.ring();
-      if (prepared === BUSY || !this.applier.apply(round, shards, nowMs, priority)) {
+      if (prepared === BUSY || !this.applier.apply(entry, shards, nowMs, priority)) {
         executor.latching.keepsPriority = priority;
         return;
       }
-      this.applier.endRound(cleanup);
+      this.applier.endEntry(cleanup);
       this.attempts = 0;
       this.next++;
     }

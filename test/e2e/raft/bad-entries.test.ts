@@ -1,4 +1,4 @@
-/** Members that cannot apply a round: the leader repairs them, or the operator makes a new group. The simulation has the races. */
+/** Members that cannot apply a log entry: the leader repairs them, or the operator makes a new group. The simulation has the races. */
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
 import { freePort } from '../../support/free-port.ts';
@@ -25,7 +25,7 @@ async function startGroup(options: Options): Promise<{ nodes: ServerProcess[]; h
 }
 
 /** The bad record is in the middle of a transaction. */
-async function writeBadRound(leader: ServerProcess): Promise<void> {
+async function writeBadEntry(leader: ServerProcess): Promise<void> {
   const client = await leader.connect();
   await client.must('LPUSH', 'list', 'x');
   await client.must('MULTI');
@@ -70,7 +70,7 @@ test('followers discard their data, let the group commit, and are repaired by a 
   const readiness = async () => (await fetch(`http://127.0.0.1:${httpPort}/readyz`)).status;
   await ask(leader, 'SET', 'old', 1);
   const unblock = blockSnapshots(leader);
-  await writeBadRound(leader);
+  await writeBadEntry(leader);
   await untilState([follower, other], 'raft_repairs', '1');
   expect(await raftInfo(follower)).toMatchObject({ raft_state: 'repairing', raft_repair_reason: REASON });
   expect(await readiness()).toBe(503);
@@ -102,7 +102,7 @@ test('with two regions only one is discarded, and a leader that shuts down repai
     /role=leader,state=leading/.test((await raftInfo(leader))['raft_region1']),
   );
   for (const key of ['a', 'b']) await ask(leader, 'SET', key, key);
-  await writeBadRound(leader);
+  await writeBadEntry(leader);
   await untilState(followers, 'raft_repairs', '1');
   expect(await terminate(leader)).toBe(0);
   await group.until('the list', async () => (await ask(followers[0], 'LINDEX', 'list', 0)) === 'y');
@@ -111,11 +111,11 @@ test('with two regions only one is discarded, and a leader that shuts down repai
   await untilState(followers, 'raft_repairs', '1');
 });
 
-test('if no member can apply a round, they name the way out, and it works', async () => {
+test('if no member can apply a log entry, they name the way out, and it works', async () => {
   const [leader, ...followers] = (await startGroup({ 'raft-election-timeout': 1000 })).nodes;
   await ask(leader, 'FUNCTION', 'LOAD', "#!lua name=lib\nredis.register_function('f', function() return 7 end)");
   blockSnapshots(leader);
-  await writeBadRound(leader);
+  await writeBadEntry(leader);
   await ask(leader, 'SET', 'later', 3);
   await untilState(followers, 'raft_repairs', '1');
   await group.until('all logs to be equal', async () => {

@@ -1,7 +1,7 @@
 /**
- * Applies committed rounds. Records run as in a replay: at time 0, so no key expires for them, and without a journal.
+ * Applies committed log entries. Records run as in a replay: at time 0, so no key expires for them, and without a journal.
  *
- * Invariant 1: a round runs under one hold of its latches, so readers see a prefix of the log.
+ * Invariant 1: a log entry runs under one hold of its latches, so readers see a prefix of the log.
  */
 
 import type { DeferredCleanup } from '../../../../native-free-shm/deferred-cleanup.ts';
@@ -18,27 +18,27 @@ import { RequestReader } from '../../../resp/request-reader.ts';
 import { LONG_PAYLOAD_BYTES, type PayloadBuild } from '../../../storage/keyspace/payload-build.ts';
 import type { ShardRange } from '../../../storage/shard/shard-range.ts';
 import { SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
-import { BadRoundError, partsOfRound, type RoundPart, timeOfRound } from '../data-round.ts';
+import { BadEntryError, type EntryPart, partsOfEntry, timeOfEntry } from '../data-entry.ts';
 
 /** A shard's time follows the leader's clock by at most this much. Else one wrong clock would stop time in the whole group. */
 export const MAX_AHEAD_MS = 5000;
 
-/** Runs the records of committed rounds on the shards, one round at a time. */
-export class RoundApplier {
+/** Runs the records of committed log entries on the shards, one log entry at a time. */
+export class EntryApplier {
   private readonly executor: Executor;
   private readonly applier: RecordApplier;
-  /** The values of the long RESTOREs in the next round, by the offsets of their records. It is null until `prepare` has searched it. */
+  /** The values of the long RESTOREs in the next log entry, by the offsets of their records. It is null until `prepare` has searched it. */
   private builds: Map<number, PayloadBuild> | null = null;
   private readonly pipeline: PipelineReader;
   private readonly reader = new RequestReader();
   private readonly reply = new ReplyWriter();
-  private readonly onBadRecord: (error: BadRoundError) => void;
+  private readonly onBadRecord: (error: BadEntryError) => void;
 
   /**
    * The context of `executor` must have no sinks, and only this object may use it. `onBadRecord` is called for a record that cannot be applied, under
-   * the latches of what the round has changed. If it returns, the record is skipped. If it throws, `apply` ends with that error.
+   * the latches of what the log entry has changed. If it returns, the record is skipped. If it throws, `apply` ends with that error.
    */
-  constructor(executor: Executor, onBadRecord: (error: BadRoundError) => void) {
+  constructor(executor: Executor, onBadRecord: (error: BadEntryError) => void) {
     this.onBadRecord = onBadRecord;
     const { ctx, commands } = executor;
     this.executor = executor;
@@ -49,31 +49,31 @@ export class RoundApplier {
   }
 
   /**
-   * Builds the values of a round's long RESTOREs ahead, so that `apply` holds its latches only briefly. Returns what
-   * RecordApplier.buildAhead does. Once it has been called, `endRound` must follow.
+   * Builds the values of a log entry's long RESTOREs ahead, so that `apply` holds its latches only briefly. Returns what
+   * RecordApplier.buildAhead does. Once it has been called, `endEntry` must follow.
    */
-  prepare(round: Buffer, shards: ShardRange, priority: boolean, mayGoOn: () => boolean): Verdict {
-    if (round.length <= LONG_PAYLOAD_BYTES) return DONE;
-    for (const build of (this.builds ??= this.findBuilds(round, shards)).values()) {
+  prepare(entry: Buffer, shards: ShardRange, priority: boolean, mayGoOn: () => boolean): Verdict {
+    if (entry.length <= LONG_PAYLOAD_BYTES) return DONE;
+    for (const build of (this.builds ??= this.findBuilds(entry, shards)).values()) {
       const outcome = this.applier.buildAhead(build, priority, mayGoOn);
       if (outcome !== DONE) return outcome;
     }
     return DONE;
   }
 
-  /** Frees the values that no key has taken, after the round has been applied or given up. */
-  endRound(cleanup: DeferredCleanup): void {
+  /** Frees the values that no key has taken, after the log entry has been applied or given up. */
+  endEntry(cleanup: DeferredCleanup): void {
     for (const build of this.builds?.values() ?? []) endBuild(this.executor, build, cleanup);
     this.builds = null;
   }
 
-  /** Begins a build for each long RESTORE of the round. It leaves whatever is malformed to `apply`, which reports it. */
-  private findBuilds(round: Buffer, { first, end }: ShardRange): Map<number, PayloadBuild> {
+  /** Begins a build for each long RESTORE of the log entry. It leaves whatever is malformed to `apply`, which reports it. */
+  private findBuilds(entry: Buffer, { first, end }: ShardRange): Map<number, PayloadBuild> {
     const builds = new Map<number, PayloadBuild>();
-    // Records name their commands in capitals, so most rounds need not be parsed twice.
-    if (!round.includes('RESTORE', 0, 'latin1')) return builds;
+    // Records name their commands in capitals, so most log entries need not be parsed twice.
+    if (!entry.includes('RESTORE', 0, 'latin1')) return builds;
     const args = new Args();
-    for (const { shard, records } of soundParts(round)) {
+    for (const { shard, records } of soundParts(entry)) {
       if (shard < first || shard >= end) continue;
       const reader = new RequestReader();
       reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
@@ -84,7 +84,7 @@ export class RoundApplier {
         if (command === null || command.payloadArg === 0 || this.applier.route(command, args, 0, shard) !== null)
           continue;
         if (hasLongPayload(command, args))
-          builds.set(records.byteOffset - round.byteOffset + at, beginBuild(this.executor, command, args));
+          builds.set(records.byteOffset - entry.byteOffset + at, beginBuild(this.executor, command, args));
       }
     }
     return builds;
@@ -94,20 +94,20 @@ export class RoundApplier {
    * Applies the parts for `shards`. Returns false if a latch is busy: then nothing has happened, and the thread will be woken.
    * `priority` means the same as in Executor.executeWaiting.
    */
-  apply(round: Buffer, shards: ShardRange, nowMs: number, priority = false): boolean {
+  apply(entry: Buffer, shards: ShardRange, nowMs: number, priority = false): boolean {
     const { executor } = this;
     const { ctx, latching } = executor;
-    const parts = this.partsOf(round)?.filter(({ shard }) => shard >= shards.first && shard < shards.end);
+    const parts = this.partsOf(entry)?.filter(({ shard }) => shard >= shards.first && shard < shards.end);
     if (parts === undefined) return true;
     this.hold(parts);
     if (!latching.acquireWaiting(priority)) return false;
-    ctx.loadedMs = this.enterShards(timeOfRound(round), shards, nowMs);
+    ctx.loadedMs = this.enterShards(timeOfEntry(entry), shards, nowMs);
     ctx.begin(ctx.args, this.reply, 0, 0, false);
     try {
-      for (const part of parts) this.applyPart(part, part.records.byteOffset - round.byteOffset);
+      for (const part of parts) this.applyPart(part, part.records.byteOffset - entry.byteOffset);
     } catch (error) {
       // After any other error the latches stay taken (rule "half a change ends the process").
-      if (error instanceof BadRoundError) this.release(parts);
+      if (error instanceof BadEntryError) this.release(parts);
       throw error;
     }
     this.release(parts);
@@ -125,46 +125,46 @@ export class RoundApplier {
     for (let shard = first; shard < end; shard++) f64s[shard][SHARD_F64.leaderOffsetMs] = offsetMs;
     executor.clockMs = nowMs;
     const shardsMs = executor.enterShards();
-    const roundMs = Math.min(leaderMs, executor.clockMs + offsetMs);
+    const entryMs = Math.min(leaderMs, executor.clockMs + offsetMs);
     for (let i = 0; i < ctx.heldCount; i++) {
       const f64 = f64s[ctx.held[i]];
-      f64[SHARD_F64.newestMs] = Math.max(f64[SHARD_F64.newestMs], roundMs);
+      f64[SHARD_F64.newestMs] = Math.max(f64[SHARD_F64.newestMs], entryMs);
     }
-    return Math.max(shardsMs, roundMs);
+    return Math.max(shardsMs, entryMs);
   }
 
-  /** Returns the parts of a round, or null if it is malformed and has been skipped. */
-  private partsOf(round: Buffer): RoundPart[] | null {
+  /** Returns the parts of a log entry, or null if it is malformed and has been skipped. */
+  private partsOf(entry: Buffer): EntryPart[] | null {
     try {
-      return partsOfRound(round);
+      return partsOfEntry(entry);
     } catch (error) {
-      if (!(error instanceof BadRoundError)) throw error;
+      if (!(error instanceof BadEntryError)) throw error;
       this.onBadRecord(error);
       return null;
     }
   }
 
-  private release(parts: readonly RoundPart[]): void {
+  private release(parts: readonly EntryPart[]): void {
     this.hold(parts);
     this.executor.publish();
     this.executor.latching.release();
   }
 
-  private hold(parts: readonly RoundPart[]): void {
+  private hold(parts: readonly EntryPart[]): void {
     const { ctx } = this.executor;
     ctx.heldCount = 0;
     for (const { shard } of parts) ctx.held[ctx.heldCount++] = shard;
   }
 
-  /** Applies the records of one shard. `start` is their offset in the round. */
-  private applyPart({ shard, records }: RoundPart, start: number): void {
+  /** Applies the records of one shard. `start` is their offset in the log entry. */
+  private applyPart({ shard, records }: EntryPart, start: number): void {
     const { pipeline } = this;
     let db = 0;
     for (let at = 0; at < records.length; ) {
       if (pipeline.read(this.reader, records, at, records.length, this.isDatabase(db) ? db : 0) < 0) {
         this.reader.forget();
         return this.onBadRecord(
-          new BadRoundError(`the rest of the records of shard ${shard} is malformed`, start + at),
+          new BadEntryError(`the rest of the records of shard ${shard} is malformed`, start + at),
         );
       }
       for (let i = 0; i < pipeline.count; at = pipeline.ends[i++]) {
@@ -184,7 +184,7 @@ export class RoundApplier {
     const { executor } = this;
     const error = this.applier.route(command, args, db, shard) ?? this.runRouted(command!, args, db, offset);
     if (error !== null)
-      this.onBadRecord(new BadRoundError(describeFailedRecord(executor, command, args, db, error), offset));
+      this.onBadRecord(new BadEntryError(describeFailedRecord(executor, command, args, db, error), offset));
   }
 
   /** Runs a record. Returns its error, or null. */
@@ -201,12 +201,12 @@ export class RoundApplier {
   }
 }
 
-/** Returns the parts of a round, or none if it is malformed. */
-function soundParts(round: Buffer): RoundPart[] {
+/** Returns the parts of a log entry, or none if it is malformed. */
+function soundParts(entry: Buffer): EntryPart[] {
   try {
-    return partsOfRound(round);
+    return partsOfEntry(entry);
   } catch (error) {
-    if (error instanceof BadRoundError) return [];
+    if (error instanceof BadEntryError) return [];
     throw error;
   }
 }

@@ -1,0 +1,58 @@
+/**
+ * The bytes of a log entry of the kind `data`. Numbers are little-endian.
+ *
+ *   version (1 byte) │ the leader's unix ms (Float64) │ part │ part …          parts ascend by shard
+ *   part:  shard (2 bytes) │ length (4 bytes) │ records as RESP commands       each part begins in database 0
+ */
+
+const VERSION = 1;
+export const ENTRY_HEAD_BYTES = 9;
+export const PART_HEAD_BYTES = 6;
+
+export interface EntryPart {
+  readonly shard: number;
+  readonly records: Buffer;
+}
+
+/** Thrown when a log entry cannot be applied. Later log entries build on it, so the data is of no use any more. */
+export class BadEntryError extends Error {
+  /** The offset of the bad record in the bytes of the log entry. */
+  readonly offset: number;
+
+  constructor(message: string, offset = 0) {
+    super(message);
+    this.offset = offset;
+  }
+}
+
+/** Writes the version and the leader's time. Returns the offset after them. */
+export function writeEntryHead(entry: Buffer, nowMs: number): number {
+  entry[0] = VERSION;
+  return entry.writeDoubleLE(nowMs, 1);
+}
+
+/** Writes the header of a part at the offset `at`. Returns the offset of the part's records. */
+export function writePartHead(entry: Buffer, at: number, shard: number, length: number): number {
+  return entry.writeUInt32LE(length, entry.writeUInt16LE(shard, at));
+}
+
+/** Returns the time at which the leader cut the log entry, in unix ms. */
+export function timeOfEntry(entry: Buffer): number {
+  return entry.readDoubleLE(1);
+}
+
+/** Splits a log entry into its parts without copying the records. Throws BadEntryError if the log entry is malformed. */
+export function partsOfEntry(entry: Buffer): EntryPart[] {
+  if (entry.length < ENTRY_HEAD_BYTES || entry[0] !== VERSION)
+    throw new BadEntryError('a log entry has an unknown format');
+  const parts: EntryPart[] = [];
+  for (let at = ENTRY_HEAD_BYTES, last = -1; at < entry.length; ) {
+    const start = at + PART_HEAD_BYTES;
+    const end = start > entry.length ? start : start + entry.readUInt32LE(at + 2);
+    if (end > entry.length || entry.readUInt16LE(at) <= last) throw new BadEntryError('a log entry has a damaged part');
+    last = entry.readUInt16LE(at);
+    parts.push({ shard: last, records: entry.subarray(start, end) });
+    at = end;
+  }
+  return parts;
+}
