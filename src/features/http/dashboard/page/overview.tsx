@@ -2,8 +2,8 @@
 import { useState } from 'preact/hooks';
 import { BusiestCommands } from './busiest-commands.tsx';
 import type { Line } from './chart-options.ts';
-import type { LiveStats } from './live-stats.ts';
 import type { Sample } from './live-rates.ts';
+import type { LiveStats } from './live-stats.ts';
 import { MemoryRules } from './memory-rules.tsx';
 import { useObserved } from './observable.ts';
 import { PersistenceCard } from './persistence-card.tsx';
