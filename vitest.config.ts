@@ -2,15 +2,14 @@ import { defineConfig } from 'vitest/config';
 import { LongestFirst } from './test/support/longest-first.ts';
 
 /**
- * Tests of parts, within one process. Not those that ask a stock server: to start it takes a process that has not reserved as much memory
- * as the tests before it have.
+ * Tests of parts, which share their processes. Those that start programs are left out: a process that has reserved as much memory as these
+ * tests do cannot fork. test/tidy checks that no other one does.
  */
-const PARTS = 'test/{tidy,unit}/**/!(*stock*).test.ts';
+const PARTS = 'test/{tidy,unit}/**/!(*stock*|closed-servers|embedded-server).test.ts';
 
 /** Tests of parts that take too long for `npm test`. */
 const LARGE_PARTS = [
   'test/unit/commands/{large-data,string-pairs}.test.ts',
-  'test/unit/embedded/closed-servers.test.ts',
   'test/unit/engine/dispatch/{evictor,huge-values}.test.ts',
   'test/unit/native-free-shm/arena-reserve.test.ts',
 ];
@@ -23,6 +22,7 @@ const QUICK = [
   'test/e2e/clients/{blocking,pubsub,transaction-limits}.test.ts',
   'test/e2e/differential/generated-commands.test.ts',
   'test/e2e/http/rest-commands.test.ts',
+  'test/unit/embedded/embedded-server.test.ts',
 ];
 
 /** Fault runs need a rate of operations, so CI runs them beside Redis's suites, which mostly wait. */

@@ -292,7 +292,7 @@ export function unknownSubcommand(args: readonly string[], exists: (path: string
 
 export const USAGE = `Usage: skein [redis.conf] [--name value ...]   Start a server
        skein cli [command ...]                 Send commands to a server
-       skein check <file or folder> ...        Verify append-only and RDB files
+       skein check <file or directory> ...     Verify append-only and RDB files
        skein tune [options]                    Find the fastest settings
        skein --version | --help
 

@@ -19,7 +19,7 @@ export const TLS_SETTINGS = [
   text(
     'tls-ca-cert-dir',
     '',
-    'Folder with the certificates of such authorities, under the names that `openssl rehash` gives them.',
+    'Directory with the certificates of such authorities, under the names that `openssl rehash` gives them.',
     FILE,
   ),
   choice(

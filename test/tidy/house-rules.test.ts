@@ -28,7 +28,14 @@ describe('the project', () => {
     expect(cited.flatMap((source) => unknownRules(source, names))).toEqual([]);
   });
 
-  test('no other folders at the top', () => {
+  test('unit tests that start programs have a process of their own (PARTS in vitest.config.ts)', () => {
+    const sharing = sources.filter(({ path }) => /^test\/unit\/.*\.test\.ts$/.test(path));
+    const starting = sharing.filter(({ text }) => /node:child_process|\/(run-program|server-process)\.ts/.test(text));
+    expect(starting.length).toBeGreaterThan(0);
+    expect(starting.filter(({ path }) => !/stock|closed-servers|embedded-server/.test(path))).toEqual([]);
+  });
+
+  test('no other directories at the top', () => {
     const directories = readdirSync(PROJECT_DIRECTORY, { withFileTypes: true })
       .filter((entry) => entry.isDirectory() && !entry.name.startsWith('.'))
       .map((entry) => entry.name);

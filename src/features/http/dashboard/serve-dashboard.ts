@@ -54,7 +54,7 @@ export async function serveDashboard(request: IncomingMessage, response: ServerR
 
 function notBuilt(error: unknown): string {
   const cause = error instanceof Error ? error.message : String(error);
-  return `The dashboard cannot be built from its sources: ${cause}\nRun "npm install" in the folder of the sources, or use the package.\n`;
+  return `The dashboard cannot be built from its sources: ${cause}\nRun "npm install" in the directory of the sources, or use the package.\n`;
 }
 
 /** Sends the whole response. Node.js sends no body in answer to HEAD. */

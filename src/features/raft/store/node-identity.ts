@@ -67,7 +67,7 @@ export function regionDirectory(directory: string, region: number): string {
 /** Returns the regions that have a directory, in ascending order. Throws DamageError. */
 export function storedRegions(files: Files, directory: string): number[] {
   if (!files.exists(regionDirectory(directory, 0)))
-    throw damage(regionDirectory(directory, 0), 0, 'the folder is missing');
+    throw damage(regionDirectory(directory, 0), 0, 'the directory is missing');
   const names = files.list(directory).filter((name) => /^region-\d+$/.test(name));
   return names.map((name) => Number(name.slice('region-'.length))).sort((a, b) => a - b);
 }

@@ -63,7 +63,7 @@ export function once(run: () => void): void {
 }
 
 /** An older copy of the directory would forget votes and acknowledgements. */
-const ADVICE = 'Remove this node with CLUSTER FORGET, move its folder away, and let it join as a new node.';
+const ADVICE = 'Remove this node with CLUSTER FORGET, move its directory away, and let it join as a new node.';
 
 export function damage(path: string, offset: number, errorText: string): DamageError {
   return new DamageError(path, offset, errorText, ADVICE);
