@@ -4,10 +4,12 @@
  *   data: subscribe,news,1
  *   data: message,news,hello
  */
+
+import { replyEnd } from '../../resp/reply-end.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { ReplySink } from '../../server/net/local-socket.ts';
 import type { HttpExchange } from './http-exchange.ts';
-import { CommandError, type ReplyValue, readReplies, replyEnd } from './reply-values.ts';
+import { CommandError, type ReplyValue, readReplies } from './reply-values.ts';
 
 /** Proxies cut connections on which nothing comes. */
 const COMMENT_MS = 25_000;

@@ -1,8 +1,8 @@
 /** Sends the replies of commands as they are: Upstash's response format `resp2`. */
 
+import { replyEnd } from '../../resp/reply-end.ts';
 import type { ReplySink } from '../../server/net/local-socket.ts';
 import type { HttpExchange } from './http-exchange.ts';
-import { replyEnd } from './reply-values.ts';
 
 export class RawAnswer implements ReplySink {
   private readonly exchange: HttpExchange;

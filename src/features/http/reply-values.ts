@@ -28,17 +28,3 @@ export function readReplies(buf: Buffer, start: number, end: number): ReplyValue
   while (pos < end) values.push(value());
   return values;
 }
-
-/** Returns the position after the reply that begins at `pos`, which must be whole. */
-export function replyEnd(buf: Buffer, pos: number): number {
-  // `left` counts the replies that are still to be skipped. Elements of an array are replies, too.
-  for (let left = 1; left > 0; left--) {
-    const next = buf.indexOf(10, pos) + 1;
-    const type = buf[pos];
-    const isString = type === 36;
-    const number = isString || type === 42 ? Number(buf.toString('latin1', pos + 1, next - 2)) : -1;
-    pos = isString && number >= 0 ? next + number + 2 : next;
-    if (!isString && number > 0) left += number;
-  }
-  return pos;
-}

@@ -1,8 +1,8 @@
 /** Takes the replies of a transaction: OK for MULTI, QUEUED for each command, and the reply of EXEC, which alone is the answer. */
 
+import { replyEnd } from '../../resp/reply-end.ts';
 import type { ReplySink } from '../../server/net/local-socket.ts';
 import type { HttpExchange } from './http-exchange.ts';
-import { replyEnd } from './reply-values.ts';
 
 const MINUS = 45;
 

@@ -1,5 +1,6 @@
 /** One MIGRATE, whose keys are locked: sends them in batches, and deletes those that the target has taken. */
 
+import { type RespLink, RespLinkError, type Words } from '../../server/net/resp-link.ts';
 import { KEYS_PER_STEP } from '../../server/worker/shard-steps.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { NO_EXPIRY } from '../../storage/keyspace/entry.ts';
@@ -11,7 +12,6 @@ import { dumpKey, findKey } from './key-dump.ts';
 import type { KeyMoveOrder, SlotRules } from './key-move.ts';
 import type { LinkCache } from './link-cache.ts';
 import { removeStrayCopies, STRAY_TIMEOUT_MS } from './stray-copies.ts';
-import { TargetError, type TargetLink, type Words } from './target-link.ts';
 
 const BATCH_BYTES = 1 << 20;
 const BATCH_KEYS = 4 * KEYS_PER_STEP;
@@ -19,7 +19,7 @@ const DEMOTED = 'READONLY The server has become a replica, and has kept the keys
 const SLOT_LEFT = 'ERR The slot has moved during MIGRATE, and its owner may still have the keys';
 
 const refusedBy = (line: string): string => `ERR Target instance replied with error: ${line.slice(1)}`;
-const ioError = (phase: TargetError['phase']): string =>
+const ioError = (phase: RespLinkError['phase']): string =>
   `IOERR error or timeout ${phase} to ${phase === 'connecting' ? 'the client' : 'target instance'}`;
 
 export class KeyTransfer {
@@ -75,7 +75,7 @@ export class KeyTransfer {
       if (typeof link === 'string') return refusedBy(link);
       await this.sendAll(link, failEarly).finally(() => links.giveBack(order, link));
     } catch (error) {
-      if (!(error instanceof TargetError)) throw error;
+      if (!(error instanceof RespLinkError)) throw error;
       this.error ??= ioError(error.phase);
     }
     if (this.doubtful.length > 0 && !order.copies && this.isMigrating()) {
@@ -90,7 +90,7 @@ export class KeyTransfer {
     return this.error;
   }
 
-  private async sendAll(link: TargetLink, failEarly: (error: string) => void): Promise<void> {
+  private async sendAll(link: RespLink, failEarly: (error: string) => void): Promise<void> {
     const { order } = this;
     let isLate = false;
     // A slow target may still create the keys, and they can be removed only after that.

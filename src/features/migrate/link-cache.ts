@@ -1,9 +1,9 @@
 /** The idle links of one worker. A MIGRATE has its link to itself. */
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Timer } from '../../env/host.ts';
+import { RespLink, RespLinkError } from '../../server/net/resp-link.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import type { KeyMoveOrder } from './key-move.ts';
-import { TargetError, TargetLink } from './target-link.ts';
 
 const MAX_IDLE_LINKS = 64;
 const IDLE_MS = 10_000;
@@ -13,8 +13,8 @@ const nameOf = ({ host, port, credentials }: KeyMoveOrder): string => JSON.strin
 
 export class LinkCache {
   private readonly worker: WorkerThread;
-  private readonly idle = new Map<string, { link: TargetLink; timer: Timer }>();
-  private readonly busy = new Set<TargetLink>();
+  private readonly idle = new Map<string, { link: RespLink; timer: Timer }>();
+  private readonly busy = new Set<RespLink>();
 
   constructor(worker: WorkerThread) {
     this.worker = worker;
@@ -26,12 +26,12 @@ export class LinkCache {
 
   /**
    * Returns a link that has just answered AUTH and SELECT, or the target's error line. So no key goes to the wrong database, or into a dead
-   * connection. Rejects with TargetError.
+   * connection. Rejects with RespLinkError.
    */
-  async open(order: KeyMoveOrder): Promise<TargetLink | string> {
+  async open(order: KeyMoveOrder): Promise<RespLink | string> {
     const { host, port, db, credentials, timeoutMs } = order;
     const cached = this.takeIdle(nameOf(order));
-    const link = cached ?? new TargetLink(this.worker, host, port, timeoutMs);
+    const link = cached ?? new RespLink(this.worker, host, port, timeoutMs);
     link.timeoutMs = timeoutMs;
     this.busy.add(link);
     try {
@@ -43,12 +43,12 @@ export class LinkCache {
       return refusal;
     } catch (error) {
       this.busy.delete(link);
-      if (cached !== null && error instanceof TargetError && !error.isTimeout) return this.open(order);
+      if (cached !== null && error instanceof RespLinkError && !error.isTimeout) return this.open(order);
       throw error;
     }
   }
 
-  giveBack(order: KeyMoveOrder, link: TargetLink): void {
+  giveBack(order: KeyMoveOrder, link: RespLink): void {
     const { idle, worker } = this;
     const name = nameOf(order);
     this.busy.delete(link);
@@ -59,7 +59,7 @@ export class LinkCache {
     worker.counters[COUNTER.cachedLinks] = idle.size;
   }
 
-  private takeIdle(name: string): TargetLink | null {
+  private takeIdle(name: string): RespLink | null {
     const found = this.idle.get(name);
     found?.timer.close();
     this.idle.delete(name);

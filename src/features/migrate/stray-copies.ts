@@ -2,9 +2,10 @@
  * After a timeout or a broken link both nodes may have a key. If a client then deleted it here, ASK would lead to the old copy. So the copy
  * is removed before the key is unlocked.
  */
+
+import { type RespLink, RespLinkError } from '../../server/net/resp-link.ts';
 import type { KeyMoveOrder } from './key-move.ts';
 import type { LinkCache } from './link-cache.ts';
-import { TargetError, type TargetLink } from './target-link.ts';
 
 /** How long a silent target may keep the keys locked after the timeout: once for its replies, and once for the removal. */
 export const STRAY_TIMEOUT_MS = 5000;
@@ -27,16 +28,12 @@ export async function removeStrayCopies(
       links.giveBack(order, link);
     });
   } catch (error) {
-    if (error instanceof TargetError) return error.message;
+    if (error instanceof RespLinkError) return error.message;
     throw error;
   }
 }
 
-async function removeEach(
-  link: TargetLink,
-  keys: readonly Buffer[],
-  isMigrating: () => boolean,
-): Promise<string | null> {
+async function removeEach(link: RespLink, keys: readonly Buffer[], isMigrating: () => boolean): Promise<string | null> {
   for (const key of keys) {
     // A DEL that runs late must not remove what the next MIGRATE has brought.
     const [, watched] = await link.pipeline([['ASKING'], ['WATCH', key]]);

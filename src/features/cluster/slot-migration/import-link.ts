@@ -1,7 +1,7 @@
 /** The source's connection to the target. It sends the steps of CLUSTER IMPORTSLOTS; each failure is a MigrationError. */
 
 import type { Acceptor } from '../../../server/main/acceptor.ts';
-import { TargetError, TargetLink, type Words } from '../../migrate/target-link.ts';
+import { RespLink, RespLinkError, type Words } from '../../../server/net/resp-link.ts';
 import type { NodeRecord } from '../bus/bus-types.ts';
 import { MigrationError } from './migration-job.ts';
 import type { MigrationPlan } from './migration-messages.ts';
@@ -15,7 +15,7 @@ const MIN_TIMEOUT_MS = 5000;
 
 export class ImportLink {
   private readonly acceptor: Acceptor;
-  private readonly link: TargetLink;
+  private readonly link: RespLink;
   private readonly plan: MigrationPlan;
   /** The AUTH command, or null if there is no password or it has been sent. */
   private login: Words | null = null;
@@ -23,7 +23,7 @@ export class ImportLink {
   constructor(acceptor: Acceptor, plan: MigrationPlan, target: NodeRecord) {
     const { settings } = (this.acceptor = acceptor);
     const port = settings.flag('tls-cluster') ? target.tlsPort : target.port;
-    this.link = new TargetLink(acceptor, target.ip, port, settings.number('repl-timeout') * 1000);
+    this.link = new RespLink(acceptor, target.ip, port, settings.number('repl-timeout') * 1000);
     this.plan = plan;
     const [user, password] = [settings.text('masteruser'), settings.text('masterauth')];
     if (password !== '') this.login = user === '' ? ['AUTH', password] : ['AUTH', user, password];
@@ -70,7 +70,7 @@ export class ImportLink {
     try {
       return await this.link.pipeline(commands);
     } catch (error) {
-      if (!(error instanceof TargetError)) throw error;
+      if (!(error instanceof RespLinkError)) throw error;
       const what = error.phase === 'connecting' ? 'Unable to connect to target node' : 'Connection lost to target';
       throw new MigrationError(`${what}: ${error.message}`);
     }

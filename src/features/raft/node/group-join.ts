@@ -3,12 +3,13 @@
  *
  * A crash before the identity is stored leaves a learner that never answers. The next attempt from the same address replaces it.
  */
-import { createInterface } from 'node:readline';
 import { splitAddress } from '../../../config/settings-raft.ts';
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import { systemClock } from '../../../env/clock.ts';
+import type { Host } from '../../../env/host.ts';
 import { pause } from '../../../env/pauses.ts';
-import { type Transport, transportOf } from '../../../server/net/peer-transport.ts';
+import { transportOf } from '../../../server/net/peer-transport.ts';
+import { RespLink, RespLinkError } from '../../../server/net/resp-link.ts';
 import type { NodeId } from '../core/raft-types.ts';
 import { PeerPort } from '../peers/peer-port.ts';
 import { type GroupFacts, newNodeId } from '../store/node-identity.ts';
@@ -26,6 +27,7 @@ export class RaftStartError extends Error {}
 
 /** Joins the group, and retries for up to TIMEOUT_MS. `check` must throw RaftStartError if this node does not fit the group. */
 export async function joinGroup(
+  host: Host,
   settings: SettingsStore,
   check: (group: GroupFacts) => void,
   log: (text: string) => void,
@@ -35,7 +37,7 @@ export async function joinGroup(
   const endMs = systemClock.uptimeMs() + TIMEOUT_MS;
   for (let logged = ''; ; await pause(RETRY_MS)) {
     try {
-      const { group, leader, seen } = await askMember(settings, transport);
+      const { group, leader, seen } = await askMember(host, settings);
       check(group);
       const own = { group, node: newNodeId() };
       const address = ownAddress(settings, seen);
@@ -52,34 +54,31 @@ export async function joinGroup(
   }
 }
 
-function command(...words: string[]): string {
-  return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
+/** Asks the member at `raft-join` for an invitation, and authenticates as a replica does. `seen` is this node's address on that connection. */
+async function askMember(host: Host, settings: SettingsStore): Promise<Invitation & { seen: string }> {
+  const member = splitAddress(settings.text('raft-join'))!;
+  const link = new RespLink({ host, settings }, member.host, member.port, ANSWER_MS);
+  const password = settings.text('masterauth');
+  try {
+    if (password !== '') checked(await link.call('AUTH', settings.text('masteruser') || 'default', password));
+    const reply = checked(await link.callForText('CLUSTER', 'RAFT-JOIN'));
+    const invitation = JSON.parse(Buffer.from(reply.slice(1), 'latin1').toString()) as Invitation;
+    const { local, remote } = link.addresses;
+    const leader = invitation.mayLackAddress ? { ...invitation.leader, host: remote } : invitation.leader;
+    return { ...invitation, leader, seen: local };
+  } catch (error) {
+    if (!(error instanceof RespLinkError) || error.phase === 'connecting') throw error;
+    throw new Error(`${error.message}. Is that the port for clients, and does tls-cluster fit it?`);
+  } finally {
+    link.close();
+  }
 }
 
-/** Asks the member at `raft-join` for an invitation, and authenticates as a replica does. `seen` is this node's address on that connection. */
-async function askMember(settings: SettingsStore, transport: Transport): Promise<Invitation & { seen: string }> {
-  const { host, port } = splitAddress(settings.text('raft-join'))!;
-  const socket = transport.connect(host, port);
-  const timer = setTimeout(() => socket.destroy(new Error(`no answer for ${ANSWER_MS} ms`)), ANSWER_MS);
-  const password = settings.text('masterauth');
-  const login = password === '' ? '' : command('AUTH', settings.text('masteruser') || 'default', password);
-  socket.on('error', () => {}).write(login + command('CLUSTER', 'RAFT-JOIN'), 'latin1');
-  try {
-    for await (const line of createInterface({ input: socket })) {
-      if (PASSING_ERRORS.test(line)) throw new Error(line.slice(1));
-      if (line.startsWith('-')) throw new RaftStartError(`it answers "${line.slice(1)}". ${adviceFor(line)}`);
-      if (!line.startsWith('{')) continue;
-      const invitation = JSON.parse(line) as Invitation;
-      const leader = invitation.mayLackAddress
-        ? { ...invitation.leader, host: socket.remoteAddress! }
-        : invitation.leader;
-      return { ...invitation, leader, seen: socket.localAddress! };
-    }
-    throw new Error('the connection was closed. Is that the port for clients, and does tls-cluster fit it?');
-  } finally {
-    clearTimeout(timer);
-    socket.destroy();
-  }
+/** Returns the reply unless it is an error. Throws RaftStartError if another attempt would not help. */
+function checked(reply: string): string {
+  if (PASSING_ERRORS.test(reply)) throw new Error(reply.slice(1));
+  if (reply.startsWith('-')) throw new RaftStartError(`it answers "${reply.slice(1)}". ${adviceFor(reply)}`);
+  return reply;
 }
 
 function adviceFor(error: string): string {

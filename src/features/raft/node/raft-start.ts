@@ -79,7 +79,7 @@ async function findNode(
   // The identity has the secret of the group.
   chmodSync(directory, 0o700);
   if (founds) return new RaftNode(directory, newIdentity(settings), true);
-  const identity = { ...(await joinGroup(settings, (group) => checkFit(given, group), log)), salt: random32() };
+  const identity = { ...(await joinGroup(host, settings, (group) => checkFit(given, group), log)), salt: random32() };
   writeIdentity(systemFiles, directory, identity);
   return new RaftNode(directory, identity, false);
 }

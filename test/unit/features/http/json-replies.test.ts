@@ -1,7 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { JsonReplies } from '../../../../src/features/http/json-replies.ts';
-import { CommandError, type ReplyValue, readReplies, replyEnd } from '../../../../src/features/http/reply-values.ts';
+import { CommandError, type ReplyValue, readReplies } from '../../../../src/features/http/reply-values.ts';
+import { replyEnd } from '../../../../src/resp/reply-end.ts';
 
 /** A reply as a value: strings are bulk strings, errors are errors. */
 function resp(value: ReplyValue): Buffer {

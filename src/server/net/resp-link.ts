@@ -1,10 +1,13 @@
-/** A connection to the client port of a server that gets keys. It carries commands whose replies are one line, or an array of one such reply. */
+/**
+ * The client for commands to other servers: MIGRATE, slot migration, and the join of a Raft group. Each reply must be one line, or an array of
+ * one such reply.
+ */
 
 import type net from 'node:net';
 import Denque from 'denque';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Host, Timer } from '../../env/host.ts';
-import { dial } from '../../server/net/dial.ts';
+import { dial } from './dial.ts';
 
 /** The arguments of a command. Strings are latin1, and an array is one argument in pieces. */
 export type Words = readonly (string | number | Buffer | Buffer[])[];
@@ -17,12 +20,12 @@ const MAX_LINE_BYTES = 64 * 1024;
 const MAX_TIMER_MS = 2 ** 31 - 1;
 const KEEP_ALIVE_MS = 5000;
 
-/** The reason why a TargetLink has ended. `phase` says what the link was doing then. */
-export class TargetError extends Error {
+/** The reason why a RespLink has ended. `phase` says what the link was doing then. */
+export class RespLinkError extends Error {
   readonly phase: 'connecting' | 'writing' | 'reading';
   readonly isTimeout: boolean;
 
-  constructor(message: string, phase: TargetError['phase'], isTimeout: boolean) {
+  constructor(message: string, phase: RespLinkError['phase'], isTimeout: boolean) {
     super(message);
     this.phase = phase;
     this.isTimeout = isTimeout;
@@ -32,16 +35,18 @@ export class TargetError extends Error {
 interface Request {
   count: number;
   lines: string[];
+  /** True if a reply may be a bulk string. Its header is dropped, and its text must be one line. */
+  allowsBulk: boolean;
   resolve(lines: string[]): void;
-  reject(error: TargetError): void;
+  reject(error: RespLinkError): void;
 }
 
 /** Connects when it is created, and pipelines commands. After its first error or timeout it is closed, and all calls reject. */
-export class TargetLink {
+export class RespLink {
   /** The link fails if it waits this long for a reply and no bytes move. */
   timeoutMs: number;
   /** Why the link has ended, or null while it is open. */
-  error: TargetError | null = null;
+  error: RespLinkError | null = null;
   /** If set, the next timeout calls it instead, and the link waits once more. */
   onSilence: (() => void) | null = null;
   private readonly host: Host;
@@ -52,6 +57,7 @@ export class TargetLink {
   private readonly unsent = new Denque<Buffer>();
   private readonly requests = new Denque<Request>();
   private partialLine = '';
+  private isInBulk = false;
 
   /** Uses TLS if `tls-cluster` is set. */
   constructor(thread: { host: Host; settings: SettingsStore }, name: string, port: number, timeoutMs: number) {
@@ -69,24 +75,43 @@ export class TargetLink {
       return;
     }
     const onData = host.guard((bytes: Buffer) => this.onData(bytes), undefined);
-    const onError = host.guard((error: Error) => this.fail(error.message), undefined);
+    // A name with several addresses fails with only a code.
+    const onError = host.guard(
+      (error: NodeJS.ErrnoException) => this.fail(error.message || String(error.code)),
+      undefined,
+    );
     const onEnd = host.guard(() => this.fail('the target has closed the connection'), undefined);
     this.socket.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MS).unref();
     this.socket.on('data', onData).on('error', onError).on('end', onEnd);
   }
 
-  /** Sends a command, and returns the reply without its CRLF, such as '+OK', ':3' or '-ERR …'. Rejects with TargetError. Calls may overlap. */
+  /** Sends a command, and returns the reply without its CRLF, such as '+OK', ':3' or '-ERR …'. Rejects with RespLinkError. Calls may overlap. */
   async call(...words: Words): Promise<string> {
     return (await this.pipeline([words]))[0];
   }
 
+  /** Like `call`, for a command that may also reply with a bulk string without line breaks. That is returned as '$' and its text. */
+  async callForText(...words: Words): Promise<string> {
+    return (await this.send([words], true))[0];
+  }
+
   /** Sends several commands like `call`. Long buffers are not copied, and must not change until the replies are there. */
   pipeline(commands: readonly Words[]): Promise<string[]> {
+    return this.send(commands, false);
+  }
+
+  /** The IP addresses of the two ends. The link must be connected. */
+  get addresses(): { local: string; remote: string } {
+    return { local: this.socket!.localAddress!, remote: this.socket!.remoteAddress! };
+  }
+
+  private send(commands: readonly Words[], allowsBulk: boolean): Promise<string[]> {
     if (this.error !== null) return Promise.reject(this.error);
     if (commands.length === 0) return Promise.resolve([]);
     return new Promise((resolve, reject) => {
       for (const piece of piecesOf(commands)) this.unsent.push(piece);
-      if (this.requests.push({ count: commands.length, lines: [], resolve, reject }) === 1) this.restartTimer();
+      const request = { count: commands.length, lines: [], allowsBulk, resolve, reject };
+      if (this.requests.push(request) === 1) this.restartTimer();
       if (this.isConnected && !this.isWriting) this.writeNext();
     });
   }
@@ -112,15 +137,22 @@ export class TargetLink {
   private onData(bytes: Buffer): void {
     const lines = (this.partialLine + bytes.toString('latin1')).split('\r\n');
     this.partialLine = lines.pop()!;
-    for (const line of lines) {
-      if (line === '*1') continue;
-      const request = this.requests.peekFront();
-      if (request === undefined || !/^([-+:]|\*-1$)/.test(line))
-        return this.fail('the target has sent an unexpected reply');
-      if (request.lines.push(line) === request.count) this.requests.shift()!.resolve(request.lines);
-    }
+    for (const line of lines) if (!this.takeLine(line)) return this.fail('the target has sent an unexpected reply');
     if (this.partialLine.length > MAX_LINE_BYTES) this.fail('the reply of the target is too long');
     this.restartTimer();
+  }
+
+  /** Returns false if the line is not part of a reply that is expected. */
+  private takeLine(line: string): boolean {
+    const request = this.requests.peekFront();
+    if (request === undefined) return false;
+    const reply = this.isInBulk ? `$${line}` : line;
+    if (this.isInBulk) this.isInBulk = false;
+    else if (line === '*1') return true;
+    else if (request.allowsBulk && /^\$\d+$/.test(line)) return (this.isInBulk = true);
+    else if (!/^([-+:]|\*-1$)/.test(line)) return false;
+    if (request.lines.push(reply) === request.count) this.requests.shift()!.resolve(request.lines);
+    return true;
   }
 
   private restartTimer(): void {
@@ -141,12 +173,12 @@ export class TargetLink {
     this.restartTimer();
   }
 
-  get phase(): TargetError['phase'] {
+  get phase(): RespLinkError['phase'] {
     return !this.isConnected ? 'connecting' : this.isWriting ? 'writing' : 'reading';
   }
 
   private fail(message: string, isTimeout = false): void {
-    this.error ??= new TargetError(message, this.phase, isTimeout);
+    this.error ??= new RespLinkError(message, this.phase, isTimeout);
     this.timer?.close();
     this.socket?.destroy();
     this.unsent.clear();
