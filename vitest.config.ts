@@ -25,7 +25,7 @@ const QUICK = [
   'test/unit/embedded/embedded-server.test.ts',
 ];
 
-/** Fault runs need a rate of operations, so CI runs them beside Redis's suites, which mostly wait. */
+/** Fault runs need a rate of operations, so CI does not run them beside other tests. */
 const FAULT_RUNS = 'test/e2e/raft/raft-fault-runs.test.ts';
 
 /** These test the checkers and not the server: each plants a fault that must be found. test/tidy keeps their texts up to date. */

@@ -3,7 +3,7 @@
  * support. The server is the built package, for the oldest ones cannot run TypeScript. The tests themselves run on the version that runs
  * this script; it is left out, for `npm test` uses it.
  *
- * `node test/support/node-versions.ts [FILE…]`
+ * `node test/support/node-versions.ts [--short | FILE…]`. With `--short`, only the oldest version gets all files.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
@@ -12,16 +12,18 @@ import { bundleServer } from './server-bundle.ts';
 
 const PROJECT = join(import.meta.dirname, '../..');
 const INSTALLED = join(PROJECT, 'node_modules/.cache/node-versions');
-/** Start, clients, scripts, data of all types through a save, a rewrite and a restart, and a Raft group. */
-const FILES = [
-  ...['test/e2e/clients/blocking.test.ts', 'test/e2e/clients/ioredis.test.ts', 'test/e2e/clients/scripts.test.ts'],
-  ...[
-    'test/compat/states-go-round.test.ts',
-    'test/e2e/server/socket-passage.test.ts',
-    'test/e2e/raft/region-splits.test.ts',
-  ],
-  // The Unix socket with a mode uses internals of Node.
+/** Start, data of all types through a save, a rewrite and a restart, and what uses internals of Node.js: passing sockets, a Unix socket's mode. */
+const SHORT_FILES = [
+  'test/compat/states-go-round.test.ts',
+  'test/e2e/server/socket-passage.test.ts',
   'test/e2e/server/local-secrets.test.ts',
+];
+const FILES = [
+  ...SHORT_FILES,
+  'test/e2e/clients/blocking.test.ts',
+  'test/e2e/clients/ioredis.test.ts',
+  'test/e2e/clients/scripts.test.ts',
+  'test/e2e/raft/region-splits.test.ts',
 ];
 
 /** Published versions that `engines` allows, ascending. */
@@ -50,10 +52,12 @@ function install(version: string): string {
   return program;
 }
 
-const files = process.argv.length > 2 ? process.argv.slice(2) : FILES;
+const isShort = process.argv[2] === '--short';
+const allFiles = process.argv.length > 2 && !isShort ? process.argv.slice(2) : FILES;
 const server = await bundleServer();
 let failed = false;
-for (const version of testedVersions(promisedVersions())) {
+for (const [i, version] of testedVersions(promisedVersions()).entries()) {
+  const files = isShort && i > 0 ? SHORT_FILES : allFiles;
   if (version === process.versions.node) continue;
   console.log(`== Node.js ${version}`);
   const vitest = join(PROJECT, 'node_modules/vitest/vitest.mjs');

@@ -39,7 +39,6 @@ test('EXEC reports a maxclients that is not possible', async () => {
 });
 
 test('a setting that fails after EXEC returns to its old value', async () => {
-  writeFileSync(join(server.directory, 'appendonly.aof.dir'), 'a file where the directory belongs');
   writeFileSync(join(server.directory, 'appendonlydir'), 'a file where the directory belongs');
   await client.pipeline([['MULTI'], ['CONFIG', 'SET', 'appendonly', 'yes'], ['EXEC']]);
   expect(await client.must('CONFIG', 'GET', 'appendonly')).toEqual(['appendonly', 'no']);
