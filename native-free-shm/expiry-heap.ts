@@ -89,7 +89,7 @@ export class ExpiryHeap {
     const r = this.arena.i32[root >>> 26];
     const at = (root & OFFSET_MASK) << 2;
     this.goTo(r, at, position);
-    this.place(r, at, position, this.expiries[this.expiryAt], expiry, this.handles[this.handleAt]);
+    this.replaceNode(r, at, position, this.expiries[this.expiryAt], expiry, this.handles[this.handleAt]);
   }
 
   /** Removes the entry at `position`. */
@@ -105,7 +105,7 @@ export class ExpiryHeap {
     const expiry = this.expiries[this.expiryAt];
     const entry = this.handles[this.handleAt];
     r[at + COUNT] = last;
-    if (position !== last) this.place(r, at, position, removed, expiry, entry);
+    if (position !== last) this.replaceNode(r, at, position, removed, expiry, entry);
     this.dropCapacity(r, at, last);
   }
 
@@ -190,7 +190,14 @@ export class ExpiryHeap {
   }
 
   /** Replaces the node at `position`, whose expiry time was `before`, and sifts the new entry up or down. */
-  private place(r: Int32Array, at: number, position: number, before: number, expiry: number, entry: number): void {
+  private replaceNode(
+    r: Int32Array,
+    at: number,
+    position: number,
+    before: number,
+    expiry: number,
+    entry: number,
+  ): void {
     if (expiry < before) this.siftUp(r, at, position, expiry, entry);
     else this.siftDown(r, at, position, expiry, entry);
   }

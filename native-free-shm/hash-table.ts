@@ -268,7 +268,7 @@ export class HashTable {
   rehashing(root: number): boolean {
     const r = this.segments[root >>> 26];
     const at = (root & OFFSET_MASK) << 2;
-    return this.isCrowded(r, at) || this.isSparse(r, at, r[at + COUNT]) || this.isRoomy(r, at);
+    return this.isCrowded(r, at) || this.isSparse(r, at, r[at + COUNT]) || this.hasSpareCapacity(r, at);
   }
 
   /** Divides or merges up to `steps` buckets if necessary, as maintenance. Returns true if there is more to do. */
@@ -287,7 +287,8 @@ export class HashTable {
       }
     }
     if (this.isCrowded(r, at) || this.isSparse(r, at, r[at + COUNT])) return true;
-    if (this.isRoomy(r, at) && this.arena.reserve(PAGE_BYTES)) this.resizeFirstPage(r, at, this.buckets(r, at));
+    if (this.hasSpareCapacity(r, at) && this.arena.reserve(PAGE_BYTES))
+      this.resizeFirstPage(r, at, this.buckets(r, at));
     return false;
   }
 
@@ -444,7 +445,7 @@ export class HashTable {
   }
 
   /** Returns true if the first page has at least twice the capacity that its buckets need. */
-  private isRoomy(r: Int32Array, at: number): boolean {
+  private hasSpareCapacity(r: Int32Array, at: number): boolean {
     const buckets = this.buckets(r, at);
     return buckets > 0 && r[at + FIRST_PAGE_BUCKETS] >= 2 * buckets + 2;
   }

@@ -46,7 +46,7 @@ export class Heartbeats {
   }
 
   /** Marks the thread as idle: until its next beat it may sleep without being late. Only thread `me` may call it. */
-  rest(me: number): void {
+  markIdle(me: number): void {
     this.words[this.index + me * HEARTBEAT_WORDS + 1] = 0;
   }
 

@@ -89,9 +89,9 @@ export class OrderedTree extends TreeNodes {
     if (Number.isNaN(key)) throw new RangeError('tree: NaN is not a key');
     if (this.count(root) === 0) return this.insertAt(root, 0, 0, key, entry);
     const leaf = this.descend(root, key);
-    const place = this.placeIn(leaf, key, false);
-    if (this.isProbe(leaf, place, key)) throw new Error('tree: the element exists already');
-    this.insertAt(root, leaf, place, key, entry);
+    const index = this.indexIn(leaf, key, false);
+    if (this.isProbe(leaf, index, key)) throw new Error('tree: the element exists already');
+    this.insertAt(root, leaf, index, key, entry);
   }
 
   /** Adds an element after all others. Needs no probe and compares no entry. */
@@ -100,13 +100,13 @@ export class OrderedTree extends TreeNodes {
     if (count === 0) return this.insert(root, key, entry);
     const leaf = this.descendToRank(root, count - 1);
     const at = (leaf & OFFSET_MASK) << 2;
-    const place = this.i32[leaf >>> 26][at + FILLED];
-    if (!(key >= this.f64[leaf >>> 26][(at >> 1) + HEADER_F64 + place - 1])) throw new Error('tree: not the last key');
-    this.insertAt(root, leaf, place, key, entry);
+    const index = this.i32[leaf >>> 26][at + FILLED];
+    if (!(key >= this.f64[leaf >>> 26][(at >> 1) + HEADER_F64 + index - 1])) throw new Error('tree: not the last key');
+    this.insertAt(root, leaf, index, key, entry);
   }
 
-  /** Adds an element at index `place` of the leaf at the end of the path. `leaf` is 0 if the tree is empty. */
-  private insertAt(root: number, leaf: number, place: number, key: number, entry: number): void {
+  /** Adds an element at `index` of the leaf at the end of the path. `leaf` is 0 if the tree is empty. */
+  private insertAt(root: number, leaf: number, index: number, key: number, entry: number): void {
     const { arena, i32 } = this;
     const r = i32[root >>> 26];
     const rootAt = (root & OFFSET_MASK) << 2;
@@ -118,21 +118,21 @@ export class OrderedTree extends TreeNodes {
     const words = i32[leaf >>> 26];
     if (words[at + FILLED] === words[at + CAPACITY]) {
       if (words[at + CAPACITY] === LEAF_CAPACITY) {
-        this.splitLeaf(root, leaf, place, key, entry);
+        this.splitLeaf(root, leaf, index, key, entry);
         return;
       }
       leaf = this.growOnlyLeaf(r, rootAt, leaf);
     }
-    this.putElement(leaf, place, key, entry);
-    if (place === 0) this.setFirsts(this.depth - 1, key, entry);
+    this.putElement(leaf, index, key, entry);
+    if (index === 0) this.setFirsts(this.depth - 1, key, entry);
   }
 
   /** Removes the element (key, probe). Returns its entry, or 0 if it is absent. */
   remove(root: number, key: number): number {
     if (this.count(root) === 0) return 0;
     const leaf = this.descend(root, key);
-    const place = this.placeIn(leaf, key, false);
-    return this.isProbe(leaf, place, key) ? this.removeAt(root, leaf, place) : 0;
+    const index = this.indexIn(leaf, key, false);
+    return this.isProbe(leaf, index, key) ? this.removeAt(root, leaf, index) : 0;
   }
 
   /** Removes the element with this rank, 0 … count - 1; returns its entry. Needs no probe. */
@@ -141,15 +141,15 @@ export class OrderedTree extends TreeNodes {
     return this.removeAt(root, leaf, rank - this.before);
   }
 
-  /** Removes the element at index `place` of the leaf at the end of the path; returns its entry. */
-  private removeAt(root: number, leaf: number, place: number): number {
+  /** Removes the element at `index` of the leaf at the end of the path; returns its entry. */
+  private removeAt(root: number, leaf: number, index: number): number {
     const { arena, i32 } = this;
     const r = i32[root >>> 26];
     const rootAt = (root & OFFSET_MASK) << 2;
     arena.willChange(root);
     r[rootAt + COUNT]--;
     this.addToCounts(-1);
-    const entry = this.removeElement(leaf, place);
+    const entry = this.removeElement(leaf, index);
     const words = i32[leaf >>> 26];
     const at = (leaf & OFFSET_MASK) << 2;
     if (words[at + FILLED] === 0) {
@@ -157,7 +157,7 @@ export class OrderedTree extends TreeNodes {
       this.mergeUpwards(r, rootAt, this.removeChild(r, rootAt, this.depth - 1));
       return entry;
     }
-    if (place === 0) {
+    if (index === 0) {
       const first = words[at + HEADER_WORDS + words[at + CAPACITY] * 2];
       this.setFirsts(this.depth - 1, this.f64[leaf >>> 26][(at >> 1) + HEADER_F64], first);
     }
@@ -168,13 +168,13 @@ export class OrderedTree extends TreeNodes {
   /** Changes the entry of the element (key, probe); the old entry must still be readable. Throws if the element is absent. */
   replaceEntry(root: number, key: number, entry: number): void {
     const leaf = this.count(root) === 0 ? 0 : this.descend(root, key);
-    const place = leaf === 0 ? 0 : this.placeIn(leaf, key, false);
-    if (leaf === 0 || !this.isProbe(leaf, place, key)) throw new Error('tree: no such element');
+    const index = leaf === 0 ? 0 : this.indexIn(leaf, key, false);
+    if (leaf === 0 || !this.isProbe(leaf, index, key)) throw new Error('tree: no such element');
     const words = this.i32[leaf >>> 26];
     const at = (leaf & OFFSET_MASK) << 2;
     this.arena.willChange(leaf);
-    words[at + HEADER_WORDS + words[at + CAPACITY] * 2 + place] = entry;
-    if (place === 0) this.setFirsts(this.depth - 1, this.f64[leaf >>> 26][(at >> 1) + HEADER_F64], entry);
+    words[at + HEADER_WORDS + words[at + CAPACITY] * 2 + index] = entry;
+    if (index === 0) this.setFirsts(this.depth - 1, this.f64[leaf >>> 26][(at >> 1) + HEADER_F64], entry);
   }
 
   // ---- cursor: a move returns false, and the cursor stays, if there is no such element
@@ -183,11 +183,11 @@ export class OrderedTree extends TreeNodes {
   seek(root: number, key: number, after: boolean): boolean {
     if (this.count(root) === 0) return false;
     const leaf = this.descend(root, key);
-    const place = this.placeIn(leaf, key, after);
+    const index = this.indexIn(leaf, key, after);
     const words = this.i32[leaf >>> 26];
     const at = (leaf & OFFSET_MASK) << 2;
-    if (place < words[at + FILLED]) this.setCursor(leaf, place, this.before + place);
-    else if (words[at + NEXT] !== 0) this.setCursor(words[at + NEXT], 0, this.before + place);
+    if (index < words[at + FILLED]) this.setCursor(leaf, index, this.before + index);
+    else if (words[at + NEXT] !== 0) this.setCursor(words[at + NEXT], 0, this.before + index);
     else return false;
     return true;
   }
@@ -372,8 +372,8 @@ export class OrderedTree extends TreeNodes {
     return wide;
   }
 
-  /** Splits a full leaf for a new element at `place`; at an end of the tree the full leaf stays full. */
-  private splitLeaf(root: number, leaf: number, place: number, key: number, entry: number): void {
+  /** Splits a full leaf for a new element at `index`; at an end of the tree the full leaf stays full. */
+  private splitLeaf(root: number, leaf: number, index: number, key: number, entry: number): void {
     const { arena, i32 } = this;
     const right = this.newLeaf(LEAF_CAPACITY);
     const words = i32[leaf >>> 26];
@@ -381,8 +381,8 @@ export class OrderedTree extends TreeNodes {
     const rightWords = i32[right >>> 26];
     const rightAt = (right & OFFSET_MASK) << 2;
     const next = words[at + NEXT];
-    const isAscending = next === 0 && place === LEAF_CAPACITY;
-    const isDescending = words[at + PREVIOUS] === 0 && place === 0;
+    const isAscending = next === 0 && index === LEAF_CAPACITY;
+    const isDescending = words[at + PREVIOUS] === 0 && index === 0;
     const keep = isAscending ? LEAF_CAPACITY : isDescending ? 0 : LEAF_HALF;
     this.copyElements(leaf, keep, LEAF_CAPACITY, right, 0);
     arena.willChange(leaf);
@@ -400,9 +400,9 @@ export class OrderedTree extends TreeNodes {
       i32[next >>> 26][((next & OFFSET_MASK) << 2) + PREVIOUS] = right;
     }
     r[rootAt + LEAVES]++;
-    if (place > keep || place === LEAF_CAPACITY) this.putElement(right, place - keep, key, entry);
-    else this.putElement(leaf, place, key, entry);
-    if (place === 0) this.setFirsts(this.depth - 1, key, entry);
+    if (index > keep || index === LEAF_CAPACITY) this.putElement(right, index - keep, key, entry);
+    else this.putElement(leaf, index, key, entry);
+    if (index === 0) this.setFirsts(this.depth - 1, key, entry);
     this.addChild(r, rootAt, leaf, right, isAscending, isDescending);
   }
 

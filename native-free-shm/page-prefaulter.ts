@@ -4,7 +4,7 @@
  *
  *   a segment   | never handed out … | touched ahead | handed out … |      from its end on, as PagePool cuts runs
  *
- * A position (`place`) counts pages in the order in which they are handed out for the first time, over all segments.
+ * A position counts pages in the order in which they are handed out for the first time, over all segments.
  *
  * Reads counts without the latch, which may be out of date, and changes nothing: it writes by an atomic `or` with 0, which leaves a
  * word as it is even if its owner changes it at the same time.
@@ -31,7 +31,7 @@ export class PagePrefaulter {
   /** The pages below this position are touched. */
   private touched = 0;
   private goal = 0;
-  private lastPlace = 0;
+  private lastPosition = 0;
 
   /** `segments` are views of the segments, see Arena.i32. */
   constructor(memory: ArenaMemory, segments: readonly Int32Array[]) {
@@ -47,21 +47,21 @@ export class PagePrefaulter {
 
   /** Plans to touch pages in proportion to those used since the last call. Call it at equal intervals. */
   plan(): void {
-    const place = this.place();
-    const used = place - this.lastPlace;
-    this.lastPlace = place;
+    const position = this.position();
+    const used = position - this.lastPosition;
+    this.lastPosition = position;
     if (used > 0) this.prepare(Math.min(used * READY_FACTOR, MAX_PAGES) * PAGE_BYTES);
   }
 
   /** Announces that `bytes` bytes will be needed soon. */
   prepare(bytes: number): void {
     const pages = Math.max(Math.ceil(bytes / PAGE_BYTES), MIN_PAGES);
-    this.goal = Math.min(this.place() + pages, this.table.length / PAGE_WORDS);
+    this.goal = Math.min(this.position() + pages, this.table.length / PAGE_WORDS);
   }
 
   /** Touches at most one huge page. */
   step(): void {
-    let at = Math.max(this.touched, this.place());
+    let at = Math.max(this.touched, this.position());
     const end = Math.min(at + STEP_PAGES, this.goal);
     for (; at < end; at++) {
       const page = this.pageAt(at);
@@ -73,7 +73,7 @@ export class PagePrefaulter {
   }
 
   /** Returns the position of the first page never handed out. */
-  private place(): number {
+  private position(): number {
     const segment = Math.floor((this.ctl[CTL_PAGES] - 1) / PAGES_PER_SEGMENT);
     return segment * PAGES_PER_SEGMENT + this.endOf(segment) - this.ctl[CTL_LOWEST + segment];
   }
@@ -83,8 +83,8 @@ export class PagePrefaulter {
     return Math.min((segment + 1) * PAGES_PER_SEGMENT, this.table.length / PAGE_WORDS);
   }
 
-  private pageAt(place: number): number {
-    const segment = Math.floor(place / PAGES_PER_SEGMENT);
-    return this.endOf(segment) - 1 - (place % PAGES_PER_SEGMENT);
+  private pageAt(position: number): number {
+    const segment = Math.floor(position / PAGES_PER_SEGMENT);
+    return this.endOf(segment) - 1 - (position % PAGES_PER_SEGMENT);
   }
 }

@@ -133,7 +133,7 @@ export class TreeNodes {
   }
 
   /** Returns the number of elements of the leaf before (key, probe). If `after` is true, an equal element counts, too. */
-  protected placeIn(leaf: number, key: number, after: boolean): number {
+  protected indexIn(leaf: number, key: number, after: boolean): number {
     const words = this.i32[leaf >>> 26];
     const at = (leaf & OFFSET_MASK) << 2;
     const keys = this.f64[leaf >>> 26];
@@ -155,11 +155,11 @@ export class TreeNodes {
     return low;
   }
 
-  protected isProbe(leaf: number, place: number, key: number): boolean {
+  protected isProbe(leaf: number, index: number, key: number): boolean {
     const words = this.i32[leaf >>> 26];
     const at = (leaf & OFFSET_MASK) << 2;
-    if (place >= words[at + FILLED] || this.f64[leaf >>> 26][(at >> 1) + HEADER_F64 + place] !== key) return false;
-    return this.tie.compare(words[at + HEADER_WORDS + words[at + CAPACITY] * 2 + place]) === 0;
+    if (index >= words[at + FILLED] || this.f64[leaf >>> 26][(at >> 1) + HEADER_F64 + index] !== key) return false;
+    return this.tie.compare(words[at + HEADER_WORDS + words[at + CAPACITY] * 2 + index]) === 0;
   }
 
   /** Adds `change` to the counts of the path. */
@@ -276,32 +276,32 @@ export class TreeNodes {
     }
   }
 
-  protected putElement(leaf: number, place: number, key: number, entry: number): void {
+  protected putElement(leaf: number, index: number, key: number, entry: number): void {
     const words = this.i32[leaf >>> 26];
     const at = (leaf & OFFSET_MASK) << 2;
     const keys = this.f64[leaf >>> 26];
     const keysAt = (at >> 1) + HEADER_F64;
     const entriesAt = at + HEADER_WORDS + words[at + CAPACITY] * 2;
     this.arena.willChange(leaf);
-    for (let i = words[at + FILLED]; i > place; i--) {
+    for (let i = words[at + FILLED]; i > index; i--) {
       keys[keysAt + i] = keys[keysAt + i - 1];
       words[entriesAt + i] = words[entriesAt + i - 1];
     }
-    keys[keysAt + place] = key;
-    words[entriesAt + place] = entry;
+    keys[keysAt + index] = key;
+    words[entriesAt + index] = entry;
     words[at + FILLED]++;
   }
 
-  protected removeElement(leaf: number, place: number): number {
+  protected removeElement(leaf: number, index: number): number {
     const words = this.i32[leaf >>> 26];
     const at = (leaf & OFFSET_MASK) << 2;
     const keys = this.f64[leaf >>> 26];
     const keysAt = (at >> 1) + HEADER_F64;
     const entriesAt = at + HEADER_WORDS + words[at + CAPACITY] * 2;
-    const entry = words[entriesAt + place];
+    const entry = words[entriesAt + index];
     this.arena.willChange(leaf);
     const last = --words[at + FILLED];
-    for (let i = place; i < last; i++) {
+    for (let i = index; i < last; i++) {
       keys[keysAt + i] = keys[keysAt + i + 1];
       words[entriesAt + i] = words[entriesAt + i + 1];
     }

@@ -44,9 +44,9 @@ export class UndoLog implements CaptureSink {
   private count = 0;
   private handles!: Int32Array;
   private states!: Uint8Array;
-  private places!: Float64Array;
+  private offsets!: Float64Array;
   private lengths!: Int32Array;
-  private linePlaces!: Float64Array;
+  private lineOffsets!: Float64Array;
   private lineLengths!: Int32Array;
   private slotOf!: Int32Array;
   private slots!: Int32Array;
@@ -88,7 +88,7 @@ export class UndoLog implements CaptureSink {
     const { count, states } = this;
     for (let note = 0; note < count; note++) if ((states[note] & OLD) !== 0) this.restore(note);
     for (let note = 0; note < count; note++) {
-      if ((states[note] & LINE) !== 0) this.putBack(note, this.linePlaces[note], this.lineLengths[note]);
+      if ((states[note] & LINE) !== 0) this.putBack(note, this.lineOffsets[note], this.lineLengths[note]);
     }
     this.releaseAll(FRESH);
     this.reset();
@@ -98,12 +98,12 @@ export class UndoLog implements CaptureSink {
     const handle = this.handles[note];
     const long = this.longCopies.get(handle);
     if (long !== undefined) long.copy(this.arena.buf[handle >>> 26], (handle & OFFSET_MASK) << 4);
-    else this.putBack(note, this.places[note], this.lengths[note]);
+    else this.putBack(note, this.offsets[note], this.lengths[note]);
   }
 
-  private putBack(note: number, place: number, bytes: number): void {
+  private putBack(note: number, offset: number, bytes: number): void {
     const handle = this.handles[note];
-    this.copies.copy(this.arena.buf[handle >>> 26], (handle & OFFSET_MASK) << 4, place, place + bytes);
+    this.copies.copy(this.arena.buf[handle >>> 26], (handle & OFFSET_MASK) << 4, offset, offset + bytes);
   }
 
   /** Releases the blocks with this state without charging an account: the accounts have the releases already, or the caller restores them. */
@@ -130,21 +130,21 @@ export class UndoLog implements CaptureSink {
 
   /** Resizes the arrays for `notes` notes, and keeps the existing ones. */
   private ensureCapacity(notes: number): void {
-    const { count, handles, states, places, lengths, linePlaces, lineLengths } = this;
+    const { count, handles, states, offsets, lengths, lineOffsets, lineLengths } = this;
     this.handles = new Int32Array(notes);
     this.states = new Uint8Array(notes);
-    this.places = new Float64Array(notes);
+    this.offsets = new Float64Array(notes);
     this.lengths = new Int32Array(notes);
-    this.linePlaces = new Float64Array(notes);
+    this.lineOffsets = new Float64Array(notes);
     this.lineLengths = new Int32Array(notes);
     this.slotOf = new Int32Array(notes);
     this.slots = new Int32Array(notes * 2);
     for (let note = 0; note < count; note++) {
       this.handles[note] = handles[note];
       this.states[note] = states[note];
-      this.places[note] = places[note];
+      this.offsets[note] = offsets[note];
       this.lengths[note] = lengths[note];
-      this.linePlaces[note] = linePlaces[note];
+      this.lineOffsets[note] = lineOffsets[note];
       this.lineLengths[note] = lineLengths[note];
       this.slots[(this.slotOf[note] = this.slotFor(handles[note]))] = note + 1;
     }
@@ -189,31 +189,31 @@ export class UndoLog implements CaptureSink {
 
   /** Copies `bytes` bytes from `handle` on, a multiple of 16; returns their offset in `copies`. */
   private copy(buf: Buffer, handle: number, bytes: number): number {
-    const place = this.copied;
-    if (place + bytes > this.copies.length) {
+    const offset = this.copied;
+    if (offset + bytes > this.copies.length) {
       const before = this.copies;
-      this.makeCopies(Math.max(before.length * 2, place + bytes));
-      before.copy(this.copies, 0, 0, place);
+      this.makeCopies(Math.max(before.length * 2, offset + bytes));
+      before.copy(this.copies, 0, 0, offset);
     }
-    this.copied = place + bytes;
+    this.copied = offset + bytes;
     if (bytes > SHORT_BYTES) {
       const start = (handle & OFFSET_MASK) << 4;
-      buf.copy(this.copies, place, start, start + bytes);
-      return place;
+      buf.copy(this.copies, offset, start, start + bytes);
+      return offset;
     }
     // Buffer.copy creates views, which cost more than copying a few words.
     const { copyWords } = this;
     const words = this.arena.i32[handle >>> 26];
     const from = (handle & OFFSET_MASK) << 2;
-    const to = place >>> 2;
+    const to = offset >>> 2;
     for (let i = (bytes >>> 2) - 1; i >= 0; i--) copyWords[to + i] = words[from + i];
-    return place;
+    return offset;
   }
 
   private copyLine(handle: number, buf: Buffer, bytes: number): void {
     const note = this.noteOf(handle);
     if ((this.states[note] & LINE) !== 0) return;
-    this.linePlaces[note] = this.copy(buf, handle, bytes);
+    this.lineOffsets[note] = this.copy(buf, handle, bytes);
     this.lineLengths[note] = bytes;
     this.states[note] |= LINE;
   }
@@ -233,7 +233,7 @@ export class UndoLog implements CaptureSink {
       this.states[note] |= OLD;
       if (bytes > LONG_BYTES) this.longCopies.set(handle, Buffer.from(buf.subarray(start, start + bytes)));
       else {
-        this.places[note] = this.copy(buf, handle, bytes);
+        this.offsets[note] = this.copy(buf, handle, bytes);
         this.lengths[note] = bytes;
       }
     }

@@ -317,12 +317,12 @@ export class ReplyWriter {
   }
 
   /**
-   * Inserts bulk strings into the written bytes: sources[i][starts[i], ends[i]) at the position places[i], for `first` <= i < `count`. The positions
+   * Inserts bulk strings into the written bytes: sources[i][starts[i], ends[i]) at offsets[i], for `first` <= i < `count`. The offsets
    * must ascend. The bytes after them move, so marks after the first one become invalid.
    */
   insertBulks(
     count: number,
-    places: readonly number[],
+    offsets: readonly number[],
     sources: readonly Buffer[],
     starts: readonly number[],
     ends: readonly number[],
@@ -337,9 +337,9 @@ export class ReplyWriter {
     let to = newEnd;
     for (let i = count - 1; i >= first; i--) {
       const length = ends[i] - starts[i];
-      const tail = end - places[i];
-      buf.copyWithin(to - tail, places[i], end);
-      end = places[i];
+      const tail = end - offsets[i];
+      buf.copyWithin(to - tail, offsets[i], end);
+      end = offsets[i];
       to -= tail + bulkBytes(length);
       this.pos = to;
       this.header(DOLLAR, length);

@@ -5,7 +5,7 @@ import { rangeArgument } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseFloatStrict } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { GeoPoint, isPlace } from '../../storage/types/geo-hash.ts';
+import { GeoPoint, isValidPoint } from '../../storage/types/geo-hash.ts';
 import { GeoPolygon } from '../../storage/types/geo-polygon.ts';
 import type { GeoShape } from '../../storage/types/geo-search.ts';
 
@@ -25,7 +25,7 @@ export function placeArgument(args: Args, index: number, place: GeoPoint, reply:
   place.longitude = number(args, index);
   place.latitude = number(args, index + 1);
   if (Number.isNaN(place.longitude) || Number.isNaN(place.latitude)) return refuse(reply, ERR.NOT_FLOAT);
-  if (isPlace(place.longitude, place.latitude)) return true;
+  if (isValidPoint(place.longitude, place.latitude)) return true;
   return refuse(reply, `ERR invalid longitude,latitude pair ${fixed(place.longitude)},${fixed(place.latitude)}`);
 }
 

@@ -44,7 +44,7 @@ function gather(hashes: Hashes): void {
 
 /** Returns a random position from `places`, or from the whole hash if `places` is empty. */
 function draw(ctx: CommandContext, hashes: Hashes): number {
-  return places.length === 0 ? hashes.randomPlace(ctx.random32) : places[randomBelow(ctx, places.length)];
+  return places.length === 0 ? hashes.randomLocation(ctx.random32) : places[randomBelow(ctx, places.length)];
 }
 
 function replyField(ctx: CommandContext, hashes: Hashes, place: number, withValues: boolean, reply: ReplyWriter): void {
@@ -103,7 +103,7 @@ function replySparse(
 ): void {
   const drawn = new Set<number>();
   while (drawn.size < count) {
-    const place = hashes.randomPlace(ctx.random32);
+    const place = hashes.randomLocation(ctx.random32);
     if (drawn.has(place)) continue;
     drawn.add(place);
     replyField(ctx, hashes, place, withValues, reply);

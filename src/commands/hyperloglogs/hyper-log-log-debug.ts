@@ -8,7 +8,7 @@ import { KEEP_EXPIRY } from '../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import {
   denseRegister,
-  ElementPlace,
+  ElementRegister,
   HeightHistogram,
   isDense,
   REGISTERS,
@@ -100,7 +100,7 @@ export function pfselftest(_session: Session, _args: Args, reply: ReplyWriter): 
 
 function wrongEstimate(): string | null {
   const element = Buffer.alloc(8);
-  const place = new ElementPlace();
+  const place = new ElementRegister();
   const histogram = new HeightHistogram();
   scratch.clear();
   for (let i = 1; i <= TESTED_ELEMENTS; i++) {

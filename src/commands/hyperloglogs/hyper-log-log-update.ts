@@ -9,7 +9,7 @@ import { STRING_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import {
   denseRegister,
-  ElementPlace,
+  ElementRegister,
   forgetCardinality,
   HeightHistogram,
   isDense,
@@ -33,7 +33,7 @@ import { resize, storeBytes } from '../strings/string-value.ts';
 export const DAMAGED = 'INVALIDOBJ Corrupted HLL object detected';
 const NOT_HYPER_LOG_LOG = 'WRONGTYPE Key is not a valid HyperLogLog string value.';
 
-const place = new ElementPlace();
+const place = new ElementRegister();
 const scratch = new HyperLogLogScratch();
 const histogram = new HeightHistogram();
 const heights = new Uint8Array(REGISTERS);

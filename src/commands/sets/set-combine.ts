@@ -8,7 +8,7 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_SET } from '../../storage/keyspace/entry.ts';
 import { SET_EVENT } from '../../storage/keyspace/key-events.ts';
-import { ElementPlace, HeightHistogram, REGISTERS } from '../../storage/types/hyper-log-log.ts';
+import { ElementRegister, HeightHistogram, REGISTERS } from '../../storage/types/hyper-log-log.ts';
 import { ScoreCollector } from '../../storage/types/score-collector.ts';
 import { SET_ENCODING, SetCursor, type Sets } from '../../storage/types/set-value.ts';
 import { atLeastArgument } from '../sorted-sets/sorted-set-arguments.ts';
@@ -129,7 +129,7 @@ function unite(limit: number): void {
 /** Estimates the number of members of all inputs together by a HyperLogLog, which needs no memory for the members. */
 function estimateUnion(): number {
   const heights = new Uint8Array(REGISTERS);
-  const place = new ElementPlace();
+  const place = new ElementRegister();
   for (const input of inputs) {
     for (let more = openCursor(input); more; more = cursor.next()) {
       place.locate(cursor.mBuf, cursor.mStart, cursor.mEnd);

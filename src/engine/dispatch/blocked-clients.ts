@@ -139,7 +139,7 @@ export class BlockedClients implements WaitingClients {
     const who = this.requestOf(ctx, session, ticket);
     for (let arg = first; arg < first + keys; arg++) {
       if (this.waitFor(ctx, args, arg, kind, who, requests)) continue;
-      this.clients.claim(who.place, ticket);
+      this.clients.claim(who.claimIndex, ticket);
       for (const { shard, request } of requests) this.queues[shard].drop(request);
       return false;
     }
@@ -154,7 +154,16 @@ export class BlockedClients implements WaitingClients {
       (noTouch ? REQUEST_OPTION.noTouch : 0) |
       (ctx.reads !== null && ctx.reads.readerWorker >= 0 ? REQUEST_OPTION.tracks : 0);
     const place = this.clients.claimPlace(record);
-    return { place, ticket, worker: this.worker, rowId: lastRow, db: ctx.db, options, record, sessionId: id };
+    return {
+      claimIndex: place,
+      ticket,
+      worker: this.worker,
+      rowId: lastRow,
+      db: ctx.db,
+      options,
+      record,
+      sessionId: id,
+    };
   }
 
   private waitFor(

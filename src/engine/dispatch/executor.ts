@@ -428,7 +428,7 @@ export class Executor {
   /** Returns the usage bits of keys that are used now. */
   usageStamp(): number {
     const { usage } = this;
-    return usage.stampAt(usage.seconds);
+    return usage.clockAt(usage.seconds);
   }
 
   // ---- what may have changed since the gate

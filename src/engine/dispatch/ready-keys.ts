@@ -81,7 +81,7 @@ export class ReadyKeys {
   private readonly args = new Args();
   private readonly reply = new ReplyWriter(FIRST_REPLY_BYTES);
   private readonly who: WaiterRequest = {
-    ...{ place: 0, ticket: 0, worker: 0, rowId: 0, db: 0, options: 0, record: 0, sessionId: 0 },
+    ...{ claimIndex: 0, ticket: 0, worker: 0, rowId: 0, db: 0, options: 0, record: 0, sessionId: 0 },
   };
 
   constructor(parts: {
@@ -224,7 +224,7 @@ export class ReadyKeys {
     const queues = this.queues[shard];
     const request = queues.requestOf(waiter);
     queues.load(request, who);
-    if (!this.clients.isClaimable(who.place, who.ticket)) {
+    if (!this.clients.isClaimable(who.claimIndex, who.ticket)) {
       queues.unlink(waiter);
       return SKIPPED;
     }
@@ -245,7 +245,7 @@ export class ReadyKeys {
       this.publishExpired();
       return SKIPPED;
     }
-    if (!this.clients.claim(who.place, who.ticket)) {
+    if (!this.clients.claim(who.claimIndex, who.ticket)) {
       queues.unlink(waiter);
       return SKIPPED;
     }

@@ -2,8 +2,8 @@
 import type { PipeMemory } from '../../../native-free-shm/broadcast-pipe.ts';
 import type { LoadShare } from '../../server/threads/thread-messages.ts';
 import type { ReplicaOptions } from '../../storage/backlog/replica-options.ts';
-import type { ReplicaPlace } from '../../storage/backlog/replica-table.ts';
-import type { StreamPosition } from '../../storage/backlog/stream-place.ts';
+import type { ReplicaRef } from '../../storage/backlog/replica-table.ts';
+import type { StreamPosition } from '../../storage/backlog/stream-position.ts';
 import type { SumShare } from '../../storage/files/rdb-input.ts';
 import type { RdbLoaded } from '../../storage/files/rdb-load.ts';
 import type { JournalStart } from '../../storage/journal/journal-memory.ts';
@@ -78,7 +78,7 @@ export type ReplicationRequest =
   | { kind: 'replicate' };
 
 /** A replica that needs a snapshot. */
-export interface WaitingReplica extends ReplicaPlace {
+export interface WaitingReplica extends ReplicaRef {
   readonly worker: number;
   readonly options: ReplicaOptions;
 }

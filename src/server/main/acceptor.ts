@@ -160,7 +160,7 @@ export class Acceptor {
       changes: () => counters.sum('changes'),
       isBehind: () => this.dataKeeper?.isBehind() === true,
       libraries: () => runningScripts.libraryCodes(),
-      place: () => this.stream.place(),
+      place: () => this.stream.position(),
       aux: () => [
         ['redis-ver', REDIS_VERSION],
         ['redis-bits', '64'],

@@ -9,7 +9,7 @@ import { enumWord } from '../../config/settings-table.ts';
 import type { Log } from '../../engine/stats/log.ts';
 import { systemFiles } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
-import { placeOfFields, type StreamPosition } from '../../storage/backlog/stream-place.ts';
+import { positionOfFields, type StreamPosition } from '../../storage/backlog/stream-position.ts';
 import {
   createDataSet,
   type DataSet,
@@ -173,7 +173,7 @@ export class DataDirectory {
     }
     const path = this.snapshotPath;
     if (this.skipsFiles || !systemFiles.exists(path)) return null;
-    this.streamPosition = placeOfFields(readAuxFields(systemFiles, path), settings.number('databases'));
+    this.streamPosition = positionOfFields(readAuxFields(systemFiles, path), settings.number('databases'));
     // In a replication history, only a DEL from the master removes a key.
     return loadRdbFile(path, { checksSums, keepsExpired: this.streamPosition !== null }, loaders);
   }

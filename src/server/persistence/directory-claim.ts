@@ -41,12 +41,12 @@ export function noteClaim(process: Int32Array, number: number): void {
     const there = Atomics.compareExchange(process, at, 0, number);
     if (there === 0 || there === number) break;
   }
-  process[PROCESS.claimedPlace] = number;
+  process[PROCESS.claimedDirectory] = number;
 }
 
 /** Returns true if this is the directory that the process uses now. Its journal, if any, is there. */
 export function isClaimed(process: Int32Array, place: Place): boolean {
-  return process[PROCESS.claimedPlace] === claimNumber(place);
+  return process[PROCESS.claimedDirectory] === claimNumber(place);
 }
 
 /** Returns the number that identifies a directory in shared memory. It is never 0. */

@@ -6,7 +6,7 @@
  */
 import { crc32 } from 'node:zlib';
 import { readWhole, replaceFile } from '../../env/files.ts';
-import { placeFields, placeOfFields, type StreamPosition } from '../../storage/backlog/stream-place.ts';
+import { positionFields, positionOfFields, type StreamPosition } from '../../storage/backlog/stream-position.ts';
 import { type Place, readDataSet } from '../../storage/files/data-set.ts';
 import { type JournalMemory, JournalWords } from '../../storage/journal/journal-memory.ts';
 
@@ -14,7 +14,7 @@ const NAME = 'skein.replication';
 
 function format(home: Place, memory: JournalMemory, place: StreamPosition): string {
   const heads = Array.from({ length: memory.shards }, (_, shard) => new JournalWords(memory, shard).loadHead());
-  const lines = [['data-set', readDataSet(home)?.id], ['positions', ...heads], ...placeFields(place)];
+  const lines = [['data-set', readDataSet(home)?.id], ['positions', ...heads], ...positionFields(place)];
   const text = lines.map((words) => `${words.join(' ')}\n`).join('');
   return `${text}crc32 ${crc32(text).toString(16).padStart(8, '0')}\n`;
 }
@@ -33,6 +33,6 @@ export function takeSavedPosition(home: Place, memory: JournalMemory, databases:
   files.remove(path);
   files.syncDirectory(directory);
   const fields = new Map(text.split('\n').map((line) => line.split(' ') as [string, string]));
-  const place = placeOfFields(fields, databases);
+  const place = positionOfFields(fields, databases);
   return place !== null && text === format(home, memory, place) ? place : null;
 }

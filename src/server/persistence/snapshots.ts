@@ -13,7 +13,7 @@ import type { Log } from '../../engine/stats/log.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
 import type { Host } from '../../env/host.ts';
 import { nextIteration, pause } from '../../env/pauses.ts';
-import { placeFields, type StreamPosition } from '../../storage/backlog/stream-place.ts';
+import { positionFields, type StreamPosition } from '../../storage/backlog/stream-position.ts';
 import type { SavedUsage } from '../../storage/files/snapshot-writer.ts';
 import { KeyUsage, USAGE } from '../../storage/keyspace/key-usage.ts';
 import { DURABILITY_RULES, rulesText } from '../../storage/shard/rules-text.ts';
@@ -234,7 +234,7 @@ export class Snapshots {
     readKeyUsage(settings, usage);
     return {
       isFrequency: usage.mode === USAGE.frequency,
-      now: usage.stampAt(Math.floor(this.nowMs() / 1000)),
+      now: usage.clockAt(Math.floor(this.nowMs() / 1000)),
     };
   }
 
@@ -257,7 +257,7 @@ export class Snapshots {
       usage: this.savedUsage(),
       packs: settings.flag('rdbcompression'),
       withChecksum: settings.flag('rdbchecksum'),
-      aux: [...aux(), ...(isWhole && cut.place !== null ? placeFields(cut.place) : [])],
+      aux: [...aux(), ...(isWhole && cut.place !== null ? positionFields(cut.place) : [])],
       forStock,
     };
     try {

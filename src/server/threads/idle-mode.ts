@@ -2,7 +2,7 @@
  * A server that has had no command for a while enters idle mode: the periodic tasks of all its threads run once a second
  * (periodic-tasks.ts). The next command ends that at once, for all threads.
  *
- * PROCESS.resting is 1 while some thread is in idle mode, and must be woken when a command comes.
+ * PROCESS.idle is 1 while some thread is in idle mode, and must be woken when a command comes.
  */
 import type { ServerCounters } from '../../engine/stats/server-counters.ts';
 import type { Host } from '../../env/host.ts';
@@ -39,19 +39,19 @@ export class IdleMode {
       this.sinceMs = uptimeMs;
     }
     if (uptimeMs - this.sinceMs < QUIET_MS) return false;
-    Atomics.store(access.process, PROCESS.resting, 1);
+    Atomics.store(access.process, PROCESS.idle, 1);
     // A command that came meanwhile may not have seen the flag (rule "register, then check again").
     if (counters.sum('commandsProcessed') !== commands) return false;
     // The start leaves a third of the heap as garbage, which V8 would keep until it needs the space.
     if (!this.hasRested) this.host.trimMemory();
     this.hasRested = true;
-    access.heartbeats.rest(this.thread);
+    access.heartbeats.markIdle(this.thread);
     return true;
   }
 }
 
 /** Wakes all threads if one is in idle mode. Called before each batch of a client. */
 export function endIdleMode({ process, doorbells }: ShardAccess): void {
-  if (process[PROCESS.resting] === 0 || Atomics.exchange(process, PROCESS.resting, 0) === 0) return;
+  if (process[PROCESS.idle] === 0 || Atomics.exchange(process, PROCESS.idle, 0) === 0) return;
   for (let thread = ACCEPTOR; thread < doorbells.length; thread++) doorbells[thread].ring();
 }

@@ -15,7 +15,7 @@ export function endIfIdle(worker: WorkerThread): void {
   worker.pushes.log.want(WANT.redirects, false);
   counters[COUNTER.scriptHeapBytes] = 0;
   counters[COUNTER.cachedLinks] = 0;
-  access.heartbeats.rest(start.thread);
+  access.heartbeats.markIdle(start.thread);
   worker.doorbell.close();
   control.send({ kind: 'retired', ends: true });
   host.exit(0, '');

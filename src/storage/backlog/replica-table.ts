@@ -28,14 +28,14 @@ const ACKED = 4;
 const ACKED_MS = 5;
 const SYNCED = 6;
 
-/** An index in the table (`place`) and its owner. The index alone is not enough for other threads: it may belong to another replica by now. */
-export interface ReplicaPlace {
-  readonly place: number;
+/** An index in the table and its owner. The index alone is not enough for other threads: it may belong to another replica by now. */
+export interface ReplicaRef {
+  readonly index: number;
   /** The id of its connection. */
   readonly client: number;
 }
 
-export interface ReplicaStats extends ReplicaPlace {
+export interface ReplicaStats extends ReplicaRef {
   /** Where it listens. */
   ip: string;
   port: number;
@@ -48,7 +48,7 @@ export interface ReplicaStats extends ReplicaPlace {
   ackedMs: number;
 }
 
-/** One thread's view of the table of replicas. `place` is always an index in this table. */
+/** One thread's view of the table of replicas. `index` always refers to this table. */
 export class ReplicaTable {
   private readonly words: StreamWords;
   private readonly bytes: Buffer;
@@ -58,29 +58,29 @@ export class ReplicaTable {
     this.bytes = bufferOf(memory.control);
   }
 
-  private wordAt(place: number): number {
-    return this.words.replicas + place * REPLICA_WORDS;
+  private wordAt(index: number): number {
+    return this.words.replicas + index * REPLICA_WORDS;
   }
 
-  private doubleAt(place: number): number {
-    return this.wordAt(place) / 2;
+  private doubleAt(index: number): number {
+    return this.wordAt(index) / 2;
   }
 
-  private stateOf(place: number): number {
-    return Atomics.load(this.words.i32, this.wordAt(place) + STATE);
+  private stateOf(index: number): number {
+    return Atomics.load(this.words.i32, this.wordAt(index) + STATE);
   }
 
-  setState(place: number, state: number): void {
-    Atomics.store(this.words.i32, this.wordAt(place) + STATE, state);
+  setState(index: number, state: number): void {
+    Atomics.store(this.words.i32, this.wordAt(index) + STATE, state);
   }
 
   /** Adds a replica that waits for a snapshot. Returns its index, or -1 if the table is full. */
   claim(client: number, ip: string, port: number, nowMs: number): number {
     const { i32, f64 } = this.words;
-    let place = 0;
-    while (this.stateOf(place) !== REPLICA_STATE.free) if (++place === MAX_REPLICAS) return -1;
-    const at = this.wordAt(place);
-    const first = this.doubleAt(place);
+    let index = 0;
+    while (this.stateOf(index) !== REPLICA_STATE.free) if (++index === MAX_REPLICAS) return -1;
+    const at = this.wordAt(index);
+    const first = this.doubleAt(index);
     i32[at + PORT] = port;
     i32[at + STOPPED] = 0;
     i32[at + ADDRESS_LENGTH] = this.bytes.write(ip, (at + ADDRESS) * 4, MAX_ADDRESS_BYTES, 'latin1');
@@ -88,27 +88,27 @@ export class ReplicaTable {
     f64[first + CURSOR] = Number.POSITIVE_INFINITY;
     f64[first + ACKED] = f64[first + SYNCED] = -1;
     f64[first + ACKED_MS] = nowMs;
-    this.setState(place, REPLICA_STATE.waiting);
-    return place;
+    this.setState(index, REPLICA_STATE.waiting);
+    return index;
   }
 
-  release(place: number): void {
-    this.setCursor(place, Number.POSITIVE_INFINITY);
-    this.setState(place, REPLICA_STATE.free);
+  release(index: number): void {
+    this.setCursor(index, Number.POSITIVE_INFINITY);
+    this.setState(index, REPLICA_STATE.free);
   }
 
-  isConnected({ place, client }: ReplicaPlace): boolean {
-    return this.stateOf(place) !== REPLICA_STATE.free && this.words.f64[this.doubleAt(place) + CLIENT] === client;
+  isConnected({ index, client }: ReplicaRef): boolean {
+    return this.stateOf(index) !== REPLICA_STATE.free && this.words.f64[this.doubleAt(index) + CLIENT] === client;
   }
 
   /** Returns the position of the next byte that the replica gets. Everything from there on is kept. Returns Infinity if it has none yet. */
-  cursor(place: number): number {
-    return this.words.f64[this.doubleAt(place) + CURSOR];
+  cursor(index: number): number {
+    return this.words.f64[this.doubleAt(index) + CURSOR];
   }
 
-  setCursor(place: number, position: number): void {
+  setCursor(index: number, position: number): void {
     const { i32, f64, slowest } = this.words;
-    f64[this.doubleAt(place) + CURSOR] = position;
+    f64[this.doubleAt(index) + CURSOR] = position;
     let min = Number.POSITIVE_INFINITY;
     for (let other = 0; other < MAX_REPLICAS; other++)
       if (i32[this.wordAt(other) + STATE] !== REPLICA_STATE.free) min = Math.min(min, this.cursor(other));
@@ -119,16 +119,16 @@ export class ReplicaTable {
    * Records an acknowledgement. `synced` is the offset up to which the replica's append-only file is synced, or -1 if it did not tell. Returns the
    * lowest offset that is confirmed for the first time, or Infinity if there is none.
    */
-  acknowledge(place: number, offset: number, synced: number, nowMs: number): number {
-    const first = this.doubleAt(place);
+  acknowledge(index: number, offset: number, synced: number, nowMs: number): number {
+    const first = this.doubleAt(index);
     this.words.f64[first + ACKED_MS] = nowMs;
     return Math.min(this.raise(first + ACKED, offset), this.raise(first + SYNCED, synced));
   }
 
   /** Notes whether the replica has stopped at a write that it cannot apply. Returns true if that is a change. */
-  setStopped(place: number, hasStopped: boolean): boolean {
+  setStopped(index: number, hasStopped: boolean): boolean {
     const value = Number(hasStopped);
-    return Atomics.exchange(this.words.i32, this.wordAt(place) + STOPPED, value) !== value;
+    return Atomics.exchange(this.words.i32, this.wordAt(index) + STOPPED, value) !== value;
   }
 
   private raise(word: number, offset: number): number {
@@ -141,14 +141,14 @@ export class ReplicaTable {
   all(): ReplicaStats[] {
     const { i32, f64 } = this.words;
     const found: ReplicaStats[] = [];
-    for (let place = 0; place < MAX_REPLICAS; place++) {
-      const state = this.stateOf(place);
+    for (let index = 0; index < MAX_REPLICAS; index++) {
+      const state = this.stateOf(index);
       if (state === REPLICA_STATE.free) continue;
-      const at = this.wordAt(place);
-      const first = this.doubleAt(place);
+      const at = this.wordAt(index);
+      const first = this.doubleAt(index);
       const ipAt = (at + ADDRESS) * 4;
       found.push({
-        place,
+        index,
         client: f64[first + CLIENT],
         ip: this.bytes.toString('latin1', ipAt, ipAt + i32[at + ADDRESS_LENGTH]),
         port: i32[at + PORT],
@@ -166,8 +166,8 @@ export class ReplicaTable {
   countAcked(offset: number, isSynced = false): number {
     const word = isSynced ? SYNCED : ACKED;
     let count = 0;
-    for (let place = 0; place < MAX_REPLICAS; place++)
-      if (this.stateOf(place) === REPLICA_STATE.online && this.words.f64[this.doubleAt(place) + word] >= offset)
+    for (let index = 0; index < MAX_REPLICAS; index++)
+      if (this.stateOf(index) === REPLICA_STATE.online && this.words.f64[this.doubleAt(index) + word] >= offset)
         count++;
     return count;
   }

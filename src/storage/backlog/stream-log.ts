@@ -15,10 +15,10 @@ import { lockWord, raiseWord, unlockWord } from '../../../native-free-shm/word-l
 import { ApplyError } from './apply-error.ts';
 import { LinkState } from './link-state.ts';
 import { OwedBytes } from './owed-bytes.ts';
-import { REPLICA_STATE, type ReplicaPlace, ReplicaTable } from './replica-table.ts';
+import { REPLICA_STATE, type ReplicaRef, ReplicaTable } from './replica-table.ts';
 import { FAILOVER, ID_DIGITS, type ReplicationMemory, StreamWords } from './replication-memory.ts';
 import { type KeptHistory, type StreamMark, StreamMarks } from './stream-marks.ts';
-import type { StreamPosition } from './stream-place.ts';
+import type { StreamPosition } from './stream-position.ts';
 
 /** Beyond this share of the memory, slow replicas lose the bytes that they still need. */
 const KEPT_SHARE = 0.5;
@@ -220,7 +220,7 @@ export class StreamLog extends ChainAppender {
   }
 
   /** Returns the end of the stream, or null if changes are not recorded, so that the data has no position in a history. */
-  place(): StreamPosition | null {
+  position(): StreamPosition | null {
     const { f64, head } = this.words;
     return this.locked(() => (this.isOpen ? { id: this.id, offset: f64[head], db: Math.max(this.database, 0) } : null));
   }
@@ -231,12 +231,12 @@ export class StreamLog extends ChainAppender {
   }
 
   /** Restarts the stream at the position of a snapshot that the data now comes from. All latches must be held. */
-  adopt(place: StreamPosition): void {
+  adopt(position: StreamPosition): void {
     this.changeHistory(() => {
       const { i32, f64, ids, head, secondOffset, db } = this.words;
-      f64[head] = place.offset;
-      i32[db] = place.db;
-      ids.write(place.id + '0'.repeat(ID_DIGITS), 'latin1');
+      f64[head] = position.offset;
+      i32[db] = position.db;
+      ids.write(position.id + '0'.repeat(ID_DIGITS), 'latin1');
       f64[secondOffset] = -1;
       this.open();
     });
@@ -347,13 +347,13 @@ export class StreamLog extends ChainAppender {
     return this.locked(() => this.replicas.claim(client, ip, port, nowMs));
   }
 
-  removeReplica(place: number): void {
-    this.moveCursors(() => this.replicas.release(place));
+  removeReplica(index: number): void {
+    this.moveCursors(() => this.replicas.release(index));
   }
 
   /** Notes that the replica has got everything before `position`. */
-  advance(place: number, position: number): void {
-    this.moveCursors(() => this.replicas.setCursor(place, position));
+  advance(index: number, position: number): void {
+    this.moveCursors(() => this.replicas.setCursor(index, position));
   }
 
   private moveCursors(move: () => void): void {
@@ -392,16 +392,16 @@ export class StreamLog extends ChainAppender {
   }
 
   /** Records that a replica has `offset`, and wakes clients that wait for it. `synced` is -1 if it did not tell what is on its disk. */
-  acknowledge(place: number, offset: number, synced: number, nowMs: number): void {
+  acknowledge(index: number, offset: number, synced: number, nowMs: number): void {
     const { f64, awaited } = this.words;
-    if (this.locked(() => this.replicas.acknowledge(place, offset, synced, nowMs) <= f64[awaited])) this.wakeWorkers();
+    if (this.locked(() => this.replicas.acknowledge(index, offset, synced, nowMs) <= f64[awaited])) this.wakeWorkers();
   }
 
   /** Lets a replica share a snapshot that was cut at `position`. Returns false if the stream behind it, or the replica, is gone. */
-  join(replica: ReplicaPlace, position: number): boolean {
+  join(replica: ReplicaRef, position: number): boolean {
     return this.locked(() => {
       if (position < this.firstKept() || !this.replicas.isConnected(replica)) return false;
-      this.replicas.setCursor(replica.place, position);
+      this.replicas.setCursor(replica.index, position);
       return true;
     });
   }
@@ -443,14 +443,14 @@ export class StreamLog extends ChainAppender {
   }
 
   /** Lets a replica that has the history `id` up to `position` go on from there. Returns true if it can; its cursor then keeps what it needs. */
-  resume(place: number, id: string, position: number): boolean {
+  resume(index: number, id: string, position: number): boolean {
     return this.locked(() => {
       const { f64, head, secondOffset } = this.words;
       if (!this.isOpen) return false;
       const isKnown = id === this.id || (id === this.secondId && position <= f64[secondOffset]);
       if (!isKnown || position < this.firstKept() || position > f64[head]) return false;
-      this.replicas.setCursor(place, position);
-      this.replicas.setState(place, REPLICA_STATE.online);
+      this.replicas.setCursor(index, position);
+      this.replicas.setState(index, REPLICA_STATE.online);
       return true;
     });
   }
@@ -488,12 +488,12 @@ export class StreamLog extends ChainAppender {
   }
 
   /** Sets the cursors of these replicas to the head, at the cut of a snapshot, and returns that position. All latches must be held. */
-  cut(replicas: readonly ReplicaPlace[]): number {
+  cut(replicas: readonly ReplicaRef[]): number {
     return this.locked(() => {
       const { i32, f64, db, head } = this.words;
       if (!this.isOpen) this.open();
       if (!this.follows) i32[db] = NO_DATABASE;
-      for (const one of replicas) if (this.replicas.isConnected(one)) this.replicas.setCursor(one.place, f64[head]);
+      for (const one of replicas) if (this.replicas.isConnected(one)) this.replicas.setCursor(one.index, f64[head]);
       return f64[head];
     });
   }

@@ -58,7 +58,7 @@ export class StreamMarks {
   note(offset: number, db: number): void {
     const { words } = this;
     if (offset < words[NEXT]) return;
-    const at = this.placeOf(words[COUNT]++);
+    const at = this.indexOf(words[COUNT]++);
     words[at] = offset;
     words[at + 1] = db;
     words[NEXT] = offset + SPACING_BYTES;
@@ -78,7 +78,7 @@ export class StreamMarks {
     return this.mark(this.search(offset + 1) - 1);
   }
 
-  private placeOf(number: number): number {
+  private indexOf(number: number): number {
     return RING + 2 * (number % this.capacity);
   }
 
@@ -88,7 +88,7 @@ export class StreamMarks {
 
   private mark(number: number): StreamMark | null {
     if (number < this.firstNumber || number >= this.words[COUNT]) return null;
-    const at = this.placeOf(number);
+    const at = this.indexOf(number);
     return { offset: this.words[at], db: this.words[at + 1] };
   }
 
@@ -97,7 +97,7 @@ export class StreamMarks {
     let low = this.firstNumber;
     for (let high = this.words[COUNT]; low < high; ) {
       const middle = Math.floor((low + high) / 2);
-      if (this.words[this.placeOf(middle)] < offset) low = middle + 1;
+      if (this.words[this.indexOf(middle)] < offset) low = middle + 1;
       else high = middle;
     }
     return low;

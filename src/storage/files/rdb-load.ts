@@ -161,7 +161,7 @@ class RdbLoad extends RdbWalk {
     const { spaces, hasher, owns } = parts;
     this.batches = spaces.map((ks, shard) => (owns(shard) ? new StringBatch(ks, hasher) : null));
     this.plan = new TablePlan(spaces, owns);
-    this.clock = spaces[0].usage.stampAt(Math.floor(parts.clockMs / 1000));
+    this.clock = spaces[0].usage.clockAt(Math.floor(parts.clockMs / 1000));
     this.batchBuf = reader.buf;
     this.batchDb = parts.firstDb ?? 0;
     reader.beforeMove = () => this.holds || this.putAll();

@@ -1,7 +1,7 @@
 /**
  * The change table of a shard: for each key, a journal position that is not before its last change (rule "replies wait for their keys").
  *
- *   Float64 words   covered │ floor │ CHANGE_PLACES positions, by the low bits of the key's hash
+ *   Float64 words   covered │ floor │ CHANGE_BUCKETS positions, by the low bits of the key's hash
  *
  * The table holds no keys and no databases, so it also answers for keys that are gone. Keys that share an index share the later position.
  * Positions are stored whole: with their low 32 bits, an old change would look new after each 4 GiB of records.
@@ -14,12 +14,12 @@
 import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
 
 /** The number of positions in a table, a power of two. With 300 changed keys of a shard that are not durable, 1 % of the reads of other keys wait. */
-export const CHANGE_PLACES = 32 * 1024;
-const PLACE_MASK = CHANGE_PLACES - 1;
+export const CHANGE_BUCKETS = 32 * 1024;
+const BUCKET_MASK = CHANGE_BUCKETS - 1;
 const COVERED = 0;
 const FLOOR = 1;
-const FIRST_PLACE = 2;
-const TABLE_WORDS = FIRST_PLACE + CHANGE_PLACES;
+const FIRST_BUCKET = 2;
+const TABLE_WORDS = FIRST_BUCKET + CHANGE_BUCKETS;
 
 /** Creates the tables of all shards. The system commits their pages when they are first written. */
 export function createChangeTables(shards: number): SharedArrayBuffer {
@@ -41,7 +41,7 @@ export class ChangeTable {
   }
 
   setKey(hash: number): void {
-    this.words[FIRST_PLACE + (hash & PLACE_MASK)] = this.words[COVERED];
+    this.words[FIRST_BUCKET + (hash & BUCKET_MASK)] = this.words[COVERED];
   }
 
   setAll(): void {
@@ -55,6 +55,6 @@ export class ChangeTable {
 
   /** Returns the position behind the last record that may have changed a key with this hash. */
   lastChange(hash: number, head: number): number {
-    return Math.max(this.lastChangeOfAll(head), this.words[FIRST_PLACE + (hash & PLACE_MASK)]);
+    return Math.max(this.lastChangeOfAll(head), this.words[FIRST_BUCKET + (hash & BUCKET_MASK)]);
   }
 }

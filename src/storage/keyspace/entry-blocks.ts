@@ -38,7 +38,7 @@ const MAX_SPARE_BYTES = 1 << 20;
 
 export class EntryBlocks {
   readonly arena: Arena;
-  /** The usage of a key that is used now (KeyUsage.stampAt). */
+  /** The usage of a key that is used now (KeyUsage.clockAt). */
   clock = 0;
   readonly usage: KeyUsage;
   /** The bytes of a string value. */

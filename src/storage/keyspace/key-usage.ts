@@ -51,12 +51,12 @@ export class KeyUsage {
    * Returns the usage value for `seconds`, for Keyspace.clock. Its lower 24 bits are those of a new key. With `frequency` it has one more bit, so
    * that it differs from the bits of every key: each use counts.
    */
-  stampAt(seconds: number): number {
+  clockAt(seconds: number): number {
     if (this.mode !== USAGE.frequency) return seconds & USAGE_MASK;
     return EVERY_USE | ((Math.floor(seconds / 60) & MINUTES_MASK) << 8) | FIRST_COUNT;
   }
 
-  /** Returns the usage bits after another use. `now` is a result of `stampAt`. */
+  /** Returns the usage bits after another use. `now` is a result of `clockAt`. */
   used(bits: number, now: number): number {
     const count = this.frequencyOf(bits, now);
     return (now & ~COUNTER_MASK) | (count < COUNTER_MASK && this.counts(count) ? count + 1 : count);

@@ -42,7 +42,7 @@ export const ENTRY_STATE = 7;
 const ENTRY = 0;
 const NEXT = 1;
 const PREVIOUS = 2;
-const PLACE = 3;
+const WATCH_INDEX = 3;
 const TICKET = 4;
 const WAS_EXPIRED = 5;
 
@@ -155,7 +155,7 @@ export class InterestTable {
   // ---- watches
 
   /**
-   * Adds a watch of the client whose watch word, at index `place`, holds `ticket`. Returns its handle, 0 if the arena is full, or -1 if the watch
+   * Adds a watch of the client whose watch word, at `watchIndex`, holds `ticket`. Returns its handle, 0 if the arena is full, or -1 if the watch
    * exists.
    */
   watch(
@@ -164,7 +164,7 @@ export class InterestTable {
     buf: Buffer,
     start: number,
     end: number,
-    place: number,
+    watchIndex: number,
     ticket: number,
     nowMs: number,
   ): number {
@@ -172,7 +172,7 @@ export class InterestTable {
     if (h === 0) return 0;
     const first = this.word(h, FIRST_WATCH);
     for (let w = first; w !== 0; w = this.word(w, NEXT)) {
-      if (this.word(w, PLACE) === place && this.word(w, TICKET) === ticket) return -1;
+      if (this.word(w, WATCH_INDEX) === watchIndex && this.word(w, TICKET) === ticket) return -1;
     }
     if (!this.arena.reserve(WATCH_BYTES)) {
       this.closeIfIdle(h);
@@ -182,7 +182,7 @@ export class InterestTable {
     this.setWord(watch, ENTRY, h);
     this.setWord(watch, NEXT, first);
     this.setWord(watch, PREVIOUS, 0);
-    this.setWord(watch, PLACE, place);
+    this.setWord(watch, WATCH_INDEX, watchIndex);
     this.setWord(watch, TICKET, ticket);
     this.setWord(watch, WAS_EXPIRED, this.isExpired(this.keyOf(h, db), nowMs) ? 1 : 0);
     if (first !== 0) this.setWord(first, PREVIOUS, watch);
@@ -232,7 +232,7 @@ export class InterestTable {
 
   private mark(watch: number): void {
     const ticket = this.word(watch, TICKET);
-    Atomics.compareExchange(this.watchWords, this.word(watch, PLACE), ticket, (ticket + 1) | 0);
+    Atomics.compareExchange(this.watchWords, this.word(watch, WATCH_INDEX), ticket, (ticket + 1) | 0);
   }
 
   /** Marks the watches of a key that has changed. Removing a key that was expired when the watch began does not count. */

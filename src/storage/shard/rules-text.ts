@@ -9,36 +9,36 @@ const CHANGING = 2;
 const ONE_CHANGE = 4;
 
 /** Process words with the version of a text, and with its length. The text follows. */
-export interface RulesPlace {
+export interface RulesLocation {
   readonly version: number;
   readonly text: number;
 }
-export const DURABILITY_RULES: RulesPlace = { version: PROCESS.durabilityRules, text: PROCESS.rulesText };
-export const MEMORY_RULES: RulesPlace = { version: PROCESS.memoryRules, text: PROCESS.memoryRulesText };
-export const HISTORY_RULES: RulesPlace = { version: PROCESS.historyRules, text: PROCESS.historyRulesText };
+export const DURABILITY_RULES: RulesLocation = { version: PROCESS.durabilityRules, text: PROCESS.rulesText };
+export const MEMORY_RULES: RulesLocation = { version: PROCESS.memoryRules, text: PROCESS.memoryRulesText };
+export const HISTORY_RULES: RulesLocation = { version: PROCESS.historyRules, text: PROCESS.historyRulesText };
 
-function textBytes(process: Int32Array, place: RulesPlace): Buffer {
-  return Buffer.from(process.buffer, process.byteOffset + (place.text + 1) * 4, RULES_TEXT_BYTES);
+function textBytes(process: Int32Array, location: RulesLocation): Buffer {
+  return Buffer.from(process.buffer, process.byteOffset + (location.text + 1) * 4, RULES_TEXT_BYTES);
 }
 
 /** Returns the text of the active rules. A latch must be held; otherwise use `rulesTextOf`. */
-export function rulesText(process: Int32Array, place: RulesPlace): string {
-  return textBytes(process, place).toString('latin1', 0, process[place.text]);
+export function rulesText(process: Int32Array, location: RulesLocation): string {
+  return textBytes(process, location).toString('latin1', 0, process[location.text]);
 }
 
 /** Returns the rules of this version without a latch, or null if they have changed or are changing. */
-export function rulesTextOf(process: Int32Array, place: RulesPlace, version: number): string | null {
+export function rulesTextOf(process: Int32Array, location: RulesLocation, version: number): string | null {
   if ((version & CHANGING) !== 0) return null;
-  const text = rulesText(process, place);
-  return Atomics.load(process, place.version) === version ? text : null;
+  const text = rulesText(process, location);
+  return Atomics.load(process, location.version) === version ? text : null;
 }
 
 /** Activates rules of at most RULES_TEXT_BYTES characters (latin1). Call under all latches. */
-export function setRulesText(process: Int32Array, place: RulesPlace, text: string): void {
+export function setRulesText(process: Int32Array, location: RulesLocation, text: string): void {
   if (text.length > RULES_TEXT_BYTES) throw new Error(`rules of ${text.length} bytes`);
-  const version = Atomics.or(process, place.version, CHANGING);
-  textBytes(process, place).write(text, 'latin1');
-  process[place.text] = text.length;
+  const version = Atomics.or(process, location.version, CHANGING);
+  textBytes(process, location).write(text, 'latin1');
+  process[location.text] = text.length;
   const changes = (version & ~ANY_RULES) + ONE_CHANGE;
-  Atomics.store(process, place.version, text === '' ? changes : changes | ANY_RULES);
+  Atomics.store(process, location.version, text === '' ? changes : changes | ANY_RULES);
 }

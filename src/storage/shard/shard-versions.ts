@@ -1,7 +1,7 @@
 /**
  * Tells whether keys of a shard have changed: for OBJECT VERSION, and for the snapshots of connections. The shard's latch must be held.
  *
- *   Float64 words   words of BlockVersions │ era │ last epoch │ epoch of the last change of all keys │ … │ PLACES counters, by key hash
+ *   Float64 words   words of BlockVersions │ era │ last epoch │ epoch of the last change of all keys │ … │ COUNTERS words, by key hash
  *
  * A version is the era and a counter. The era is random, so versions of other processes, and of data that was replaced, never come back.
  * The journal's change table cannot serve here: its positions stand still without a journal, and repeat after a crash.
@@ -12,13 +12,13 @@ import type { CopyOnWriteStore } from '../../../native-free-shm/copy-on-write-st
 import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
 
 /** The number of counters, a power of two. Keys that share a counter share their version. */
-const PLACES = 64 * 1024;
+const COUNTERS = 64 * 1024;
 /** The word of the era. It is 0 while no client knows a version, and then changes are not counted. */
 const ERA = BLOCK_VERSION_WORDS;
 const LAST_EPOCH = ERA + 1;
 const ALL_CHANGED = ERA + 2;
-const FIRST_PLACE = 16;
-const WORDS = FIRST_PLACE + PLACES;
+const FIRST_COUNTER = 16;
+const WORDS = FIRST_COUNTER + COUNTERS;
 
 /** Creates the words of all shards. The system commits their pages when they are first written. */
 export function createVersionMemory(shards: number): SharedArrayBuffer {
@@ -52,7 +52,7 @@ export class ShardVersions {
   }
 
   noteKey(hash: number): void {
-    if (this.words[ERA] !== 0) this.words[FIRST_PLACE + (hash & (PLACES - 1))]++;
+    if (this.words[ERA] !== 0) this.words[FIRST_COUNTER + (hash & (COUNTERS - 1))]++;
     this.blocks.mark(hash);
   }
 
@@ -70,7 +70,7 @@ export class ShardVersions {
   versionOf(hash: number, random32: () => number): string {
     const { words } = this;
     words[ERA] ||= newEra(random32);
-    return `${words[ERA].toString(36)}-${words[FIRST_PLACE + (hash & (PLACES - 1))]}`;
+    return `${words[ERA].toString(36)}-${words[FIRST_COUNTER + (hash & (COUNTERS - 1))]}`;
   }
 
   /** The epoch of the newest snapshot so far. */

@@ -48,11 +48,11 @@ export const PROCESS = {
   /** The same as `durabilityRules`, for the memory rules. */
   memoryRules: 9,
   /** The data set directory that this process claimed last (src/server/persistence/directory-claim.ts), 0 = none. */
-  claimedPlace: 7,
+  claimedDirectory: 7,
   /** The work on all files of the data set that is in progress (src/server/persistence/data-set-lock.ts), 0 = none. Taken by compare-exchange. */
   dataSetTurn: 8,
   /** It is 1 if a thread is in idle mode, because no commands come (src/server/threads/idle-mode.ts). */
-  resting: 10,
+  idle: 10,
   /** The monotonic time in seconds that the use of keys is recorded by (keyspace/key-usage.ts). */
   usageSeconds: 13,
   /** It is 1 if OBJECT VERSION, CLIENT SNAPSHOT or a history rule has been used (rule "versions miss no change"). */

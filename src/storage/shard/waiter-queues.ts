@@ -42,7 +42,7 @@ const TWO_32 = 2 ** 32;
 
 // These are the words of a request.
 const FIRST_OF_REQUEST = 0;
-const PLACE = 1;
+const CLAIM_INDEX = 1;
 const TICKET = 2;
 const WORKER = 3;
 const COMMAND = 4;
@@ -65,7 +65,7 @@ const QUEUED = 6;
 /** A request without its arguments. */
 export interface WaiterRequest {
   /** The index and the ticket of the claim word. */
-  place: number;
+  claimIndex: number;
   ticket: number;
   worker: number;
   rowId: number;
@@ -115,7 +115,7 @@ export class WaiterQueues {
     if (!arena.reserve(bytes, Math.max(bytes, LARGEST_BLOCK_BYTES))) return 0;
     const h = arena.allocate(bytes);
     table.setWord(h, FIRST_OF_REQUEST, 0);
-    table.setWord(h, PLACE, details.place);
+    table.setWord(h, CLAIM_INDEX, details.claimIndex);
     table.setWord(h, TICKET, details.ticket);
     table.setWord(h, WORKER, details.worker);
     table.setWord(h, COMMAND, details.rowId);
@@ -269,7 +269,7 @@ export class WaiterQueues {
   /** Reads a request into `details`. */
   load(request: number, details: WaiterRequest): void {
     const { table } = this;
-    details.place = table.word(request, PLACE);
+    details.claimIndex = table.word(request, CLAIM_INDEX);
     details.ticket = table.word(request, TICKET);
     details.worker = table.word(request, WORKER);
     details.rowId = table.word(request, COMMAND);

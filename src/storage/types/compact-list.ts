@@ -62,7 +62,7 @@ export class CompactList {
   value = 0;
   bigValue = 0n;
   /** The offset of the new element, set by `insert`, `append` and `replace`. */
-  placed = 0;
+  writeOffset = 0;
 
   // ---- registers of `measure`: the element to be written
   private encoding = 0;
@@ -367,7 +367,7 @@ export class CompactList {
     const total = view.getUint32(base, true);
     if (total + length + 2 > this.capacityFrom(h, base)) return false;
     if (at === 0) at = total - 1;
-    this.placed = at;
+    this.writeOffset = at;
     const p = base + at;
     const behind = p + length + 2;
     arena.willChange(h);
@@ -416,7 +416,7 @@ export class CompactList {
     } else {
       this.arena.willChange(h);
       if (size < old) this.close(h, at, old - size);
-      this.placed = at;
+      this.writeOffset = at;
     }
     this.writeElement(h, bytes, start, end);
     return h;
@@ -452,7 +452,7 @@ export class CompactList {
     const base = this.base(h);
     const total = arena.view[h >>> 26].getUint32(base, true);
     if (at === 0) at = total - 1;
-    this.placed = at;
+    this.writeOffset = at;
     if (total + size <= this.capacityFrom(h, base)) {
       arena.willChange(h);
       moveWithin(arena.buf[h >>> 26], base + at + size, base + at, base + total);
@@ -568,11 +568,11 @@ export class CompactList {
     return 10;
   }
 
-  /** Writes the measured element at `placed`. */
+  /** Writes the measured element at `writeOffset`. */
   protected writeElement(h: number, bytes: Buffer, start: number, end: number): void {
     const segment = h >>> 26;
     const view = this.arena.view[segment];
-    const p = this.base(h) + this.placed;
+    const p = this.base(h) + this.writeOffset;
     const value = this.integer;
     switch (this.encoding) {
       case 0:
@@ -642,7 +642,7 @@ export class CompactList {
   }
 
   /**
-   * Moves the elements from offset `at` on to a new list, whose handle is in `placed` then and whose lead is undefined. Returns the old
+   * Moves the elements from offset `at` on to a new list, whose handle is in `writeOffset` then and whose lead is undefined. Returns the old
    * list. `at` must be neither 0 nor the first offset.
    */
   split(h: number, at: number): number {
@@ -658,7 +658,7 @@ export class CompactList {
     arena.view[h >>> 26].setUint32(base, at + 1, true);
     this.recount(h);
     const head = this.shrunk(h);
-    this.placed = tail;
+    this.writeOffset = tail;
     return head;
   }
 
@@ -668,7 +668,7 @@ export class CompactList {
     const body = this.bytes(other) - EMPTY_COMPACT_BYTES;
     h = this.open(h, 0, body);
     const from = this.base(other) + HEADER_BYTES;
-    arena.buf[other >>> 26].copy(arena.buf[h >>> 26], this.base(h) + this.placed, from, from + body);
+    arena.buf[other >>> 26].copy(arena.buf[h >>> 26], this.base(h) + this.writeOffset, from, from + body);
     this.recount(h);
     return h;
   }

@@ -102,7 +102,7 @@ function middle(index: number, limit: number): number {
 }
 
 /** Returns true if the coordinates, in degrees, are in the range that a geo set can store. */
-export function isPlace(longitude: number, latitude: number): boolean {
+export function isValidPoint(longitude: number, latitude: number): boolean {
   return Math.abs(longitude) <= MAX_LONGITUDE && Math.abs(latitude) <= MAX_LATITUDE;
 }
 
@@ -130,11 +130,11 @@ export function cosine(degrees: number): number {
 }
 
 /** Returns the standard geohash of a position: 11 characters, latitudes up to 90. */
-export function geohashText(place: GeoPoint): string {
+export function geohashText(point: GeoPoint): string {
   const bits = BigInt(
     interleave(
-      cellIndex(place.latitude, TEXT_LATITUDE, SCORE_STEP),
-      cellIndex(place.longitude, MAX_LONGITUDE, SCORE_STEP),
+      cellIndex(point.latitude, TEXT_LATITUDE, SCORE_STEP),
+      cellIndex(point.longitude, MAX_LONGITUDE, SCORE_STEP),
     ),
   );
   let text = '';

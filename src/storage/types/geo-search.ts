@@ -53,21 +53,21 @@ export class GeoShape {
   meters = 1;
   /** The distance from the centre in meters, set by `contains`. */
   distance = 0;
-  readonly place = new GeoPoint();
+  readonly point = new GeoPoint();
   /** The ranges of scores to read, in this order. Set by `cover`. */
   readonly ranges: ScoreRange[] = [];
 
-  /** Returns true if the position of this score is inside. Fills `place` and, if it is inside, `distance`. */
+  /** Returns true if the position of this score is inside. Fills `point` and, if it is inside, `distance`. */
   contains(score: number): boolean {
-    const { place, longitude, latitude, meters } = this;
-    place.decode(score);
-    if (this.polygon?.contains(place.longitude, place.latitude) === false) return false;
+    const { point, longitude, latitude, meters } = this;
+    point.decode(score);
+    if (this.polygon?.contains(point.longitude, point.latitude) === false) return false;
     if (this.isBox) {
-      if (latitudeDistanceMeters(place.latitude, latitude) > (this.height * meters) / 2) return false;
-      const across = distanceMeters(place.longitude, place.latitude, longitude, place.latitude);
+      if (latitudeDistanceMeters(point.latitude, latitude) > (this.height * meters) / 2) return false;
+      const across = distanceMeters(point.longitude, point.latitude, longitude, point.latitude);
       if (across > (this.width * meters) / 2) return false;
     }
-    this.distance = distanceMeters(longitude, latitude, place.longitude, place.latitude);
+    this.distance = distanceMeters(longitude, latitude, point.longitude, point.latitude);
     return this.isBox || this.polygon !== null || this.distance <= this.radius * meters;
   }
 

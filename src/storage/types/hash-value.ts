@@ -7,7 +7,7 @@
  *                             | hash table | heap of the fields with expiry times | position in the database's heap, -1 = none | key's entry |
  *
  * One hash is open at a time (`open`, `create`). After a change, `root` and `encoding` are its new root and encoding, which the caller
- * stores in the entry. A `place` is a field's offset in the list, or its entry handle, until the next change.
+ * stores in the entry. A `location` is a field's offset in the list, or its entry handle, until the next change.
  *
  * Invariant 1: encoding 0 changes to 1 or 2, and never back to 0.
  * Invariant 2: only field-expiries.ts of the keyspace uses words 2 and 3 of an encoding-2 root.
@@ -58,7 +58,7 @@ export class Hashes implements ValueKind {
   vStart = 0;
   vEnd = 0;
   block = 0;
-  /** The `place` of the field at the cursor. */
+  /** The `location` of the field at the cursor. */
   at = 0;
 
   private readonly arena: Arena;
@@ -70,9 +70,9 @@ export class Hashes implements ValueKind {
   private begun = false;
   /** The offset in a list after the last pair that was set, or 0 if unknown. `set` searches there first. */
   private nextPair = 0;
-  /** True if the open hash was created, not opened. Then the slots of all its fields in `filter` have the value `freshStamp`. */
+  /** True if the open hash was created, not opened. Then the slots of all its fields in `filter` have the value `freshVersion`. */
   private isFresh = false;
-  private freshStamp = 0;
+  private freshVersion = 0;
   private readonly filter = new Int32Array(FILTER_SLOTS);
 
   constructor(arena: Arena, hasher: HalfSipHash, limits: SizeLimits) {
@@ -188,7 +188,7 @@ export class Hashes implements ValueKind {
     this.root = isList ? this.list.create(LIST_OWN_BYTES + listBytes) : this.fields.table.create();
     this.nextPair = 0;
     this.isFresh = true;
-    this.freshStamp++;
+    this.freshVersion++;
   }
 
   /** Returns the bytes that a field or value needs in a list. */
@@ -251,7 +251,7 @@ export class Hashes implements ValueKind {
 
   // ---- fields
 
-  /** Returns the `place` of a field, even if it is lapsed, or 0. */
+  /** Returns the `location` of a field, even if it is lapsed, or 0. */
   locate(buf: Buffer, start: number, end: number): number {
     if (this.encoding !== LIST) {
       return this.fields.find(this.tableOf(this.root, this.encoding), buf, start, end);
@@ -260,26 +260,26 @@ export class Hashes implements ValueKind {
     return list.find(root, list.first(root), buf, start, end, 1);
   }
 
-  /** Returns the `place` of a field that is not lapsed, or 0. */
+  /** Returns the `location` of a field that is not lapsed, or 0. */
   find(buf: Buffer, start: number, end: number): number {
-    const place = this.locate(buf, start, end);
-    return place !== 0 && this.encoding === TIMED && this.isLapsed(place) ? 0 : place;
+    const location = this.locate(buf, start, end);
+    return location !== 0 && this.encoding === TIMED && this.isLapsed(location) ? 0 : location;
   }
 
-  isLapsed(place: number): boolean {
-    const expiry = this.expiryAt(place);
+  isLapsed(location: number): boolean {
+    const expiry = this.expiryAt(location);
     return expiry !== NO_FIELD_EXPIRY && expiry <= this.nowMs;
   }
 
   /** Returns the expiry time in unix ms, or NO_FIELD_EXPIRY. */
-  expiryAt(place: number): number {
-    return this.encoding === TIMED ? this.fields.expiryOf(place) : NO_FIELD_EXPIRY;
+  expiryAt(location: number): number {
+    return this.encoding === TIMED ? this.fields.expiryOf(location) : NO_FIELD_EXPIRY;
   }
 
-  loadField(place: number): void {
+  loadField(location: number): void {
     if (this.encoding !== LIST) {
       const { fields } = this;
-      fields.loadField(place);
+      fields.loadField(location);
       this.fBuf = fields.fBuf;
       this.fView = fields.fView;
       this.fStart = fields.fStart;
@@ -287,17 +287,17 @@ export class Hashes implements ValueKind {
       return;
     }
     const { list } = this;
-    list.read(this.root, place);
+    list.read(this.root, location);
     this.fBuf = list.vBuf;
     this.fView = list.isInteger ? list.vView : this.arena.view[this.root >>> 26];
     this.fStart = list.vStart;
     this.fEnd = list.vEnd;
   }
 
-  loadValue(place: number): void {
+  loadValue(location: number): void {
     if (this.encoding !== LIST) {
       const { fields } = this;
-      fields.loadValue(place);
+      fields.loadValue(location);
       this.vBuf = fields.vBuf;
       this.vView = fields.vView;
       this.vStart = fields.vStart;
@@ -306,7 +306,7 @@ export class Hashes implements ValueKind {
       return;
     }
     const { list } = this;
-    list.read(this.root, list.next(this.root, place));
+    list.read(this.root, list.next(this.root, location));
     this.vBuf = list.vBuf;
     this.vView = list.isInteger ? list.vView : this.arena.view[this.root >>> 26];
     this.vStart = list.vStart;
@@ -369,8 +369,8 @@ export class Hashes implements ValueKind {
   private surelyAbsent(buf: Buffer, start: number, end: number): boolean {
     if (!this.isFresh || end === start) return false;
     const slot = (end - start + buf[start] * 5 + buf[end - 1] * 31) & (FILTER_SLOTS - 1);
-    if (this.filter[slot] === this.freshStamp) return false;
-    this.filter[slot] = this.freshStamp;
+    if (this.filter[slot] === this.freshVersion) return false;
+    this.filter[slot] = this.freshVersion;
     return true;
   }
 
@@ -398,15 +398,15 @@ export class Hashes implements ValueKind {
     return lapsed;
   }
 
-  /** Removes the field at `place`. If the hash is empty then, the caller removes its key. */
-  remove(place: number): void {
+  /** Removes the field at `location`. If the hash is empty then, the caller removes its key. */
+  remove(location: number): void {
     if (this.encoding === LIST) {
       this.nextPair = 0;
-      this.root = this.list.remove(this.root, place, 2);
+      this.root = this.list.remove(this.root, location, 2);
       return;
     }
     const heap = this.encoding === TIMED ? this.word(this.root, WORD_HEAP) : 0;
-    this.fields.remove(this.tableOf(this.root, this.encoding), heap, place);
+    this.fields.remove(this.tableOf(this.root, this.encoding), heap, location);
   }
 
   private toTable(): void {
@@ -428,7 +428,7 @@ export class Hashes implements ValueKind {
 
   // ---- expiry times
 
-  /** Changes the open hash to the encoding with expiry times. Every `place` becomes invalid. */
+  /** Changes the open hash to the encoding with expiry times. Every `location` becomes invalid. */
   makeTimed(): void {
     if (this.encoding === TIMED) return;
     if (this.encoding === LIST) this.toTable();
@@ -457,12 +457,12 @@ export class Hashes implements ValueKind {
     return this.encoding === TIMED;
   }
 
-  /** Sets the expiry time of a field in unix ms, or removes it (NO_FIELD_EXPIRY). Requires `makeTimed`. Every `place` becomes invalid. */
-  setExpiry(place: number, expiry: number): void {
+  /** Sets the expiry time of a field in unix ms, or removes it (NO_FIELD_EXPIRY). Requires `makeTimed`. Every `location` becomes invalid. */
+  setExpiry(location: number, expiry: number): void {
     const table = this.word(this.root, 0);
     const heap = this.word(this.root, WORD_HEAP);
-    if (expiry >= 0) this.fields.setExpiry(table, heap, place, expiry);
-    else if (this.fields.expiryOf(place) >= 0) this.fields.clearExpiry(table, heap, place);
+    if (expiry >= 0) this.fields.setExpiry(table, heap, location, expiry);
+    else if (this.fields.expiryOf(location) >= 0) this.fields.clearExpiry(table, heap, location);
   }
 
   /** Returns the earliest expiry time of a field in unix ms, or Infinity. */
@@ -524,8 +524,8 @@ export class Hashes implements ValueKind {
     this.bucket.push(entry);
   };
 
-  /** Returns the `place` of a random field, perhaps a lapsed one, or 0 if the hash is empty. */
-  randomPlace(random32: () => number): number {
+  /** Returns the `location` of a random field, perhaps a lapsed one, or 0 if the hash is empty. */
+  randomLocation(random32: () => number): number {
     const { list, root } = this;
     if (this.encoding !== LIST) return this.fields.table.randomEntry(this.tableOf(root, this.encoding), random32);
     const count = list.count(root) >> 1;
@@ -533,7 +533,7 @@ export class Hashes implements ValueKind {
   }
 
   /** Visits the fields of a bucket, lapsed ones included. The hash must be a table. The cursor is that of HashTable.scan. */
-  scan(cursor: number, visit: (place: number) => void): number {
+  scan(cursor: number, visit: (location: number) => void): number {
     return this.fields.table.scan(this.tableOf(this.root, this.encoding), cursor, visit);
   }
 }

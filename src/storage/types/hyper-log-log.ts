@@ -30,7 +30,7 @@ const HEIGHTS = 64;
 const ALPHA = 0.7213475204444817;
 
 /** The register that an element raises, and the height. */
-export class ElementPlace {
+export class ElementRegister {
   index = 0;
   /** The height, from 1 to 51. */
   height = 0;

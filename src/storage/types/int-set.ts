@@ -33,7 +33,7 @@ export class IntSet {
   /** The probe's value, rounded beyond ±2^53. */
   private probe = 0;
   /** The index of the probe, or where to insert it. Set by `find`. */
-  private place = 0;
+  private probeIndex = 0;
 
   // ---- registers of `read`
   /** The integer as text: tBuf[tStart, tEnd), valid until 8 more integers were read. */
@@ -118,7 +118,7 @@ export class IntSet {
     const width = this.width(h);
     const count = this.count(h);
     if (this.probeWidth() > width) {
-      this.place = this.probe < 0 ? 0 : count;
+      this.probeIndex = this.probe < 0 ? 0 : count;
       return false;
     }
     let low = 0;
@@ -130,7 +130,7 @@ export class IntSet {
       if (this.compare(h, width, middle) < 0) low = middle + 1;
       else high = middle;
     }
-    this.place = low;
+    this.probeIndex = low;
     return low < count && this.compare(h, width, low) === 0;
   }
 
@@ -151,17 +151,17 @@ export class IntSet {
     const count = this.count(h);
     if (needed > width) h = this.widen(h, needed);
     else h = this.open(h, width, count);
-    this.writeProbe(h, this.place);
+    this.writeProbe(h, this.probeIndex);
     this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + 1] = count + 1;
     return h;
   }
 
-  /** Makes space for one more integer at index `place`. */
+  /** Makes space for one more integer at `probeIndex`. */
   private open(h: number, width: number, count: number): number {
     const arena = this.arena;
     const base = (h & OFFSET_MASK) << 4;
     const end = base + HEADER_BYTES + count * width;
-    const gap = base + HEADER_BYTES + this.place * width;
+    const gap = base + HEADER_BYTES + this.probeIndex * width;
     if (end + width - base <= arena.blockBytes(h)) {
       arena.willChange(h);
       if (gap < end) moveWithin(arena.buf[h >>> 26], gap + width, gap, end);
@@ -177,7 +177,7 @@ export class IntSet {
     return next;
   }
 
-  /** Moves the set to a new block with wider integers and space at index `place`, which is 0 or the end. */
+  /** Moves the set to a new block with wider integers and space at `probeIndex`, which is 0 or the end. */
   private widen(h: number, width: number): number {
     const arena = this.arena;
     const count = this.count(h);
@@ -186,7 +186,7 @@ export class IntSet {
     const i32 = arena.i32[next >>> 26];
     i32[at] = width;
     i32[at + 1] = count;
-    const shift = this.place === 0 ? 1 : 0;
+    const shift = this.probeIndex === 0 ? 1 : 0;
     for (let i = 0; i < count; i++) {
       this.load(h, i);
       this.write(next, i + shift, this.high, this.low);
@@ -210,7 +210,7 @@ export class IntSet {
 
   /** Removes the probe, which the last `find` found in this set; returns the set. */
   remove(h: number): number {
-    return this.removeAt(h, this.place);
+    return this.removeAt(h, this.probeIndex);
   }
 
   /** Removes integer `index`; returns the set. */

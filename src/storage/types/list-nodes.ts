@@ -17,7 +17,7 @@ const GAP = 2;
 export const LIST_NODE = { prev: 0, next: 1, gap: GAP } as const;
 export const LIST_NODE_LEAD_BYTES = 12;
 const LEAD_BYTES = LIST_NODE_LEAD_BYTES;
-const FIRST_PLACE = 6;
+const FIRST_OFFSET = 6;
 const END = 0xff;
 const MANY = 65535;
 
@@ -35,8 +35,8 @@ export class ListNodes extends CompactList {
     const view = arena.view[node >>> 26];
     const base = this.base(node);
     this.moveStart(node, -size, view.getUint32(base, true) + size, view.getUint16(base + 4, true));
-    this.placed = FIRST_PLACE;
-    if (isShort) writeShortText(view, this.base(node) + FIRST_PLACE, bytes, start, end);
+    this.writeOffset = FIRST_OFFSET;
+    if (isShort) writeShortText(view, this.base(node) + FIRST_OFFSET, bytes, start, end);
     else this.writeElement(node, bytes, start, end);
     this.changeCount(node, 1);
     return node;
@@ -52,11 +52,11 @@ export class ListNodes extends CompactList {
     let p = base + at;
     let removed = 0;
     for (; removed < count && u8[p] !== END; removed++) p += elementBytes(u8, p);
-    const isFront = at === FIRST_PLACE;
+    const isFront = at === FIRST_OFFSET;
     if (!isFront && u8[p] !== END) return super.remove(h, at, count);
     arena.willChange(h);
     if (isFront) {
-      const size = p - base - FIRST_PLACE;
+      const size = p - base - FIRST_OFFSET;
       this.moveStart(h, size, view.getUint32(base, true) - size, elements - removed);
     } else {
       u8[base + at] = END;

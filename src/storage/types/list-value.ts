@@ -31,7 +31,7 @@ const CHANGE_BYTES = 512 * 1024;
 /** A new list is moved to a shorter block if its block is longer than this many times its bytes. */
 const NEW_LIST_SLACK = 1.2;
 /** The offset of the first element of a compact list. */
-const FIRST_PLACE = 6;
+const FIRST_OFFSET = 6;
 
 /** Reads and changes the lists of a shard, one at a time. The caller holds the latch, and stores `root` and `encoding` after a change. */
 export class Lists implements ValueKind {
@@ -213,7 +213,7 @@ export class Lists implements ValueKind {
   nextNode(): boolean {
     if (this.encoding === COMPACT) return false;
     this.node = this.quick.next(this.node);
-    this.at = FIRST_PLACE;
+    this.at = FIRST_OFFSET;
     return this.node !== 0;
   }
 
@@ -251,7 +251,7 @@ export class Lists implements ValueKind {
   /** Counts the elements from the cursor to `at`, an offset in the same node that is not before it. */
   distance(at: number): number {
     let elements = 0;
-    for (let place = this.at; place !== at; place = this.list.next(this.node, place)) elements++;
+    for (let offset = this.at; offset !== at; offset = this.list.next(this.node, offset)) elements++;
     return elements;
   }
 

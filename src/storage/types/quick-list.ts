@@ -29,7 +29,7 @@ const DETACHED_NODES = 64;
 /** The words of the root, for code that reads the blocks directly. */
 export const QUICK_ROOT = { first: FIRST, nodes: NODES } as const;
 /** The offset of the first element of a compact list. */
-const FIRST_PLACE = 6;
+const FIRST_OFFSET = 6;
 /** The maximum bytes of a node, indexed by the negated list-max-listpack-size. */
 const BYTES_BY_LIMIT = [0, 4096, 8192, 16384, 32768, 65536];
 /** The maximum bytes of a node if the setting limits its elements. */
@@ -182,7 +182,7 @@ export class QuickList {
   /** Creates a node with one element, without linking it. */
   private newNode(buf: Buffer, start: number, end: number): number {
     const { nodes } = this;
-    const node = nodes.create(FIRST_PLACE + 1 + nodes.elementBytes(buf, start, end));
+    const node = nodes.create(FIRST_OFFSET + 1 + nodes.elementBytes(buf, start, end));
     return nodes.append(node, buf, start, end);
   }
 
@@ -216,7 +216,7 @@ export class QuickList {
       this.moved(root, node, nodes.insert(node, after ? nodes.next(node, at) : at, buf, start, end));
       return;
     }
-    const isEdge = after ? nodes.next(node, at) === 0 : at === FIRST_PLACE;
+    const isEdge = after ? nodes.next(node, at) === 0 : at === FIRST_OFFSET;
     if (!isEdge) return this.insertSplitting(root, node, after ? nodes.next(node, at) : at, after, buf, start, end);
     const neighbour = after ? this.next(node) : this.prev(node);
     if (neighbour !== 0 && this.takes(neighbour, bytes)) {
@@ -239,7 +239,7 @@ export class QuickList {
   ): void {
     const { nodes } = this;
     const head = nodes.split(node, at);
-    const tail = nodes.placed;
+    const tail = nodes.writeOffset;
     this.moved(root, node, head);
     this.link(root, head, tail);
     const half = toTail ? tail : head;
@@ -270,7 +270,7 @@ export class QuickList {
     const { nodes } = this;
     const next = this.next(node);
     if (next === 0) return null;
-    const bytes = nodes.bytes(node) + nodes.bytes(next) - FIRST_PLACE - 1;
+    const bytes = nodes.bytes(node) + nodes.bytes(next) - FIRST_OFFSET - 1;
     if (!this.fitsNode(bytes, nodes.count(node) + nodes.count(next))) return null;
     const grown = nodes.concatenate(node, next);
     this.moved(root, node, grown);
@@ -307,7 +307,7 @@ export class QuickList {
     const { nodes } = this;
     const before = nodes.count(node);
     let removed = before;
-    if (at === FIRST_PLACE && count >= before) {
+    if (at === FIRST_OFFSET && count >= before) {
       this.toNext(node);
       this.unlink(root, node);
     } else {
@@ -389,7 +389,7 @@ export class QuickList {
   /** Sets the position to the first element of the next node. */
   private toNext(node: number): void {
     this.node = this.next(node);
-    this.at = FIRST_PLACE;
+    this.at = FIRST_OFFSET;
   }
 
   /** Sets the position to element `index`, 0 … count - 1, from the nearer end of the chain. */

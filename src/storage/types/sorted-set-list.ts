@@ -56,13 +56,13 @@ export class SortedSetList {
   /** Counts the elements before the member at `at`. */
   rankOf(h: number, at: number): number {
     let rank = 0;
-    for (let place = this.list.first(h); place !== at; place = this.next(h, place)) rank++;
+    for (let offset = this.list.first(h); offset !== at; offset = this.next(h, offset)) rank++;
     return rank;
   }
 
   /** Adds an absent member, whose bytes must not be in this list. Returns the list. */
   insert(h: number, buf: Buffer, start: number, end: number, score: number): number {
-    return this.insertAt(h, this.placeFor(h, buf, start, end, score), buf, start, end, score);
+    return this.insertAt(h, this.offsetFor(h, buf, start, end, score), buf, start, end, score);
   }
 
   /** Adds a member after all others. Returns the list. */
@@ -73,7 +73,7 @@ export class SortedSetList {
   private insertAt(h: number, at: number, buf: Buffer, start: number, end: number, score: number): number {
     const list = this.list;
     h = list.insert(h, at, buf, start, end);
-    const behind = at === 0 ? 0 : list.next(h, list.placed);
+    const behind = at === 0 ? 0 : list.next(h, list.writeOffset);
     // As in Redis, -0 becomes 0 here.
     if (Number.isSafeInteger(score)) return list.insertInteger(h, behind, score);
     const length = this.text.write(formatDouble(score), 0, 'latin1');
@@ -86,7 +86,7 @@ export class SortedSetList {
   }
 
   /** Returns the offset of the first element that comes after (score, member), or 0 if there is none. */
-  private placeFor(h: number, buf: Buffer, start: number, end: number, score: number): number {
+  private offsetFor(h: number, buf: Buffer, start: number, end: number, score: number): number {
     const list = this.list;
     for (let at = list.first(h); at !== 0; at = this.next(h, at)) {
       const here = this.scoreAt(h, at);

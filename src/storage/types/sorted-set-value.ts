@@ -195,15 +195,16 @@ export class SortedSets implements ValueKind {
   add(root: number, encoding: number, buf: Buffer, start: number, end: number, score: number, flags: number): number {
     this.root = root;
     this.encoding = encoding;
-    const place = encoding === LIST ? this.small.find(root, buf, start, end) : this.index.find(root, buf, start, end);
-    if (place === 0) {
+    const location =
+      encoding === LIST ? this.small.find(root, buf, start, end) : this.index.find(root, buf, start, end);
+    if (location === 0) {
       if ((flags & ONLY_PRESENT) !== 0) return ADD_RESULT.refused;
       this.score = score;
       this.addMissing(buf, start, end, score);
       return ADD_RESULT.added;
     }
     if ((flags & ONLY_NEW) !== 0) return ADD_RESULT.refused;
-    const present = encoding === LIST ? this.small.scoreAt(root, place) : this.index.scoreOf(place);
+    const present = encoding === LIST ? this.small.scoreAt(root, location) : this.index.scoreOf(location);
     if ((flags & INCREMENT) !== 0) {
       score += present;
       if (Number.isNaN(score)) return ADD_RESULT.notANumber;
@@ -212,8 +213,8 @@ export class SortedSets implements ValueKind {
     if ((flags & ONLY_GREATER) !== 0 && score <= present) return ADD_RESULT.refused;
     if ((flags & ONLY_LESS) !== 0 && score >= present) return ADD_RESULT.refused;
     if (score === present) return ADD_RESULT.kept;
-    if (encoding === LIST) this.root = this.small.insert(this.small.remove(root, place), buf, start, end, score);
-    else this.index.setScore(root, place, score);
+    if (encoding === LIST) this.root = this.small.insert(this.small.remove(root, location), buf, start, end, score);
+    else this.index.setScore(root, location, score);
     return ADD_RESULT.updated;
   }
 

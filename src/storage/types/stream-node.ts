@@ -73,7 +73,7 @@ export class StreamNodes extends CompactList {
     const capacity = Math.max(expectedBytes, LIST_HEADER_BYTES + 1 + StreamNodes.entryBytes(pairs, bytes));
     const node = this.create(capacity + SLACK_BYTES);
     id.store(this.arena.i32[node >>> 26], (node & OFFSET_MASK) << 2);
-    this.placed = LIST_HEADER_BYTES;
+    this.writeOffset = LIST_HEADER_BYTES;
     this.putInteger(node, 1);
     this.putInteger(node, 0);
     this.putInteger(node, pairs);
@@ -104,7 +104,7 @@ export class StreamNodes extends CompactList {
     const same = this.hasFields(node, from, first, pairs);
     node = this.widened(node, StreamNodes.entryBytes(pairs, bytes), maxCapacityBytes);
     this.changeCounts(node, 1, 0);
-    this.placed = this.bytes(node) - 1;
+    this.writeOffset = this.bytes(node) - 1;
     this.putInteger(node, same ? SAME_FIELDS : 0);
     const words = this.arena.i32[node >>> 26];
     const at = (node & OFFSET_MASK) << 2;
@@ -225,25 +225,31 @@ export class StreamNodes extends CompactList {
   private putInteger(node: number, value: number): void {
     if (value >= 0 && value < 128) {
       // Write both bytes at once: the value, then the length of its element.
-      this.arena.view[node >>> 26].setUint16(this.base(node) + this.placed, value | 0x100, true);
-      this.placed += 2;
+      this.arena.view[node >>> 26].setUint16(this.base(node) + this.writeOffset, value | 0x100, true);
+      this.writeOffset += 2;
       return;
     }
     const size = this.measureInteger(value);
     this.writeElement(node, this.vBuf, 0, 0);
-    this.placed += size;
+    this.writeOffset += size;
   }
 
   private put(node: number, from: EntrySource, argument: number): void {
     const start = from.starts[argument];
     const end = from.ends[argument];
     if (isShortText(from.buf, start, end)) {
-      this.placed += writeShortText(this.arena.view[node >>> 26], this.base(node) + this.placed, from.buf, start, end);
+      this.writeOffset += writeShortText(
+        this.arena.view[node >>> 26],
+        this.base(node) + this.writeOffset,
+        from.buf,
+        start,
+        end,
+      );
       return;
     }
     const size = this.measure(from.buf, start, end);
     this.writeElement(node, from.buf, start, end);
-    this.placed += size;
+    this.writeOffset += size;
   }
 
   /** Appends the 64-bit difference (high, low) - (baseHigh, baseLow). */
@@ -256,15 +262,15 @@ export class StreamNodes extends CompactList {
     const text = Buffer.from(BigInt.asIntN(64, difference).toString(), 'latin1');
     const size = this.measure(text, 0, text.length);
     this.writeElement(node, text, 0, text.length);
-    this.placed += size;
+    this.writeOffset += size;
   }
 
-  /** Ends the list at `placed`, and adds `elements` to its number of elements. */
+  /** Ends the list at `writeOffset`, and adds `elements` to its number of elements. */
   private finish(node: number, elements: number): void {
     const view = this.arena.view[node >>> 26];
     const base = this.base(node);
-    view.setUint8(base + this.placed, END);
-    view.setUint32(base, this.placed + 1, true);
+    view.setUint8(base + this.writeOffset, END);
+    view.setUint32(base, this.writeOffset + 1, true);
     const count = view.getUint16(base + 4, true);
     if (count !== MANY) view.setUint16(base + 4, Math.min(count + elements, MANY), true);
   }

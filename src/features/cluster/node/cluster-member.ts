@@ -113,7 +113,7 @@ export class ClusterMember {
     const { heartbeats } = this.acceptor.access;
     heartbeats.beat(ACCEPTOR, 0);
     // Only the number of beats counts. With the time of a rare beat, workers would not spin for the acceptor's latches.
-    heartbeats.rest(ACCEPTOR);
+    heartbeats.markIdle(ACCEPTOR);
   }
 
   // ---- commands

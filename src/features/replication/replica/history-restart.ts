@@ -17,7 +17,7 @@ import { adoptHistory, switchRole } from './role-switch.ts';
 
 /** Saves the position in the stream at the end of a clean shutdown, if the journals have all data. */
 export function saveHistory({ settings, access, memory, stream, log }: Acceptor): void {
-  const place = stream.place();
+  const place = stream.position();
   const home = placeOf(settings);
   const hasAllData =
     new JournalControl(memory.journal).policy(0) !== POLICY.none &&

@@ -48,7 +48,7 @@ function introduction(settings: SettingsStore): Words[] {
 }
 
 function* psync(log: StreamLog, notice: (text: string) => void): Handshake {
-  const place = log.place();
+  const place = log.position();
   const request = place === null ? ['?', -1] : [place.id, place.offset + 1];
   if (place === null) notice('Partial resynchronization not possible (no cached master)');
   else notice(`Trying a partial resynchronization (request ${request.join(':')}).`);

@@ -4,7 +4,7 @@ import type { SettingsStore } from '../../../config/settings-store.ts';
 import { newHistoryId } from '../../../storage/backlog/history-id.ts';
 import { LINK } from '../../../storage/backlog/replication-memory.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
-import type { StreamPosition } from '../../../storage/backlog/stream-place.ts';
+import type { StreamPosition } from '../../../storage/backlog/stream-position.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { NOTIFY, PROCESS, STATE } from '../../../storage/shard/shared-memory.ts';
 import { switchFeed } from '../feed/feed-switch.ts';

@@ -24,9 +24,9 @@ function append(log: StreamLog, bytes: number): void {
 test('a replica can continue within the backlog, no matter which thread has appended', () => {
   const [log, other] = openLog();
   for (let i = 0; i < 30; i++) append(other, 100_000);
-  const place = log.addReplica(1, '', 0, 0);
+  const index = log.addReplica(1, '', 0, 0);
   const first = 3_000_000 - 2 ** 20;
-  expect([first - 1, 3_000_001, first].map((position) => log.resume(place, ID, position))).toEqual([
+  expect([first - 1, 3_000_001, first].map((position) => log.resume(index, ID, position))).toEqual([
     false,
     false,
     true,
@@ -60,12 +60,12 @@ test.each([0, 1, 7, 30])('after %i records, touchPages reaches the pages of the 
 
 test('a snapshot does not move a replica that has taken the place of the one that asked for it', () => {
   const [log] = openLog();
-  const place = log.addReplica(1, '', 0, 0);
-  log.removeReplica(place);
+  const index = log.addReplica(1, '', 0, 0);
+  log.removeReplica(index);
   log.resume(log.addReplica(2, '', 0, 0), ID, 0);
   append(log, 10);
-  log.cut([{ place, client: 1 }]);
-  expect(log.replicas.cursor(place)).toBe(0);
+  log.cut([{ index, client: 1 }]);
+  expect(log.replicas.cursor(index)).toBe(0);
 });
 
 test('clients that wait for the same changes share one GETACK', () => {

@@ -22,7 +22,7 @@ test.each([
   const usage = new KeyUsage();
   const isFrequency = what === 'FREQ';
   if (isFrequency) usage.mode = USAGE.frequency;
-  const files = save(server, { isFrequency, now: usage.stampAt(Math.floor(server.nowMs / 1000)) });
+  const files = save(server, { isFrequency, now: usage.clockAt(Math.floor(server.nowMs / 1000)) });
   empty.run('PING');
   load(empty, files);
   expect(empty.run('OBJECT', what, 'used')).toBe(`:${expected}\r\n`);

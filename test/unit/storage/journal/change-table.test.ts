@@ -1,10 +1,10 @@
 /** The change table against a plain model: a map from hash to the end of the last change. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { CHANGE_PLACES, ChangeTable, createChangeTables } from '../../../../src/storage/journal/change-table.ts';
+import { CHANGE_BUCKETS, ChangeTable, createChangeTables } from '../../../../src/storage/journal/change-table.ts';
 
 const LONE = [0, 7, -1];
-const COLLIDING = [5, 5 + CHANGE_PLACES, 5 - 2 ** 31];
+const COLLIDING = [5, 5 + CHANGE_BUCKETS, 5 - 2 ** 31];
 const HASHES = [...LONE, ...COLLIDING];
 
 const operation = fc.record({

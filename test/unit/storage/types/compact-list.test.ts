@@ -106,7 +106,7 @@ function apply(
   }
   if (index === 0) return h;
   const head = list.split(h, list.seek(h, index));
-  const tail = list.placed;
+  const tail = list.writeOffset;
   expect(contents(list, tail)).toEqual(model.slice(index));
   const whole = list.concatenate(head, tail);
   list.arena.release(tail);

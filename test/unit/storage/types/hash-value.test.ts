@@ -262,7 +262,7 @@ describe('forms', () => {
       };
       const hits = new Map<number, number>();
       for (let i = 0; i < fields * 500; i++) {
-        const place = pair.hashes.randomPlace(random);
+        const place = pair.hashes.randomLocation(random);
         hits.set(place, (hits.get(place) ?? 0) + 1);
       }
       expect(hits.size).toBe(fields);

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   denseRegister,
-  ElementPlace,
+  ElementRegister,
   HeightHistogram,
   isHyperLogLog,
   REGISTERS,
@@ -54,7 +54,7 @@ test('MurmurHash64A in halves is the same number', () => {
 });
 
 test('the place of an element: 14 bits of the hash, then 1 + the zero bits that follow', () => {
-  const place = new ElementPlace();
+  const place = new ElementRegister();
   for (let i = 0; i < 3000; i++) {
     const bytes = Buffer.from(`element ${i}`);
     place.locate(bytes, 0, bytes.length);
@@ -162,7 +162,7 @@ describe('registers', () => {
 
 test('estimates are near the truth and remembered', () => {
   const scratch = new HyperLogLogScratch();
-  const place = new ElementPlace();
+  const place = new ElementRegister();
   const histogram = new HeightHistogram();
   scratch.clear();
   for (let i = 1; i <= 20_000; i++) {

@@ -8,7 +8,7 @@ export interface StreamPosition {
 }
 
 /** Returns the aux fields that store the position in an RDB file. */
-export function placeFields({ id, offset, db }: StreamPosition): [string, string][] {
+export function positionFields({ id, offset, db }: StreamPosition): [string, string][] {
   return [
     ['repl-stream-db', String(db)],
     ['repl-id', id],
@@ -17,7 +17,7 @@ export function placeFields({ id, offset, db }: StreamPosition): [string, string
 }
 
 /** Parses the aux fields of an RDB file. Returns null if a field is missing or not valid. */
-export function placeOfFields(fields: ReadonlyMap<string, string>, databases: number): StreamPosition | null {
+export function positionOfFields(fields: ReadonlyMap<string, string>, databases: number): StreamPosition | null {
   const [db, id, offset] = ['repl-stream-db', 'repl-id', 'repl-offset'].map((name) => fields.get(name) ?? '');
   if (!/^\w{40}$/.test(id) || !/^\d{1,15}$/.test(offset) || !/^\d+$/.test(db) || Number(db) >= databases) return null;
   return { id, offset: Number(offset), db: Number(db) };
