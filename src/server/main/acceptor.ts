@@ -27,7 +27,7 @@ import { readerWorks } from '../net/socket-adoption.ts';
 import { NOTICES, SocketPassage, socketWay } from '../net/socket-passage.ts';
 import { TcpListeners } from '../net/tcp-listeners.ts';
 import { TlsStore } from '../net/tls-store.ts';
-import { DataDirectory, placeOf } from '../persistence/data-directory.ts';
+import { DataDirectory, dataSetLocation } from '../persistence/data-directory.ts';
 import { claimNumber, noteClaim } from '../persistence/directory-claim.ts';
 import { JournalRenewal } from '../persistence/journal-renewal.ts';
 import { baseBytes } from '../persistence/journal-rewrite.ts';
@@ -143,7 +143,7 @@ export class Acceptor {
     const users = threadUsers(memory.users, this.commands, settings, access);
     const errorText = loadUsers(settings, users);
     if (errorText !== null) startup.fatal(`The users cannot be loaded: ${errorText}`);
-    if (settings.flag('appendonly')) noteClaim(access.process, claimNumber(dataDirectory.place));
+    if (settings.flag('appendonly')) noteClaim(access.process, claimNumber(dataDirectory.location));
     const saves = (this.saves = new Float64Array(memory.saves));
     const counters = (this.counters = new Counters(memory.counters, COUNTER_NAMES, workers + 1));
     this.samples = new ServerSamples(memory.samples);
@@ -160,7 +160,7 @@ export class Acceptor {
       changes: () => counters.sum('changes'),
       isBehind: () => this.dataKeeper?.isBehind() === true,
       libraries: () => runningScripts.libraryCodes(),
-      place: () => this.stream.place(),
+      streamPosition: () => this.stream.place(),
       aux: () => [
         ['redis-ver', REDIS_VERSION],
         ['redis-bits', '64'],
@@ -263,7 +263,7 @@ export class Acceptor {
     await this.startThreads(staticReader);
     this.limitClients();
     await this.listenUnix();
-    const rest = new IdleMode(host, access, ACCEPTOR, this.counters);
+    const idleMode = new IdleMode(host, access, ACCEPTOR, this.counters);
     const wakeTasks = runPeriodically(
       host,
       [...acceptorTasks(this), ...featureParts.flatMap(({ tasks = [] }) => tasks)],
@@ -271,7 +271,7 @@ export class Acceptor {
         access.mustHoldNothing();
         return host.clock.monotonicMs();
       },
-      (uptimeMs) => rest.begins(uptimeMs),
+      (uptimeMs) => idleMode.begins(uptimeMs),
     );
     const onWake = host.guard(() => {
       wakeTasks();
@@ -313,7 +313,7 @@ export class Acceptor {
       saves[SAVE.loadedKeys] = loaded?.keys ?? 0;
       saves[SAVE.expiredKeys] = loaded?.expired ?? 0;
       await dataDirectory.takeOver(supervisor, access, journal, snapshots);
-      if (dataDirectory.hasDataSet) saves[SAVE.baseBytes] = baseBytes(placeOf(this.settings), journal.shards);
+      if (dataDirectory.hasDataSet) saves[SAVE.baseBytes] = baseBytes(dataSetLocation(this.settings), journal.shards);
     } catch (error) {
       this.startup.fail(CANNOT_LOAD, error);
     }

@@ -23,7 +23,7 @@ export interface Move extends MoveOrder {
 }
 
 /** A worker as it will be after the moves that are planned so far. */
-interface Place {
+interface PlannedWorker {
   readonly worker: number;
   readonly isContended: boolean;
   busy: number;
@@ -37,17 +37,17 @@ interface Place {
  * `serving` - 1 get connections.
  */
 export function planMoves(reports: readonly (LoadReport | null)[], serving: number): Move[] {
-  const places = reports.flatMap((report, worker) =>
+  const workers = reports.flatMap((report, worker) =>
     report === null ? [] : { ...report, worker, movable: new Set(report.movable.toSorted((a, b) => b.load - a.load)) },
   );
-  const targets = places.filter(({ worker }) => worker < serving);
+  const targets = workers.filter(({ worker }) => worker < serving);
   if (targets.length === 0) return [];
-  const active = places.reduce((sum, place) => sum + place.active, 0);
+  const active = workers.reduce((sum, planned) => sum + planned.active, 0);
   const plan = new MovePlan(targets, Math.ceil(active / targets.length));
-  for (const place of places) if (place.worker >= serving) plan.gather(place);
-  for (const place of targets) if (isOverloaded(place.busy, plan.leastBy('busy').busy)) plan.relieve(place);
-  for (const place of targets) if (place.busy > BUSY) plan.thinOut(place);
-  for (const place of targets) if (place.isContended) plan.sendHome(place);
+  for (const planned of workers) if (planned.worker >= serving) plan.gather(planned);
+  for (const target of targets) if (isOverloaded(target.busy, plan.minBy('busy').busy)) plan.relieve(target);
+  for (const target of targets) if (target.busy > BUSY) plan.thinOut(target);
+  for (const target of targets) if (target.isContended) plan.sendHome(target);
   return plan.moves;
 }
 
@@ -57,23 +57,23 @@ function isOverloaded(busy: number, leastBusy: number): boolean {
 
 class MovePlan {
   readonly moves: Move[] = [];
-  private readonly targets: readonly Place[];
+  private readonly targets: readonly PlannedWorker[];
   private readonly fairShare: number;
 
-  constructor(targets: readonly Place[], fairShare: number) {
+  constructor(targets: readonly PlannedWorker[], fairShare: number) {
     this.targets = targets;
     this.fairShare = fairShare;
   }
 
-  gather(from: Place): void {
-    for (const connection of from.movable) this.tryMove(connection, from, this.leastBy('active'), () => true);
+  gather(from: PlannedWorker): void {
+    for (const connection of from.movable) this.tryMove(connection, from, this.minBy('active'), () => true);
   }
 
-  relieve(from: Place): void {
+  relieve(from: PlannedWorker): void {
     const isAtHome = (connection: ConnectionLoad): number => +(this.homeOf(connection) === from);
     for (const connection of [...from.movable].sort((a, b) => isAtHome(a) - isAtHome(b))) {
-      const open = this.targets.filter((place) => place.active < this.fairShare || place.movable.size > 0);
-      const to = this.leastBy('busy', open);
+      const open = this.targets.filter((target) => target.active < this.fairShare || target.movable.size > 0);
+      const to = this.minBy('busy', open);
       // The gap must shrink clearly, and an exchange of equals changes nothing.
       const helps = (shift: number): boolean => shift > connection.load / 2 && shift < (from.busy - to.busy) * 0.75;
       this.tryMove(connection, from, to, helps);
@@ -81,38 +81,44 @@ class MovePlan {
   }
 
   /** Moves connections away from a crowded worker. Saturated workers all look equally busy, but the clients of a crowded one wait longer. */
-  thinOut(from: Place): void {
+  thinOut(from: PlannedWorker): void {
     for (const connection of [...from.movable].reverse())
-      if (from.active > this.fairShare * CROWDED + 1)
-        this.tryMove(connection, from, this.leastBy('active'), () => true);
+      if (from.active > this.fairShare * CROWDED + 1) this.tryMove(connection, from, this.minBy('active'), () => true);
   }
 
-  sendHome(from: Place): void {
+  sendHome(from: PlannedWorker): void {
     for (const connection of from.movable) {
       const to = this.homeOf(connection);
       if (to === null || to === from) continue;
       this.tryMove(connection, from, to, (shift) => {
-        const loads = this.targets.map((place) => place.busy + (place === to ? shift : place === from ? -shift : 0));
+        const loads = this.targets.map(
+          (target) => target.busy + (target === to ? shift : target === from ? -shift : 0),
+        );
         return !isOverloaded(shift > 0 ? to.busy + shift : from.busy - shift, Math.min(...loads));
       });
     }
   }
 
-  leastBy(measure: 'busy' | 'active', among = this.targets): Place {
-    return among.reduce((min, place) => (place[measure] < min[measure] ? place : min));
+  minBy(measure: 'busy' | 'active', among = this.targets): PlannedWorker {
+    return among.reduce((min, target) => (target[measure] < min[measure] ? target : min));
   }
 
   /**
    * Returns the worker where a connection belongs, or null. If the owner of its shards does not serve, all connections that use those
    * shards still meet at one worker.
    */
-  private homeOf({ home }: ConnectionLoad): Place | null {
+  private homeOf({ home }: ConnectionLoad): PlannedWorker | null {
     if (home < 0) return null;
     return this.targets.find(({ worker }) => worker === home) ?? this.targets[home % this.targets.length];
   }
 
   /** Plans a move, or an exchange if `to` is full, provided that `accepts` agrees to the load that would go from `from` to `to`. */
-  private tryMove(connection: ConnectionLoad, from: Place, to: Place, accepts: (shift: number) => boolean): void {
+  private tryMove(
+    connection: ConnectionLoad,
+    from: PlannedWorker,
+    to: PlannedWorker,
+    accepts: (shift: number) => boolean,
+  ): void {
     if (this.moves.length >= MAX_MOVES) return;
     if (to.active < this.fairShare) {
       if (accepts(connection.load)) this.move(connection, from, to);
@@ -124,7 +130,7 @@ class MovePlan {
     this.move(partner, to, from);
   }
 
-  private move(connection: ConnectionLoad, from: Place, to: Place): void {
+  private move(connection: ConnectionLoad, from: PlannedWorker, to: PlannedWorker): void {
     this.moves.push({ id: connection.id, from: from.worker, to: to.worker });
     from.movable.delete(connection);
     from.active--;

@@ -25,16 +25,16 @@ export interface Demand {
 export class ServingWorkers {
   count = 1;
   /** The counts that the last rounds have asked for, oldest first. */
-  private wishes: number[] = [];
+  private requests: number[] = [];
 
   /** Updates `count`, once per round. `max` is the number of workers in service. */
   update(demand: Demand, max: number): void {
     this.count = Math.min(this.count, max);
-    const wishes = [...this.wishes, Math.min(this.request(demand), max)].slice(-ROUNDS_TO_SHRINK);
-    const more = wishes.length >= ROUNDS_TO_GROW ? Math.min(...wishes.slice(-ROUNDS_TO_GROW)) : 0;
-    const fewer = wishes.length === ROUNDS_TO_SHRINK ? Math.max(...wishes) : max;
+    const requests = [...this.requests, Math.min(this.request(demand), max)].slice(-ROUNDS_TO_SHRINK);
+    const more = requests.length >= ROUNDS_TO_GROW ? Math.min(...requests.slice(-ROUNDS_TO_GROW)) : 0;
+    const fewer = requests.length === ROUNDS_TO_SHRINK ? Math.max(...requests) : max;
     const count = more > this.count ? more : Math.min(fewer, this.count);
-    this.wishes = count === this.count ? wishes : [];
+    this.requests = count === this.count ? requests : [];
     this.count = count;
   }
 

@@ -55,6 +55,6 @@ function checkRenames({ values, places }: LoadedSettings, commands: CommandTable
   if (renames === '') return;
   const refused = renameCommands(commands.copy(), renames);
   if (refused === null) return;
-  const place = places.get('rename-command')?.[refused.index];
-  throw new SettingsError(`${place}: 'rename-command' cannot be obeyed: ${refused.errorText}.`);
+  const location = places.get('rename-command')?.[refused.index];
+  throw new SettingsError(`${location}: 'rename-command' cannot be obeyed: ${refused.errorText}.`);
 }

@@ -113,8 +113,8 @@ export class WorkerPool {
 
   private async start(worker: number, sockets: SocketSource, link: WorkerLink): Promise<void> {
     const { supervisor, access } = this.acceptor;
-    const place = { thread: FIRST_WORKER + worker, worker, sockets, rings: this.rings };
-    await supervisor.start(link, { ...this.common!, ...place });
+    const specific = { thread: FIRST_WORKER + worker, worker, sockets, rings: this.rings };
+    await supervisor.start(link, { ...this.common!, ...specific });
     // A thread that runs but can get no connections must not stay in the process.
     await this.sockets.open(worker).catch((error) => this.acceptor.shutdown.die(`worker ${worker}: ${error}`));
     access.owners.setRunning(worker, true);

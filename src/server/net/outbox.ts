@@ -53,7 +53,7 @@ export interface HeldOutput {
   start: number;
   written: Int32Array;
   /** The batch's entries in the ReplyLedger, or none if there is no ledger. */
-  places: readonly number[];
+  ledgerEntries: readonly number[];
 }
 
 /** Pushes to other connections that have not been staged. */
@@ -98,11 +98,11 @@ interface Staged {
   /** The batch's entries in WrittenReplies are [writtenFrom, writtenTo). */
   writtenFrom: number;
   writtenTo: number;
-  places: readonly number[];
+  ledgerEntries: readonly number[];
 }
 
 const NO_POSITIONS: number[] = [];
-const NO_PLACES: readonly number[] = [];
+const NO_LEDGER_ENTRIES: readonly number[] = [];
 /** Outputs of this size or more are sent at once if nothing holds them back, because copying costs more than a wake-up. */
 const LONG_OUTPUT_BYTES = 32 * 1024;
 /** Staged outputs are sent early beyond this size, because more would not fit into the processor's caches. */
@@ -167,7 +167,8 @@ export class Outbox {
     const wrote = batch.wrote;
     const writtenFrom = batch.written.endBatch();
     const positions = batch.touchedCount === 0 ? NO_POSITIONS : this.checkTouched(sink);
-    const places = batch.replies === null || positions === NO_POSITIONS ? NO_PLACES : batch.replies.copyPlaces();
+    const ledgerEntries =
+      batch.replies === null || positions === NO_POSITIONS ? NO_LEDGER_ENTRIES : batch.replies.copyPlaces();
     batch.replies?.endBatch();
     if (reply.pos === start) return pushes?.flush();
     const mayLeave = pushes === null && !this.isOvertaken;
@@ -178,7 +179,7 @@ export class Outbox {
       batch.written.clear();
       return;
     }
-    this.stage(sink, start, reply.pos, positions, wrote, writtenFrom, isLate && sink.owedBytes === 0, places);
+    this.stage(sink, start, reply.pos, positions, wrote, writtenFrom, isLate && sink.owedBytes === 0, ledgerEntries);
     if (free && reply.pos > MAX_STAGED_BYTES) this.sendStaged();
     if (pushes !== null) this.stageInFront(pushes);
   }
@@ -207,7 +208,7 @@ export class Outbox {
       this.sharedAt = reply.pos;
       reply.raw(pushes.buf, 0, pushes.pos);
     }
-    this.stage(sink, this.sharedAt + start, this.sharedAt + end, NO_POSITIONS, false, 0, false, NO_PLACES);
+    this.stage(sink, this.sharedAt + start, this.sharedAt + end, NO_POSITIONS, false, 0, false, NO_LEDGER_ENTRIES);
   }
 
   /** Notes which journals must be drained for the batch, and clears the batch. Returns the positions that must be durable. */
@@ -269,14 +270,14 @@ export class Outbox {
     wrote: boolean,
     writtenFrom: number,
     isFirst: boolean,
-    places: readonly number[],
+    ledgerEntries: readonly number[],
   ): void {
     const writtenTo = this.batch.written.ended;
     const list = isFirst ? this.firsts : this.staged;
     const slot = isFirst ? this.firstCount++ : this.stagedCount++;
     sink.owedBytes += end - start;
     if (positions !== NO_POSITIONS) this.waitingStaged = true;
-    if (slot === list.length) list.push({ sink, start, end, positions, wrote, writtenFrom, writtenTo, places });
+    if (slot === list.length) list.push({ sink, start, end, positions, wrote, writtenFrom, writtenTo, ledgerEntries });
     else {
       const staged = list[slot];
       staged.sink = sink;
@@ -286,7 +287,7 @@ export class Outbox {
       staged.wrote = wrote;
       staged.writtenFrom = writtenFrom;
       staged.writtenTo = writtenTo;
-      staged.places = places;
+      staged.ledgerEntries = ledgerEntries;
     }
     this.scheduleFlush();
   }
@@ -418,10 +419,10 @@ export class Outbox {
 
   // ---- held outputs
 
-  private hold({ sink, start, end, positions, wrote, writtenFrom, writtenTo, places }: Staged): void {
+  private hold({ sink, start, end, positions, wrote, writtenFrom, writtenTo, ledgerEntries }: Staged): void {
     const bytes = Buffer.from(this.reply.buf.subarray(start, end));
     const written = this.batch.written.between(writtenFrom, writtenTo);
-    sink.heldOutputs.push({ bytes, positions, wrote, start, written, places });
+    sink.heldOutputs.push({ bytes, positions, wrote, start, written, ledgerEntries });
     sink.owedBytes += end - start;
     this.holders.add(sink);
     this.durability.awaitDurable(this.isRuled ? positions : NO_POSITIONS);

@@ -29,11 +29,11 @@ export function viewOf(buf: Buffer, start: number, end: number): Buffer {
     cached.fill(null);
     cachedEnds.fill(-1);
   }
-  const place = (start >>> 4) & (CACHED_VIEWS - 1);
-  if (cachedStarts[place] === start && cachedEnds[place] === end) return cached[place]!;
-  cachedStarts[place] = start;
-  cachedEnds[place] = end;
-  return (cached[place] = buf.subarray(start, end));
+  const index = (start >>> 4) & (CACHED_VIEWS - 1);
+  if (cachedStarts[index] === start && cachedEnds[index] === end) return cached[index]!;
+  cachedStarts[index] = start;
+  cachedEnds[index] = end;
+  return (cached[index] = buf.subarray(start, end));
 }
 
 export class SocketWriter {

@@ -19,14 +19,14 @@ const KINDS = [
 /** The ports after a free port may be taken, so several free ports are tried. */
 const FREE_PORT_ATTEMPTS = 20;
 
-interface Place {
+interface Endpoint {
   /** The port, or 0 for none. */
   port: number;
   bind: string;
 }
 
 interface Listening {
-  place: Place;
+  endpoint: Endpoint;
   servers: net.Server[];
 }
 
@@ -64,7 +64,7 @@ export interface TcpListenersParts {
 /** Keeps the acceptor's listening sockets in line with the settings, and passes each new connection to `accept`. */
 export class TcpListeners {
   private readonly parts: TcpListenersParts;
-  private readonly open: Listening[] = KINDS.map(() => ({ place: { port: 0, bind: '' }, servers: [] }));
+  private readonly open: Listening[] = KINDS.map(() => ({ endpoint: { port: 0, bind: '' }, servers: [] }));
   /** The number of nodes that have ports. It never falls (rule "every map stays correct"). */
   private nodes = 0;
   private ports: NodePorts | null = null;
@@ -106,7 +106,7 @@ export class TcpListeners {
     const bind = this.parts.settings.text('bind');
     const servers = await this.listenOnFreePort(bind);
     const { port } = servers[0].address() as net.AddressInfo;
-    this.open[0] = { place: { port, bind }, servers };
+    this.open[0] = { endpoint: { port, bind }, servers };
     this.parts.settings.change(() => new Map([['port', port]]));
   }
 
@@ -126,7 +126,7 @@ export class TcpListeners {
 
   private async followNow(): Promise<ListenFailure | null> {
     const { settings } = this.parts;
-    const before = this.open.map(({ place }) => place);
+    const before = this.open.map(({ endpoint }) => endpoint);
     const wanted = KINDS.map(({ setting, bindSetting }) => ({
       port: settings.number(setting),
       bind: settings.text(bindSetting),
@@ -157,16 +157,16 @@ export class TcpListeners {
 
   private publishNodes(): void {
     const [tcp, tls] = this.open;
-    this.ports?.publish(this.nodes, tcp.place.port, tls.place.port);
+    this.ports?.publish(this.nodes, tcp.endpoint.port, tls.endpoint.port);
   }
 
   /** Opens all ports of a node, or none. */
   private async openNode(node: number): Promise<boolean> {
     const lengths = this.open.map(({ servers }) => servers.length);
     try {
-      for (const [i, { place, servers }] of this.open.entries())
-        if (place.port !== 0 && this.hasNodes(KINDS[i].name))
-          servers.push(...(await this.listen(place, KINDS[i].name, node)));
+      for (const [i, { endpoint, servers }] of this.open.entries())
+        if (endpoint.port !== 0 && this.hasNodes(KINDS[i].name))
+          servers.push(...(await this.listen(endpoint, KINDS[i].name, node)));
       return true;
     } catch (error) {
       for (const [i, { servers }] of this.open.entries())
@@ -182,39 +182,39 @@ export class TcpListeners {
     return this.nodes > 0 && kind !== 'http';
   }
 
-  private async move(places: readonly Place[]): Promise<ListenFailure | null> {
-    for (const [i, place] of places.entries()) {
-      const { port, bind } = this.open[i].place;
-      if (port === place.port && (bind === place.bind || port === 0)) continue;
-      const reason = await this.replace(i, place);
+  private async move(endpoints: readonly Endpoint[]): Promise<ListenFailure | null> {
+    for (const [i, endpoint] of endpoints.entries()) {
+      const { port, bind } = this.open[i].endpoint;
+      if (port === endpoint.port && (bind === endpoint.bind || port === 0)) continue;
+      const reason = await this.replace(i, endpoint);
       if (reason === null) continue;
       const others = this.hasNodes(KINDS[i].name) ? ` or the ${this.nodes} ports after it (cluster-ports)` : '';
       const fatal =
         reason === TLS_REFUSED
           ? 'Failed to configure TLS. Check logs for more info.'
-          : `Failed listening on port ${place.port} (${KINDS[i].name})${others}, aborting.`;
-      return { setting: port === place.port ? KINDS[i].bindSetting : KINDS[i].setting, reason, fatal };
+          : `Failed listening on port ${endpoint.port} (${KINDS[i].name})${others}, aborting.`;
+      return { setting: port === endpoint.port ? KINDS[i].bindSetting : KINDS[i].setting, reason, fatal };
     }
     return null;
   }
 
-  /** Moves the sockets of a kind to `place`. Returns null, or the reason why that failed. */
-  private async replace(kind: number, place: Place): Promise<string | null> {
+  /** Moves the sockets of a kind to `endpoint`. Returns null, or the reason why that failed. */
+  private async replace(kind: number, endpoint: Endpoint): Promise<string | null> {
     const { settings, tls, warn } = this.parts;
     const old = this.open[kind];
     const isTls = KINDS[kind].name === 'tls';
-    const errorText = isTls && place.port !== 0 ? updateTls(settings, tls) : null;
+    const errorText = isTls && endpoint.port !== 0 ? updateTls(settings, tls) : null;
     if (errorText !== null) {
       warn(errorText);
       return TLS_REFUSED;
     }
-    const isSamePort = old.place.port === place.port;
+    const isSamePort = old.endpoint.port === endpoint.port;
     // The addresses may overlap, and so may the ports of the nodes.
-    if (isSamePort || Math.abs(old.place.port - place.port) <= this.nodes) this.shut(old);
+    if (isSamePort || Math.abs(old.endpoint.port - endpoint.port) <= this.nodes) this.shut(old);
     try {
-      const servers = place.port === 0 ? [] : await this.listenWithNodes(place, KINDS[kind].name);
+      const servers = endpoint.port === 0 ? [] : await this.listenWithNodes(endpoint, KINDS[kind].name);
       this.shut(old);
-      this.open[kind] = { place, servers };
+      this.open[kind] = { endpoint, servers };
       return null;
     } catch (error) {
       warn(`Warning: Could not create server TCP listening socket: ${(error as Error).message}`);
@@ -226,17 +226,17 @@ export class TcpListeners {
 
   private shut(listening: Listening): void {
     for (const server of listening.servers.splice(0)) server.close();
-    listening.place = { port: 0, bind: '' };
+    listening.endpoint = { port: 0, bind: '' };
   }
 
   /** Opens a main port and those of its nodes, or none. */
-  private async listenWithNodes(place: Place, kind: PortKind): Promise<net.Server[]> {
-    const servers = await this.listen(place, kind, -1);
+  private async listenWithNodes(endpoint: Endpoint, kind: PortKind): Promise<net.Server[]> {
+    const servers = await this.listen(endpoint, kind, -1);
     if (!this.hasNodes(kind) || servers.length === 0) return servers;
     const { port } = servers[0].address() as net.AddressInfo;
     try {
       for (let node = 0; node < this.nodes; node++)
-        servers.push(...(await this.listen({ ...place, port }, kind, node)));
+        servers.push(...(await this.listen({ ...endpoint, port }, kind, node)));
       return servers;
     } catch (error) {
       for (const server of servers) server.close();
@@ -245,7 +245,7 @@ export class TcpListeners {
   }
 
   /** Listens on the port of a node, or on the main port itself if `node` is -1. */
-  private listen({ port, bind }: Place, kind: PortKind, node: number): Promise<net.Server[]> {
+  private listen({ port, bind }: Endpoint, kind: PortKind, node: number): Promise<net.Server[]> {
     const { settings, accept, warn } = this.parts;
     const options = {
       bind: bind.split(' ').filter(Boolean),

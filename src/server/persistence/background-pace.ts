@@ -33,7 +33,7 @@ export class BackgroundPace implements SnapshotPace {
   private readonly saves: Float64Array;
   private readonly sleepWord = new Int32Array(new SharedArrayBuffer(4));
   /** When the thread slept last. */
-  private restedMs = 0;
+  private pauseEndMs = 0;
   /** The sum of the workers' heartbeats at the last check, and when it last changed. */
   private beats = 0;
   private servedMs = 0;
@@ -72,11 +72,11 @@ export class BackgroundPace implements SnapshotPace {
     saves[SAVE.keptBytes] = access.snapshotMemory.usedBytes();
     access.admitWrites();
     const begunMs = this.uptimeMs();
-    const workedMs = begunMs - this.restedMs;
+    const workedMs = begunMs - this.pauseEndMs;
     const minMs = this.isHurried ? HURRIED_WORK_MS : WORK_MS;
     if (workedMs > minMs && (workedMs > LONG_WORK_MS || this.areClientsServed(begunMs))) {
       this.sleep(IDLE_INTERVAL_MS);
-      this.restedMs = this.uptimeMs();
+      this.pauseEndMs = this.uptimeMs();
     }
     for (;;) {
       if (saves[SAVE.stop] !== 0) throw new SnapshotStopped();

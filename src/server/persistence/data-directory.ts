@@ -14,7 +14,7 @@ import {
   createDataSet,
   type DataSet,
   DataSetError,
-  type Place,
+  type DataSetLocation,
   readDataSet,
   sweepReplaced,
   sweepShard,
@@ -40,7 +40,7 @@ import { takeSavedPosition } from './saved-position.ts';
 import type { Snapshots } from './snapshots.ts';
 
 /** Returns the location of the data set according to the current settings. */
-export function placeOf(settings: SettingsStore): Place {
+export function dataSetLocation(settings: SettingsStore): DataSetLocation {
   const parent = resolve(settings.path('dir'));
   const directory = resolve(parent, settings.path('appenddirname'));
   return { files: systemFiles, parent, directory, prefix: settings.path('appendfilename') };
@@ -48,7 +48,7 @@ export function placeOf(settings: SettingsStore): Place {
 
 /** Brings the data on disk into memory at the start. Call `open`, `recover`, `load` and `takeOver`, in this order. */
 export class DataDirectory {
-  readonly place: Place;
+  readonly location: DataSetLocation;
   /** Where the loaded data is in a replication history, if the files tell. */
   streamPosition: StreamPosition | null = null;
   /** True if the data is in the directory of a Raft group. Older files are then not read. */
@@ -65,39 +65,40 @@ export class DataDirectory {
     this.settings = settings;
     this.log = log;
     this.host = host;
-    this.place = placeOf(settings);
+    this.location = dataSetLocation(settings);
   }
 
   /**
-   * Finds or creates the data set. Returns its number of shards, or `wished` if there is none. With `insists`, refuses a data set that has
+   * Finds or creates the data set. Returns its number of shards, or `requested` if there is none. With `insists`, refuses a data set that has
    * another number. Throws if the data set cannot be read.
    */
-  open(wished: number, insists: boolean): number {
-    if (this.skipsFiles) return wished;
+  open(requested: number, insists: boolean): number {
+    if (this.skipsFiles) return requested;
     // A new Raft group takes over what it finds, and makes no data set.
     const hasRaft = this.settings.flag('raft');
-    if (!hasRaft && !this.settings.flag('appendonly')) return wished;
-    const inUse = hasRaft && !systemFiles.exists(this.place.directory) ? null : claimDirectory(this.place, this.host);
+    if (!hasRaft && !this.settings.flag('appendonly')) return requested;
+    const inUse =
+      hasRaft && !systemFiles.exists(this.location.directory) ? null : claimDirectory(this.location, this.host);
     if (inUse !== null) throw new DataSetError(inUse);
-    this.dataSet = readDataSet(this.place);
+    this.dataSet = readDataSet(this.location);
     if (!this.settings.flag('appendonly')) this.refuseTwoSources();
     this.redis = this.findRedisData();
     if (this.redis !== null) {
       this.dataSet = null;
-      return wished;
+      return requested;
     }
     if (this.dataSet === null) {
-      if (hasRaft) return wished;
-      this.dataSet = createDataSet(this.place, wished, this.isStriped);
-    } else if (insists && this.dataSet.shards !== wished) {
+      if (hasRaft) return requested;
+      this.dataSet = createDataSet(this.location, requested, this.isStriped);
+    } else if (insists && this.dataSet.shards !== requested) {
       throw new DataSetError(
-        `The data set in ${this.place.directory} has ${this.dataSet.shards} shards, the setting shards says ${wished}. ` +
+        `The data set in ${this.location.directory} has ${this.dataSet.shards} shards, the setting shards says ${requested}. ` +
           'Their number is fixed when the data set is created.',
       );
     }
     if (this.isStriped && (hasRaft || this.settings.flag('cluster-ports'))) {
       throw new DataSetError(
-        `The data set in ${this.place.directory} was made in cluster mode, so raft and cluster-ports cannot use it. ` +
+        `The data set in ${this.location.directory} was made in cluster mode, so raft and cluster-ports cannot use it. ` +
           'Start without them, run SAVE, stop, and move the folder away. The next start loads the snapshot.',
       );
     }
@@ -111,8 +112,8 @@ export class DataDirectory {
 
   /** Throws if there are both append-only files and a snapshot. A new Raft group reads them once, so it must not guess which are current. */
   private refuseTwoSources(): void {
-    const { place, snapshotPath } = this;
-    if (!systemFiles.exists(snapshotPath) || (this.dataSet === null && findRedisJournal(place) === null)) return;
+    const { location, snapshotPath } = this;
+    if (!systemFiles.exists(snapshotPath) || (this.dataSet === null && findRedisJournal(location) === null)) return;
     throw new DataSetError(
       `There are append-only files and ${snapshotPath}. To take over the append-only files, set appendonly yes. ` +
         'To take over the snapshot, move them away.',
@@ -121,20 +122,21 @@ export class DataDirectory {
 
   /** Returns the Redis files to load instead of the data set, or null. Throws if the settings do not decide between them. */
   private findRedisData(): RedisData | null {
-    const { place, settings } = this;
-    if (this.dataSet === null) return findRedisJournal(place) ?? findRedisSnapshot(place.files, this.snapshotPath);
-    if (knowsRedisFiles(place)) return null;
+    const { location, settings } = this;
+    if (this.dataSet === null)
+      return findRedisJournal(location) ?? findRedisSnapshot(location.files, this.snapshotPath);
+    if (knowsRedisFiles(location)) return null;
     if (enumWord('changed-redis-files', settings.number('changed-redis-files')) === 'load')
-      return findRedisJournal(place);
+      return findRedisJournal(location);
     throw new DataSetError(
-      `The Redis files in ${place.directory} are not those that were taken over into ${TOP_MANIFEST}: a Redis server has run there ` +
+      `The Redis files in ${location.directory} are not those that were taken over into ${TOP_MANIFEST}: a Redis server has run there ` +
         'since, or they were put there. To keep the data of Skein, move them away. To load them and put the data of Skein ' +
         'aside, set `changed-redis-files load`.',
     );
   }
 
   private get snapshotPath(): string {
-    return resolve(this.place.parent, this.settings.path('dbfilename'));
+    return resolve(this.location.parent, this.settings.path('dbfilename'));
   }
 
   get hasDataSet(): boolean {
@@ -144,17 +146,17 @@ export class DataDirectory {
   /** Checks the journal files, cuts them to the greatest consistent cut and opens the journals. Throws if data is damaged. */
   async recover(supervisor: Supervisor, access: ShardAccess, memory: JournalMemory): Promise<void> {
     if (this.dataSet === null) return;
-    const scans = await scanShards(scanOrders(this.place, this.dataSet), supervisor, access);
-    this.recovered = cutShards(this.place, scans, {
+    const scans = await scanShards(scanOrders(this.location, this.dataSet), supervisor, access);
+    this.recovered = cutShards(this.location, scans, {
       loadTruncated: this.settings.flag('aof-load-truncated'),
       warn: (text) => this.log.line('warning', text),
     });
     if (memory.feedsRaftLog) return;
-    for (let shard = 0; shard < memory.shards; shard++) sweepShard(this.place, shard);
-    sweepReplaced(this.place);
+    for (let shard = 0; shard < memory.shards; shard++) sweepShard(this.location, shard);
+    sweepReplaced(this.location);
     const policies = wantedPolicies(this.settings, memory.shards);
     for (const shard of this.recovered) openJournal(memory, shard.shard, startOf(shard, policies[shard.shard]));
-    this.streamPosition = takeSavedPosition(this.place, memory, this.settings.number('databases'));
+    this.streamPosition = takeSavedPosition(this.location, memory, this.settings.number('databases'));
   }
 
   /** Loads the data set, or the Redis files, or else `dbfilename`. Returns the key counts of RDB files, if it loaded any. */
@@ -188,7 +190,7 @@ export class DataDirectory {
     if (this.redis === null || memory.feedsRaftLog) return;
     this.redis = null;
     const shards = access.spaces.length;
-    const written = await writeDataSet(this.place, memory, snapshots, () => {});
+    const written = await writeDataSet(this.location, memory, snapshots, () => {});
     if (typeof written === 'string') throw new DataSetError(`The data taken over cannot be written: ${written}`);
     const { keys, fileBytes, aside } = written;
     this.dataSet = written.dataSet;

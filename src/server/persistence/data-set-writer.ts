@@ -1,6 +1,12 @@
 /** Writes memory as a new data set: for each shard a snapshot as its base, and an empty increment. */
 import { type ManifestFile, rdbBaseFileName } from '../../storage/files/aof-manifest.ts';
-import { beginMaking, type DataSet, finishMaking, type Place, type Sharding } from '../../storage/files/data-set.ts';
+import {
+  beginMaking,
+  type DataSet,
+  type DataSetLocation,
+  finishMaking,
+  type Sharding,
+} from '../../storage/files/data-set.ts';
 import { type HiddenData, type Snapshots, WORKING_NAME } from './snapshots.ts';
 
 export interface WrittenDataSet {
@@ -16,26 +22,26 @@ export interface WrittenDataSet {
  * failed, and throws system errors.
  */
 export async function writeDataSet(
-  place: Place,
+  location: DataSetLocation,
   sharding: Sharding,
   snapshots: Snapshots,
   started: () => void,
 ): Promise<WrittenDataSet | string> {
-  const written = await writeBases(place, sharding.shards, snapshots, started);
+  const written = await writeBases(location, sharding.shards, snapshots, started);
   if (typeof written === 'string') return written;
-  return { ...finishMaking(place, sharding, written.bases), keys: written.keys, fileBytes: written.fileBytes };
+  return { ...finishMaking(location, sharding, written.bases), keys: written.keys, fileBytes: written.fileBytes };
 }
 
 /** Writes only the bases, under the working name of the data set. `finishMaking` or `finishReplacing` must follow. */
 export async function writeBases(
-  place: Place,
+  location: DataSetLocation,
   shards: number,
   snapshots: Snapshots,
   started: () => void,
   hidden: HiddenData | null = null,
 ): Promise<{ bases: ManifestFile[]; keys: number; fileBytes: number } | string> {
-  const directories = beginMaking(place, shards);
-  const base = { name: rdbBaseFileName(place.prefix, 1), sequence: 1 };
+  const directories = beginMaking(location, shards);
+  const base = { name: rdbBaseFileName(location.prefix, 1), sequence: 1 };
   const cut = await snapshots.cut(() => true, hidden);
   if (cut === null) throw new Error('data set: there was no cut');
   started();

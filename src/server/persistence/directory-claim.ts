@@ -8,7 +8,7 @@ import net from 'node:net';
 import { basename } from 'node:path';
 import { crc32 } from 'node:zlib';
 import type { Host } from '../../env/host.ts';
-import type { Place } from '../../storage/files/data-set.ts';
+import type { DataSetLocation } from '../../storage/files/data-set.ts';
 import { CLAIMS, PROCESS } from '../../storage/shard/shared-memory.ts';
 
 /** Why the journal files cannot be used where `isClaimed` is false. */
@@ -18,17 +18,17 @@ export const ELSEWHERE = 'the journal is in another folder, because the setting 
 const held = new Set<net.Server>();
 
 /** Returns the name of the socket. Two paths to the same directory give the same name. */
-function nameOf({ parent, directory }: Pick<Place, 'parent' | 'directory'>): string {
+function nameOf({ parent, directory }: Pick<DataSetLocation, 'parent' | 'directory'>): string {
   mkdirSync(parent, { recursive: true });
   const { dev, ino } = statSync(parent, { bigint: true });
   return `skein:${dev}:${ino}:${basename(directory)}`;
 }
 
 /** Claims a directory unless this process has it already. Returns null, or why it cannot. `process` holds the shared PROCESS words. */
-export function claimOnce(process: Int32Array, place: Place, host: Host): string | null {
-  const number = claimNumber(place);
+export function claimOnce(process: Int32Array, location: DataSetLocation, host: Host): string | null {
+  const number = claimNumber(location);
   if (!process.subarray(PROCESS.claims, PROCESS.claims + CLAIMS).includes(number)) {
-    const errorText = claimDirectory(place, host);
+    const errorText = claimDirectory(location, host);
     if (errorText !== null) return errorText;
   }
   noteClaim(process, number);
@@ -45,25 +45,28 @@ export function noteClaim(process: Int32Array, number: number): void {
 }
 
 /** Returns true if this is the directory that the process uses now. Its journal, if any, is there. */
-export function isClaimed(process: Int32Array, place: Place): boolean {
-  return process[PROCESS.claimedPlace] === claimNumber(place);
+export function isClaimed(process: Int32Array, location: DataSetLocation): boolean {
+  return process[PROCESS.claimedPlace] === claimNumber(location);
 }
 
 /** Returns the number that identifies a directory in shared memory. It is never 0. */
-export function claimNumber(place: Place): number {
-  return crc32(nameOf(place)) | 1;
+export function claimNumber(location: DataSetLocation): number {
+  return crc32(nameOf(location)) | 1;
 }
 
 /** Claims a directory until the server ends. Returns null, or why it cannot. */
-export function claimDirectory(place: Pick<Place, 'parent' | 'directory'>, host: Pick<Host, 'atExit'>): string | null {
+export function claimDirectory(
+  location: Pick<DataSetLocation, 'parent' | 'directory'>,
+  host: Pick<Host, 'atExit'>,
+): string | null {
   if (process.platform !== 'linux') return null;
   const server = net.createServer((socket) => socket.destroy());
   server.unref();
   // `listen` takes the name before it returns; its error event comes later.
   server.on('error', () => {});
-  server.listen(`\0${nameOf(place)}`);
+  server.listen(`\0${nameOf(location)}`);
   if (!server.listening)
-    return `The data in ${place.directory} are in use by another server. Stop it, or choose another dir.`;
+    return `The data in ${location.directory} are in use by another server. Stop it, or choose another dir.`;
   held.add(server);
   host.atExit(() => {
     held.delete(server);

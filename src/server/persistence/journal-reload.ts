@@ -3,7 +3,13 @@
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { systemFiles } from '../../env/files.ts';
 import { pause } from '../../env/pauses.ts';
-import { type Place, readDataSet, readShardManifest, removeDataSet, shardFiles } from '../../storage/files/data-set.ts';
+import {
+  type DataSetLocation,
+  readDataSet,
+  readShardManifest,
+  removeDataSet,
+  shardFiles,
+} from '../../storage/files/data-set.ts';
 import { Journal } from '../../storage/journal/journal.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { type JournalMemory, POLICY, type Policy } from '../../storage/journal/journal-memory.ts';
@@ -11,7 +17,7 @@ import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { SHARD_F64, STATE } from '../../storage/shard/shared-memory.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
 import type { ReplayRequest } from '../threads/thread-messages.ts';
-import { placeOf } from './data-directory.ts';
+import { dataSetLocation } from './data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK } from './data-set-lock.ts';
 import { ELSEWHERE, isClaimed } from './directory-claim.ts';
 import { CANNOT_WRITE, turnJournalOffSoon, turnJournalOnSoon } from './journal-switch.ts';
@@ -55,27 +61,27 @@ async function reloadLocked(parts: ReloadParts): Promise<string | null> {
   const { settings, access, memory, loadsAof } = parts;
   const isOn = new JournalControl(memory).policy(0) !== POLICY.none;
   // The directory of the start may be out of date, because `dir` may have changed since.
-  const home = placeOf(settings);
+  const home = dataSetLocation(settings);
   const written = !isOn && loadsAof ? readDataSet(home) : null;
   if (isOn && !isClaimed(access.process, home)) return ELSEWHERE;
   if (written !== null && written.shards !== memory.shards) return `the data set has ${written.shards} shards`;
   if (written !== null && (written.isStriped === true) !== memory.isStriped)
     return 'the data set has another map of slots';
-  const place = isOn || written !== null ? home : { ...home, directory: `${home.directory}.reload` };
-  const isTemporary = place !== home;
+  const location = isOn || written !== null ? home : { ...home, directory: `${home.directory}.reload` };
+  const isTemporary = location !== home;
   let errorText: string | null = null;
   if (isTemporary)
-    errorText = await turnJournalOnSoon(place, access, memory, new Array<Policy>(memory.shards).fill(POLICY.no));
+    errorText = await turnJournalOnSoon(location, access, memory, new Array<Policy>(memory.shards).fill(POLICY.no));
   // Memory is emptied next, so everything must be in the files.
   if (errorText === null && !writeOutJournals(memory)) errorText = CANNOT_WRITE;
   if (errorText === null) {
-    const files = currentFiles(place, memory, written === null);
+    const files = currentFiles(location, memory, written === null);
     await empty(access);
     await replayShards(files, parts);
   }
   if (isTemporary) {
     await turnJournalOffSoon(access, memory);
-    removeDataSet(place);
+    removeDataSet(location);
   }
   return errorText;
 }
@@ -87,7 +93,7 @@ export async function replayOpenJournals(
   loaders: Loaders,
 ): Promise<void> {
   writeOutJournals(memory);
-  const files = currentFiles(placeOf(settings), memory, true);
+  const files = currentFiles(dataSetLocation(settings), memory, true);
   await empty(loaders.access);
   await replayShards(files, loaders);
 }
@@ -103,9 +109,9 @@ async function empty(access: ShardAccess): Promise<void> {
 }
 
 /** Returns the files that each shard's manifest names. With `areOpen`, the last one is read only up to what the journal has written. */
-function currentFiles(place: Place, memory: JournalMemory, areOpen: boolean): ReplayRequest[] {
+function currentFiles(location: DataSetLocation, memory: JournalMemory, areOpen: boolean): ReplayRequest[] {
   return Array.from({ length: memory.shards }, (_, shard) => {
-    const files = shardFiles(place, shard, readShardManifest(place, shard)).map(({ path }) => ({
+    const files = shardFiles(location, shard, readShardManifest(location, shard)).map(({ path }) => ({
       path,
       end: Number.POSITIVE_INFINITY,
     }));

@@ -18,14 +18,14 @@ import { closeQuietly, systemFiles } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
 import type { ManifestFile } from '../../storage/files/aof-manifest.ts';
 import { DamageError } from '../../storage/files/damage.ts';
-import { dropUnfinished, finishReplacing, isHalfPlaced, type Place } from '../../storage/files/data-set.ts';
+import { type DataSetLocation, dropUnfinished, finishReplacing, isHalfMoved } from '../../storage/files/data-set.ts';
 import { recoverShards, startOf } from '../../storage/files/recovery.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { JOURNAL_STATE, type JournalMemory, JournalWords, openJournal } from '../../storage/journal/journal-memory.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { STATE } from '../../storage/shard/shared-memory.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
-import { placeOf } from './data-directory.ts';
+import { dataSetLocation } from './data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK } from './data-set-lock.ts';
 import { writeBases } from './data-set-writer.ts';
 import { isClaimed } from './directory-claim.ts';
@@ -82,12 +82,12 @@ export class JournalRenewal {
     const { access, settings, memory } = this.parts;
     if ((this.control.state & JOURNAL_STATE.syncFailed) === 0 || (access.stateBits() & STATE.shuttingDown) !== 0)
       return false;
-    const place = placeOf(settings);
+    const location = dataSetLocation(settings);
     return (
       settings.flag('appendonly') &&
       !promisesAlways(access, memory) &&
-      isClaimed(access.process, place) &&
-      !isHalfPlaced(place)
+      isClaimed(access.process, location) &&
+      !isHalfMoved(location)
     );
   }
 
@@ -95,26 +95,26 @@ export class JournalRenewal {
   private async attempt(): Promise<string | null> {
     const { access, snapshots } = this.parts;
     if (snapshots.running || lockDataSet(access.process, WORK.renewal) !== 0) return null;
-    const place = placeOf(this.parts.settings);
+    const location = dataSetLocation(this.parts.settings);
     try {
-      return await this.renew(place);
+      return await this.renew(location);
     } catch (error) {
       if (!(error instanceof DamageError) && !(error instanceof Error && 'syscall' in error)) throw error;
       return error.message;
     } finally {
-      dropUnfinished(place);
+      dropUnfinished(location);
       unlockDataSet(access.process);
     }
   }
 
-  private async renew(place: Place): Promise<string | null> {
+  private async renew(location: DataSetLocation): Promise<string | null> {
     const { access, memory, snapshots } = this.parts;
-    const written = await writeBases(place, memory.shards, snapshots, () => {});
+    const written = await writeBases(location, memory.shards, snapshots, () => {});
     if (typeof written === 'string') return written;
     let failure: unknown = null;
     await underAllLatchesSoon(access, () => {
       try {
-        this.switchFiles({ ...place, files: systemFiles }, written.bases);
+        this.switchFiles({ ...location, files: systemFiles }, written.bases);
       } catch (error) {
         failure = error; // The latches must be released first.
       }
@@ -124,14 +124,14 @@ export class JournalRenewal {
   }
 
   /** Puts the new files into use, and clears the journal's errors. Called under all latches. */
-  private switchFiles(place: Place, bases: readonly ManifestFile[]): void {
+  private switchFiles(location: DataSetLocation, bases: readonly ManifestFile[]): void {
     const { settings, memory } = this.parts;
     const words = Array.from({ length: memory.shards }, (_, shard) => new JournalWords(memory, shard));
     const starts = words.map((one) => one.loadHead());
     const oldFds = words.map(({ i32, fd }) => i32[fd]);
-    const dataSet = finishReplacing(place, memory, bases, starts);
+    const dataSet = finishReplacing(location, memory, bases, starts);
     const policies = wantedPolicies(settings, memory.shards);
-    for (const shard of recoverShards(place, dataSet, { loadTruncated: false, warn() {} }))
+    for (const shard of recoverShards(location, dataSet, { loadTruncated: false, warn() {} }))
       openJournal(memory, shard.shard, startOf(shard, policies[shard.shard]));
     for (const fd of oldFds) if (fd >= 0) closeQuietly(systemFiles, fd);
     this.control.clearErrors();

@@ -31,8 +31,8 @@ import {
 import { DamageError } from '../../storage/files/damage.ts';
 import {
   DataSetError,
+  type DataSetLocation,
   dropUnfinished,
-  type Place,
   readShardManifest,
   removeDirectoryQuietly,
   shardDirectory,
@@ -44,7 +44,7 @@ import { JournalControl } from '../../storage/journal/journal-control.ts';
 import type { JournalMemory } from '../../storage/journal/journal-memory.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { type SaveFile, STOPPED } from '../threads/background-tasks.ts';
-import { placeOf } from './data-directory.ts';
+import { dataSetLocation } from './data-directory.ts';
 import { writeDataSet } from './data-set-writer.ts';
 import { claimOnce, ELSEWHERE, isClaimed } from './directory-claim.ts';
 import { CANNOT_WRITE } from './journal-switch.ts';
@@ -105,53 +105,53 @@ export async function trackRewrite(
 export function writeUnused(parts: RewriteParts, started: () => void): Promise<string | null> {
   const { host, settings, access, memory, snapshots } = parts;
   return trackRewrite(parts, async () => {
-    const place = placeOf(settings);
-    const inUse = claimOnce(access.process, place, host);
+    const location = dataSetLocation(settings);
+    const inUse = claimOnce(access.process, location, host);
     if (inUse !== null) return inUse;
     try {
-      const written = await writeDataSet(place, memory, snapshots, started);
+      const written = await writeDataSet(location, memory, snapshots, started);
       if (typeof written === 'string') return written;
       if (written.aside !== null) removeDirectoryQuietly(systemFiles, written.aside);
       return null;
     } finally {
-      dropUnfinished(place);
+      dropUnfinished(location);
     }
   });
 }
 
 /** Returns the total size of the base files of a data set. */
-export function baseBytes(place: Place, shards: number): number {
+export function baseBytes(location: DataSetLocation, shards: number): number {
   let bytes = 0;
   for (let shard = 0; shard < shards; shard++) {
-    const { base } = readShardManifest(place, shard);
-    if (base !== null) bytes += statSync(`${shardDirectory(place, shard)}/${base.name}`).size;
+    const { base } = readShardManifest(location, shard);
+    if (base !== null) bytes += statSync(`${shardDirectory(location, shard)}/${base.name}`).size;
   }
   return bytes;
 }
 
 class Rewrite {
   private readonly parts: RewriteParts;
-  private readonly place: Place;
+  private readonly location: DataSetLocation;
   private readonly plans: ShardPlan[];
 
   constructor(parts: RewriteParts) {
     this.parts = parts;
     const { settings, access, memory } = parts;
-    const place = placeOf(settings);
-    if (!isClaimed(access.process, place)) throw new DataSetError(ELSEWHERE);
-    this.place = place;
-    this.plans = Array.from({ length: memory.shards }, (_, shard) => this.plan(place, shard));
+    const location = dataSetLocation(settings);
+    if (!isClaimed(access.process, location)) throw new DataSetError(ELSEWHERE);
+    this.location = location;
+    this.plans = Array.from({ length: memory.shards }, (_, shard) => this.plan(location, shard));
   }
 
-  private plan(place: Place, shard: number): ShardPlan {
-    const old = readShardManifest(place, shard);
+  private plan(location: DataSetLocation, shard: number): ShardPlan {
+    const old = readShardManifest(location, shard);
     const sequence = 1 + Math.max(old.base?.sequence ?? 0, ...old.increments.map((file) => file.sequence));
-    const directory = shardDirectory(place, shard);
+    const directory = shardDirectory(location, shard);
     return {
       directory,
       old,
-      base: { name: rdbBaseFileName(place.prefix, sequence), sequence },
-      increment: { name: incrementFileName(place.prefix, sequence), sequence },
+      base: { name: rdbBaseFileName(location.prefix, sequence), sequence },
+      increment: { name: incrementFileName(location.prefix, sequence), sequence },
       fd: -1,
     };
   }
@@ -217,7 +217,7 @@ class Rewrite {
 
   /** Creates the new increments, and the manifests that will name them. */
   private prepare(): void {
-    const { prefix } = this.place;
+    const { prefix } = this.location;
     try {
       for (const plan of this.plans) {
         plan.fd = prepareIncrement({
@@ -266,7 +266,7 @@ class Rewrite {
   }
 
   private get manifest(): string {
-    return manifestFileName(this.place.prefix);
+    return manifestFileName(this.location.prefix);
   }
 
   private nameIncrement(shard: number): void {
@@ -287,6 +287,6 @@ class Rewrite {
   private finish(): void {
     for (const { directory, base, increment } of this.plans)
       replaceFile(systemFiles, directory, this.manifest, formatManifest({ base, increments: [increment] }));
-    for (let shard = 0; shard < this.plans.length; shard++) sweepShard(this.place, shard);
+    for (let shard = 0; shard < this.plans.length; shard++) sweepShard(this.location, shard);
   }
 }

@@ -6,7 +6,7 @@ import type { SettingsStore } from '../../config/settings-store.ts';
 import { enumWord } from '../../config/settings-table.ts';
 import { DurabilityRules } from '../../engine/api/durability-rules.ts';
 import { closeQuietly, systemFiles } from '../../env/files.ts';
-import { type Place, replaceDataSet } from '../../storage/files/data-set.ts';
+import { type DataSetLocation, replaceDataSet } from '../../storage/files/data-set.ts';
 import { recoverShards, startOf } from '../../storage/files/recovery.ts';
 import { Journal } from '../../storage/journal/journal.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
@@ -35,9 +35,9 @@ export function wantedPolicies(settings: SettingsStore, shards: number): Policy[
   });
 }
 
-/** Turns the journal on with a new data set in `place`. `libraries` is called under all latches. Returns null, or why it failed. */
+/** Turns the journal on with a new data set in `location`. `libraries` is called under all latches. Returns null, or why it failed. */
 export function turnJournalOn(
-  place: Place,
+  location: DataSetLocation,
   access: ShardAccess,
   memory: JournalMemory,
   policies: Policy[],
@@ -46,7 +46,7 @@ export function turnJournalOn(
   try {
     underAllLatches(access, () => {
       const rules = new DurabilityRules(rulesText(access.process, DURABILITY_RULES));
-      writeAndOpen(place, access, memory, policies, rules, libraries());
+      writeAndOpen(location, access, memory, policies, rules, libraries());
     });
     return null;
   } catch (error) {
@@ -59,13 +59,15 @@ export function turnJournalOn(
  * rule is `none`, but no function libraries, because a reload keeps them in memory.
  */
 export async function turnJournalOnSoon(
-  place: Place,
+  location: DataSetLocation,
   access: ShardAccess,
   memory: JournalMemory,
   policies: Policy[],
 ): Promise<string | null> {
   try {
-    await underAllLatchesSoon(access, () => writeAndOpen(place, access, memory, policies, new DurabilityRules(''), []));
+    await underAllLatchesSoon(access, () =>
+      writeAndOpen(location, access, memory, policies, new DurabilityRules(''), []),
+    );
     return null;
   } catch (error) {
     return undo(access, memory, error);
@@ -79,19 +81,19 @@ function undo(access: ShardAccess, memory: JournalMemory, error: unknown): strin
 }
 
 function writeAndOpen(
-  where: Place,
+  where: DataSetLocation,
   access: ShardAccess,
   memory: JournalMemory,
   policies: Policy[],
   rules: DurabilityRules,
   libraries: readonly string[],
 ): void {
-  const place = { ...where, files: systemFiles };
+  const location = { ...where, files: systemFiles };
   const journals = allJournals(memory);
   // Positions never restart, because replies may wait for them.
   const starts = journals.map((journal) => journal.head());
   const dataSet = replaceDataSet(
-    place,
+    location,
     memory,
     (shard, writer) => {
       if (shard === 0) dumpLibraries(libraries, writer);
@@ -99,7 +101,7 @@ function writeAndOpen(
     },
     starts,
   );
-  const shards = recoverShards(place, dataSet, { loadTruncated: false, warn() {} });
+  const shards = recoverShards(location, dataSet, { loadTruncated: false, warn() {} });
   for (const shard of shards) openJournal(memory, shard.shard, startOf(shard, policies[shard.shard]));
 }
 

@@ -3,7 +3,7 @@
  *
  *   1  load     RDB data by all workers, each its own shards; records by one worker, in order, for all shards
  *   2  write    a snapshot of each shard as the base of a new data set, which is made under a working name
- *   3  commit   the data set is moved to its place beside the Redis files (data-set.ts)
+ *   3  commit   the data set is moved to its final path beside the Redis files (data-set.ts)
  *
  * Invariant 1: the Redis files are only read. A crash before the end of step 3 leaves them for the next start. After it the data set
  *              is complete and names the Redis files it was made of.

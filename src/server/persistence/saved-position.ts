@@ -7,25 +7,29 @@
 import { crc32 } from 'node:zlib';
 import { readWhole, replaceFile } from '../../env/files.ts';
 import { placeFields, placeOfFields, type StreamPosition } from '../../storage/backlog/stream-place.ts';
-import { type Place, readDataSet } from '../../storage/files/data-set.ts';
+import { type DataSetLocation, readDataSet } from '../../storage/files/data-set.ts';
 import { type JournalMemory, JournalWords } from '../../storage/journal/journal-memory.ts';
 
 const NAME = 'skein.replication';
 
-function format(home: Place, memory: JournalMemory, place: StreamPosition): string {
+function format(home: DataSetLocation, memory: JournalMemory, position: StreamPosition): string {
   const heads = Array.from({ length: memory.shards }, (_, shard) => new JournalWords(memory, shard).loadHead());
-  const lines = [['data-set', readDataSet(home)?.id], ['positions', ...heads], ...placeFields(place)];
+  const lines = [['data-set', readDataSet(home)?.id], ['positions', ...heads], ...placeFields(position)];
   const text = lines.map((words) => `${words.join(' ')}\n`).join('');
   return `${text}crc32 ${crc32(text).toString(16).padStart(8, '0')}\n`;
 }
 
 /** Writes the file. The journals must be sealed. Throws DamageError and system errors. */
-export function savePosition(home: Place, memory: JournalMemory, place: StreamPosition): void {
-  replaceFile(home.files, home.directory, NAME, Buffer.from(format(home, memory, place), 'latin1'));
+export function savePosition(home: DataSetLocation, memory: JournalMemory, position: StreamPosition): void {
+  replaceFile(home.files, home.directory, NAME, Buffer.from(format(home, memory, position), 'latin1'));
 }
 
 /** Reads and removes the file. The journals must have been recovered. Returns null if there is no valid file. */
-export function takeSavedPosition(home: Place, memory: JournalMemory, databases: number): StreamPosition | null {
+export function takeSavedPosition(
+  home: DataSetLocation,
+  memory: JournalMemory,
+  databases: number,
+): StreamPosition | null {
   const { files, directory } = home;
   const path = `${directory}/${NAME}`;
   if (!files.exists(path)) return null;
@@ -33,6 +37,6 @@ export function takeSavedPosition(home: Place, memory: JournalMemory, databases:
   files.remove(path);
   files.syncDirectory(directory);
   const fields = new Map(text.split('\n').map((line) => line.split(' ') as [string, string]));
-  const place = placeOfFields(fields, databases);
-  return place !== null && text === format(home, memory, place) ? place : null;
+  const position = placeOfFields(fields, databases);
+  return position !== null && text === format(home, memory, position) ? position : null;
 }

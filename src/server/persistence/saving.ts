@@ -11,7 +11,7 @@ import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { type JournalMemory, POLICY } from '../../storage/journal/journal-memory.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { LOADING_BITS, STATE } from '../../storage/shard/shared-memory.ts';
-import { placeOf } from './data-directory.ts';
+import { dataSetLocation } from './data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK } from './data-set-lock.ts';
 import { baseBytes, rewriteJournals, trackRewrite, writeUnused } from './journal-rewrite.ts';
 import type { Snapshots } from './snapshots.ts';
@@ -101,7 +101,7 @@ export class Saving {
 
   private async rewriteLocked(answer: ((reply: string) => void) | null): Promise<void> {
     const { host, saves, snapshots, log, journal: memory, settings, access } = this.parts;
-    const place = placeOf(settings);
+    const location = dataSetLocation(settings);
     let begun = false;
     const write = this.isJournalOn() ? rewriteJournals : writeUnused;
     const errorText = await write({ host, settings, access, memory, snapshots, saves, log }, () => {
@@ -109,7 +109,7 @@ export class Saving {
       answer?.(REWRITE_STARTED);
     });
     if (errorText !== null && !begun) answer?.(`-ERR Can't rewrite the append only file: ${errorText}\r\n`);
-    if (errorText === null) saves[SAVE.baseBytes] = baseBytes(place, memory.shards);
+    if (errorText === null) saves[SAVE.baseBytes] = baseBytes(location, memory.shards);
     this.rewriteDelayMs =
       errorText === null
         ? 0

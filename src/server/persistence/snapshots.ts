@@ -55,7 +55,7 @@ export interface SnapshotParts {
   libraries: () => string[];
   aux: () => [string, string][];
   /** Returns the position in the replication history, or null. Called under all latches. */
-  place: () => StreamPosition | null;
+  streamPosition: () => StreamPosition | null;
 }
 
 /** The hidden databases, which a snapshot can show in place of the visible ones, and the libraries that belong to them. */
@@ -74,7 +74,7 @@ export interface Cut {
   rules: string;
   /** The number of keys in the shards of the snapshot. */
   keys: number;
-  place: StreamPosition | null;
+  streamPosition: StreamPosition | null;
 }
 
 /** Takes one snapshot at a time. `save` writes the RDB file; other users call `cut` and then `write`. */
@@ -177,7 +177,7 @@ export class Snapshots {
     this.parts.saves[SAVE.stop] = 0;
     const { access, shared, changes, libraries } = this.parts;
     if (access.liveBytes() >= LARGE_BYTES) await this.prefaultStores();
-    const cut: Cut = { roots: [], expiries: [], changes: 0, rules: '', keys: 0, libraries: [], place: null };
+    const cut: Cut = { roots: [], expiries: [], changes: 0, rules: '', keys: 0, libraries: [], streamPosition: null };
     const first = hidden === null ? 0 : shared.databases;
     try {
       await this.background.start();
@@ -200,7 +200,7 @@ export class Snapshots {
       cut.changes = changes();
       cut.rules = rulesText(access.process, DURABILITY_RULES);
       cut.libraries = hidden?.libraries ?? libraries();
-      cut.place = this.parts.place();
+      cut.streamPosition = this.parts.streamPosition();
     });
     if (!agreed) {
       access.snapshotMemory.setBound(0);
@@ -257,7 +257,7 @@ export class Snapshots {
       usage: this.savedUsage(),
       packs: settings.flag('rdbcompression'),
       withChecksum: settings.flag('rdbchecksum'),
-      aux: [...aux(), ...(isWhole && cut.place !== null ? placeFields(cut.place) : [])],
+      aux: [...aux(), ...(isWhole && cut.streamPosition !== null ? placeFields(cut.streamPosition) : [])],
       forStock,
     };
     try {

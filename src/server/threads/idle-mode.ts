@@ -21,7 +21,7 @@ export class IdleMode {
   /** The number of commands of all threads when it last changed, and the time at which that was seen. */
   private commands = -1;
   private sinceMs = 0;
-  private hasRested = false;
+  private hasBeenIdle = false;
 
   constructor(host: Pick<Host, 'trimMemory'>, access: ShardAccess, thread: number, counters: ServerCounters) {
     this.host = host;
@@ -43,8 +43,8 @@ export class IdleMode {
     // A command that came meanwhile may not have seen the flag (rule "register, then check again").
     if (counters.sum('commandsProcessed') !== commands) return false;
     // The start leaves a third of the heap as garbage, which V8 would keep until it needs the space.
-    if (!this.hasRested) this.host.trimMemory();
-    this.hasRested = true;
+    if (!this.hasBeenIdle) this.host.trimMemory();
+    this.hasBeenIdle = true;
     access.heartbeats.rest(this.thread);
     return true;
   }

@@ -26,21 +26,21 @@ export function runPeriodically(
 ): () => void {
   const { uptimeMs: now } = host.clock;
   const lastMs = new Float64Array(tasks.length).fill(now());
-  let resting = false;
+  let idle = false;
   let timer: Timer;
   const dueMs = (task: PeriodicTask, i: number): number =>
-    lastMs[i] + (resting ? (task.idleMs ?? Math.max(task.everyMs, IDLE_INTERVAL_MS)) : task.everyMs);
+    lastMs[i] + (idle ? (task.idleMs ?? Math.max(task.everyMs, IDLE_INTERVAL_MS)) : task.everyMs);
   const tick = (): void => {
     const nowMs = beforeTasks();
     const uptimeMs = now();
     // Timers count whole milliseconds. A thread in idle mode wakes once for all tasks that are due at about the same time.
-    const earlyMs = resting ? IDLE_INTERVAL_MS / 2 : 1;
+    const earlyMs = idle ? IDLE_INTERVAL_MS / 2 : 1;
     for (const [i, task] of tasks.entries()) {
       if (dueMs(task, i) - uptimeMs >= earlyMs) continue;
       lastMs[i] = uptimeMs;
       task.run(nowMs);
     }
-    resting = isIdle(uptimeMs);
+    idle = isIdle(uptimeMs);
     schedule();
   };
   const schedule = (): void => {
@@ -48,8 +48,8 @@ export function runPeriodically(
   };
   schedule();
   return () => {
-    if (!resting) return;
-    resting = false;
+    if (!idle) return;
+    idle = false;
     timer.close();
     schedule();
   };

@@ -4,7 +4,7 @@ import { SourceMap } from 'node:module';
 import { fileURLToPath } from 'node:url';
 
 /** The end of a line of a stack: `file:///…/dist/src/server/core-x.js:12:34` or `/…/skein.cjs:1:23`, perhaps followed by a bracket. */
-const PLACE = /((?:file:\/\/|\/)[^\s()]+?\.c?js):(\d+):(\d+)(?=\)?$)/gm;
+const LOCATION = /((?:file:\/\/|\/)[^\s()]+?\.c?js):(\d+):(\d+)(?=\)?$)/gm;
 
 /** Returns the text of an error for the log, with its stack. */
 export function stackOf(error: unknown): string {
@@ -17,10 +17,10 @@ export function stackOf(error: unknown): string {
  */
 function withSourceLocations(stack: string): string {
   const maps = new Map<string, SourceMap | null>();
-  return stack.replace(PLACE, (place, url: string, line: string, column: string) => {
+  return stack.replace(LOCATION, (location, url: string, line: string, column: string) => {
     if (!maps.has(url)) maps.set(url, mapOf(url));
     const origin = maps.get(url)?.findOrigin(Number(line), Number(column));
-    if (origin === undefined || !('fileName' in origin)) return place;
+    if (origin === undefined || !('fileName' in origin)) return location;
     return `${origin.fileName.replace(/^(\.\.\/)+/, '')}:${origin.lineNumber}:${origin.columnNumber}`;
   });
 }

@@ -11,7 +11,7 @@ import { type JournalMemory, POLICY } from '../../storage/journal/journal-memory
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { TLS_MATERIAL } from '../net/tls-material.ts';
 import { TLS_REFUSED, type TlsStore, updateTls } from '../net/tls-store.ts';
-import { placeOf } from '../persistence/data-directory.ts';
+import { dataSetLocation } from '../persistence/data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK, workUnderWay } from '../persistence/data-set-lock.ts';
 import { claimOnce } from '../persistence/directory-claim.ts';
 import { turnJournalOff, turnJournalOn, wantedPolicies } from '../persistence/journal-switch.ts';
@@ -147,7 +147,7 @@ function switchJournal(targets: SettingsTargets): string | null {
   try {
     if (isDone()) return null;
     if (!settings.flag('appendonly')) return turnJournalOff(access, journalMemory);
-    const place = placeOf(settings);
+    const place = dataSetLocation(settings);
     const policies = wantedPolicies(settings, journal.shards);
     return claimOnce(access.process, place, host) ?? turnJournalOn(place, access, journalMemory, policies, libraries);
   } catch (error) {

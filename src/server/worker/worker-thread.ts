@@ -231,7 +231,7 @@ export class WorkerThread implements ConnectionThread {
       this.onMessage(message);
     });
     this.doorbell.listen(host.guard(() => this.onWake(), false));
-    const rest = new IdleMode(host, access, start.thread, this.allCounters);
+    const idleMode = new IdleMode(host, access, start.thread, this.allCounters);
     this.wakeTasks = runPeriodically(
       host,
       [...workerTasks(this), ...this.featureParts.flatMap(({ tasks = [] }) => tasks)],
@@ -239,7 +239,7 @@ export class WorkerThread implements ConnectionThread {
         this.access.mustHoldNothing();
         return this.beat();
       },
-      (uptimeMs) => rest.begins(uptimeMs),
+      (uptimeMs) => idleMode.begins(uptimeMs),
     );
     this.scripting.prepareEngine();
     await receiveSockets(start.sockets, this.onMessage);

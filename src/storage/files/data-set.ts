@@ -31,7 +31,7 @@ import { describeRedisFiles, TAKEN_OVER } from './redis-files.ts';
 import type { ShardFile } from './scan.ts';
 
 /** Where a data set is. */
-export interface Place {
+export interface DataSetLocation {
   files: Files;
   /** The existing parent directory (`dir`). */
   parent: string;
@@ -63,8 +63,8 @@ const ASIDE = 'skein-old-';
 const GOING = 'skein-gone-';
 
 /** Returns the path of a shard's directory. */
-export function shardDirectory(place: Place, shard: number): string {
-  return `${place.directory}/${shardDirectoryName(shard)}`;
+export function shardDirectory(location: DataSetLocation, shard: number): string {
+  return `${location.directory}/${shardDirectoryName(shard)}`;
 }
 
 /** Returns the name of a shard's directory within the data set. */
@@ -92,19 +92,19 @@ export function parseTopManifest(path: string, content: Buffer): DataSet {
 }
 
 /** Reads the data set's manifest. Returns null if there is no complete data set. Throws DamageError and DataSetError. */
-export function readDataSet(place: Place): DataSet | null {
-  const path = `${place.directory}/${TOP_MANIFEST}`;
-  adoptFinished(place);
-  return place.files.exists(path) ? parseTopManifest(path, readWhole(place.files, path)) : null;
+export function readDataSet(location: DataSetLocation): DataSet | null {
+  const path = `${location.directory}/${TOP_MANIFEST}`;
+  adoptFinished(location);
+  return location.files.exists(path) ? parseTopManifest(path, readWhole(location.files, path)) : null;
 }
 
 /** Writes the state of a shard as records: calls `writer.journal.command…`, then `writer.next()`, for each. */
 export type StateSource = (shard: number, writer: BaseWriter) => void;
 
 /** Creates an empty data set. Throws DataSetError if there are directories of another. */
-export function createDataSet(place: Place, shards: number, isStriped = false): DataSet {
-  refuseShards(place);
-  return replaceDataSet(place, { shards, isStriped }, null);
+export function createDataSet(location: DataSetLocation, shards: number, isStriped = false): DataSet {
+  refuseShards(location);
+  return replaceDataSet(location, { shards, isStriped }, null);
 }
 
 /**
@@ -112,53 +112,53 @@ export function createDataSet(place: Place, shards: number, isStriped = false): 
  * new one. Other files in the directory stay. `starts` has the position of each shard's first record if journals were open before; else 0.
  */
 export function replaceDataSet(
-  place: Place,
+  location: DataSetLocation,
   sharding: Sharding,
   source: StateSource | null,
   starts: readonly number[] = [],
 ): DataSet {
   const { shards } = sharding;
   try {
-    beginMaking(place, shards);
-    const bases = source === null ? [] : writeBases(place, shards, source);
-    return finishReplacing(place, sharding, bases, starts);
+    beginMaking(location, shards);
+    const bases = source === null ? [] : writeBases(location, shards, source);
+    return finishReplacing(location, sharding, bases, starts);
   } catch (error) {
-    dropUnfinished(place);
+    dropUnfinished(location);
     throw error;
   }
 }
 
 /** Works like finishMaking, and removes the previous data set. */
 export function finishReplacing(
-  place: Place,
+  location: DataSetLocation,
   sharding: Sharding,
   bases: readonly ManifestFile[],
   starts: readonly number[],
 ): DataSet {
-  const { dataSet } = finishMaking(place, sharding, bases, starts, GOING);
-  sweepReplaced(place);
+  const { dataSet } = finishMaking(location, sharding, bases, starts, GOING);
+  sweepReplaced(location);
   return dataSet;
 }
 
 /** Returns true if a complete data set is not moved to its final path yet. Only the next start may complete the move. */
-export function isHalfPlaced({ files, directory }: Place): boolean {
+export function isHalfMoved({ files, directory }: DataSetLocation): boolean {
   return files.exists(`${directory}.making/${TOP_MANIFEST}`) && !files.exists(`${directory}/${TOP_MANIFEST}`);
 }
 
 /** Removes remains of replaced data sets. Called only when a complete one is in place. */
-export function sweepReplaced({ files, directory }: Place): void {
+export function sweepReplaced({ files, directory }: DataSetLocation): void {
   for (const name of files.list(directory))
     if (name.startsWith(GOING)) removeDirectoryQuietly(files, `${directory}/${name}`);
 }
 
 /** Removes an incomplete data set, because a full disk may need the space. */
-export function dropUnfinished({ files, directory }: Place): void {
+export function dropUnfinished({ files, directory }: DataSetLocation): void {
   // A complete one may have been moved in part: the next start goes on with it.
   if (!files.exists(`${directory}.making/${TOP_MANIFEST}`)) removeDirectoryQuietly(files, `${directory}.making`);
 }
 
 /** Removes a data set, and a complete one that was not moved to its final path. */
-export function removeDataSet({ files, directory }: Place): void {
+export function removeDataSet({ files, directory }: DataSetLocation): void {
   for (const path of [directory, `${directory}.making`]) removeDirectoryQuietly(files, path);
 }
 
@@ -172,7 +172,7 @@ export function removeDirectoryQuietly(files: Files, path: string): void {
 }
 
 /** Creates the empty directories of a data set under its working name. Returns the directory of each shard. */
-export function beginMaking({ files, directory }: Place, shards: number): string[] {
+export function beginMaking({ files, directory }: DataSetLocation, shards: number): string[] {
   const making = `${directory}.making`;
   files.removeDirectory(making);
   files.makeDirectory(making);
@@ -188,13 +188,13 @@ export function beginMaking({ files, directory }: Place, shards: number): string
  * stable storage. Returns where the previous data set is now (`aside`).
  */
 export function finishMaking(
-  place: Place,
+  location: DataSetLocation,
   { shards, isStriped }: Sharding,
   bases: readonly ManifestFile[],
   starts: readonly number[] = [],
   asideName = ASIDE,
 ): { dataSet: DataSet; aside: string | null } {
-  const { files, directory, prefix } = place;
+  const { files, directory, prefix } = location;
   const making = `${directory}.making`;
   for (let shard = 0; shard < shards; shard++) {
     const shardPath = `${making}/${shardDirectoryName(shard)}`;
@@ -204,14 +204,18 @@ export function finishMaking(
     const manifest = formatManifest({ base: bases[shard] ?? null, increments: [increment.file] });
     replaceFile(files, shardPath, manifestFileName(prefix), manifest);
   }
-  const known = describeRedisFiles(place);
+  const known = describeRedisFiles(location);
   if (known.length > 0) replaceFile(files, making, TAKEN_OVER, known);
   const dataSet = { shards, ...(isStriped && { isStriped }), id: randomHex(16) };
   replaceFile(files, making, TOP_MANIFEST, formatTopManifest(dataSet));
-  return { dataSet, aside: takePlace(place, asideName) };
+  return { dataSet, aside: moveToFinalPath(location, asideName) };
 }
 
-function writeBases({ files, directory, prefix }: Place, shards: number, source: StateSource): ManifestFile[] {
+function writeBases(
+  { files, directory, prefix }: DataSetLocation,
+  shards: number,
+  source: StateSource,
+): ManifestFile[] {
   const memory = createBaseMemory();
   return Array.from({ length: shards }, (_, shard) => {
     const shardPath = `${directory}.making/${shardDirectoryName(shard)}`;
@@ -233,8 +237,8 @@ function writeBases({ files, directory, prefix }: Place, shards: number, source:
  * Moves a complete data set from its working name to its final path. Moves an existing one into a directory of its own and returns that. After a
  * crash at any step `adoptFinished` starts again and finds what is left to move.
  */
-function takePlace(place: Place, asideName = ASIDE): string | null {
-  const { files, directory, parent } = place;
+function moveToFinalPath(location: DataSetLocation, asideName = ASIDE): string | null {
+  const { files, directory, parent } = location;
   const making = `${directory}.making`;
   if (!files.exists(directory) || files.list(directory).length === 0) {
     files.rename(making, directory);
@@ -267,15 +271,15 @@ function takePlace(place: Place, asideName = ASIDE): string | null {
 }
 
 /** Completes the move of a complete data set that a crash interrupted. */
-function adoptFinished(place: Place): void {
-  const { files, directory } = place;
-  if (!isHalfPlaced(place)) return;
+function adoptFinished(location: DataSetLocation): void {
+  const { files, directory } = location;
+  if (!isHalfMoved(location)) return;
   // If the old one was being moved away for removal, all of it goes there.
-  takePlace(place, files.list(directory).some((name) => name.startsWith(GOING)) ? GOING : ASIDE);
+  moveToFinalPath(location, files.list(directory).some((name) => name.startsWith(GOING)) ? GOING : ASIDE);
 }
 
 /** Throws if there are shard directories without skein.manifest: it was removed, or they belong to something else. */
-function refuseShards({ files, directory }: Place): void {
+function refuseShards({ files, directory }: DataSetLocation): void {
   const found = files.list(directory).find((name) => /^shard-\d+$/.test(name));
   if (found !== undefined)
     throw new DataSetError(
@@ -287,10 +291,10 @@ function refuseShards({ files, directory }: Place): void {
  * Removes what rewrites left in a shard's directory: temporary files, and journal files that its manifest does not name. First syncs the
  * directory, so that a power loss cannot bring an older manifest back.
  */
-export function sweepShard(place: Place, shard: number): void {
-  const { files, prefix } = place;
-  const directory = shardDirectory(place, shard);
-  const { base, increments } = readShardManifest(place, shard);
+export function sweepShard(location: DataSetLocation, shard: number): void {
+  const { files, prefix } = location;
+  const directory = shardDirectory(location, shard);
+  const { base, increments } = readShardManifest(location, shard);
   const named = new Set([base, ...increments].map((file) => file?.name));
   const isLeft = (name: string): boolean =>
     !named.has(name) && (isJournalFile(prefix, name) || name.startsWith('temp-'));
@@ -301,18 +305,18 @@ export function sweepShard(place: Place, shard: number): void {
 }
 
 /** Reads the manifest of a shard. Throws DamageError and system errors. */
-export function readShardManifest(place: Place, shard: number): ShardManifest {
-  const path = `${shardDirectory(place, shard)}/${manifestFileName(place.prefix)}`;
-  if (!place.files.exists(path)) throw new DamageError(path, 0, 'it is missing');
-  return readManifest(place.files, path);
+export function readShardManifest(location: DataSetLocation, shard: number): ShardManifest {
+  const path = `${shardDirectory(location, shard)}/${manifestFileName(location.prefix)}`;
+  if (!location.files.exists(path)) throw new DamageError(path, 0, 'it is missing');
+  return readManifest(location.files, path);
 }
 
 /** Returns the files of a shard in loading order. */
-export function shardFiles(place: Place, shard: number, manifest: ShardManifest): ShardFile[] {
-  const directory = shardDirectory(place, shard);
+export function shardFiles(location: DataSetLocation, shard: number, manifest: ShardManifest): ShardFile[] {
+  const directory = shardDirectory(location, shard);
   const files = manifest.increments.map(({ name }) => ({ path: `${directory}/${name}`, isBase: false }));
   if (manifest.base !== null) files.unshift({ path: `${directory}/${manifest.base.name}`, isBase: true });
   for (const { path } of files)
-    if (!place.files.exists(path)) throw new DamageError(path, 0, 'the manifest names it, but it is missing');
+    if (!location.files.exists(path)) throw new DamageError(path, 0, 'the manifest names it, but it is missing');
   return files;
 }

@@ -11,7 +11,7 @@
 import { type Files, OPEN } from '../../env/files.ts';
 import type { JournalStart, Policy } from '../journal/journal-memory.ts';
 import { DamageError } from './damage.ts';
-import { type DataSet, type Place, readShardManifest, shardFiles } from './data-set.ts';
+import { type DataSet, type DataSetLocation, readShardManifest, shardFiles } from './data-set.ts';
 import { checkSafe, greatestCut } from './greatest-cut.ts';
 import { beginIncrement } from './journal-file.ts';
 import { type ScanResult, type ShardFile, scanShard } from './scan.ts';
@@ -39,13 +39,13 @@ export interface RecoveredShard {
 export class TruncatedError extends Error {}
 
 /** Runs steps 1 and 2. Throws DamageError, LostDurableDataError, TruncatedError and system errors. */
-export function recoverShards(place: Place, dataSet: DataSet, options: RecoveryOptions): RecoveredShard[] {
-  return cutShards(place, scanAll(place, dataSet), options);
+export function recoverShards(location: DataSetLocation, dataSet: DataSet, options: RecoveryOptions): RecoveredShard[] {
+  return cutShards(location, scanAll(location, dataSet), options);
 }
 
 /** Runs only step 1: returns for each shard the files that a start would replay, and changes nothing. Throws like recoverShards. */
-export function filesToReplay(place: Place, dataSet: DataSet): RecoveredShard['files'][] {
-  const scans = scanAll(place, dataSet);
+export function filesToReplay(location: DataSetLocation, dataSet: DataSet): RecoveredShard['files'][] {
+  const scans = scanAll(location, dataSet);
   const cut = safeCut(scans);
   return scans.map((scan, shard) => replayRanges(scan, cutPosition(scan, cut[shard])));
 }
@@ -56,8 +56,10 @@ function safeCut(scans: readonly ScanResult[]): number[] {
   return cut;
 }
 
-function scanAll(place: Place, dataSet: DataSet): ScanResult[] {
-  return scanOrders(place, dataSet).map(({ shard, shards, files }) => scanShard(place.files, files, shard, shards));
+function scanAll(location: DataSetLocation, dataSet: DataSet): ScanResult[] {
+  return scanOrders(location, dataSet).map(({ shard, shards, files }) =>
+    scanShard(location.files, files, shard, shards),
+  );
 }
 
 /** The files of a shard, to be scanned on any thread. */
@@ -68,26 +70,30 @@ export interface ScanOrder {
 }
 
 /** Returns the files to scan for each shard. Throws DamageError. */
-export function scanOrders(place: Place, { shards }: DataSet): ScanOrder[] {
+export function scanOrders(location: DataSetLocation, { shards }: DataSet): ScanOrder[] {
   return Array.from({ length: shards }, (_, shard) => ({
     shard,
     shards,
-    files: shardFiles(place, shard, readShardManifest(place, shard)),
+    files: shardFiles(location, shard, readShardManifest(location, shard)),
   }));
 }
 
 /** Works like recoverShards, with the results of scans that the caller has done. */
-export function cutShards(place: Place, scans: readonly ScanResult[], options: RecoveryOptions): RecoveredShard[] {
+export function cutShards(
+  location: DataSetLocation,
+  scans: readonly ScanResult[],
+  options: RecoveryOptions,
+): RecoveredShard[] {
   const cut = safeCut(scans);
-  const places = scans.map((scan) => cutPosition(scan, cut[scan.shard]));
+  const cutPositions = scans.map((scan) => cutPosition(scan, cut[scan.shard]));
   scans.forEach((scan, shard) => {
-    const bytes = bytesCut(scan, places[shard]);
+    const bytes = bytesCut(scan, cutPositions[shard]);
     if (bytes === 0) return;
-    const text = cutText(scan, places[shard], cut[shard]);
+    const text = cutText(scan, cutPositions[shard], cut[shard]);
     if (!options.loadTruncated) throw new TruncatedError(`${text}: aof-load-truncated is no, so nothing was changed`);
     options.warn(text);
   });
-  return scans.map((scan, shard) => applyCut(place, scan, scans.length, cut[shard], places[shard]));
+  return scans.map((scan, shard) => applyCut(location, scan, scans.length, cut[shard], cutPositions[shard]));
 }
 
 /** Where a cut is: after byte `end` of a file whose size is `size`. */
@@ -122,8 +128,14 @@ function cutText(scan: ScanResult, { file, end, size }: CutPosition, position: n
   return `${scan.files[file].path}: cut from ${size} to ${end} bytes, position ${position} (${why.join(', ')})`;
 }
 
-function applyCut(place: Place, scan: ScanResult, shards: number, cut: number, at: CutPosition): RecoveredShard {
-  const { files } = place;
+function applyCut(
+  location: DataSetLocation,
+  scan: ScanResult,
+  shards: number,
+  cut: number,
+  at: CutPosition,
+): RecoveredShard {
+  const { files } = location;
   const lastIndex = scan.files.length - 1;
   const fd = files.open(lastFile(scan).path, OPEN.update);
   const emptied = at.file < lastIndex;

@@ -12,7 +12,7 @@ import { crc32 } from 'node:zlib';
 import { type Files, OPEN, readFully, readWhole } from '../../env/files.ts';
 import { manifestFileName, readManifest } from './aof-manifest.ts';
 import { DamageError } from './damage.ts';
-import type { Place } from './data-set.ts';
+import type { DataSetLocation } from './data-set.ts';
 
 /** File in the data set's directory. */
 export const TAKEN_OVER = 'skein.taken-over';
@@ -36,11 +36,11 @@ export interface RedisData {
 }
 
 /** Returns the append-only files of a Redis server, or null if there are none. Throws DamageError. */
-export function findRedisJournal(place: Place): RedisData | null {
-  const path = `${place.directory}/${manifestFileName(place.prefix)}`;
-  if (place.files.exists(path)) return { what: path, files: filesOf(place, path) };
-  const single = `${place.parent}/${place.prefix}`;
-  if (!place.files.exists(single)) return null;
+export function findRedisJournal(location: DataSetLocation): RedisData | null {
+  const path = `${location.directory}/${manifestFileName(location.prefix)}`;
+  if (location.files.exists(path)) return { what: path, files: filesOf(location, path) };
+  const single = `${location.parent}/${location.prefix}`;
+  if (!location.files.exists(single)) return null;
   return { what: single, files: [{ path: single, mayBeTorn: true, inJournal: true }] };
 }
 
@@ -49,20 +49,20 @@ export function findRedisSnapshot(files: Files, path: string): RedisData | null 
   return files.exists(path) ? { what: path, files: [{ path, mayBeTorn: false, inJournal: false }] } : null;
 }
 
-function filesOf(place: Place, path: string): RedisFile[] {
-  const manifest = readManifest(place.files, path, true);
+function filesOf(location: DataSetLocation, path: string): RedisFile[] {
+  const manifest = readManifest(location.files, path, true);
   const named = [...(manifest.base === null ? [] : [manifest.base]), ...manifest.increments];
   if (named.length === 0) throw new DamageError(path, 0, 'it names no file');
   return named.map(({ name }, i) => {
-    const file = locate(place, name);
-    if (!place.files.exists(file))
+    const file = locate(location, name);
+    if (!location.files.exists(file))
       throw new DamageError(file, 0, 'the manifest names it, but there is No such file or directory');
     return { path: file, mayBeTorn: i === named.length - 1, inJournal: true };
   });
 }
 
 /** Returns the path of a file. An interrupted upgrade of Redis may have named the old single file in the manifest before moving it. */
-function locate({ files, directory, parent, prefix }: Place, name: string): string {
+function locate({ files, directory, parent, prefix }: DataSetLocation, name: string): string {
   const inside = `${directory}/${name}`;
   const outside = `${parent}/${prefix}`;
   return name === prefix && !files.exists(inside) && files.exists(outside) ? outside : inside;
@@ -72,11 +72,11 @@ function locate({ files, directory, parent, prefix }: Place, name: string): stri
  * Returns the contents of `skein.taken-over` for the Redis files in the data set's directory: size, checksum of the end and name of each. Empty if
  * there are none. Moving or copying the files does not change it.
  */
-export function describeRedisFiles(place: Place): Buffer {
-  const { files, directory, prefix } = place;
+export function describeRedisFiles(location: DataSetLocation): Buffer {
+  const { files, directory, prefix } = location;
   const manifest = `${directory}/${manifestFileName(prefix)}`;
   if (!files.exists(manifest)) return Buffer.alloc(0);
-  const names = [manifest, ...filesOf(place, manifest).map(({ path }) => path)];
+  const names = [manifest, ...filesOf(location, manifest).map(({ path }) => path)];
   const lines = names.map((path) => `${describe(files, path)} ${path.slice(path.lastIndexOf('/') + 1)}\n`).join('');
   return Buffer.from(`${lines}crc32 ${hex(crc32(lines))}\n`, 'utf8');
 }
@@ -97,9 +97,9 @@ function hex(value: number): string {
 }
 
 /** Returns true if the Redis files beside the data set, if any, are the ones that `skein.taken-over` describes. */
-export function knowsRedisFiles(place: Place): boolean {
-  const now = describeRedisFiles(place);
+export function knowsRedisFiles(location: DataSetLocation): boolean {
+  const now = describeRedisFiles(location);
   if (now.length === 0) return true;
-  const path = `${place.directory}/${TAKEN_OVER}`;
-  return place.files.exists(path) && readWhole(place.files, path).equals(now);
+  const path = `${location.directory}/${TAKEN_OVER}`;
+  return location.files.exists(path) && readWhole(location.files, path).equals(now);
 }

@@ -9,9 +9,9 @@ import { BadRecordError } from '../../storage/files/damage.ts';
 import {
   beginMaking,
   type DataSet,
+  type DataSetLocation,
   dropUnfinished,
   finishMaking,
-  type Place,
   parseTopManifest,
   shardDirectoryName,
   TOP_MANIFEST,
@@ -30,10 +30,10 @@ const DEFAULT_DATABASES = 16;
  * it. Throws ReplayRefusedError, and the errors of a start.
  */
 export function replayDataSet(directory: string, databases: number | null): Replayed {
-  const place = placeOfDirectory(directory);
+  const location = locationOfDirectory(directory);
   const manifest = `${directory}/${TOP_MANIFEST}`;
   const dataSet = parseTopManifest(manifest, readWhole(systemFiles, manifest));
-  const shardFiles = filesToReplay(place, dataSet);
+  const shardFiles = filesToReplay(location, dataSet);
   return replayByTrial((trial) => {
     const data = new OfflineData(dataSet, databases ?? DEFAULT_DATABASES);
     for (const [shard, files] of shardFiles.entries()) for (const file of files) replayFile(data, shard, file, trial);
@@ -42,13 +42,13 @@ export function replayDataSet(directory: string, databases: number | null): Repl
     return {
       skipped: trial.skipped,
       plan: 'It writes a new data set without them, and keeps the old files.',
-      fix: () => replaceFiles(place, dataSet, data),
+      fix: () => replaceFiles(location, dataSet, data),
     };
   });
 }
 
 /** Returns the location of the data set in `directory`. The names of its files tell the setting appendfilename. */
-function placeOfDirectory(directory: string): Place {
+function locationOfDirectory(directory: string): DataSetLocation {
   const ending = manifestFileName('');
   const names = systemFiles.list(`${directory}/${shardDirectoryName(0)}`);
   const manifest = names.find((name) => name.endsWith(ending) && !name.startsWith('temp-'));
@@ -75,21 +75,21 @@ function replayFile(data: OfflineData, shard: number, file: FileRange, trial: Tr
 }
 
 /** Writes `data` as a new data set. A crash leaves the old data set or the new one. The new one has another id, so replicas get a full sync. */
-function replaceFiles(place: Place, dataSet: DataSet, data: OfflineData): string {
+function replaceFiles(location: DataSetLocation, dataSet: DataSet, data: OfflineData): string {
   // A new data set would count such files as taken over, and no start would ask about them again.
-  if (!knowsRedisFiles(place))
+  if (!knowsRedisFiles(location))
     throw new ReplayRefusedError(
-      `${place.directory} has files of Redis that were not taken over. Move them away first`,
+      `${location.directory} has files of Redis that were not taken over. Move them away first`,
     );
-  const base = { name: rdbBaseFileName(place.prefix, 1), sequence: 1 };
+  const base = { name: rdbBaseFileName(location.prefix, 1), sequence: 1 };
   try {
-    const directories = beginMaking(place, dataSet.shards);
+    const directories = beginMaking(location, dataSet.shards);
     for (const [shard, directory] of directories.entries())
       data.saveRdb(`${directory}/${base.name}`, { first: shard, end: shard + 1 });
-    const { aside } = finishMaking(place, dataSet, new Array(dataSet.shards).fill(base));
+    const { aside } = finishMaking(location, dataSet, new Array(dataSet.shards).fill(base));
     return `The old files are in ${aside}.`;
   } catch (error) {
-    dropUnfinished(place);
+    dropUnfinished(location);
     throw error;
   }
 }

@@ -62,13 +62,13 @@ class MemberFiles {
     const snapshot = readSnapshot(systemFiles, directory);
     const skippedBefore = trial.skipped.length;
     if (snapshot !== null) data.loadRdb(snapshot.path, shards);
-    let place = { path: '', offset: 0 };
+    let location = { path: '', offset: 0 };
     const applier = new EntryApplier(data.executor, ({ offset, message }) =>
-      trial.skip(place.path, place.offset + offset, message),
+      trial.skip(location.path, location.offset + offset, message),
     );
     for (const { entry, path, offset } of entriesAfter(systemFiles, directory, this.identity.salt, snapshot?.head)) {
       if (entry.kind !== 'data' || trial.skipsSpoiler(path, offset)) continue;
-      place = { path, offset };
+      location = { path, offset };
       const bytes = Buffer.from(entry.bytes.buffer, entry.bytes.byteOffset, entry.bytes.length);
       try {
         if (!applier.apply(bytes, shards, systemClock.wallMs())) throw new Error('a latch is taken');

@@ -49,9 +49,9 @@ export class ClientSession {
   get prompt(): string {
     if (this.link === null) return 'not connected> ';
     const { host, port, socket } = this.address;
-    const place = socket !== '' ? `redis ${socket}` : `${host.includes(':') ? `[${host}]` : host}:${port}`;
+    const endpoint = socket !== '' ? `redis ${socket}` : `${host.includes(':') ? `[${host}]` : host}:${port}`;
     const db = this.db === 0 ? '' : `[${this.db}]`;
-    return `${place}${db}${this.inMulti ? '(TX)' : ''}${this.isSubscribed ? '(subscribed mode)' : ''}> `;
+    return `${endpoint}${db}${this.inMulti ? '(TX)' : ''}${this.isSubscribed ? '(subscribed mode)' : ''}> `;
   }
 
   /** Replaces the connection. Returns false if connecting fails, or the server refused the password, database or protocol. */

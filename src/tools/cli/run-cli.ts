@@ -90,9 +90,9 @@ function commandWords({ mode, words, stdinArgument, evalFile }: CliOptions): str
   if (stdinArgument === null) return words;
   const input = readFileSync(0).toString('latin1');
   if (stdinArgument.tag === null) return [...words, input];
-  const place = words.indexOf(stdinArgument.tag);
-  if (place < 0) throw new UsageError('Using -X option but stdin tag not match.');
-  return words.with(place, input);
+  const index = words.indexOf(stdinArgument.tag);
+  if (index < 0) throw new UsageError('Using -X option but stdin tag not match.');
+  return words.with(index, input);
 }
 
 /** Returns the EVAL command for a script file and words of the form `key … , argument …`. */

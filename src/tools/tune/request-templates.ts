@@ -39,11 +39,11 @@ export class RequestTemplate {
       .split(' ')
       .map((word) => (word === '<value>' ? 'v'.repeat(workload.valueBytes) : word));
     const text = `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
-    const places = (mark: RegExp) => [...text.matchAll(mark)].map(({ index }) => index);
+    const offsetsOf = (mark: RegExp) => [...text.matchAll(mark)].map(({ index }) => index);
     this.bytes = Buffer.from(text, 'latin1');
-    this.tags = places(/@+/g);
-    this.keys = places(/#+/g);
-    this.elements = places(/\?/g);
+    this.tags = offsetsOf(/@+/g);
+    this.keys = offsetsOf(/#+/g);
+    this.elements = offsetsOf(/\?/g);
     this.keysInGroup = keyGroups(workload).keysInGroup;
   }
 

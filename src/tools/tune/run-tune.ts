@@ -51,10 +51,10 @@ async function sourceOf({ recordedServer: server, recordSeconds, workloadFile }:
   if (workloadFile !== undefined) return readRecording(workloadFile);
   if (server === undefined) return { workload: USUAL_WORKLOAD, fsync: null, notImitated: {} };
   if (server.asksPassword) server.password = await askPassword();
-  const place = server.socket || `${server.host}:${server.port}`;
-  showProgress(`Watching ${place} for ${recordSeconds} s`);
+  const address = server.socket || `${server.host}:${server.port}`;
+  showProgress(`Watching ${address} for ${recordSeconds} s`);
   return record(server, recordSeconds).catch((error: Error) => {
-    throw new Error(`cannot record ${place}: ${error.message}`);
+    throw new Error(`cannot record ${address}: ${error.message}`);
   });
 }
 

@@ -86,15 +86,15 @@ function workloadChanges(given: Given): Partial<Workload> {
 }
 
 function recordedServer(given: Given): CliOptions | undefined {
-  const place = given('record', String);
-  if (place === undefined) {
+  const address = given('record', String);
+  if (address === undefined) {
     const stray = [...ACCESS_TEXTS, ...ACCESS_FLAGS, 'record-seconds'].find((name) => given(name, Boolean));
     if (stray !== undefined) throw new UsageError(`--${stray} needs --record.`);
     return undefined;
   }
   if (given('workload', Boolean)) throw new UsageError('Use --record or --workload, not both.');
   const args = [
-    ...(/^[./]/.test(place) ? ['-s', place] : ['-u', place.includes('://') ? place : `redis://${place}`]),
+    ...(/^[./]/.test(address) ? ['-s', address] : ['-u', address.includes('://') ? address : `redis://${address}`]),
     ...ACCESS_TEXTS.flatMap((name) => given(name, (text) => [`--${name}`, text]) ?? []),
     ...ACCESS_FLAGS.flatMap((name) => given(name, () => `--${name}`) ?? []),
   ];

@@ -124,7 +124,7 @@ const REWRITE_PHASES: readonly Phase[] = [
     'replaceFile(systemFiles, directory, this.manifest, formatManifest({ base, increments: [increment] }));',
     `{ ${KILL} replaceFile(systemFiles, directory, this.manifest, formatManifest({ base, increments: [increment] })); }`,
   ),
-  phase('old files go', REWRITE, 'sweepShard(this.place, shard);', `{ ${KILL} sweepShard(this.place, shard); }`),
+  phase('old files go', REWRITE, 'sweepShard(this.location, shard);', `{ ${KILL} sweepShard(this.location, shard); }`),
 ];
 
 function killsAt({ file, text, replacement }: Phase, passage: number): Plant {

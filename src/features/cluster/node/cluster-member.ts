@@ -8,7 +8,7 @@ import { dirname, resolve } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { threadUrl } from '../../../env/thread-url.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
-import { placeOf } from '../../../server/persistence/data-directory.ts';
+import { dataSetLocation } from '../../../server/persistence/data-directory.ts';
 import { claimDirectory } from '../../../server/persistence/directory-claim.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
 import { NodeListCodec } from '../../../storage/keyspace/slot-text.ts';
@@ -62,7 +62,7 @@ export class ClusterMember {
     this.topology = openTopology(memory.topology);
     const conflict = clusterConflict(settings);
     if (conflict !== null) startup.fatal(conflict);
-    const path = resolve(placeOf(settings).parent, settings.path('cluster-config-file'));
+    const path = resolve(dataSetLocation(settings).parent, settings.path('cluster-config-file'));
     const workerData: ClusterThreadData = { memory, path, config: this.claimAndRead(path) };
     this.thread = new Worker(threadUrl('cluster'), { name: 'skein-cluster', trackUnmanagedFds: false, workerData });
     supervisor.watch(this.thread, 'the cluster thread', () => false);
@@ -73,7 +73,7 @@ export class ClusterMember {
     const { settings, startup, host } = this.acceptor;
     let errorText = 'it is already used by a different node. Choose another cluster-config-file.';
     try {
-      if (claimDirectory({ ...placeOf(settings), parent: dirname(path), directory: path }, host) === null)
+      if (claimDirectory({ ...dataSetLocation(settings), parent: dirname(path), directory: path }, host) === null)
         return readNodesFile(path, settings.flag('tls-cluster'));
     } catch (error) {
       errorText = (error as Error).message;

@@ -89,7 +89,7 @@ export class QuorumWaits implements CommitWait {
   }
 
   /** Replaces uncommitted replies with errors after a change of leader. */
-  withoutLost({ bytes, start, places, positions }: HeldOutput): Buffer {
+  withoutLost({ bytes, start, ledgerEntries: places, positions }: HeldOutput): Buffer {
     const isCommitted = positions.every((shard, i) => i % 2 === 1 || shard < 0 || this.isMet(shard, positions[i + 1]));
     const pieces: Buffer[] = [];
     let kept = 0;

@@ -14,7 +14,7 @@ import { Startup } from '../../../server/main/startup.ts';
 import { listenTcp } from '../../../server/net/listener.ts';
 import { transportOf } from '../../../server/net/peer-transport.ts';
 import { TlsSettingsError } from '../../../server/net/tls-material.ts';
-import { placeOf } from '../../../server/persistence/data-directory.ts';
+import { dataSetLocation } from '../../../server/persistence/data-directory.ts';
 import { claimDirectory } from '../../../server/persistence/directory-claim.ts';
 import { TOP_MANIFEST } from '../../../storage/files/data-set.ts';
 import { findRedisJournal } from '../../../storage/files/redis-files.ts';
@@ -60,7 +60,7 @@ async function findNode(
   log: (text: string) => void,
 ): Promise<RaftNode> {
   const directory = raftDirectory(settings.path('dir'));
-  const errorText = conflictOf(settings) ?? claimDirectory({ ...placeOf(settings), directory }, host);
+  const errorText = conflictOf(settings) ?? claimDirectory({ ...dataSetLocation(settings), directory }, host);
   if (errorText !== null) throw new RaftStartError(errorText);
   // Certificates and ports must work before the group hears of this node.
   transportOf(settings);
@@ -118,7 +118,7 @@ async function probePort(settings: SettingsStore, name: string, port: number): P
 }
 
 function refuseOldData(settings: SettingsStore): void {
-  const place = placeOf(settings);
+  const place = dataSetLocation(settings);
   const paths = [`${place.directory}/${TOP_MANIFEST}`, resolve(place.parent, settings.path('dbfilename'))];
   const found = paths.find(systemFiles.exists) ?? findRedisJournal(place)?.what;
   if (found === undefined) return;

@@ -4,7 +4,7 @@ import { DurabilityRules } from '../../../engine/api/durability-rules.ts';
 import { SAVE } from '../../../engine/stats/save-state.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
-import { placeOf } from '../../../server/persistence/data-directory.ts';
+import { dataSetLocation } from '../../../server/persistence/data-directory.ts';
 import { isClaimed } from '../../../server/persistence/directory-claim.ts';
 import { savePosition } from '../../../server/persistence/saved-position.ts';
 import { newHistoryId } from '../../../storage/backlog/history-id.ts';
@@ -18,7 +18,7 @@ import { adoptHistory, switchRole } from './role-switch.ts';
 /** Saves the position in the stream at the end of a clean shutdown, if the journals have all data. */
 export function saveHistory({ settings, access, memory, stream, log }: Acceptor): void {
   const place = stream.place();
-  const home = placeOf(settings);
+  const home = dataSetLocation(settings);
   const hasAllData =
     new JournalControl(memory.journal).policy(0) !== POLICY.none &&
     !new DurabilityRules(settings.text('durability-rule')).hasNone &&

@@ -3,13 +3,13 @@ import { open, rename } from 'node:fs/promises';
 import { SAVE } from '../../../engine/stats/save-state.ts';
 import { errnoOf, removeQuietly, systemFiles } from '../../../env/files.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
-import { placeOf } from '../../../server/persistence/data-directory.ts';
+import { dataSetLocation } from '../../../server/persistence/data-directory.ts';
 import { writeBases } from '../../../server/persistence/data-set-writer.ts';
 import { closeUnwritten, wantedPolicies } from '../../../server/persistence/journal-switch.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
 import { STOPPED } from '../../../server/threads/background-tasks.ts';
 import type { ManifestFile } from '../../../storage/files/aof-manifest.ts';
-import { dropUnfinished, finishReplacing, type Place } from '../../../storage/files/data-set.ts';
+import { type DataSetLocation, dropUnfinished, finishReplacing } from '../../../storage/files/data-set.ts';
 import { recoverShards, startOf } from '../../../storage/files/recovery.ts';
 import { JournalControl } from '../../../storage/journal/journal-control.ts';
 import { type JournalStart, JournalWords } from '../../../storage/journal/journal-memory.ts';
@@ -25,7 +25,7 @@ export async function replaceJournal(
   isWanted: () => boolean,
 ): Promise<JournalStart[] | string> {
   const { settings, access, memory, snapshots, log } = acceptor;
-  const place = placeOf(settings);
+  const place = dataSetLocation(settings);
   while (isWanted() && snapshots.running) await snapshots.stop();
   if (!isWanted()) return STOPPED;
   log.line('notice', 'MASTER <-> REPLICA sync: Writing the new data to the journal');
@@ -48,7 +48,7 @@ export async function replaceJournal(
 
 function placeDataSet(
   { settings, memory: { journal } }: Acceptor,
-  place: Place,
+  place: DataSetLocation,
   bases: ManifestFile[],
 ): JournalStart[] {
   const starts = bases.map((_, shard) => new JournalWords(journal, shard).loadHead());

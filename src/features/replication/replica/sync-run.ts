@@ -13,7 +13,7 @@ import { SAVE } from '../../../engine/stats/save-state.ts';
 import type { Timer } from '../../../env/host.ts';
 import { pause } from '../../../env/pauses.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
-import { placeOf } from '../../../server/persistence/data-directory.ts';
+import { dataSetLocation } from '../../../server/persistence/data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK } from '../../../server/persistence/data-set-lock.ts';
 import { ELSEWHERE, isClaimed } from '../../../server/persistence/directory-claim.ts';
 import { replayOpenJournals } from '../../../server/persistence/journal-reload.ts';
@@ -69,7 +69,7 @@ export class SyncRun {
   /** Enters the loading state, in which REPLICAOF is refused or waits. Returns why the load cannot begin, or null. */
   private async begin(): Promise<SyncFailure | null> {
     const { settings, access, stream, snapshots, host } = this.acceptor;
-    if (this.hasJournal && !isClaimed(access.process, placeOf(settings)))
+    if (this.hasJournal && !isClaimed(access.process, dataSetLocation(settings)))
       return { errorText: ELSEWHERE, cause: 'other' };
     const { keepsOld, id } = this.order;
     const briefBit = this.isSmall ? STATE.briefLoad : 0;

@@ -4,7 +4,7 @@ import { formatManifest, incrementFileName, manifestFileName } from '../../../..
 import {
   createDataSet,
   type DataSet,
-  type Place,
+  type DataSetLocation,
   readDataSet,
   readShardManifest,
   shardDirectory,
@@ -26,7 +26,7 @@ import type { MemoryFiles } from '../journal/memory-files.ts';
 
 export const PREFIX = 'appendonly.aof';
 
-export function placeIn(files: MemoryFiles): Place {
+export function placeIn(files: MemoryFiles): DataSetLocation {
   return { files, parent: '/data', directory: '/data/aof', prefix: PREFIX };
 }
 
@@ -35,7 +35,7 @@ export const incrementPath = (shard: number, sequence = 1): string =>
 
 export class JournalWorld {
   readonly files: MemoryFiles;
-  readonly place: Place;
+  readonly place: DataSetLocation;
   readonly dataSet: DataSet;
   readonly memory: JournalMemory;
   readonly journals: Journal[];

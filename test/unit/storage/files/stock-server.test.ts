@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { systemFiles } from '../../../../src/env/files.ts';
-import { type DataSet, type Place, replaceDataSet } from '../../../../src/storage/files/data-set.ts';
+import { type DataSet, type DataSetLocation, replaceDataSet } from '../../../../src/storage/files/data-set.ts';
 import { recoverShards, startOf } from '../../../../src/storage/files/recovery.ts';
 import { Journal, publishTransaction } from '../../../../src/storage/journal/journal.ts';
 import { createJournalMemory, openJournal, POLICY } from '../../../../src/storage/journal/journal-memory.ts';
@@ -25,7 +25,7 @@ afterEach(() => rmSync(parent, { recursive: true, force: true }));
 const SHARDS = 60;
 
 /** Opens the journals of the data set, appends with `write`, closes: one life of a server. */
-function session(place: Place, dataSet: DataSet, write: (journals: Journal[]) => void): void {
+function session(place: DataSetLocation, dataSet: DataSet, write: (journals: Journal[]) => void): void {
   const memory = createJournalMemory(dataSet.shards, { blockBytes: 4096, chainBytes: 4 * 1024 * 1024 });
   const recovered = recoverShards(place, dataSet, { loadTruncated: false, warn: () => {} });
   for (const shard of recovered) openJournal(memory, shard.shard, startOf(shard, POLICY.no));
@@ -83,7 +83,12 @@ async function askStock(directory: string, shard: number, commands: string[]): P
 withStock(
   'bases, batches of all sizes, transactions over many shards, several lives: loaded and passed by redis-check-aof',
   async () => {
-    const place: Place = { files: systemFiles, parent, directory: join(parent, 'aof'), prefix: 'appendonly.aof' };
+    const place: DataSetLocation = {
+      files: systemFiles,
+      parent,
+      directory: join(parent, 'aof'),
+      prefix: 'appendonly.aof',
+    };
     const dataSet = replaceDataSet(place, { shards: SHARDS }, (shard, { journal }) => {
       journal.command(9, 3);
       for (const text of ['SET', 'base', `${shard}`]) journal.argText(text);

@@ -5,7 +5,7 @@ import { Worker } from 'node:worker_threads';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { LATCH_WORDS } from '../../../../native-free-shm/latch.ts';
 import { systemFiles } from '../../../../src/env/files.ts';
-import { createDataSet, type Place, readDataSet } from '../../../../src/storage/files/data-set.ts';
+import { createDataSet, type DataSetLocation, readDataSet } from '../../../../src/storage/files/data-set.ts';
 import { recoverShards, startOf } from '../../../../src/storage/files/recovery.ts';
 import { replaySteps } from '../../../../src/storage/files/replay.ts';
 import { JournalControl } from '../../../../src/storage/journal/journal-control.ts';
@@ -30,7 +30,7 @@ function finished(worker: Worker): Promise<{ units: number; rings: number }> {
 }
 
 test('two threads append, drain and wait under always while the journal thread syncs: every unit once, in order, transactions whole', async () => {
-  const place: Place = { files: systemFiles, parent, directory: `${parent}/aof`, prefix: 'appendonly.aof' };
+  const place: DataSetLocation = { files: systemFiles, parent, directory: `${parent}/aof`, prefix: 'appendonly.aof' };
   const dataSet = createDataSet(place, 2);
   const warnings: string[] = [];
   const options = { loadTruncated: true, warn: (text: string) => void warnings.push(text) };
