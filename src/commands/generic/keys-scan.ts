@@ -75,13 +75,13 @@ export function scan(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   const isTagged = hasHashTag(ctx, args, request.patternAt);
   const first = Math.floor(request.cursor / SHARD_STEP);
   let shard = nextReported(ctx, first, isTagged);
-  let place = shard === first ? request.cursor % SHARD_STEP : 0;
+  let shardCursor = shard === first ? request.cursor % SHARD_STEP : 0;
   let sampled = 0;
   let buckets = request.count * BUCKETS_PER_KEY;
   while (shard < ctx.shards && ctx.holds(shard)) {
     const ks = ctx.spaceOf(shard);
     bucket.length = 0;
-    place = ks.scan(ctx.db, place, collect);
+    shardCursor = ks.scan(ctx.db, shardCursor, collect);
     sampled += bucket.length;
     for (const h of bucket) {
       if (ctx.isExpired(ks, h)) {
@@ -91,11 +91,11 @@ export function scan(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
         owners.push(ks);
       }
     }
-    if (place === 0) shard = nextReported(ctx, shard + 1, isTagged);
+    if (shardCursor === 0) shard = nextReported(ctx, shard + 1, isTagged);
     if (sampled >= request.count || --buckets <= 0) break;
   }
   reply.array(2);
-  reply.bulkText(String(shard >= ctx.shards ? 0 : shard * SHARD_STEP + place));
+  reply.bulkText(String(shard >= ctx.shards ? 0 : shard * SHARD_STEP + shardCursor));
   reply.array(entries.length);
   for (let i = 0; i < entries.length; i++) replyKey(reply, owners[i], entries[i]);
 }
@@ -136,10 +136,10 @@ function randomShard(ctx: CommandContext): Keyspace | null {
   let total = 0;
   for (const ks of spaces) total += ks.count(ctx.db);
   if (total === 0) return null;
-  let place = Math.floor((ctx.random32() / SHARD_STEP) * total);
+  let index = Math.floor((ctx.random32() / SHARD_STEP) * total);
   for (const ks of spaces) {
-    place -= ks.count(ctx.db);
-    if (place < 0) return ks;
+    index -= ks.count(ctx.db);
+    if (index < 0) return ks;
   }
   return null;
 }

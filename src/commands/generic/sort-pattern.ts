@@ -91,9 +91,9 @@ export class SortPattern {
     if (ks.typeOf(h) !== TYPE_HASH) return false;
     const { hashes } = ks.values;
     hashes.open(ks.structure(h), ks.encodingOf(h), ctx.expiryMs);
-    const place = hashes.find(field, 0, field.length);
-    if (place === 0) return false;
-    hashes.loadValue(place);
+    const position = hashes.find(field, 0, field.length);
+    if (position === 0) return false;
+    hashes.loadValue(position);
     this.vBuf = hashes.vBuf;
     this.vStart = hashes.vStart;
     this.vEnd = hashes.vEnd;

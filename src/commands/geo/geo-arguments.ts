@@ -21,12 +21,12 @@ export function refuse(reply: ReplyWriter, error: string): false {
 }
 
 /** Reads longitude and latitude from argument `index` on. Returns false after an error reply. */
-export function placeArgument(args: Args, index: number, place: GeoPoint, reply: ReplyWriter): boolean {
-  place.longitude = number(args, index);
-  place.latitude = number(args, index + 1);
-  if (Number.isNaN(place.longitude) || Number.isNaN(place.latitude)) return refuse(reply, ERR.NOT_FLOAT);
-  if (isPlace(place.longitude, place.latitude)) return true;
-  return refuse(reply, `ERR invalid longitude,latitude pair ${fixed(place.longitude)},${fixed(place.latitude)}`);
+export function pointArgument(args: Args, index: number, point: GeoPoint, reply: ReplyWriter): boolean {
+  point.longitude = number(args, index);
+  point.latitude = number(args, index + 1);
+  if (Number.isNaN(point.longitude) || Number.isNaN(point.latitude)) return refuse(reply, ERR.NOT_FLOAT);
+  if (isPlace(point.longitude, point.latitude)) return true;
+  return refuse(reply, `ERR invalid longitude,latitude pair ${fixed(point.longitude)},${fixed(point.latitude)}`);
 }
 
 /** Formats a number like C's %f. */
@@ -68,11 +68,11 @@ export function polygonArgument(args: Args, index: number, shape: GeoShape, repl
     return 0;
   }
   const vertices = new Float64Array(count * 2);
-  const place = new GeoPoint();
+  const point = new GeoPoint();
   for (let i = 0; i < count; i++) {
-    if (!placeArgument(args, index + 1 + i * 2, place, reply)) return 0;
-    vertices[i * 2] = place.longitude;
-    vertices[i * 2 + 1] = place.latitude;
+    if (!pointArgument(args, index + 1 + i * 2, point, reply)) return 0;
+    vertices[i * 2] = point.longitude;
+    vertices[i * 2 + 1] = point.latitude;
   }
   shape.polygon = new GeoPolygon(vertices);
   [shape.longitude, shape.latitude] = shape.polygon.middle();

@@ -24,7 +24,7 @@ const MEMBERS = optional(several(MEMBER));
 const SEARCH_COMPLEXITY = 'O(N+log(M)) for N members in the cells around the shape and M members in all';
 const UPPERCASE: [string, string] = ['7.0.0', 'Takes unit names in capital letters.'];
 
-const PLACE = [double('longitude'), double('latitude')];
+const POINT = [double('longitude'), double('latitude')];
 
 const UNIT = oneOf('unit', token('M'), token('KM'), token('FT'), token('MI'));
 
@@ -46,13 +46,13 @@ const DETAILS = [optionalToken('WITHCOORD'), optionalToken('WITHDIST'), optional
 /** The centre and the shape of GEOSEARCH. */
 const SHAPE = [
   optional(
-    oneOf('from', { ...MEMBER, token: 'FROMMEMBER' }, { ...block('fromlonlat', ...PLACE), token: 'FROMLONLAT' }),
+    oneOf('from', { ...MEMBER, token: 'FROMMEMBER' }, { ...block('fromlonlat', ...POINT), token: 'FROMLONLAT' }),
   ),
   oneOf(
     'by',
     block('circle', { ...double('radius'), token: 'BYRADIUS' }, UNIT),
     block('box', { ...double('width'), token: 'BYBOX' }, double('height'), UNIT),
-    block('polygon', { ...integer('num-vertices'), token: 'BYPOLYGON' }, several(block('vertices', ...PLACE))),
+    block('polygon', { ...integer('num-vertices'), token: 'BYPOLYGON' }, several(block('vertices', ...POINT))),
   ),
 ];
 
@@ -77,14 +77,14 @@ function radiusSearch(
   summary: string,
 ): CommandSpec {
   const options = 4 + centre.length;
-  const isPlace = centre === PLACE;
+  const isPoint = centre === POINT;
   const form: SearchForm = {
     source: 1,
     options,
-    centre: isPlace ? 'place' : 'member',
+    centre: isPoint ? 'point' : 'member',
     stores: stores ? 'by option' : 'never',
   };
-  const args = [KEY, ...centre, double('radius'), UNIT, ...DETAILS, count(isPlace ? '6.2.0' : undefined), ORDER];
+  const args = [KEY, ...centre, double('radius'), UNIT, ...DETAILS, count(isPoint ? '6.2.0' : undefined), ORDER];
   const spec = command(
     name,
     since,
@@ -115,7 +115,7 @@ export const GEO_COMMANDS: readonly CommandSpec[] = [
       KEY,
       optional(oneOf('condition', token('NX'), token('XX')), '6.2.0'),
       { name: 'change', type: 'pure-token', token: 'CH', optional: true, since: '6.2.0' },
-      several(block('data', ...PLACE, MEMBER)),
+      several(block('data', ...POINT, MEMBER)),
     ],
     history: [['6.2.0', 'Takes `CH`, `NX` and `XX`.']],
     run: geoadd,
@@ -160,12 +160,12 @@ export const GEO_COMMANDS: readonly CommandSpec[] = [
     run: (ctx, args, reply) => search(ctx, args, GEOSEARCHSTORE, reply),
   }),
   {
-    ...radiusSearch('georadius', PLACE, true, '3.2.0', 'Returns or stores the members within a distance of a place.'),
+    ...radiusSearch('georadius', POINT, true, '3.2.0', 'Returns or stores the members within a distance of a place.'),
     replacedBy: '`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` argument',
     history: [ANY_HISTORY, UPPERCASE],
   },
   {
-    ...radiusSearch('georadius_ro', PLACE, false, '3.2.10', 'Returns the members within a distance of a place.'),
+    ...radiusSearch('georadius_ro', POINT, false, '3.2.10', 'Returns the members within a distance of a place.'),
     replacedBy: '`GEOSEARCH` with the `BYRADIUS` argument',
     history: [ANY_HISTORY],
   },

@@ -12,8 +12,8 @@ import { GeoPoint } from '../../storage/types/geo-hash.ts';
 import { GeoShape } from '../../storage/types/geo-search.ts';
 import { ScoreCollector } from '../../storage/types/score-collector.ts';
 import { storeCollected } from '../sorted-sets/sorted-set-store.ts';
-import { distanceText, memberPlace, replyCoordinates } from './geo.ts';
-import { boxArgument, placeArgument, polygonArgument, radiusArgument, refuse } from './geo-arguments.ts';
+import { distanceText, memberPoint, replyCoordinates } from './geo.ts';
+import { boxArgument, pointArgument, polygonArgument, radiusArgument, refuse } from './geo-arguments.ts';
 
 const ORDER = { none: 0, ascending: 1, descending: 2 } as const;
 
@@ -24,7 +24,7 @@ export interface SearchForm {
   /** Argument index of the first option. */
   readonly options: number;
   /** The centre is given by longitude and latitude after the key, by a member after it, or by options. */
-  readonly centre: 'place' | 'member' | 'options';
+  readonly centre: 'point' | 'member' | 'options';
   /** What the command stores: nothing, the result at key argument 1, or the result at the key of an option STORE or STOREDIST. */
   readonly stores: 'never' | 'always' | 'by option';
 }
@@ -41,12 +41,12 @@ class GeoFinder {
   private scores: number[] = [];
   private withDistance = false;
   private withHash = false;
-  private withPlace = false;
+  private withCoordinates = false;
   private order: number = ORDER.none;
   private count = 0;
   private isAny = false;
   private hasMember = false;
-  private hasPlace = false;
+  private hasPoint = false;
   private hasRadius = false;
   private hasBox = false;
   private readonly centre = new GeoPoint();
@@ -55,8 +55,8 @@ class GeoFinder {
   parse(ctx: CommandContext, args: Args, form: SearchForm, reply: ReplyWriter): boolean {
     this.storeKey = form.stores === 'always' ? 1 : 0;
     this.storesDistances = false;
-    this.withDistance = this.withHash = this.withPlace = this.isAny = false;
-    this.hasMember = this.hasPlace = this.hasRadius = this.hasBox = false;
+    this.withDistance = this.withHash = this.withCoordinates = this.isAny = false;
+    this.hasMember = this.hasPoint = this.hasRadius = this.hasBox = false;
     this.order = ORDER.none;
     this.count = 0;
     this.shape.meters = 1;
@@ -74,12 +74,12 @@ class GeoFinder {
 
   private parseCentre(ctx: CommandContext, args: Args, form: SearchForm, reply: ReplyWriter): boolean {
     if (form.centre === 'options') return true;
-    if (form.centre === 'place') {
-      if (!placeArgument(args, 2, this.centre, reply)) return false;
+    if (form.centre === 'point') {
+      if (!pointArgument(args, 2, this.centre, reply)) return false;
     } else {
       // Without the key only the options are checked.
       if (ctx.entry === 0) return true;
-      if (!memberPlace(ctx, args, 2, this.centre)) return refuse(reply, NO_MEMBER);
+      if (!memberPoint(ctx, args, 2, this.centre)) return refuse(reply, NO_MEMBER);
     }
     this.takeCentre();
     return radiusArgument(args, form.options - 2, this.shape, reply);
@@ -94,7 +94,7 @@ class GeoFinder {
   private parsePlain(args: Args, i: number): boolean {
     if (args.equalsIgnoreCase(i, 'withdist')) this.withDistance = true;
     else if (args.equalsIgnoreCase(i, 'withhash')) this.withHash = true;
-    else if (args.equalsIgnoreCase(i, 'withcoord')) this.withPlace = true;
+    else if (args.equalsIgnoreCase(i, 'withcoord')) this.withCoordinates = true;
     else if (args.equalsIgnoreCase(i, 'any')) this.isAny = true;
     else if (args.equalsIgnoreCase(i, 'asc')) this.order = ORDER.ascending;
     else if (args.equalsIgnoreCase(i, 'desc')) this.order = ORDER.descending;
@@ -125,7 +125,7 @@ class GeoFinder {
 
   private parseSearchOption(ctx: CommandContext, args: Args, i: number, form: SearchForm, reply: ReplyWriter): number {
     const left = args.count - i - 1;
-    const isElsewhere = this.hasMember || this.hasPlace || this.hasRadius || this.hasBox;
+    const isElsewhere = this.hasMember || this.hasPoint || this.hasRadius || this.hasBox;
     if (left >= 1 && !isElsewhere && args.equalsIgnoreCase(i, 'bypolygon')) {
       const used = polygonArgument(args, i + 1, this.shape, reply);
       return used === 0 ? 0 : used + 1;
@@ -136,16 +136,16 @@ class GeoFinder {
     }
     // A polygon has its own centre.
     if (this.shape.polygon !== null) return refuse(reply, ERR.SYNTAX) ? 1 : 0;
-    if (left >= 1 && !this.hasPlace && args.equalsIgnoreCase(i, 'frommember')) {
+    if (left >= 1 && !this.hasPoint && args.equalsIgnoreCase(i, 'frommember')) {
       this.hasMember = true;
       if (ctx.entry === 0) return 2;
-      if (!memberPlace(ctx, args, i + 1, this.centre)) return refuse(reply, NO_MEMBER) ? 2 : 0;
+      if (!memberPoint(ctx, args, i + 1, this.centre)) return refuse(reply, NO_MEMBER) ? 2 : 0;
       this.takeCentre();
       return 2;
     }
     if (left >= 2 && !this.hasMember && args.equalsIgnoreCase(i, 'fromlonlat')) {
-      this.hasPlace = true;
-      if (!placeArgument(args, i + 1, this.centre, reply)) return 0;
+      this.hasPoint = true;
+      if (!pointArgument(args, i + 1, this.centre, reply)) return 0;
       this.takeCentre();
       return 3;
     }
@@ -162,12 +162,12 @@ class GeoFinder {
   }
 
   private conflict(args: Args, form: SearchForm): string | null {
-    if (this.storeKey !== 0 && (this.withDistance || this.withHash || this.withPlace)) {
+    if (this.storeKey !== 0 && (this.withDistance || this.withHash || this.withCoordinates)) {
       const name = form.stores === 'always' ? 'GEOSEARCHSTORE' : 'STORE option in GEORADIUS';
       return `ERR ${name} is not compatible with WITHDIST, WITHHASH and WITHCOORD options`;
     }
     const isSearch = form.centre === 'options' && this.shape.polygon === null;
-    if (isSearch && !this.hasMember && !this.hasPlace)
+    if (isSearch && !this.hasMember && !this.hasPoint)
       return `ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for ${args.text(0)}`;
     if (isSearch && !this.hasRadius && !this.hasBox)
       return `ERR exactly one of BYRADIUS and BYBOX can be specified for ${args.text(0)}`;
@@ -213,9 +213,9 @@ class GeoFinder {
   }
 
   reply(reply: ReplyWriter): void {
-    const { collector, shape, withDistance, withHash, withPlace } = this;
+    const { collector, shape, withDistance, withHash, withCoordinates } = this;
     const { order, bytes, starts, lengths, scores: distances } = collector;
-    const parts = (withDistance ? 1 : 0) + (withHash ? 1 : 0) + (withPlace ? 1 : 0);
+    const parts = (withDistance ? 1 : 0) + (withHash ? 1 : 0) + (withCoordinates ? 1 : 0);
     reply.array(order.length);
     for (let i = 0; i < order.length; i++) {
       const n = order[i];
@@ -223,7 +223,7 @@ class GeoFinder {
       reply.bulk(bytes, starts[n], starts[n] + lengths[n]);
       if (withDistance) reply.bulkText(distanceText(distances[n] / shape.meters));
       if (withHash) reply.integer(this.scores[n]);
-      if (!withPlace) continue;
+      if (!withCoordinates) continue;
       this.centre.decode(this.scores[n]);
       replyCoordinates(this.centre, reply);
     }

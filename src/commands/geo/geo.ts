@@ -9,12 +9,12 @@ import { TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
 import { coordinateText, distanceMeters, GeoPoint, geohashText, scoreOf } from '../../storage/types/geo-hash.ts';
 import { ADD_FLAG } from '../../storage/types/sorted-set-value.ts';
 import { addScored, CHANGED, reserveForScores } from '../sorted-sets/sorted-set-add.ts';
-import { placeArgument, unitArgument } from './geo-arguments.ts';
+import { pointArgument, unitArgument } from './geo-arguments.ts';
 
 const { onlyNew: ONLY_NEW, onlyPresent: ONLY_PRESENT } = ADD_FLAG;
 
-const place = new GeoPoint();
-const otherPlace = new GeoPoint();
+const point = new GeoPoint();
+const otherPoint = new GeoPoint();
 
 export function geoadd(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   let flags = 0;
@@ -30,14 +30,14 @@ export function geoadd(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   if (!Number.isInteger(members) || members === 0 || isBoth) return reply.error(ERR.SYNTAX);
   const scores = reserveForScores(members);
   for (let i = 0; i < members; i++) {
-    if (!placeArgument(args, first + i * 3, place, reply)) return;
-    scores[i] = scoreOf(place.longitude, place.latitude);
+    if (!pointArgument(args, first + i * 3, point, reply)) return;
+    scores[i] = scoreOf(point.longitude, point.latitude);
   }
   addScored(ctx, args, first + 2, 3, members, flags, reply);
 }
 
 /** Decodes the position of member argument `arg` in the sorted set of the last look-up. Returns false if there is no such member. */
-export function memberPlace(ctx: CommandContext, args: Args, arg: number, into: GeoPoint): boolean {
+export function memberPoint(ctx: CommandContext, args: Args, arg: number, into: GeoPoint): boolean {
   const { ks, entry } = ctx;
   if (entry === 0) return false;
   const sets = ks.values.sortedSets;
@@ -56,7 +56,7 @@ export function geopos(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   if (!typedRead(ctx, 1, TYPE_SORTED_SET, reply)) return;
   reply.array(args.count - 2);
   for (let arg = 2; arg < args.count; arg++) {
-    if (memberPlace(ctx, args, arg, place)) replyCoordinates(place, reply);
+    if (memberPoint(ctx, args, arg, point)) replyCoordinates(point, reply);
     else reply.nullArray();
   }
 }
@@ -65,7 +65,7 @@ export function geohash(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   if (!typedRead(ctx, 1, TYPE_SORTED_SET, reply)) return;
   reply.array(args.count - 2);
   for (let arg = 2; arg < args.count; arg++) {
-    if (memberPlace(ctx, args, arg, place)) reply.bulkText(geohashText(place));
+    if (memberPoint(ctx, args, arg, point)) reply.bulkText(geohashText(point));
     else reply.null();
   }
 }
@@ -84,8 +84,8 @@ export function geodist(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
     return reply.error(ERR.SYNTAX);
   }
   if (!typedRead(ctx, 1, TYPE_SORTED_SET, reply)) return;
-  if (!memberPlace(ctx, args, 2, place) || !memberPlace(ctx, args, 3, otherPlace)) return reply.null();
-  const { longitude, latitude } = place;
-  const distance = distanceMeters(longitude, latitude, otherPlace.longitude, otherPlace.latitude);
+  if (!memberPoint(ctx, args, 2, point) || !memberPoint(ctx, args, 3, otherPoint)) return reply.null();
+  const { longitude, latitude } = point;
+  const distance = distanceMeters(longitude, latitude, otherPoint.longitude, otherPoint.latitude);
   reply.bulkText(distanceText(distance / meters));
 }

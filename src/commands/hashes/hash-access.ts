@@ -64,8 +64,8 @@ export function storeHash(ctx: CommandContext): void {
 }
 
 /** Replies with the value at a position of the open hash. Long values are copied after the latch is released. */
-export function replyValueAt(ctx: CommandContext, hashes: Hashes, place: number, reply: ReplyWriter): void {
-  hashes.loadValue(place);
+export function replyValueAt(ctx: CommandContext, hashes: Hashes, position: number, reply: ReplyWriter): void {
+  hashes.loadValue(position);
   const { vBuf, vStart, vEnd } = hashes;
   if (vEnd - vStart <= MAX_LATCHED_BYTES || hashes.block === 0) reply.bulkView(hashes.vView, vBuf, vStart, vEnd);
   else ctx.large.replyBlock(ctx.ks.arena, hashes.block, vBuf, vStart, vEnd, reply);

@@ -20,7 +20,7 @@ const LIST_PAIR_BYTES = 16;
 const digits = Buffer.alloc(8192);
 
 /** Returns the position of the field in argument 2, or 0 if it is absent or expired. */
-function placeOf(ctx: CommandContext, hashes: Hashes, args: Args): number {
+function positionOf(ctx: CommandContext, hashes: Hashes, args: Args): number {
   return ctx.entry === 0 ? 0 : hashes.find(args.buf, args.starts[2], args.ends[2]);
 }
 
@@ -98,14 +98,14 @@ export function hincrbyfloat(ctx: CommandContext, args: Args, reply: ReplyWriter
   if (by.range !== 'finite') return reply.error(NOT_FINITE_BY);
   if (!writeHash(ctx, reply)) return;
   const { hashes } = ctx.ks.values;
-  const place = placeOf(ctx, hashes, args);
-  if (place !== 0) hashes.loadValue(place);
-  const value = place === 0 ? LONG_DOUBLE_ZERO : parseLongDouble(hashes.vBuf, hashes.vStart, hashes.vEnd);
+  const position = positionOf(ctx, hashes, args);
+  if (position !== 0) hashes.loadValue(position);
+  const value = position === 0 ? LONG_DOUBLE_ZERO : parseLongDouble(hashes.vBuf, hashes.vStart, hashes.vEnd);
   if (value === null) return reply.error(VALUE_NOT_FLOAT);
   const sum = addLongDoubles(value, by);
   if (sum.range !== 'finite') return reply.error(NOT_FINITE);
   if (!reserveForPairs(ctx, args, 2, 2, 1, reply)) return;
-  const expiry = place === 0 ? -1 : hashes.expiryAt(place);
+  const expiry = position === 0 ? -1 : hashes.expiryAt(position);
   const text = formatLongDouble(sum);
   const length = digits.write(text, 0, 'latin1');
   storeDigits(ctx, hashes, args, length, HASH_EVENT.hincrbyfloat);

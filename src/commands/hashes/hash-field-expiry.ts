@@ -190,27 +190,27 @@ function expireField(
   expiry: number,
   condition: number,
 ): number {
-  const place = hashes.find(args.buf, args.starts[arg], args.ends[arg]);
-  if (place === 0) return NO_FIELD;
-  if (!isAllowed(condition, expiry, hashes.expiryAt(place))) return NOT_MET;
-  return giveExpiry(ctx, hashes, args, arg, place, expiry);
+  const position = hashes.find(args.buf, args.starts[arg], args.ends[arg]);
+  if (position === 0) return NO_FIELD;
+  if (!isAllowed(condition, expiry, hashes.expiryAt(position))) return NOT_MET;
+  return giveExpiry(ctx, hashes, args, arg, position, expiry);
 }
 
-/** Sets the expiry time of the field in argument `arg`, which is at `place`; deletes the field if the expiry time has passed. */
+/** Sets the expiry time of the field in argument `arg`, which is at `position`; deletes the field if the expiry time has passed. */
 export function giveExpiry(
   ctx: CommandContext,
   hashes: Hashes,
   args: Args,
   arg: number,
-  place: number,
+  position: number,
   expiry: number,
 ): number {
   if (expiry <= ctx.expiryMs) {
-    hashes.remove(place);
+    hashes.remove(position);
     return DELETED;
   }
   if (hashes.canBeTimed()) {
-    hashes.setExpiry(place, expiry);
+    hashes.setExpiry(position, expiry);
   } else {
     hashes.makeTimed();
     hashes.setExpiry(hashes.find(args.buf, args.starts[arg], args.ends[arg]), expiry);
@@ -248,10 +248,10 @@ export function hpersist(ctx: CommandContext, args: Args, reply: ReplyWriter): v
 
 /** Removes the expiry time of the field in argument `arg`. */
 export function persistField(hashes: Hashes, args: Args, arg: number): number {
-  const place = hashes.find(args.buf, args.starts[arg], args.ends[arg]);
-  if (place === 0) return NO_FIELD;
-  if (hashes.expiryAt(place) === NO_FIELD_EXPIRY) return NO_EXPIRY_SET;
-  hashes.setExpiry(place, NO_FIELD_EXPIRY);
+  const position = hashes.find(args.buf, args.starts[arg], args.ends[arg]);
+  if (position === 0) return NO_FIELD;
+  if (hashes.expiryAt(position) === NO_FIELD_EXPIRY) return NO_EXPIRY_SET;
+  hashes.setExpiry(position, NO_FIELD_EXPIRY);
   return DONE;
 }
 
@@ -271,8 +271,8 @@ export function replyExpiry(
   const baseMs = isRelative ? ctx.nowMs : 0;
   reply.array(count);
   for (let i = 4; i < 4 + count; i++) {
-    const place = hashes.find(args.buf, args.starts[i], args.ends[i]);
-    const expiry = place === 0 ? NO_FIELD : hashes.expiryAt(place);
+    const position = hashes.find(args.buf, args.starts[i], args.ends[i]);
+    const expiry = position === 0 ? NO_FIELD : hashes.expiryAt(position);
     // Seconds are rounded up.
     reply.integer(expiry < 0 ? expiry : Math.ceil((expiry - baseMs) / unitMs));
   }

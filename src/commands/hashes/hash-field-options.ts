@@ -128,9 +128,9 @@ function replyValues(ctx: CommandContext, args: Args, first: number, count: numb
 /** Replies with the value of the field in argument `arg`. */
 function replyValue(ctx: CommandContext, args: Args, arg: number, reply: ReplyWriter): void {
   const { hashes } = ctx.ks.values;
-  const place = ctx.entry === 0 ? 0 : hashes.find(args.buf, args.starts[arg], args.ends[arg]);
-  if (place === 0) reply.null();
-  else replyValueAt(ctx, hashes, place, reply);
+  const position = ctx.entry === 0 ? 0 : hashes.find(args.buf, args.starts[arg], args.ends[arg]);
+  if (position === 0) reply.null();
+  else replyValueAt(ctx, hashes, position, reply);
 }
 
 export function hgetdel(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
@@ -143,13 +143,13 @@ export function hgetdel(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   reply.array(count);
   for (let i = 0; i < count; i++) {
     // A repeated field is absent the second time.
-    const place = hashes.find(args.buf, args.starts[4 + i], args.ends[4 + i]);
-    outcomes.put(i, place === 0 ? NO_FIELD : DELETED);
-    if (place === 0) {
+    const position = hashes.find(args.buf, args.starts[4 + i], args.ends[4 + i]);
+    outcomes.put(i, position === 0 ? NO_FIELD : DELETED);
+    if (position === 0) {
       reply.null();
     } else {
-      replyValueAt(ctx, hashes, place, reply);
-      hashes.remove(place);
+      replyValueAt(ctx, hashes, position, reply);
+      hashes.remove(position);
     }
   }
   settleDeleted(ctx, args, 4, 1);
@@ -186,8 +186,8 @@ export function hgetex(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
 /** Sets the expiry time of the field in argument `arg`, or removes it (NO_TIME). */
 function changeExpiry(ctx: CommandContext, hashes: Hashes, args: Args, arg: number, expiry: number): number {
   if (expiry === NO_TIME) return persistField(hashes, args, arg);
-  const place = hashes.find(args.buf, args.starts[arg], args.ends[arg]);
-  return place === 0 ? NO_FIELD : giveExpiry(ctx, hashes, args, arg, place, expiry);
+  const position = hashes.find(args.buf, args.starts[arg], args.ends[arg]);
+  return position === 0 ? NO_FIELD : giveExpiry(ctx, hashes, args, arg, position, expiry);
 }
 
 /** Signals and journals the changed expiry times according to `outcomes`, and stores the hash. */
@@ -234,9 +234,9 @@ function conditionHolds(ctx: CommandContext, hashes: Hashes, args: Args, first: 
 function deletePairs(ctx: CommandContext, hashes: Hashes, args: Args, first: number, pairs: number): void {
   for (let i = 0; i < pairs; i++) {
     const arg = first + i * 2;
-    const place = hashes.find(args.buf, args.starts[arg], args.ends[arg]);
-    outcomes.put(i, place === 0 ? NO_FIELD : DELETED);
-    if (place !== 0) hashes.remove(place);
+    const position = hashes.find(args.buf, args.starts[arg], args.ends[arg]);
+    outcomes.put(i, position === 0 ? NO_FIELD : DELETED);
+    if (position !== 0) hashes.remove(position);
   }
   settleDeleted(ctx, args, first, 2);
 }

@@ -12,7 +12,7 @@ const LIST = 0;
 const SPARSE = 3;
 
 /** The positions of the fields that the running call draws from. */
-const places: number[] = [];
+const positions: number[] = [];
 
 export function hrandfield(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (args.count === 2) return replyOne(ctx, reply);
@@ -32,26 +32,32 @@ function replyOne(ctx: CommandContext, reply: ReplyWriter): void {
   const { hashes } = ctx.ks.values;
   if (ctx.entry === 0 || hashes.liveFields() === 0) return reply.null();
   if (hashes.hasLapsed()) gather(hashes);
-  else places.length = 0;
+  else positions.length = 0;
   replyField(ctx, hashes, draw(ctx, hashes), false, reply);
 }
 
-/** Fills `places` with the positions of all fields that have not expired. */
+/** Fills `positions` with the positions of all fields that have not expired. */
 function gather(hashes: Hashes): void {
-  places.length = 0;
-  for (hashes.rewind(); hashes.next(); ) places.push(hashes.at);
+  positions.length = 0;
+  for (hashes.rewind(); hashes.next(); ) positions.push(hashes.at);
 }
 
-/** Returns a random position from `places`, or from the whole hash if `places` is empty. */
+/** Returns a random position from `positions`, or from the whole hash if `positions` is empty. */
 function draw(ctx: CommandContext, hashes: Hashes): number {
-  return places.length === 0 ? hashes.randomPlace(ctx.random32) : places[randomBelow(ctx, places.length)];
+  return positions.length === 0 ? hashes.randomPlace(ctx.random32) : positions[randomBelow(ctx, positions.length)];
 }
 
-function replyField(ctx: CommandContext, hashes: Hashes, place: number, withValues: boolean, reply: ReplyWriter): void {
+function replyField(
+  ctx: CommandContext,
+  hashes: Hashes,
+  position: number,
+  withValues: boolean,
+  reply: ReplyWriter,
+): void {
   if (withValues && reply.resp === 3) reply.array(2);
-  hashes.loadField(place);
+  hashes.loadField(position);
   reply.bulkView(hashes.fView, hashes.fBuf, hashes.fStart, hashes.fEnd);
-  if (withValues) replyValueAt(ctx, hashes, place, reply);
+  if (withValues) replyValueAt(ctx, hashes, position, reply);
 }
 
 /** Replies with `count` fields, which may repeat. */
@@ -63,7 +69,7 @@ function replyRepeated(
   reply: ReplyWriter,
 ): void {
   if (hashes.encoding === LIST || hashes.hasLapsed()) gather(hashes);
-  else places.length = 0;
+  else positions.length = 0;
   const mark = reply.mark();
   openDrawn(count, withValues, reply);
   drawRepeatedly(reply, mark, count, () => replyField(ctx, hashes, draw(ctx, hashes), withValues, reply));
@@ -87,9 +93,9 @@ function replyDistinct(
     gather(hashes);
     for (let i = 0; i < count; i++) {
       const chosen = i + randomBelow(ctx, live - i);
-      const place = places[chosen];
-      places[chosen] = places[i];
-      replyField(ctx, hashes, place, withValues, reply);
+      const position = positions[chosen];
+      positions[chosen] = positions[i];
+      replyField(ctx, hashes, position, withValues, reply);
     }
   }
 }
@@ -103,9 +109,9 @@ function replySparse(
 ): void {
   const drawn = new Set<number>();
   while (drawn.size < count) {
-    const place = hashes.randomPlace(ctx.random32);
-    if (drawn.has(place)) continue;
-    drawn.add(place);
-    replyField(ctx, hashes, place, withValues, reply);
+    const position = hashes.randomPlace(ctx.random32);
+    if (drawn.has(position)) continue;
+    drawn.add(position);
+    replyField(ctx, hashes, position, withValues, reply);
   }
 }

@@ -20,9 +20,9 @@ export function hget(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   if (!readHash(ctx, reply)) return;
   if (ctx.entry === 0) return reply.null();
   const { hashes } = ctx.ks.values;
-  const place = hashes.find(args.buf, args.starts[2], args.ends[2]);
-  if (place === 0) reply.null();
-  else replyValueAt(ctx, hashes, place, reply);
+  const position = hashes.find(args.buf, args.starts[2], args.ends[2]);
+  if (position === 0) reply.null();
+  else replyValueAt(ctx, hashes, position, reply);
 }
 
 export function hmget(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
@@ -30,9 +30,9 @@ export function hmget(ctx: CommandContext, args: Args, reply: ReplyWriter): void
   const { hashes } = ctx.ks.values;
   reply.array(args.count - 2);
   for (let i = 2; i < args.count; i++) {
-    const place = ctx.entry === 0 ? 0 : hashes.find(args.buf, args.starts[i], args.ends[i]);
-    if (place === 0) reply.null();
-    else replyValueAt(ctx, hashes, place, reply);
+    const position = ctx.entry === 0 ? 0 : hashes.find(args.buf, args.starts[i], args.ends[i]);
+    if (position === 0) reply.null();
+    else replyValueAt(ctx, hashes, position, reply);
   }
 }
 
@@ -44,16 +44,16 @@ export function hlen(ctx: CommandContext, _args: Args, reply: ReplyWriter): void
 export function hstrlen(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!readHash(ctx, reply)) return;
   const { hashes } = ctx.ks.values;
-  const place = ctx.entry === 0 ? 0 : hashes.find(args.buf, args.starts[2], args.ends[2]);
-  if (place === 0) return reply.integer(0);
-  hashes.loadValue(place);
+  const position = ctx.entry === 0 ? 0 : hashes.find(args.buf, args.starts[2], args.ends[2]);
+  if (position === 0) return reply.integer(0);
+  hashes.loadValue(position);
   reply.integer(hashes.vEnd - hashes.vStart);
 }
 
 export function hexists(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!readHash(ctx, reply)) return;
-  const place = ctx.entry === 0 ? 0 : ctx.ks.values.hashes.find(args.buf, args.starts[2], args.ends[2]);
-  reply.integer(place === 0 ? 0 : 1);
+  const position = ctx.entry === 0 ? 0 : ctx.ks.values.hashes.find(args.buf, args.starts[2], args.ends[2]);
+  reply.integer(position === 0 ? 0 : 1);
 }
 
 /** Runs HKEYS, HVALS and HGETALL. */

@@ -24,13 +24,13 @@ export const HASH_WALK: MemberWalk = {
     return replies;
   },
   scan: (cursor, visit) => hashes.scan(cursor, visit),
-  replyAt(place, pattern, reply, namesOnly) {
-    if (hashes.isLapsed(place)) return 0;
-    hashes.loadField(place);
+  replyAt(position, pattern, reply, namesOnly) {
+    if (hashes.isLapsed(position)) return 0;
+    hashes.loadField(position);
     if (!pattern.fits(hashes.fBuf, hashes.fStart, hashes.fEnd)) return 0;
     reply.bulkView(hashes.fView, hashes.fBuf, hashes.fStart, hashes.fEnd);
     if (namesOnly) return 1;
-    replyValueAt(ctx, hashes, place, reply);
+    replyValueAt(ctx, hashes, position, reply);
     return 2;
   },
 };

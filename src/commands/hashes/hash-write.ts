@@ -103,11 +103,11 @@ export function hdel(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   let deleted = 0;
   let lapsed = 0;
   for (let i = 2; i < args.count; i++) {
-    const place = hashes.locate(args.buf, args.starts[i], args.ends[i]);
-    if (place === 0) continue;
-    if (hashes.isLapsed(place)) lapsed++;
+    const position = hashes.locate(args.buf, args.starts[i], args.ends[i]);
+    if (position === 0) continue;
+    if (hashes.isLapsed(position)) lapsed++;
     else deleted++;
-    hashes.remove(place);
+    hashes.remove(position);
     if (deleted + lapsed > 0 && hashes.allFields() === 0) break;
   }
   if (deleted > 0) ctx.signalModified(1, HASH_EVENT.hdel, deleted);

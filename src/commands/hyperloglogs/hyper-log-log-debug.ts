@@ -100,13 +100,13 @@ export function pfselftest(_session: Session, _args: Args, reply: ReplyWriter): 
 
 function wrongEstimate(): string | null {
   const element = Buffer.alloc(8);
-  const place = new ElementPlace();
+  const register = new ElementPlace();
   const histogram = new HeightHistogram();
   scratch.clear();
   for (let i = 1; i <= TESTED_ELEMENTS; i++) {
     element.writeUInt32LE(i, 0);
-    place.locate(element, 0, element.length);
-    scratch.raise(place.index, place.height, 0);
+    register.locate(element, 0, element.length);
+    scratch.raise(register.index, register.height, 0);
     if (i % (TESTED_ELEMENTS / 10) !== 0) continue;
     histogram.clear();
     histogram.addDense(scratch.buf, 0);

@@ -33,7 +33,7 @@ import { resize, storeBytes } from '../strings/string-value.ts';
 export const DAMAGED = 'INVALIDOBJ Corrupted HLL object detected';
 const NOT_HYPER_LOG_LOG = 'WRONGTYPE Key is not a valid HyperLogLog string value.';
 
-const place = new ElementPlace();
+const register = new ElementPlace();
 const scratch = new HyperLogLogScratch();
 const histogram = new HeightHistogram();
 const heights = new Uint8Array(REGISTERS);
@@ -77,8 +77,8 @@ function addToScratch(ctx: CommandContext, args: Args, first: number): number {
   const max = ctx.ks.values.limits.hllSparseMaxBytes;
   let outcome: number = RAISE.kept;
   for (let i = first; i < args.count; i++) {
-    place.locate(args.buf, args.starts[i], args.ends[i]);
-    const one = scratch.raise(place.index, place.height, max);
+    register.locate(args.buf, args.starts[i], args.ends[i]);
+    const one = scratch.raise(register.index, register.height, max);
     if (one === RAISE.damaged) return one;
     if (one === RAISE.raised) outcome = one;
   }
@@ -95,14 +95,14 @@ function addToDense(ctx: CommandContext, args: Args, h: number): number {
   const { ks } = ctx;
   let outcome: number = RAISE.kept;
   for (let i = 2; i < args.count; i++) {
-    place.locate(args.buf, args.starts[i], args.ends[i]);
-    if (denseRegister(ks.vBuf, ks.vStart, place.index) >= place.height) continue;
+    register.locate(args.buf, args.starts[i], args.ends[i]);
+    if (denseRegister(ks.vBuf, ks.vStart, register.index) >= register.height) continue;
     if (outcome === RAISE.kept) {
       resize(ctx, 1, h, ks.vEnd - ks.vStart);
       forgetCardinality(ks.vBuf, ks.vStart);
       outcome = RAISE.raised;
     }
-    setDenseRegister(ks.vBuf, ks.vStart, place.index, place.height);
+    setDenseRegister(ks.vBuf, ks.vStart, register.index, register.height);
   }
   return outcome;
 }
@@ -112,9 +112,9 @@ function addToSparse(ctx: CommandContext, args: Args, h: number): number {
   const { buf, starts, ends, count } = args;
   // Most elements change no register: copy the value only when one does.
   for (let i = 2; i < count; i++) {
-    place.locate(buf, starts[i], ends[i]);
-    const height = sparseRegister(ks.vBuf, ks.vStart, ks.vEnd, place.index);
-    if (height >= place.height) continue;
+    register.locate(buf, starts[i], ends[i]);
+    const height = sparseRegister(ks.vBuf, ks.vStart, ks.vEnd, register.index);
+    if (height >= register.height) continue;
     if (height < 0 || !scratch.load(ks.vBuf, ks.vStart, ks.vEnd)) return RAISE.damaged;
     const outcome = addToScratch(ctx, args, i);
     if (outcome === RAISE.raised) storeScratch(ctx, 1, h);

@@ -103,9 +103,9 @@ export function debugObject(ctx: CommandContext, args: Args, reply: ReplyWriter)
   const ks = ctx.spaces[ctx.shardOfArg[2]];
   const h = ks.find(ctx.db, ctx.hashes[2], args.buf, args.starts[2], args.ends[2]);
   if (h === 0) return reply.error(ERR.NO_SUCH_KEY);
-  const place = `0x${(h >>> 0).toString(16)}0`;
+  const address = `0x${(h >>> 0).toString(16)}0`;
   reply.simple(
-    `Value at:${place} refcount:1 encoding:${encodingName(ks, h)} lru:${ks.clockOf(h)} lru_seconds_idle:${ks.idleSeconds(h)}`,
+    `Value at:${address} refcount:1 encoding:${encodingName(ks, h)} lru:${ks.clockOf(h)} lru_seconds_idle:${ks.idleSeconds(h)}`,
   );
 }
 

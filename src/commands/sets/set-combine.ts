@@ -53,14 +53,14 @@ function openInputs(ctx: CommandContext, first: number, last: number, reply: Rep
       reply.error(ERR.WRONGTYPE);
       return false;
     }
-    const place = inputs.length;
-    if (place > 0 && seen !== null) {
+    const index = inputs.length;
+    if (index > 0 && seen !== null) {
       const set = h === 0 ? 0 : ks.shard * TWO_32 + (ks.structure(h) >>> 0);
       if (seen.has(set)) continue;
       seen.add(set);
     }
-    if (pool.length === place) pool.push(new SetInput());
-    const input = pool[place];
+    if (pool.length === index) pool.push(new SetInput());
+    const input = pool[index];
     input.sets = ks.values.sets;
     input.count = 0;
     if (h !== 0) {
@@ -129,11 +129,11 @@ function unite(limit: number): void {
 /** Estimates the number of members of all inputs together by a HyperLogLog, which needs no memory for the members. */
 function estimateUnion(): number {
   const heights = new Uint8Array(REGISTERS);
-  const place = new ElementPlace();
+  const register = new ElementPlace();
   for (const input of inputs) {
     for (let more = openCursor(input); more; more = cursor.next()) {
-      place.locate(cursor.mBuf, cursor.mStart, cursor.mEnd);
-      if (place.height > heights[place.index]) heights[place.index] = place.height;
+      register.locate(cursor.mBuf, cursor.mStart, cursor.mEnd);
+      if (register.height > heights[register.index]) heights[register.index] = register.height;
     }
   }
   const histogram = new HeightHistogram();

@@ -27,8 +27,8 @@ export const SET_WALK: MemberWalk = {
     return replies;
   },
   scan: (cursor, visit) => sets.table.scan(root, cursor, visit),
-  replyAt(place, pattern, reply) {
-    sets.loadEntry(place);
+  replyAt(position, pattern, reply) {
+    sets.loadEntry(position);
     if (!pattern.fits(sets.mBuf, sets.mStart, sets.mEnd)) return 0;
     reply.bulkView(sets.mView, sets.mBuf, sets.mStart, sets.mEnd);
     return 1;

@@ -27,9 +27,9 @@ export const SORTED_SET_WALK: MemberWalk = {
     return replies;
   },
   scan: (cursor, visit) => sets.index.table.scan(sets.index.tableOf(root), cursor, visit),
-  replyAt(place, pattern, reply, namesOnly) {
-    sets.loadEntry(place);
-    return replyLoaded(namesOnly ? null : formatG17(sets.index.scoreOf(place)), pattern, reply);
+  replyAt(position, pattern, reply, namesOnly) {
+    sets.loadEntry(position);
+    return replyLoaded(namesOnly ? null : formatG17(sets.index.scoreOf(position)), pattern, reply);
   },
 };
 

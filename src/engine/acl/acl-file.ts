@@ -12,14 +12,14 @@ export function parseAclFile(text: string, path: string, users: Users): UserLine
   for (const [i, line] of text.split('\n').entries()) {
     const [keyword, name, ...rules] = line.split(/[ \t\r]+/).filter(Boolean);
     if (keyword === undefined) continue;
-    const place = `${path}:${i + 1}`;
+    const location = `${path}:${i + 1}`;
     if (keyword !== 'user' || name === undefined) {
-      errors += `${place} should start with user keyword followed by the username. `;
+      errors += `${location} should start with user keyword followed by the username. `;
     } else if (names.has(name)) {
       errors += `WARNING: Duplicate user '${name}' found on line ${i + 1}. `;
     } else {
       const errorText = users.check({ name, rules });
-      if (errorText !== null) errors += `${place}: ${errorText.message}. `;
+      if (errorText !== null) errors += `${location}: ${errorText.message}. `;
       names.add(name);
       lines.push({ name, rules });
     }

@@ -119,10 +119,10 @@ export class AclLog {
     return -1;
   }
 
-  private makeNewest(place: number): void {
+  private makeNewest(position: number): void {
     const { order, words } = this;
-    const slot = order[place];
-    order.copyWithin(place, place + 1, words[ENTRIES]);
+    const slot = order[position];
+    order.copyWithin(position, position + 1, words[ENTRIES]);
     order[words[ENTRIES] - 1] = slot;
   }
 
@@ -150,11 +150,11 @@ export class AclLog {
   }
 
   private write(slot: number, text: number, latin1: string): void {
-    this.i32[slot * SLOT_WORDS + W_LENGTHS + text] = this.bytes.write(latin1, textPlace(slot, text), 'latin1');
+    this.i32[slot * SLOT_WORDS + W_LENGTHS + text] = this.bytes.write(latin1, textOffset(slot, text), 'latin1');
   }
 
   private text(slot: number, text: number): string {
-    const at = textPlace(slot, text);
+    const at = textOffset(slot, text);
     return this.bytes.toString('latin1', at, at + this.i32[slot * SLOT_WORDS + W_LENGTHS + text]);
   }
 
@@ -188,7 +188,7 @@ export class AclLog {
   }
 }
 
-function textPlace(slot: number, text: number): number {
+function textOffset(slot: number, text: number): number {
   const before = text === 0 ? 0 : text === 1 ? CAPACITIES[0] : CAPACITIES[0] + CAPACITIES[1];
   return slot * SLOT_BYTES + HEAD_BYTES + before;
 }

@@ -61,21 +61,21 @@ function behindKeyword(args: Args, begin: number, lowerAscii: string): number {
   return -1;
 }
 
-export interface KeyPlace {
+export interface KeyPosition {
   /** Index of the argument. */
   readonly at: number;
   readonly spec: KeySpec;
 }
 
 /** Returns the key arguments with their specs, sorted by spec, or null if the arguments are not valid or there are no keys. */
-export function keysWithSpecs(command: Command, args: Args): KeyPlace[] | null {
+export function keysWithSpecs(command: Command, args: Args): KeyPosition[] | null {
   const all = new Int32Array(args.count);
   const count = keyPositions(command, args, all);
   if (count <= 0) return null;
   const { keys } = command.spec;
   const left = new Set(all.subarray(0, count));
   const out = new Int32Array(args.count);
-  const found: KeyPlace[] = [];
+  const found: KeyPosition[] = [];
   for (const spec of keys) {
     const own = specPositions(spec, args, out, 0);
     for (let i = 0; i < own; i++) if (left.delete(out[i])) found.push({ at: out[i], spec });

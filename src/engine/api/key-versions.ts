@@ -78,8 +78,8 @@ export class KeyVersions {
   /** Keeps an entry for later. It is added when the command has ended, because a handler may be using the stream. */
   keep(entry: HistoryEntry | null): void {
     if (entry === null) return;
-    const place = `${entry.db} ${entry.name.toString('latin1')}`;
-    if (!this.pending.has(place)) this.pending.set(place, entry);
+    const id = `${entry.db} ${entry.name.toString('latin1')}`;
+    if (!this.pending.has(id)) this.pending.set(id, entry);
     this.ctx.owesHistory = true;
   }
 

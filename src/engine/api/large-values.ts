@@ -37,7 +37,7 @@ export class LargeValues {
   private readonly outSources: Buffer[] = [];
   private readonly outStarts: number[] = [];
   private readonly outEnds: number[] = [];
-  private readonly outPlaces: number[] = [];
+  private readonly outOffsets: number[] = [];
 
   /** Total size of the arguments in private blocks. */
   get privateBytes(): number {
@@ -66,7 +66,7 @@ export class LargeValues {
     this.outSources[i] = source;
     this.outStarts[i] = start;
     this.outEnds[i] = end;
-    this.outPlaces[i] = reply.pos;
+    this.outOffsets[i] = reply.pos;
     this.active = true;
   }
 
@@ -160,7 +160,7 @@ export class LargeValues {
   finish(reply: ReplyWriter, kept = 0): void {
     this.dropPrivates();
     try {
-      reply.insertBulks(this.outCount, this.outPlaces, this.outSources, this.outStarts, this.outEnds, kept);
+      reply.insertBulks(this.outCount, this.outOffsets, this.outSources, this.outStarts, this.outEnds, kept);
     } finally {
       this.dropReplies(kept);
     }

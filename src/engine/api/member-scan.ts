@@ -13,7 +13,7 @@ import { typedRead } from './typed-entry.ts';
 /** The max number of buckets that a call visits for each requested member. It also limits calls on sparse tables. */
 const BUCKETS_PER_MEMBER = 10;
 
-/** Access to the members of one type. A position (`place`) identifies a member until the command ends. */
+/** Access to the members of one type. A position identifies a member until the command ends. */
 export interface MemberWalk {
   readonly type: number;
   /** The option that leaves out what belongs to the members, if the command has one. */
@@ -23,16 +23,16 @@ export interface MemberWalk {
   /** Writes all members that match. Returns the number of elements written. */
   replyAll(pattern: GlobPattern, reply: ReplyWriter, namesOnly: boolean): number;
   /** Visits the members in the bucket of the cursor. Returns the next cursor, 0 at the end. */
-  scan(cursor: number, visit: (place: number) => void): number;
+  scan(cursor: number, visit: (position: number) => void): number;
   /** Writes one member, if it matches. Returns the number of elements written. */
-  replyAt(place: number, pattern: GlobPattern, reply: ReplyWriter, namesOnly: boolean): number;
+  replyAt(position: number, pattern: GlobPattern, reply: ReplyWriter, namesOnly: boolean): number;
 }
 
 const request = new ScanRequest(2);
 /** The positions of the members that the running call found. */
-const places: number[] = [];
-const collect = (place: number): void => {
-  places.push(place);
+const positions: number[] = [];
+const collect = (position: number): void => {
+  positions.push(position);
 };
 
 /** Runs SSCAN, HSCAN or ZSCAN key cursor [option …] on the type that `walk` reads, and writes the reply. */
@@ -43,7 +43,7 @@ export function scanMembers(walk: MemberWalk, ctx: CommandContext, args: Args, r
   const isThere = ctx.entry !== 0;
   const error = isThere ? request.parseOptions(args, walk.namesOnlyWord) : null;
   if (error !== null) return reply.error(error);
-  places.length = 0;
+  positions.length = 0;
   const isWhole = isThere && walk.open(ctx);
   const next = isWhole || !isThere ? 0 : collectSome(walk);
   reply.array(2);
@@ -51,7 +51,7 @@ export function scanMembers(walk: MemberWalk, ctx: CommandContext, args: Args, r
   const mark = reply.mark();
   const { pattern, namesOnly } = request;
   let replies = isWhole ? walk.replyAll(pattern, reply, namesOnly) : 0;
-  for (const place of places) replies += walk.replyAt(place, pattern, reply, namesOnly);
+  for (const position of positions) replies += walk.replyAt(position, pattern, reply, namesOnly);
   reply.arrayBefore(mark, replies);
 }
 
@@ -59,6 +59,6 @@ function collectSome(walk: MemberWalk): number {
   let cursor = request.cursor % 2 ** 32;
   let buckets = request.count * BUCKETS_PER_MEMBER;
   do cursor = walk.scan(cursor, collect);
-  while (cursor !== 0 && --buckets > 0 && places.length < request.count);
+  while (cursor !== 0 && --buckets > 0 && positions.length < request.count);
   return cursor;
 }

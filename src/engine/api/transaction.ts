@@ -70,7 +70,7 @@ export class Transaction {
     const { count, frameStart } = args;
     const base = frameStart >= 0 ? frameStart : args.starts[0];
     const length = (frameStart >= 0 ? args.frameEnd : args.ends[count - 1]) - base;
-    const at = this.place(length);
+    const at = this.allocate(length);
     const chunk = this.chunks[this.chunks.length - 1];
     if (length > MAX_VIEW_COPY) args.buf.copy(chunk, at, base, base + length);
     else copyByView(targets.of(chunk), at, sources.of(args.buf), base, length);
@@ -83,7 +83,7 @@ export class Transaction {
   }
 
   /** Finds space for a frame, and returns its start in the last chunk. */
-  private place(length: number): number {
+  private allocate(length: number): number {
     const last = this.chunks[this.chunks.length - 1];
     let at = this.used;
     if (at + length > last.length) {

@@ -37,8 +37,8 @@ export interface BlockedCommand {
   readonly awaited: AwaitedJournals | null;
   /** The end of the timeout in monotonic ms, or Infinity. */
   deadlineMs: number;
-  /** Its position in the deadline queue, or -1 if it is not queued. */
-  place: number;
+  /** Its index in the deadline queue, or -1 if it is not queued. */
+  heapIndex: number;
 }
 
 /** The blocked clients of this thread (rule "serve before release"). */

@@ -208,7 +208,7 @@ export class AtomicBatch {
     if (before === 0 && !(this.executor.isStateUnchanged() && this.ctx.isCurrent())) return this.releaseFrom(0);
     // The slot table changes without latches.
     if (this.ctx.splitsBySlot && !this.executor.isStateUnchanged()) return this.releaseFrom(before);
-    const clock = this.executor.usageStamp();
+    const clock = this.executor.usageBits();
     for (let i = before; i < this.latchedCount; i++) {
       this.executor.f64s[latched[i]][NEWEST_MS] = this.ctx.nowMs;
       this.ctx.spaces[latched[i]].clock = clock;

@@ -153,8 +153,8 @@ export class BlockedClients implements WaitingClients {
       (resp === 3 ? REQUEST_OPTION.resp3 : 0) |
       (noTouch ? REQUEST_OPTION.noTouch : 0) |
       (ctx.reads !== null && ctx.reads.readerWorker >= 0 ? REQUEST_OPTION.tracks : 0);
-    const place = this.clients.claimPlace(record);
-    return { place, ticket, worker: this.worker, rowId: lastRow, db: ctx.db, options, record, sessionId: id };
+    const index = this.clients.claimIndex(record);
+    return { place: index, ticket, worker: this.worker, rowId: lastRow, db: ctx.db, options, record, sessionId: id };
   }
 
   private waitFor(
@@ -207,7 +207,18 @@ export class BlockedClients implements WaitingClients {
   ): void {
     const deadlineMs = timeoutMs === 0 ? NEVER_MS : this.nowMs() + timeoutMs;
     const command = this.answers!.executor.commands.byId[session.lastCommand];
-    const blocked = { session, command, args, ticket, requests, timedOut, runsAgain, awaited, deadlineMs, place: -1 };
+    const blocked = {
+      session,
+      command,
+      args,
+      ticket,
+      requests,
+      timedOut,
+      runsAgain,
+      awaited,
+      deadlineMs,
+      heapIndex: -1,
+    };
     session.blocked = blocked;
     session.park();
     this.clients.setFlag(session.record, CLIENT_FLAG.waiting, true);
@@ -279,7 +290,7 @@ export class BlockedClients implements WaitingClients {
 
   /** Takes the client's claim word. Returns false if another thread has ended the waiting; its SERVED message will arrive. */
   private claim({ session, ticket }: BlockedCommand): boolean {
-    return this.clients.claim(this.clients.claimPlace(session.record), ticket);
+    return this.clients.claim(this.clients.claimIndex(session.record), ticket);
   }
 
   /** Ends the waiting without a reply, on RESET or when the connection ends. */
@@ -318,7 +329,7 @@ export class BlockedClients implements WaitingClients {
     const ticket = clients.claimTicket(record);
     // If the record belongs to another client by now, the ticket is older than that client's own.
     if ((ticket & 1) !== 0 || clients.read(record)?.id !== id) return false;
-    if (!clients.claim(clients.claimPlace(record), ticket)) return false;
+    if (!clients.claim(clients.claimIndex(record), ticket)) return false;
     const kind = withError ? SERVED_KIND.error : SERVED_KIND.timeout;
     const worker = clients.workerOf(record);
     const reply = Buffer.alloc(0);

@@ -4,7 +4,7 @@ export interface Due {
   /** The deadline, in monotonic ms. */
   deadlineMs: number;
   /** Its index in the heap, or -1. The queue sets it. */
-  place: number;
+  heapIndex: number;
 }
 
 export class DeadlineQueue<T extends Due> {
@@ -20,47 +20,47 @@ export class DeadlineQueue<T extends Due> {
   }
 
   add(item: T): void {
-    item.place = this.heap.push(item) - 1;
+    item.heapIndex = this.heap.push(item) - 1;
     this.rise(item);
   }
 
   /** Does nothing if the item is not in the queue. */
   remove(item: T): void {
-    const { place } = item;
-    if (place < 0) return;
+    const { heapIndex } = item;
+    if (heapIndex < 0) return;
     const last = this.heap.pop()!;
-    item.place = -1;
+    item.heapIndex = -1;
     if (last === item) return;
-    this.put(last, place);
+    this.put(last, heapIndex);
     this.rise(last);
     this.sink(last);
   }
 
-  private put(item: T, place: number): void {
-    this.heap[place] = item;
-    item.place = place;
+  private put(item: T, heapIndex: number): void {
+    this.heap[heapIndex] = item;
+    item.heapIndex = heapIndex;
   }
 
   private rise(item: T): void {
-    while (item.place > 0) {
-      const { place } = item;
-      const parent = this.heap[(place - 1) >> 1];
+    while (item.heapIndex > 0) {
+      const { heapIndex } = item;
+      const parent = this.heap[(heapIndex - 1) >> 1];
       if (parent.deadlineMs <= item.deadlineMs) return;
-      this.put(item, parent.place);
-      this.put(parent, place);
+      this.put(item, parent.heapIndex);
+      this.put(parent, heapIndex);
     }
   }
 
   private sink(item: T): void {
     for (;;) {
-      const { place } = item;
-      const left = this.heap[place * 2 + 1];
-      const right = this.heap[place * 2 + 2];
+      const { heapIndex } = item;
+      const left = this.heap[heapIndex * 2 + 1];
+      const right = this.heap[heapIndex * 2 + 2];
       if (left === undefined) return;
       const child = right !== undefined && right.deadlineMs < left.deadlineMs ? right : left;
       if (item.deadlineMs <= child.deadlineMs) return;
-      this.put(item, child.place);
-      this.put(child, place);
+      this.put(item, child.heapIndex);
+      this.put(child, heapIndex);
     }
   }
 }

@@ -34,8 +34,8 @@ export class EvictionPool {
     const { candidates } = this;
     const isFull = this.count === CANDIDATES;
     // A full pool gives up its worst candidate.
-    const place = isFull ? 0 : this.count++;
-    const own = candidates[place];
+    const index = isFull ? 0 : this.count++;
+    const own = candidates[index];
     own.score = score;
     own.shard = shard;
     own.db = db;
@@ -43,13 +43,13 @@ export class EvictionPool {
     own.keyBytes = end - start;
     if (own.key.length < own.keyBytes) own.key = Buffer.alloc(own.keyBytes);
     buf.copy(own.key, 0, start, end);
-    this.sort(place);
+    this.sort(index);
   }
 
-  private sort(place: number): void {
+  private sort(index: number): void {
     const { candidates, count } = this;
-    const own = candidates[place];
-    let i = place;
+    const own = candidates[index];
+    let i = index;
     for (; i + 1 < count && candidates[i + 1].score < own.score; i++) candidates[i] = candidates[i + 1];
     for (; i > 0 && candidates[i - 1].score > own.score; i--) candidates[i] = candidates[i - 1];
     candidates[i] = own;

@@ -399,7 +399,7 @@ export class Executor {
       const shard = ctx.held[i];
       // The old time must not spread to shards that follow the clock again.
       if (time.isAhead(shard) && !time.appliesRecords) this.f64s[shard][NEWEST_MS] = now;
-      ctx.spaces[shard].clock = this.usageStamp();
+      ctx.spaces[shard].clock = this.usageBits();
     }
     return time.appliesRecords ? this.clockMs : now;
   }
@@ -417,7 +417,7 @@ export class Executor {
   /** Sets the time of the held shards. */
   private enterAt(now: number): void {
     const { ctx, f64s } = this;
-    const clock = this.usageStamp();
+    const clock = this.usageBits();
     for (let i = 0; i < ctx.heldCount; i++) {
       const shard = ctx.held[i];
       f64s[shard][NEWEST_MS] = now;
@@ -426,7 +426,7 @@ export class Executor {
   }
 
   /** Returns the usage bits of keys that are used now. */
-  usageStamp(): number {
+  usageBits(): number {
     const { usage } = this;
     return usage.stampAt(usage.seconds);
   }

@@ -250,17 +250,17 @@ export class PipelineBatch {
   }
 
   /** Works like `step` for a timed command. `finish` records the time after the latch is released. */
-  private stepTimed(shard: number, command: Command, args: Args, place: number): void {
+  private stepTimed(shard: number, command: Command, args: Args, index: number): void {
     const { timing } = this;
     timing.recount(command.id);
-    this.exact[place] = timing.isExact(command.id) ? 1 : 0;
+    this.exact[index] = timing.isExact(command.id) ? 1 : 0;
     const began = this.lastEndedMs === 0 ? timing.now() : this.lastEndedMs;
     if (this.firstBeganMs === 0) this.firstBeganMs = began;
     const start = this.reply.pos;
     this.step(shard, command, args);
-    this.replyBytes[place] = this.reply.pos - start;
+    this.replyBytes[index] = this.reply.pos - start;
     this.lastEndedMs = timing.now();
-    this.took[place] = this.lastEndedMs - began;
+    this.took[index] = this.lastEndedMs - began;
   }
 
   /** Runs one command under the latch. */

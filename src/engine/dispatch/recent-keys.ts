@@ -8,18 +8,18 @@ import { LastView } from '../../../native-free-shm/bytes.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ShardRouter } from './shard-router.ts';
 
-const PLACE_BITS = 6;
-const PLACE_WORDS = 16;
+const INDEX_BITS = 6;
+const ENTRY_WORDS = 16;
 const LENGTH = 0;
 const HASH = 1;
 const SHARD = 2;
 const LAST = 3;
 const BYTES = 4;
-const MAX_BYTES = (PLACE_WORDS - LAST) * 4;
+const MAX_BYTES = (ENTRY_WORDS - LAST) * 4;
 
 export class RecentKeys {
   private readonly router: Pick<ShardRouter, 'locateAhead'>;
-  private readonly words = new Int32Array(PLACE_WORDS << PLACE_BITS);
+  private readonly words = new Int32Array(ENTRY_WORDS << INDEX_BITS);
   private readonly views = new LastView();
 
   constructor(router: Pick<ShardRouter, 'locateAhead'>) {
@@ -35,22 +35,22 @@ export class RecentKeys {
     const view = this.views.of(args.buf);
     const end = start + length - 4;
     const last = view.getInt32(end, true);
-    const place = (Math.imul(last ^ length, 0x9e3779b1) >>> (32 - PLACE_BITS)) * PLACE_WORDS;
-    let difference = (words[place + LENGTH] ^ length) | (words[place + LAST] ^ last);
+    const entry = (Math.imul(last ^ length, 0x9e3779b1) >>> (32 - INDEX_BITS)) * ENTRY_WORDS;
+    let difference = (words[entry + LENGTH] ^ length) | (words[entry + LAST] ^ last);
     // One loop compares the key and stores it.
-    for (let at = start, to = place + BYTES; at < end; at += 4, to++) {
+    for (let at = start, to = entry + BYTES; at < end; at += 4, to++) {
       const word = view.getInt32(at, true);
       difference |= words[to] ^ word;
       words[to] = word;
     }
     if (difference !== 0) {
-      words[place + LENGTH] = length;
-      words[place + LAST] = last;
-      words[place + SHARD] = this.router.locateAhead(args, arg);
-      words[place + HASH] = args.keyHash;
+      words[entry + LENGTH] = length;
+      words[entry + LAST] = last;
+      words[entry + SHARD] = this.router.locateAhead(args, arg);
+      words[entry + HASH] = args.keyHash;
     }
     args.located = arg;
-    args.keyHash = words[place + HASH];
-    return (args.keyShard = words[place + SHARD]);
+    args.keyHash = words[entry + HASH];
+    return (args.keyShard = words[entry + SHARD]);
   }
 }

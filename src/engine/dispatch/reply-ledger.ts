@@ -23,6 +23,6 @@ export interface ReplyLedger {
   /** Notes that pushes that show changes are at [start, end) of the reply buffer. */
   addPushes(start: number, end: number): void;
   /** Returns a copy of the notes of this batch. */
-  copyPlaces(): number[];
+  copyOffsets(): number[];
   endBatch(): void;
 }

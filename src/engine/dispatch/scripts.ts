@@ -348,8 +348,8 @@ export class Scripts implements ScriptHost {
     const chunk = called.isFunction ? 'user_function' : 'user_script';
     const message = outcome === OUTCOME.failed ? text : KILLED;
     const line = at > 0 ? at : this.lineOfTailCall(called);
-    const place = line > 0 ? `, on @${chunk}:${line}.` : '';
-    return `${message} script: ${called.name}${place}`;
+    const location = line > 0 ? `, on @${chunk}:${line}.` : '';
+    return `${message} script: ${called.name}${location}`;
   }
 
   /** Returns the last line with a tail call (`return redis.call(…)`), or 0. The engine does not know the line of such a call. */

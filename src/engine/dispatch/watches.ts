@@ -42,14 +42,14 @@ export class Watches implements WatchedKeys {
     if (!session.heap.reserve(bytes)) return false;
     if (session.watched.length === 0) session.watchTicket = clients.newWatchTicket(session.record);
     const shard = ctx.shardOfArg[arg];
-    const place = clients.watchPlace(session.record);
+    const index = clients.watchIndex(session.record);
     const watch = this.tables[shard].watch(
       db,
       ctx.hashOf(arg),
       args.buf,
       args.starts[arg],
       args.ends[arg],
-      place,
+      index,
       session.watchTicket,
       ctx.nowMs,
     );

@@ -3,7 +3,7 @@
  * and would be lost if the process ended: the outbox (src/server/net/outbox.ts) sends an error instead of these replies. Replies to reads are sent
  * unchanged.
  *
- *   places  | reply | reply | EXEC's reply | -1 | -2 - element | -2 - element | reply |     in ascending order of the position in the
+ *   offsets | reply | reply | EXEC's reply | -1 | -2 - element | -2 - element | reply |     in ascending order of the position in the
  *           buffer
  *                                            ^ the next entries are elements of EXEC's reply; only these are replaced
  *
@@ -12,21 +12,21 @@
 import { replyEnd } from '../../resp/reply-end.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
-const FIRST_PLACES = 1024;
+const INITIAL_CAPACITY = 1024;
 const ELEMENTS = -1;
 const MINUS = 45;
 const LF = 10;
 
 export class WrittenReplies {
-  private places = new Int32Array(FIRST_PLACES);
+  private offsets = new Int32Array(INITIAL_CAPACITY);
   private count = 0;
-  /** The index in `places` where the running batch begins. */
+  /** The index in `offsets` where the running batch begins. */
   private batch = 0;
 
   /** Notes that the reply that begins at `start` of the buffer acknowledges a change. */
   add(start: number): void {
-    if (this.count === this.places.length) this.grow();
-    this.places[this.count++] = start;
+    if (this.count === this.offsets.length) this.grow();
+    this.offsets[this.count++] = start;
   }
 
   /** Works like `add` for some elements of EXEC's reply, which begins at `start`. */
@@ -38,17 +38,17 @@ export class WrittenReplies {
   }
 
   private grow(): void {
-    const { places } = this;
-    this.places = new Int32Array(places.length * 2);
-    this.places.set(places);
+    const { offsets } = this;
+    this.offsets = new Int32Array(offsets.length * 2);
+    this.offsets.set(offsets);
   }
 
   /** Removes the last reply, which begins at `start`, from the buffer. */
   takeBack(reply: ReplyWriter, start: number): void {
     reply.rewind(start);
     let at = this.count;
-    while (at > this.batch && this.places[at - 1] < 0) at--;
-    if (at > this.batch && this.places[at - 1] === start) this.count = at - 1;
+    while (at > this.batch && this.offsets[at - 1] < 0) at--;
+    if (at > this.batch && this.offsets[at - 1] === start) this.count = at - 1;
   }
 
   /** Forgets the running batch, whose output another worker sends. */
@@ -65,7 +65,7 @@ export class WrittenReplies {
 
   /** Returns a copy of the entries `first` to `end` - 1. */
   between(first: number, end: number): Int32Array {
-    return this.places.slice(first, end);
+    return this.offsets.slice(first, end);
   }
 
   /** The number of entries of the batches that have ended. */
@@ -75,7 +75,7 @@ export class WrittenReplies {
 
   /** Forgets all batches that have ended. */
   clear(): void {
-    this.places.copyWithin(0, this.batch, this.count);
+    this.offsets.copyWithin(0, this.batch, this.count);
     this.count -= this.batch;
     this.batch = 0;
   }
@@ -85,7 +85,7 @@ export class WrittenReplies {
  * Copies the replies `bytes`, which began at `start` of the buffer, and replaces each one that acknowledges a change by the result of
  * `error`. Replies that are errors stay.
  */
-export function withErrors(bytes: Buffer, start: number, places: Int32Array, error: () => Buffer): Buffer {
+export function withErrors(bytes: Buffer, start: number, offsets: Int32Array, error: () => Buffer): Buffer {
   const parts: Buffer[] = [];
   let kept = 0;
   const replace = (at: number): void => {
@@ -93,16 +93,16 @@ export function withErrors(bytes: Buffer, start: number, places: Int32Array, err
     parts.push(bytes.subarray(kept, at), error());
     kept = replyEnd(bytes, at);
   };
-  for (let i = 0; i < places.length; ) {
-    const at = places[i++] - start;
-    if (places[i] !== ELEMENTS) {
+  for (let i = 0; i < offsets.length; ) {
+    const at = offsets[i++] - start;
+    if (offsets[i] !== ELEMENTS) {
       replace(at);
       continue;
     }
     let element = 0;
     let pos = bytes.indexOf(LF, at) + 1;
-    for (i++; places[i] < ELEMENTS; i++) {
-      for (; element < ELEMENTS - 1 - places[i]; element++) pos = replyEnd(bytes, pos);
+    for (i++; offsets[i] < ELEMENTS; i++) {
+      for (; element < ELEMENTS - 1 - offsets[i]; element++) pos = replyEnd(bytes, pos);
       replace(pos);
     }
   }

@@ -173,14 +173,14 @@ export class ScriptStore {
 
   // ---- running scripts
 
-  private place(thread: number): number {
+  private threadIndex(thread: number): number {
     return RUNNING + (thread % MAX_THREADS) * RUNNING_WORDS;
   }
 
   /** Records that this thread starts to run a script. `kind` is one of RUNS. */
   begin(thread: number, kind: number, uptimeMs: number): void {
     const { words } = this;
-    const at = this.place(thread);
+    const at = this.threadIndex(thread);
     this.beganMs[thread % MAX_THREADS] = uptimeMs;
     words[at + FATE] = 0;
     words[at + NUMBER]++;
@@ -188,7 +188,7 @@ export class ScriptStore {
   }
 
   end(thread: number): void {
-    const at = this.place(thread);
+    const at = this.threadIndex(thread);
     Atomics.store(this.words, at + KIND, RUNS.nothing);
     this.words[at + FATE] = 0;
     if (this.words[at + TEXT_LENGTH] === 0) return;
@@ -197,17 +197,17 @@ export class ScriptStore {
   }
 
   runsOn(thread: number): boolean {
-    return Atomics.load(this.words, this.place(thread) + KIND) !== RUNS.nothing;
+    return Atomics.load(this.words, this.threadIndex(thread) + KIND) !== RUNS.nothing;
   }
 
   /** Returns the number of scripts that a thread has started. It identifies the running one. */
   runNumber(thread: number): number {
-    return this.words[this.place(thread) + NUMBER];
+    return this.words[this.threadIndex(thread) + NUMBER];
   }
 
   /** Stores name and command of this thread's slow script, for FUNCTION STATS. Cuts off long commands. */
   describe(thread: number, name: string, command: readonly string[]): void {
-    const place = (thread % MAX_THREADS) * TEXT_BYTES;
+    const offset = (thread % MAX_THREADS) * TEXT_BYTES;
     const told = [name.slice(0, TEXT_BYTES / 16)];
     let left = TEXT_BYTES - JSON.stringify(told).length;
     for (const word of command) {
@@ -215,8 +215,8 @@ export class ScriptStore {
       if (left <= 0) break;
       told.push(word);
     }
-    const length = this.texts.write(JSON.stringify(told), place, TEXT_BYTES, 'latin1');
-    Atomics.store(this.words, this.place(thread) + TEXT_LENGTH, length);
+    const length = this.texts.write(JSON.stringify(told), offset, TEXT_BYTES, 'latin1');
+    Atomics.store(this.words, this.threadIndex(thread) + TEXT_LENGTH, length);
     Atomics.add(this.words, SLOW, 1);
   }
 
@@ -227,11 +227,11 @@ export class ScriptStore {
 
   /** Returns the description of a thread's script: its name, then the words of the command. Returns null if there is none yet. */
   description(thread: number): string[] | null {
-    const at = this.place(thread);
+    const at = this.threadIndex(thread);
     const number = this.runNumber(thread);
     const length = Atomics.load(this.words, at + TEXT_LENGTH);
-    const place = (thread % MAX_THREADS) * TEXT_BYTES;
-    const text = this.texts.toString('latin1', place, place + length);
+    const offset = (thread % MAX_THREADS) * TEXT_BYTES;
+    const text = this.texts.toString('latin1', offset, offset + length);
     // The script may have ended while its text was read, and another one may have started.
     if (length === 0 || this.runs(thread) === RUNS.nothing || this.runNumber(thread) !== number) return null;
     return JSON.parse(text) as string[];
@@ -239,21 +239,21 @@ export class ScriptStore {
 
   /** Records that a script is about to write. Returns false if it was killed and must not write. */
   noteWrite(thread: number): boolean {
-    return Atomics.compareExchange(this.words, this.place(thread) + FATE, 0, WROTE) !== KILLED;
+    return Atomics.compareExchange(this.words, this.threadIndex(thread) + FATE, 0, WROTE) !== KILLED;
   }
 
   isKilled(thread: number): boolean {
-    return this.words[this.place(thread) + FATE] === KILLED;
+    return this.words[this.threadIndex(thread) + FATE] === KILLED;
   }
 
   /** Marks a thread's script as killed. Returns false if it has written, in which case it runs on. */
   kill(thread: number): boolean {
-    return Atomics.compareExchange(this.words, this.place(thread) + FATE, 0, KILLED) !== WROTE;
+    return Atomics.compareExchange(this.words, this.threadIndex(thread) + FATE, 0, KILLED) !== WROTE;
   }
 
   /** Returns what a thread runs, as one of RUNS. */
   runs(thread: number): number {
-    return Atomics.load(this.words, this.place(thread) + KIND);
+    return Atomics.load(this.words, this.threadIndex(thread) + KIND);
   }
 
   /** Returns how long a thread's script has been running, in ms. */

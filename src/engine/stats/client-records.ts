@@ -461,55 +461,55 @@ export class ClientRecords {
 
   // ---- transactions
 
-  /** The memory that watchPlace() and claimPlace() refer to. */
+  /** The memory that watchIndex() and claimIndex() refer to. */
   get watchWords(): Int32Array {
     return this.i32;
   }
 
-  watchPlace(record: number): number {
+  watchIndex(record: number): number {
     return record * RECORD_WORDS + WATCH;
   }
 
   /** Starts a new ticket. Watches with older tickets have no effect any more. Only the connection's thread may call it. */
   newWatchTicket(record: number): number {
-    const place = this.watchPlace(record);
-    const ticket = ((Atomics.load(this.i32, place) | 1) + 1) | 0;
-    Atomics.store(this.i32, place, ticket);
+    const index = this.watchIndex(record);
+    const ticket = ((Atomics.load(this.i32, index) | 1) + 1) | 0;
+    Atomics.store(this.i32, index, ticket);
     return ticket;
   }
 
   /** Returns true if a key that is watched under this ticket has changed. */
   watchTouched(record: number, ticket: number): boolean {
-    return Atomics.load(this.i32, this.watchPlace(record)) !== ticket;
+    return Atomics.load(this.i32, this.watchIndex(record)) !== ticket;
   }
 
   // ---- blocking commands (invariant 4)
 
-  claimPlace(record: number): number {
+  claimIndex(record: number): number {
     return record * RECORD_WORDS + CLAIM;
   }
 
   /** Returns a new ticket, under which the client starts to wait. Only the connection's thread may call it. */
   newClaimTicket(record: number): number {
-    const place = this.claimPlace(record);
-    const ticket = ((Atomics.load(this.i32, place) | 1) + 1) | 0;
-    Atomics.store(this.i32, place, ticket);
+    const index = this.claimIndex(record);
+    const ticket = ((Atomics.load(this.i32, index) | 1) + 1) | 0;
+    Atomics.store(this.i32, index, ticket);
     return ticket;
   }
 
   /** Returns the current ticket, which is odd if the client does not wait. */
   claimTicket(record: number): number {
-    return Atomics.load(this.i32, this.claimPlace(record));
+    return Atomics.load(this.i32, this.claimIndex(record));
   }
 
   /** Returns true if the client still waits under this ticket. */
-  isClaimable(place: number, ticket: number): boolean {
-    return Atomics.load(this.i32, place) === ticket;
+  isClaimable(index: number, ticket: number): boolean {
+    return Atomics.load(this.i32, index) === ticket;
   }
 
   /** Ends the wait. Returns false if another thread did so first. */
-  claim(place: number, ticket: number): boolean {
-    return Atomics.compareExchange(this.i32, place, ticket, ticket | 1) === ticket;
+  claim(index: number, ticket: number): boolean {
+    return Atomics.compareExchange(this.i32, index, ticket, ticket | 1) === ticket;
   }
 
   setWatched(record: number, keys: number): void {

@@ -41,7 +41,7 @@ export class ErrorStats {
   private readonly own: Float64Array;
   private readonly threads: number;
   /** Index of each code that this thread has counted. */
-  private readonly places = new Map<string, number>();
+  private readonly indexes = new Map<string, number>();
 
   constructor(memory: ErrorStatsMemory, thread: number) {
     this.words = new Int32Array(memory.codes, 0, HEAD_BYTES / 4);
@@ -59,37 +59,37 @@ export class ErrorStats {
   }
 
   countCode(code: string): void {
-    let place = this.places.get(code);
-    if (place === undefined) {
-      place = this.findPlace(code);
-      if (place !== OTHER) this.places.set(code, place);
+    let index = this.indexes.get(code);
+    if (index === undefined) {
+      index = this.findIndex(code);
+      if (index !== OTHER) this.indexes.set(code, index);
     }
-    this.own[place]++;
+    this.own[index]++;
   }
 
-  private code(place: number): string {
-    const at = place * CODE_BYTES;
+  private code(index: number): string {
+    const at = index * CODE_BYTES;
     return this.bytes.toString('latin1', at + 1, at + 1 + this.bytes[at]);
   }
 
-  private findPlace(code: string): number {
+  private findIndex(code: string): number {
     // New codes are rare, and the lock is held for only a few stores.
     while (Atomics.compareExchange(this.words, LOCK, 0, 1) !== 0) spinPause();
     const used = Atomics.load(this.words, USED);
-    let place = 0;
-    while (place < used && this.code(place) !== code) place++;
-    if (place === used && place < OTHER) {
-      const at = place * CODE_BYTES;
+    let index = 0;
+    while (index < used && this.code(index) !== code) index++;
+    if (index === used && index < OTHER) {
+      const at = index * CODE_BYTES;
       this.bytes[at] = this.bytes.write(code, at + 1, MAX_CODE_LENGTH, 'latin1');
       Atomics.store(this.words, USED, used + 1);
     }
     Atomics.store(this.words, LOCK, 0);
-    return place;
+    return index;
   }
 
-  private sum(place: number): number {
-    let sum = -this.all[this.threads * CODES + place];
-    for (let thread = 0; thread < this.threads; thread++) sum += this.all[thread * CODES + place];
+  private sum(index: number): number {
+    let sum = -this.all[this.threads * CODES + index];
+    for (let thread = 0; thread < this.threads; thread++) sum += this.all[thread * CODES + index];
     return sum;
   }
 
@@ -97,9 +97,9 @@ export class ErrorStats {
   stats(): { code: string; count: number }[] {
     const used = Atomics.load(this.words, USED);
     const result: { code: string; count: number }[] = [];
-    for (let place = 0; place < used; place++) {
-      const count = this.sum(place);
-      if (count > 0) result.push({ code: this.code(place), count });
+    for (let index = 0; index < used; index++) {
+      const count = this.sum(index);
+      if (count > 0) result.push({ code: this.code(index), count });
     }
     return result;
   }
@@ -107,11 +107,11 @@ export class ErrorStats {
   /** Returns the number of error replies since the last reset. */
   total(): number {
     let total = 0;
-    for (let place = 0; place < CODES; place++) total += this.sum(place);
+    for (let index = 0; index < CODES; index++) total += this.sum(index);
     return total;
   }
 
   reset(): void {
-    for (let place = 0; place < CODES; place++) this.all[this.threads * CODES + place] += this.sum(place);
+    for (let index = 0; index < CODES; index++) this.all[this.threads * CODES + index] += this.sum(index);
   }
 }

@@ -16,7 +16,7 @@ const RATES: readonly CounterName[] = [
   'replicationInputBytes',
 ];
 const AT_MS = 0;
-const AT_PLACE = 1;
+const AT_RING_INDEX = 1;
 const AT_PEAK_BYTES = 2;
 const AT_RAW = 4;
 const AT_EXCEEDED_MS = AT_RAW + RATES.length;
@@ -53,15 +53,15 @@ export class ServerSamples {
     if (usedBytes > f64[AT_PEAK_BYTES]) f64[AT_PEAK_BYTES] = usedBytes;
     const elapsedMs = nowMs - f64[AT_MS];
     const isFirst = f64[AT_MS] === 0;
-    const place = f64[AT_PLACE];
+    const ringIndex = f64[AT_RING_INDEX];
     for (let i = 0; i < RATES.length; i++) {
       const raw = counters.sum(RATES[i]);
       const grown = raw - f64[AT_RAW + i];
       // There is no rate if the clock did not advance, and none below 0 after a reset of the counters.
-      if (!isFirst && elapsedMs > 0) f64[AT_RINGS + i * RING + place] = Math.max(0, (grown * 1000) / elapsedMs);
+      if (!isFirst && elapsedMs > 0) f64[AT_RINGS + i * RING + ringIndex] = Math.max(0, (grown * 1000) / elapsedMs);
       f64[AT_RAW + i] = raw;
     }
-    f64[AT_PLACE] = isFirst ? 0 : (place + 1) % RING;
+    f64[AT_RING_INDEX] = isFirst ? 0 : (ringIndex + 1) % RING;
     f64[AT_MS] = nowMs;
   }
 

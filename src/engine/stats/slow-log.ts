@@ -107,9 +107,9 @@ export class SlowLog {
   private write(slot: number, args: Args, isSecret: (arg: number) => boolean, client: SlowLogClient): void {
     const lengths = slot * SLOT_WORDS + W_LENGTHS;
     let at = slot * SLOT_BYTES + HEAD_WORDS * 4;
-    const text = (place: number, latin1: string): void => {
+    const text = (index: number, latin1: string): void => {
       const written = this.bytes.write(latin1, at, 'latin1');
-      this.i32[lengths + place] = written;
+      this.i32[lengths + index] = written;
       at += written;
     };
     text(0, client.addr.slice(0, 160));
@@ -163,8 +163,8 @@ export class SlowLog {
     const d = slot * SLOT_DOUBLES;
     const w = slot * SLOT_WORDS;
     let at = slot * SLOT_BYTES + HEAD_WORDS * 4;
-    const text = (place: number): string => {
-      const end = at + this.i32[w + W_LENGTHS + place];
+    const text = (index: number): string => {
+      const end = at + this.i32[w + W_LENGTHS + index];
       const latin1 = this.bytes.toString('latin1', at, end);
       at = end;
       return latin1;

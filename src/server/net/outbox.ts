@@ -167,7 +167,7 @@ export class Outbox {
     const wrote = batch.wrote;
     const writtenFrom = batch.written.endBatch();
     const positions = batch.touchedCount === 0 ? NO_POSITIONS : this.checkTouched(sink);
-    const places = batch.replies === null || positions === NO_POSITIONS ? NO_PLACES : batch.replies.copyPlaces();
+    const places = batch.replies === null || positions === NO_POSITIONS ? NO_PLACES : batch.replies.copyOffsets();
     batch.replies?.endBatch();
     if (reply.pos === start) return pushes?.flush();
     const mayLeave = pushes === null && !this.isOvertaken;

@@ -13,7 +13,7 @@ const ROUND_MS = 10_000;
 
 const LISTENERS = 'src/engine/dispatch/modification-notifier.ts';
 const RECORDS = 'src/engine/stats/client-records.ts';
-const CLAIM = 'return Atomics.compareExchange(this.i32, place, ticket, ticket | 1) === ticket;';
+const CLAIM = 'return Atomics.compareExchange(this.i32, index, ticket, ticket | 1) === ticket;';
 const SERVE = 'this.readyKeys.serve(ctx);';
 
 const SLOW_SERVING: Plant[] = [{ file: LISTENERS, text: SERVE, replacement: `${busy(100)} ${SERVE}` }];
@@ -21,8 +21,8 @@ const CLAIM_NOT_EXCHANGED: Plant[] = [
   {
     file: RECORDS,
     text: CLAIM,
-    replacement: `if (Atomics.load(this.i32, place) !== ticket) return false;
-      ${busy(1000)} Atomics.store(this.i32, place, ticket | 1); return true;`,
+    replacement: `if (Atomics.load(this.i32, index) !== ticket) return false;
+      ${busy(1000)} Atomics.store(this.i32, index, ticket | 1); return true;`,
   },
 ];
 const SERVED_AFTER_RELEASE: Plant[] = [

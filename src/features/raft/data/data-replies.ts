@@ -107,7 +107,7 @@ export class DataReplies implements ReplyLedger {
     this.count = count + PLACE_WORDS;
   }
 
-  copyPlaces(): number[] {
+  copyOffsets(): number[] {
     return this.places.slice(0, this.count);
   }
 

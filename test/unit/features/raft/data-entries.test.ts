@@ -251,7 +251,7 @@ describe('the replies of a batch', () => {
     node.setMode(MODE.deposed);
     const bytes = waits.withoutLost({
       ...{ bytes: reply.buf.subarray(0, reply.pos), start: 0, wrote: true, written: new Int32Array() },
-      ...{ positions: [0, node.journals[0].head()], places: executor.batch.replies!.copyPlaces() },
+      ...{ positions: [0, node.journals[0].head()], places: executor.batch.replies!.copyOffsets() },
     });
     expect(String(bytes).match(/^\S+/gm)).toEqual([':1', '-UNKNOWN', '+PONG', '-TRYAGAIN', '-TRYAGAIN']);
   });
