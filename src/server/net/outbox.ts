@@ -168,7 +168,7 @@ export class Outbox {
     const writtenFrom = batch.written.endBatch();
     const positions = batch.touchedCount === 0 ? NO_POSITIONS : this.checkTouched(sink);
     const ledgerEntries =
-      batch.replies === null || positions === NO_POSITIONS ? NO_LEDGER_ENTRIES : batch.replies.copyPlaces();
+      batch.replies === null || positions === NO_POSITIONS ? NO_LEDGER_ENTRIES : batch.replies.copyOffsets();
     batch.replies?.endBatch();
     if (reply.pos === start) return pushes?.flush();
     const mayLeave = pushes === null && !this.isOvertaken;
