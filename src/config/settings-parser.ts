@@ -31,7 +31,7 @@ export interface LoadedSettings {
   /** Settings with a changed value that this version ignores. */
   withoutEffect: string[];
   /** File and line of each line that changed a setting. */
-  places: ReadonlyMap<SettingName, readonly string[]>;
+  locations: ReadonlyMap<SettingName, readonly string[]>;
 }
 
 /** Stops the start. `message` is the complete text for standard error. */
@@ -130,7 +130,7 @@ class Start {
   readonly #sources: SettingsSources;
   readonly #values = new Map<SettingName, SettingValue>();
   readonly #mentioned = new Set<SettingName>();
-  readonly #places = new Map<SettingName, string[]>();
+  readonly #locations = new Map<SettingName, string[]>();
   #depth = 0;
 
   constructor(sources: SettingsSources, embedded: boolean) {
@@ -169,7 +169,7 @@ class Start {
   }
 
   /** Returns why the line is refused, or null. */
-  #readLine(words: string[], place: string): string | null {
+  #readLine(words: string[], location: string): string | null {
     if (words.length === 0) return null;
     const name = words[0].toLowerCase();
     const rest = words.slice(1);
@@ -180,9 +180,9 @@ class Start {
       if (value instanceof Refusal) return value.reason;
       if (value !== this.#values.get(setting.name)) {
         this.#values.set(setting.name, value);
-        const places = this.#places.get(setting.name);
-        if (places === undefined) this.#places.set(setting.name, [place]);
-        else places.push(place);
+        const locations = this.#locations.get(setting.name);
+        if (locations === undefined) this.#locations.set(setting.name, [location]);
+        else locations.push(location);
       }
       this.#mentioned.add(setting.name);
       return null;
@@ -234,9 +234,9 @@ class Start {
     for (const setting of SETTINGS) {
       const errorText = missingFeatureOf(setting, this.#values.get(setting.name) as SettingValue);
       if (errorText === null) continue;
-      const place = this.#places.get(setting.name)?.at(-1);
+      const location = this.#locations.get(setting.name)?.at(-1);
       throw new SettingsError(
-        `${place}: '${setting.name}' cannot be obeyed: ${errorText}. Remove it to start without it.`,
+        `${location}: '${setting.name}' cannot be obeyed: ${errorText}. Remove it to start without it.`,
       );
     }
     const withoutEffect = SETTINGS.filter(
@@ -246,7 +246,7 @@ class Start {
         this.#mentioned.has(setting.name) &&
         this.#values.get(setting.name) !== setting.defaultValue,
     ).map((setting): string => setting.name);
-    return { values: this.#values, configFile, withoutEffect, places: this.#places };
+    return { values: this.#values, configFile, withoutEffect, locations: this.#locations };
   }
 }
 
@@ -268,8 +268,8 @@ function apart(words: string[]): string[] {
 const HEADER = '*** FATAL CONFIG FILE ERROR (Skein) ***';
 
 function fatal(line: number, text: string, reason: string, origin: string): SettingsError {
-  const place = `Reading the configuration file, at line ${line}\n>>> '${fromByteString(text)}'`;
-  return new SettingsError(`\n${HEADER}\n${place}\n${fromByteString(reason)}\n(${origin})`);
+  const excerpt = `Reading the configuration file, at line ${line}\n>>> '${fromByteString(text)}'`;
+  return new SettingsError(`\n${HEADER}\n${excerpt}\n${fromByteString(reason)}\n(${origin})`);
 }
 
 /** Returns whether the command line asks for the version or for help, or null if it asks for neither. */

@@ -17,16 +17,16 @@ type LinesBySetting = Map<SettingName, number[]>;
 /** Returns the new text of the configuration file. Both texts are byte strings. */
 export function rewriteConfig(oldText: string, values: SettingValues): string {
   const lines: string[] = [];
-  const places: LinesBySetting = new Map();
-  if (oldText !== '') for (const line of oldText.split('\n')) readLine(trimLine(line), lines, places);
+  const linesBySetting: LinesBySetting = new Map();
+  if (oldText !== '') for (const line of oldText.split('\n')) readLine(trimLine(line), lines, linesBySetting);
   // There is no line after the last line end.
   if (lines.at(-1) === '') lines.pop();
-  for (const setting of SETTINGS) if (!setting.keepsLines) rewriteSetting(setting, values, lines, places);
-  for (const left of places.values()) for (const index of left) lines[index] = '';
+  for (const setting of SETTINGS) if (!setting.keepsLines) rewriteSetting(setting, values, lines, linesBySetting);
+  for (const left of linesBySetting.values()) for (const index of left) lines[index] = '';
   return joinLines(lines);
 }
 
-function readLine(line: string, lines: string[], places: LinesBySetting): void {
+function readLine(line: string, lines: string[], linesBySetting: LinesBySetting): void {
   if (line === '' || line.startsWith('#')) {
     lines.push(line);
     return;
@@ -37,8 +37,8 @@ function readLine(line: string, lines: string[], places: LinesBySetting): void {
     lines.push(setting !== undefined || name === 'include' ? line : `# ??? ${line}`);
     return;
   }
-  const known = places.get(setting.name);
-  if (known === undefined) places.set(setting.name, [lines.length]);
+  const known = linesBySetting.get(setting.name);
+  if (known === undefined) linesBySetting.set(setting.name, [lines.length]);
   else known.push(lines.length);
   lines.push(line);
 }
@@ -47,9 +47,9 @@ function rewriteSetting(
   setting: Setting<SettingName>,
   values: SettingValues,
   lines: string[],
-  places: LinesBySetting,
+  linesBySetting: LinesBySetting,
 ): void {
-  const old = places.get(setting.name) ?? [];
+  const old = linesBySetting.get(setting.name) ?? [];
   for (const { words, force } of setting.codec.rewrite(values[setting.name], setting.defaultValue)) {
     const line = `${setting.name} ${words}`;
     const index = old.shift();

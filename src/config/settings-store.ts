@@ -126,10 +126,10 @@ export class SettingsStore {
    * hot code should not call it.
    */
   text(name: SettingName): string {
-    const place = TEXT_INDEX.get(name);
-    if (place === undefined) return enumWord(name, this.values[INDEX[name]]);
+    const index = TEXT_INDEX.get(name);
+    if (index === undefined) return enumWord(name, this.values[INDEX[name]]);
     if (this.#textsEpoch !== this.#control[EPOCH]) this.#decodeTexts();
-    return this.#texts[place];
+    return this.#texts[index];
   }
 
   /** Returns a text decoded from UTF-8, as the file system needs a path. */

@@ -42,7 +42,7 @@ const all: Setting<SettingName>[] = [];
 const byName = new Map<string, Setting<SettingName>>();
 const index: Partial<Record<SettingName, number>> = {};
 const textIndex = new Map<SettingName, number>();
-let places = 0;
+let nextIndex = 0;
 
 /** All settings, in the order in which they were added. */
 export const SETTINGS: readonly Setting<SettingName>[] = all;
@@ -56,8 +56,8 @@ export function addSettings(settings: readonly Setting<SettingName>[]): void {
     }
     all.push(setting);
     if (setting.codec.kind === 'text') textIndex.set(setting.name, textIndex.size);
-    index[setting.name] = places;
-    places += setting.codec.kind === 'number' ? 1 : setting.codec.numberCount;
+    index[setting.name] = nextIndex;
+    nextIndex += setting.codec.kind === 'number' ? 1 : setting.codec.numberCount;
   }
 }
 
@@ -80,7 +80,7 @@ export function settingNames(): string[] {
 export const INDEX = index as Record<SettingName, number>;
 /** Returns the length of the store's `values`. */
 export function numberCount(): number {
-  return places;
+  return nextIndex;
 }
 /** Index of a text in the store. */
 export const TEXT_INDEX: ReadonlyMap<SettingName, number> = textIndex;

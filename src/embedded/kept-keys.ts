@@ -2,7 +2,7 @@
  * Keeps all keys of a server, and puts them back.
  *
  *   bytes    RESTORE | key | lifetime | value | key | lifetime | value | …       value: as DUMP returns it
- *   places   for each key its database, and the offsets at which its three parts begin; one more offset for the end
+ *   layout   for each key its database, and the offsets at which its three parts begin; one more offset for the end
  */
 
 import { Args } from '../resp/args.ts';
@@ -14,39 +14,39 @@ import { type DirectCommand, directCommand, runDirectly } from './direct-command
 import type { ServerSnapshot } from './program-api.ts';
 
 const RESTORE = Buffer.from('RESTORE');
-const PLACES_PER_KEY = 4;
+const WORDS_PER_KEY = 4;
 
 /** The data of KeptKeys without its class, which can be sent to another thread. */
-export type KeptBytes = Pick<KeptKeys, 'bytes' | 'places'>;
+export type KeptBytes = Pick<KeptKeys, 'bytes' | 'layout'>;
 
 export class KeptKeys implements ServerSnapshot {
   readonly bytes: Buffer;
-  readonly places: Float64Array;
+  readonly layout: Float64Array;
 
-  constructor({ bytes, places }: { bytes: Uint8Array; places: Float64Array }) {
+  constructor({ bytes, layout }: { bytes: Uint8Array; layout: Float64Array }) {
     this.bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-    this.places = places;
+    this.layout = layout;
   }
 
   get keys(): number {
-    return (this.places.length - 1) / PLACES_PER_KEY;
+    return (this.layout.length - 1) / WORDS_PER_KEY;
   }
 
   /** Yields a RESTORE command for each key. It reuses one object for all of them. */
   *commands(): Generator<DirectCommand> {
-    const { bytes, places, keys } = this;
-    const args = new Args(PLACES_PER_KEY);
+    const { bytes, layout, keys } = this;
+    const args = new Args(WORDS_PER_KEY);
     args.buf = bytes;
-    args.count = PLACES_PER_KEY;
+    args.count = WORDS_PER_KEY;
     args.ends[0] = RESTORE.length;
     const command = { db: 0, args };
     for (let key = 0; key < keys; key++) {
-      const at = key * PLACES_PER_KEY;
-      command.db = places[at];
-      for (let part = 1; part < PLACES_PER_KEY; part++) args.starts[part] = places[at + part];
+      const at = key * WORDS_PER_KEY;
+      command.db = layout[at];
+      for (let part = 1; part < WORDS_PER_KEY; part++) args.starts[part] = layout[at + part];
       args.ends[1] = args.starts[2];
       args.ends[2] = args.starts[3];
-      args.ends[3] = key + 1 < keys ? places[at + PLACES_PER_KEY + 1] : places[at + PLACES_PER_KEY];
+      args.ends[3] = key + 1 < keys ? layout[at + WORDS_PER_KEY + 1] : layout[at + WORDS_PER_KEY];
       yield command;
     }
   }
@@ -54,10 +54,10 @@ export class KeptKeys implements ServerSnapshot {
 
 export async function keepKeys({ access, host }: WorkerThread): Promise<KeptKeys> {
   const parts: Buffer[] = [RESTORE];
-  const places: number[] = [];
+  const layout: number[] = [];
   let length = RESTORE.length;
   const add = (part: Buffer): void => {
-    places.push(length);
+    layout.push(length);
     parts.push(part);
     length += part.length;
   };
@@ -68,7 +68,7 @@ export async function keepKeys({ access, host }: WorkerThread): Promise<KeptKeys
         space.forEach(db, (h) => {
           const expiry = space.expiryOf(h);
           if (expiry !== NO_EXPIRY && expiry <= nowMs) return;
-          places.push(db);
+          layout.push(db);
           space.key(h);
           add(Buffer.from(space.kBuf.subarray(space.kStart, space.kEnd)));
           // The lifetime is relative, so the restored key lives as long as it has left now.
@@ -77,8 +77,8 @@ export async function keepKeys({ access, host }: WorkerThread): Promise<KeptKeys
           add(Buffer.from(buf.subarray(0, pos)));
         });
   });
-  places.push(length);
-  return new KeptKeys({ bytes: Buffer.concat(parts), places: Float64Array.from(places) });
+  layout.push(length);
+  return new KeptKeys({ bytes: Buffer.concat(parts), layout: Float64Array.from(layout) });
 }
 
 export function putKeys(thread: WorkerThread, kept: KeptKeys): Promise<void> {

@@ -34,7 +34,7 @@ export function settingsOf(options: ServerSettings): LoadedSettings {
     values.set(name, defaultWithoutFile ?? defaultValue);
   values.set('port', 0);
   values.set('dir', toByteString(NO_DIRECTORY));
-  const places = new Map<SettingName, string[]>();
+  const locations = new Map<SettingName, string[]>();
   for (const given of [DEFAULTS, options])
     for (const [name, value] of Object.entries(given)) {
       if (value === undefined) continue;
@@ -44,18 +44,18 @@ export function settingsOf(options: ServerSettings): LoadedSettings {
       if (isForRaft(setting.name))
         throw new TypeError('An embedded server cannot be a member of a Raft group: start it as a process');
       values.set(setting.name, parse(setting, value, values));
-      if (given === options) places.set(setting.name, [`option ${name}`]);
+      if (given === options) locations.set(setting.name, [`option ${name}`]);
     }
   if (values.get('cluster-enabled') === 1)
     throw new TypeError(
       'An embedded server cannot be a node of a cluster: start it as a process, or use cluster-ports',
     );
   const keepsFiles = values.get('appendonly') === 1 || values.get('save') !== '';
-  if (keepsFiles && !places.has('dir')) throw new TypeError('The settings appendonly and save need the setting dir');
+  if (keepsFiles && !locations.has('dir')) throw new TypeError('The settings appendonly and save need the setting dir');
   const isImplemented = ({ name, implemented, defaultValue }: Setting<SettingName>): boolean =>
-    implemented === true || !places.has(name) || values.get(name) === defaultValue;
+    implemented === true || !locations.has(name) || values.get(name) === defaultValue;
   const withoutEffect = SETTINGS.filter((setting) => !isImplemented(setting)).map(({ name }) => name);
-  return { values, configFile: '', withoutEffect, places };
+  return { values, configFile: '', withoutEffect, locations };
 }
 
 type Given = string | number | boolean | readonly string[];

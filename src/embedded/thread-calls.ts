@@ -53,8 +53,8 @@ export async function serveProgram(port: MessagePort, options: ServerOptions, wa
 
 async function carryOut(server: SkeinServer, call: Call): Promise<KeptBytes | null> {
   if (call.kind === 'snapshot') {
-    const { bytes, places } = (await server.snapshot()) as KeptKeys;
-    return { bytes, places };
+    const { bytes, layout } = (await server.snapshot()) as KeptKeys;
+    return { bytes, layout };
   }
   if (call.kind === 'flush') await server.flush();
   else if (call.kind === 'restore') await server.restore(new KeptKeys(call.kept));

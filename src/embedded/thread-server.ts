@@ -34,7 +34,7 @@ class ThreadServer implements SkeinServer {
   readonly clock: ServerClock;
   private readonly thread: Worker;
   private readonly calls = new Map<number, PromiseWithResolvers<KeptBytes | null>>();
-  private place: Omit<Started, 'kind'> = { host: '', port: 0, url: '' };
+  private address: Omit<Started, 'kind'> = { host: '', port: 0, url: '' };
   private lastCall = 0;
   private advancedMs = 0;
   private hasEnded = false;
@@ -55,7 +55,7 @@ class ThreadServer implements SkeinServer {
       else if (message.kind === 'answer') this.take(message.number)?.resolve(message.kept);
       else if (message.kind === 'refusal') this.take(message.number)?.reject(message.error);
       else {
-        this.place = message;
+        this.address = message;
         started.resolve();
       }
     });
@@ -79,15 +79,15 @@ class ThreadServer implements SkeinServer {
   }
 
   get host(): string {
-    return this.place.host;
+    return this.address.host;
   }
 
   get port(): number {
-    return this.place.port;
+    return this.address.port;
   }
 
   get url(): string {
-    return this.place.url;
+    return this.address.url;
   }
 
   private take(number: number): PromiseWithResolvers<KeptBytes | null> | undefined {
@@ -114,8 +114,8 @@ class ThreadServer implements SkeinServer {
 
   async restore(snapshot: ServerSnapshot): Promise<void> {
     if (!(snapshot instanceof KeptKeys)) throw new TypeError('This is no snapshot of a server');
-    const { bytes, places } = snapshot;
-    await this.call({ kind: 'restore', kept: { bytes, places } });
+    const { bytes, layout } = snapshot;
+    await this.call({ kind: 'restore', kept: { bytes, layout } });
   }
 
   async close(): Promise<void> {

@@ -222,7 +222,7 @@ export class CompiledEngine implements ScriptEngine {
     const error = this.errorOf(thrown);
     this.noteCounted(error.value);
     this.failure.text = textOfError(error);
-    this.failure.line = error.place?.line ?? 0;
+    this.failure.line = error.location?.line ?? 0;
     return OUTCOME.failed;
   }
 

@@ -63,8 +63,8 @@ function refusalOf(ctx: CommandContext): string | null {
 export function migrate(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const order = readOrder(args);
   if (typeof order === 'string') return reply.error(order);
-  const places = new Int32Array(args.count);
-  const found = places.subarray(0, migratedKeys(args, places)).filter((arg) => ctx.findRead(arg) !== 0);
+  const keyIndexes = new Int32Array(args.count);
+  const found = keyIndexes.subarray(0, migratedKeys(args, keyIndexes)).filter((arg) => ctx.findRead(arg) !== 0);
   if (found.length === 0) return reply.simple('NOKEY');
   const refusal = refusalOf(ctx);
   if (refusal !== null) return reply.error(refusal);

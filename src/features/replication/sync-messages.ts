@@ -42,7 +42,7 @@ export type SyncLoaded = { loaded: RdbLoaded; libraries: string[] } | SyncFailur
 
 /** What belongs to the keys in the hidden databases. */
 export interface DataSwap {
-  place: StreamPosition;
+  position: StreamPosition;
   /** The code of each function library, in latin1. */
   libraries: string[];
   /** The new journal file of each shard. If the list is empty, the journals stay as they are. */

@@ -75,7 +75,7 @@ export function ipairsCursor(...args: readonly LuaValue[]): SequenceCursor {
 }
 
 /** Implements `error(value)` for compiled code, which knows its position: 'chunk:line: '. See `raise` for `receiver`. */
-export function errorAt(place: string, value: LuaValue, receiver?: unknown): LuaResults {
+export function errorAt(location: string, value: LuaValue, receiver?: unknown): LuaResults {
   const text = typeof value === 'number' ? textOfNumber(value) : value;
-  return raise(receiver, new LuaError(typeof text === 'string' ? joinedText(place + text) : text));
+  return raise(receiver, new LuaError(typeof text === 'string' ? joinedText(location + text) : text));
 }

@@ -114,7 +114,7 @@ function assign(ctx: CodeContext, { targets, values }: Of<'assign'>): string {
     steps.push(`${name}=${code}`);
     return name;
   };
-  const places = targets.map((target) =>
+  const operands = targets.map((target) =>
     target.type === 'index' ? [keep(expression(ctx, target.object)), keep(expression(ctx, target.key))] : [],
   );
   const { before, values: codes } = spread(ctx, values, targets.length, names[0]);
@@ -122,7 +122,7 @@ function assign(ctx: CodeContext, { targets, values }: Of<'assign'>): string {
   const kept = codes.map((code, i) => (i < first ? keep(code) : code));
   if (before !== '') steps.push(before);
   ctx.release(count);
-  const stores = targets.map((target, i) => storeAt(ctx, target, places[i], kept[i] ?? 'undefined'));
+  const stores = targets.map((target, i) => storeAt(ctx, target, operands[i], kept[i] ?? 'undefined'));
   return `${[...steps, ...stores.reverse()].join(';')};`;
 }
 
@@ -130,9 +130,11 @@ function store(ctx: CodeContext, target: Target, value: Expression): string {
   const code = expression(ctx, value);
   if (target.type !== 'index') return storeAt(ctx, target, [], code);
   const { object, key } = target;
-  const place = [expression(ctx, object), expression(ctx, key)];
+  const operands = [expression(ctx, object), expression(ctx, key)];
   const isLast = isReadLast(ctx, object, value) && (key.type === 'local' || key.type === 'string');
-  return isLast ? withValue(ctx, code, (name) => storeAt(ctx, target, place, name)) : storeAt(ctx, target, place, code);
+  return isLast
+    ? withValue(ctx, code, (name) => storeAt(ctx, target, operands, name))
+    : storeAt(ctx, target, operands, code);
 }
 
 function storeAt(ctx: CodeContext, target: Target, [object, key]: string[], value: string): string {

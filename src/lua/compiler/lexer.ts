@@ -51,7 +51,7 @@ export class Lexer extends LiteralReader {
     return this.fail(message, this.token === 0 ? undefined : this.currentText());
   }
 
-  failWithoutPlace(message: string): never {
+  failWithoutLocation(message: string): never {
     throw new LuaSyntaxError(message);
   }
 

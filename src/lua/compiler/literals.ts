@@ -55,8 +55,8 @@ export class LiteralReader {
 
   fail(message: string, near?: string): never {
     // Lua prints the token as a C string.
-    const place = near === undefined ? '' : ` near '${near.split('\0', 1)[0]}'`;
-    throw new LuaSyntaxError(`${this.chunk}:${this.line}: ${message}${place}`);
+    const suffix = near === undefined ? '' : ` near '${near.split('\0', 1)[0]}'`;
+    throw new LuaSyntaxError(`${this.chunk}:${this.line}: ${message}${suffix}`);
   }
 
   protected isAtEnd(): boolean {

@@ -89,7 +89,7 @@ export class Names {
   checkLocals(more: number): void {
     const { current } = this;
     if (this.localCount() + more > MAX_LOCALS) this.tooMany(current, MAX_LOCALS, 'local variables');
-    if (++current.localsInAll > MAX_LOCALS_IN_ALL) this.lexer.failWithoutPlace('too many local variables');
+    if (++current.localsInAll > MAX_LOCALS_IN_ALL) this.lexer.failWithoutLocation('too many local variables');
   }
 
   tooMany(owner: FunctionNames, limit: number, what: string): never {

@@ -59,13 +59,13 @@ export const bitLibrary = LuaTable.of({
   },
   rol(value: LuaValue, count: LuaValue) {
     const rotated = bits(value, 1, 'rol', arguments.length);
-    const places = bits(count, 2, 'rol', arguments.length);
-    return (rotated << places) | (rotated >>> -places);
+    const shift = bits(count, 2, 'rol', arguments.length);
+    return (rotated << shift) | (rotated >>> -shift);
   },
   ror(value: LuaValue, count: LuaValue) {
     const rotated = bits(value, 1, 'ror', arguments.length);
-    const places = bits(count, 2, 'ror', arguments.length);
-    return (rotated >>> places) | (rotated << -places);
+    const shift = bits(count, 2, 'ror', arguments.length);
+    return (rotated >>> shift) | (rotated << -shift);
   },
   bswap(value: LuaValue) {
     const b = bits(value, 1, 'bswap', arguments.length);

@@ -10,7 +10,7 @@ import { numberOf } from '../runtime/number-texts.ts';
 import { LuaTable } from '../runtime/table.ts';
 import { JsonSettings, STACK_SLOTS } from './json-settings.ts';
 import { readJsonString } from './json-string.ts';
-import { NestedError, withPlace } from './nested-error.ts';
+import { NestedError, withLocation } from './nested-error.ts';
 
 export const JSON_NULL = new LightUserdata(0);
 
@@ -73,7 +73,7 @@ export function decodeJson(source: string, given: JsonSettings): LuaValue {
     if (next() !== 0) unexpected('the end');
     return decoded;
   } catch (thrown) {
-    throw withPlace(thrown);
+    throw withLocation(thrown);
   } finally {
     text = '';
   }

@@ -8,7 +8,7 @@ import { LuaTable } from '../runtime/table.ts';
 import { finishText, forgetText, startText, writeByte, writeText } from './byte-writer.ts';
 import { type JsonSettings, STACK_SLOTS, toInt } from './json-settings.ts';
 import { writeInteger, writeString } from './json-writer.ts';
-import { NestedError, withPlace } from './nested-error.ts';
+import { NestedError, withLocation } from './nested-error.ts';
 
 const DEFAULT_PRECISION = 14;
 /** %.14g writes larger numbers with an exponent. */
@@ -23,7 +23,7 @@ export function encodeJson(value: LuaValue, settings: JsonSettings): string {
     return finishText();
   } catch (thrown) {
     forgetText();
-    throw withPlace(thrown);
+    throw withLocation(thrown);
   }
 }
 

@@ -10,7 +10,7 @@ import { LuaError } from '../runtime/lua-errors.ts';
 import type { LuaValue } from '../runtime/lua-values.ts';
 import { doubleOf, floatOf, signed } from '../runtime/number-bits.ts';
 import { LuaTable } from '../runtime/table.ts';
-import { NestedError, withPlace } from './nested-error.ts';
+import { NestedError, withLocation } from './nested-error.ts';
 
 /** Slots of Lua's C stack: a nested value takes up to two, a result one. */
 const STACK_SLOTS = 8000;
@@ -35,7 +35,7 @@ export function unpackValues(source: string, offset: number, limit: number): Lua
   try {
     while (at < length && values.length < limit) values.push(value(1 + values.length));
   } catch (thrown) {
-    throw withPlace(thrown);
+    throw withLocation(thrown);
   } finally {
     text = '';
   }

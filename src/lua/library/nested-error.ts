@@ -13,6 +13,6 @@ export class NestedError {
 }
 
 /** Returns what a library function throws for an error that it has caught. */
-export function withPlace(thrown: unknown): unknown {
+export function withLocation(thrown: unknown): unknown {
   return thrown instanceof NestedError ? new LuaError(thrown.text, 1) : thrown;
 }

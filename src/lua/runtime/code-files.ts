@@ -10,7 +10,7 @@ const fileOf = new WeakMap<LuaFunction, string>();
 const forgotten = new FinalizationRegistry<string>((file) => codeOf.delete(file));
 let lastFile = 0;
 
-export interface Place {
+export interface SourceLocation {
   chunk: string;
   line: number;
 }
@@ -51,7 +51,7 @@ export function isCompiled(frame: NodeJS.CallSite): boolean {
 }
 
 /** Returns the chunk and the line of a frame, or null if it is not compiled code. */
-export function placeOf(frame: NodeJS.CallSite): Place | null {
+export function locationOf(frame: NodeJS.CallSite): SourceLocation | null {
   if (!isCompiled(frame)) return null;
   return { chunk: frame.getFileName()!.replace(FILE, ''), line: frame.getLineNumber() ?? 0 };
 }

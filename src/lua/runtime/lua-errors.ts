@@ -5,7 +5,7 @@
  * Functions of the library that call a function of the script do it through `callFromLibrary`: that frame is one level of Lua's stack without
  * a line.
  */
-import { type CallNote, isCompiled, noteOf, type Place, placeOf } from './code-files.ts';
+import { type CallNote, isCompiled, locationOf, noteOf, type SourceLocation } from './code-files.ts';
 import { counted, joinedText, MAX_DEPTH, overflow, run, spend } from './limits.ts';
 import type { LuaFunction, LuaResults, LuaValue } from './lua-values.ts';
 
@@ -42,9 +42,9 @@ export class LuaError {
   }
 
   /** The position where it was thrown. It is null if no Lua code was running, or if pcall has caught it. */
-  get place(): Place | null {
+  get location(): SourceLocation | null {
     if (this.trace === null) return null;
-    const known = places(this.trace).filter((place) => place !== null);
+    const known = locations(this.trace).filter((location) => location !== null);
     return known[this.skipped] ?? null;
   }
 }
@@ -56,7 +56,7 @@ export function where(level: number): string {
 
 /** Returns the line of the innermost Lua code, or 0 if none runs. */
 export function runningLine(): number {
-  return places(stack(MAX_FRAMES, runningLine)).find((place) => place !== null)?.line ?? 0;
+  return locations(stack(MAX_FRAMES, runningLine)).find((location) => location !== null)?.line ?? 0;
 }
 
 /** Returns how the running library function was called, or null if the library (pcall, for example) called it, so that it has no name. */
@@ -68,16 +68,16 @@ export function calledAs(): Pick<CallNote, 'name' | 'isMethod'> | null {
 
 /** Returns 'chunk:line: ' of the position where JavaScript itself threw an error. */
 export function whereThrown(error: Error): string {
-  return prefix(places(error)[0]);
+  return prefix(locations(error)[0]);
 }
 
-function prefix(place: Place | null | undefined): string {
-  return place === undefined || place === null ? '' : `${place.chunk}:${place.line}: `;
+function prefix(location: SourceLocation | null | undefined): string {
+  return location === undefined || location === null ? '' : `${location.chunk}:${location.line}: `;
 }
 
-function caller(level: number): Place | null | undefined {
+function caller(level: number): SourceLocation | null | undefined {
   const frame = levels(level, caller)[level - 1];
-  return frame === undefined || (level > 1 && noteOf(frame).isLast) ? undefined : placeOf(frame);
+  return frame === undefined || (level > 1 && noteOf(frame).isLast) ? undefined : locationOf(frame);
 }
 
 /** Returns the frames below that of `top` that are levels of Lua's stack: the first `count` of them, and perhaps more. */
@@ -122,8 +122,8 @@ function framesOf(trace: Trace): NodeJS.CallSite[] {
 }
 
 /** Returns the levels of Lua's stack, innermost first, from the caller of the running library function on. */
-function places(trace: Trace): (Place | null)[] {
-  return framesOf(trace).filter(isLevel).map(placeOf);
+function locations(trace: Trace): (SourceLocation | null)[] {
+  return framesOf(trace).filter(isLevel).map(locationOf);
 }
 
 /** Stack that a call by the library needs, in units of `run.depth`. */

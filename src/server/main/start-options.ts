@@ -50,11 +50,11 @@ export function prepareStart(args: readonly string[], commands: CommandTable): L
 }
 
 /** Checks `rename-command`, which the workers carry out. */
-function checkRenames({ values, places }: LoadedSettings, commands: CommandTable): void {
+function checkRenames({ values, locations }: LoadedSettings, commands: CommandTable): void {
   const renames = values.get('rename-command') as string;
   if (renames === '') return;
   const refused = renameCommands(commands.copy(), renames);
   if (refused === null) return;
-  const place = places.get('rename-command')?.[refused.index];
+  const place = locations.get('rename-command')?.[refused.index];
   throw new SettingsError(`${place}: 'rename-command' cannot be obeyed: ${refused.errorText}.`);
 }

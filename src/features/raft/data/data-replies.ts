@@ -2,7 +2,7 @@
  * With Raft: which replies of the running batch show data, and which of them acknowledge a write. If the leader is deposed while it holds
  * them, each gets its own outcome (rule "a deposed leader answers exactly").
  *
- *   places   start in the reply buffer, shard, position behind the write │ start, READ, 0 │ start, PUSHES, end │ …     ascending by start
+ *   marks    start in the reply buffer, shard, position behind the write │ start, READ, 0 │ start, PUSHES, end │ …     ascending by start
  */
 import { type Command, REACH } from '../../../engine/api/command.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
@@ -11,7 +11,7 @@ import type { ReplyLedger } from '../../../engine/dispatch/reply-ledger.ts';
 import { raftClient } from '../raft-client.ts';
 import { MODE, type RaftWords, READ_MODE } from '../raft-memory.ts';
 
-export const PLACE_WORDS = 3;
+export const MARK_WORDS = 3;
 /** These stand in place of a shard. WIDE_WRITE marks a write for which no single position tells whether it is committed. */
 export const READ = -1;
 export const WIDE_WRITE = -2;
@@ -38,7 +38,7 @@ export class DataReplies implements ReplyLedger {
   readonly provedIn: Float64Array;
   private readonly raft: RaftWords;
   private readonly ctx: CommandContext;
-  private readonly places: number[] = [];
+  private readonly marks: number[] = [];
   private count = 0;
   /** The shard and position of the running command's write, or READ. */
   private shard = READ;
@@ -81,7 +81,7 @@ export class DataReplies implements ReplyLedger {
     const { shard, position } = this;
     this.shard = READ;
     this.readMode = Math.min(this.readMode, session.states.raft?.readMode || this.standardMode);
-    if (end > start) this.addPlace(start, shard, position);
+    if (end > start) this.addMark(start, shard, position);
     if (shard < 0) return;
     const client = raftClient(session);
     client.lastWriteShard = shard;
@@ -92,23 +92,23 @@ export class DataReplies implements ReplyLedger {
 
   addLateExec(start: number): void {
     this.readMode = READ_MODE.index;
-    this.addPlace(start, WIDE_WRITE, 0);
+    this.addMark(start, WIDE_WRITE, 0);
   }
 
   addPushes(start: number, end: number): void {
-    this.addPlace(start, PUSHES, end);
+    this.addMark(start, PUSHES, end);
   }
 
-  private addPlace(start: number, shard: number, position: number): void {
-    const { places, count } = this;
-    places[count] = start;
-    places[count + 1] = shard;
-    places[count + 2] = position;
-    this.count = count + PLACE_WORDS;
+  private addMark(start: number, shard: number, position: number): void {
+    const { marks, count } = this;
+    marks[count] = start;
+    marks[count + 1] = shard;
+    marks[count + 2] = position;
+    this.count = count + MARK_WORDS;
   }
 
   copyPlaces(): number[] {
-    return this.places.slice(0, this.count);
+    return this.marks.slice(0, this.count);
   }
 
   endBatch(): void {

@@ -10,7 +10,7 @@ import type { CommitWait } from '../../../server/net/commit-wait.ts';
 import type { HeldOutput } from '../../../server/net/outbox.ts';
 import type { Journal } from '../../../storage/journal/journal.ts';
 import { MODE, type RaftWords, READ_MODE, STATUS, TICKET } from '../raft-memory.ts';
-import { type DataReplies, PLACE_WORDS, PUSHES, READ, UNKNOWN_OUTCOME } from './data-replies.ts';
+import { type DataReplies, MARK_WORDS, PUSHES, READ, UNKNOWN_OUTCOME } from './data-replies.ts';
 
 const TRY_AGAIN = Buffer.from('-TRYAGAIN The leader changed. The command had no effect\r\n');
 const UNBLOCKED = '-UNBLOCKED ';
@@ -93,7 +93,7 @@ export class QuorumWaits implements CommitWait {
     const isCommitted = positions.every((shard, i) => i % 2 === 1 || shard < 0 || this.isMet(shard, positions[i + 1]));
     const pieces: Buffer[] = [];
     let kept = 0;
-    for (let i = 0; i < places.length; i += PLACE_WORDS) {
+    for (let i = 0; i < places.length; i += MARK_WORDS) {
       const [at, shard, position] = [places[i] - start, places[i + 1], places[i + 2]];
       if (shard >= 0 && this.isMet(shard, position)) continue;
       if ((shard === PUSHES && isCommitted) || (shard === READ && isUnblocked(bytes, at))) continue;

@@ -75,10 +75,10 @@ export class DataRepair {
   private report({ index, offset, message }: ApplyFailure): void {
     const { core, store } = this.region;
     const file = index >= store.firstIndex && index <= core.log.stored ? store.locate(index) : null;
-    const place = file === null ? '' : ` (${file.path}, byte ${file.offset + offset})`;
+    const location = file === null ? '' : ` (${file.path}, byte ${file.offset + offset})`;
     this.isReported = true;
     this.region.warn(
-      `log entry ${index} cannot be applied${place}: ${message}. This node has discarded its data, and waits for a snapshot of the leader. ` +
+      `log entry ${index} cannot be applied${location}: ${message}. This node has discarded its data, and waits for a snapshot of the leader. ` +
         `If no member can apply the log entry: ${ADVICE_FOR_BAD_ENTRIES}`,
     );
   }

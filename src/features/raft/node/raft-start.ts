@@ -118,9 +118,9 @@ async function probePort(settings: SettingsStore, name: string, port: number): P
 }
 
 function refuseOldData(settings: SettingsStore): void {
-  const place = placeOf(settings);
-  const paths = [`${place.directory}/${TOP_MANIFEST}`, resolve(place.parent, settings.path('dbfilename'))];
-  const found = paths.find(systemFiles.exists) ?? findRedisJournal(place)?.what;
+  const location = placeOf(settings);
+  const paths = [`${location.directory}/${TOP_MANIFEST}`, resolve(location.parent, settings.path('dbfilename'))];
+  const found = paths.find(systemFiles.exists) ?? findRedisJournal(location)?.what;
   if (found === undefined) return;
   throw new RaftStartError(
     `A node that joins gets the data of its group, but there is other data: ${found}. Choose another dir, or move it away. ` +

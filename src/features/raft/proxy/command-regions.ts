@@ -11,7 +11,7 @@ import { BUSY_BITS } from '../../../storage/shard/shared-memory.ts';
 import { HERE, type RegionGate } from '../data/region-gate.ts';
 import { raftClient } from '../raft-client.ts';
 import { MODE, type RaftWords, READ_MODE } from '../raft-memory.ts';
-import { PLACE } from './command-places.ts';
+import { ROUTE } from './command-routes.ts';
 import type { LeaderRequests } from './leader-requests.ts';
 
 /** Returns false if the dispatcher of this node will refuse the command, or queue it. */
@@ -45,17 +45,17 @@ export class CommandRegions {
     session: Session,
     requests: LeaderRequests | undefined,
     command: Command,
-    place: number,
+    route: number,
     args: Args,
     bits: number,
   ): number {
-    if (place < PLACE.data || place === PLACE.subscribe) return HERE;
+    if (route < ROUTE.data || route === ROUTE.subscribe) return HERE;
     // SCRIPT KILL is meant for a slow script of this node.
-    if (place >= PLACE.leader) return (bits & BUSY_BITS) !== 0 ? HERE : this.withoutKeys(place);
+    if (route >= ROUTE.leader) return (bits & BUSY_BITS) !== 0 ? HERE : this.withoutKeys(route);
     const isBound = requests !== undefined && (requests.watch === 'open' || requests.snapshot === 'open');
     const { readMode } = raftClient(session);
     // A stale read after WATCH would miss a change that EXEC does not see either.
-    if (isBound || place === PLACE.watch) raftClient(session).readMode = READ_MODE.standard;
+    if (isBound || route === ROUTE.watch) raftClient(session).readMode = READ_MODE.standard;
     const region = this.gate.admit(session, command, args);
     raftClient(session).readMode = readMode;
     if (region >= 0) return region;
@@ -67,12 +67,12 @@ export class CommandRegions {
     return this.raft.regions[region].mode === MODE.leading;
   }
 
-  private withoutKeys(place: number): number {
+  private withoutKeys(route: number): number {
     const { regionOfShard } = this.raft;
     // The leader of region 0 may not know yet what this node has committed in another region.
-    if (this.redirects && place === PLACE.token) return HERE;
+    if (this.redirects && route === ROUTE.token) return HERE;
     if (this.redirects) return regionOfShard.some((region) => this.leads(region)) ? HERE : 0;
-    if (place === PLACE.token) return regionOfShard.find((region) => !this.leads(region)) ?? HERE;
+    if (route === ROUTE.token) return regionOfShard.find((region) => !this.leads(region)) ?? HERE;
     return this.leads(0) ? HERE : 0;
   }
 

@@ -16,8 +16,8 @@ import { dataAgeMs, isReachable, leaderOf, openRegions, ownId } from '../group-v
 import { raftClient } from '../raft-client.ts';
 import { MODE, type RaftWords, READ_MODE, STATUS } from '../raft-memory.ts';
 import { LINK_STATE } from '../relayed.ts';
-import { mayLeaveInTransaction, PLACE, placeOf } from './command-places.ts';
 import { CommandRegions, isWellFormed } from './command-regions.ts';
+import { mayLeaveInTransaction, ROUTE, routeOf } from './command-routes.ts';
 import { GroupChanges } from './group-changes.ts';
 import { NO_LEADER, SNAPSHOT_LOST, WATCH_LOST } from './leader-requests.ts';
 import { notLeaderError, STEP } from './link-protocol.ts';
@@ -35,8 +35,8 @@ const PIPELINE_FAILS_MS = 20;
 export class CommandRelay implements Relay {
   private readonly worker: WorkerThread;
   private readonly raft: RaftWords;
-  /** The PLACE of each command, indexed by Command.id. */
-  private readonly places: Uint8Array;
+  /** The ROUTE of each command, indexed by Command.id. */
+  private readonly routes: Uint8Array;
   private readonly regions: CommandRegions;
   private readonly changes: GroupChanges;
   private readonly clients = new Map<Session, RelayedClient>();
@@ -45,7 +45,7 @@ export class CommandRelay implements Relay {
   constructor(worker: WorkerThread, gate: RegionGate) {
     this.worker = worker;
     this.raft = worker.server.features.raft!;
-    this.places = Uint8Array.from(worker.commands.byId, placeOf);
+    this.routes = Uint8Array.from(worker.commands.byId, routeOf);
     this.regions = new CommandRegions(worker, gate);
     this.changes = new GroupChanges(worker);
     worker.pushes.onSubscription = (listener, topic, name, isOn) => {
@@ -78,7 +78,7 @@ export class CommandRelay implements Relay {
   take(session: Session, command: Command | null, args: Args, bits: number): Verdict {
     const { relayed, linkState } = raftClient(session);
     const isUsual = (bits & STATE.raft) === 0 && relayed === null && linkState !== LINK_STATE.refused;
-    if (isUsual && command !== null && this.places[command.id] < PLACE.subscribe) return RUN;
+    if (isUsual && command !== null && this.routes[command.id] < ROUTE.subscribe) return RUN;
     if (this.isSubscribing) return RUN;
     const client = this.clients.get(session);
     const outcome = this.decide(session, client, command, args, bits);
@@ -91,7 +91,7 @@ export class CommandRelay implements Relay {
 
   /** Takes a command that the gate has not admitted: the region has changed since `take`, or the command must not leave this node. */
   retry(session: Session, command: Command, args: Args): Verdict {
-    if (this.places[command.id] === PLACE.local) return this.refuse(session, command, ONLY_AT_LEADER);
+    if (this.routes[command.id] === ROUTE.local) return this.refuse(session, command, ONLY_AT_LEADER);
     return this.clientOf(session).park(args, POLL_MS);
   }
 
@@ -116,19 +116,19 @@ export class CommandRelay implements Relay {
       !isWellFormed(session, command, args)
     )
       return client?.isBusy ? client.park(args) : RUN;
-    const place = this.places[command.id];
-    const region = this.regions.find(session, client?.requests, command, place, args, bits);
+    const route = this.routes[command.id];
+    const region = this.regions.find(session, client?.requests, command, route, args, bits);
     if (client?.isBusy && !this.mayFollow(client, region)) return client.park(args);
     if (
-      place !== PLACE.local &&
+      route !== ROUTE.local &&
       isPaused(command.flagBits, bits & ~STATE.snapshotFull) &&
-      (region !== HERE || place === PLACE.subscribe)
+      (region !== HERE || route === ROUTE.subscribe)
     )
       return this.clientOf(session).park(args, RETRY_MS);
     const outcome = this.checkHeldState(session, client, command, args, region === HERE);
     if (outcome !== RUN) return outcome;
     return region === HERE
-      ? this.runHere(session, command, place, args)
+      ? this.runHere(session, command, route, args)
       : this.sendAway(session, command, args, region);
   }
 
@@ -150,14 +150,14 @@ export class CommandRelay implements Relay {
     args: Args,
     isHere: boolean,
   ): Verdict {
-    const place = this.places[command.id];
+    const route = this.routes[command.id];
     const watch = client?.requests.watch ?? 'none';
     const snapshot = client?.requests.snapshot ?? 'none';
     const isOwn = raftClient(session).linkState === LINK_STATE.none;
     const lostSnapshot = snapshot === 'lost' || (isHere ? snapshot === 'open' : isOwn && session.past !== null);
-    if (lostSnapshot && place >= PLACE.data && place <= PLACE.snapshot) {
+    if (lostSnapshot && route >= ROUTE.data && route <= ROUTE.snapshot) {
       if (client?.isBusy) return client.park(args);
-      if (place !== PLACE.snapshot) return this.refuse(session, command, SNAPSHOT_LOST);
+      if (route !== ROUTE.snapshot) return this.refuse(session, command, SNAPSHOT_LOST);
       if (client !== undefined) client.requests.snapshot = 'none';
       session.closePast();
     }
@@ -174,10 +174,10 @@ export class CommandRelay implements Relay {
 
   // ---- commands that run here
 
-  private runHere(session: Session, command: Command, place: number, args: Args): Verdict {
-    if (place === PLACE.subscribe && raftClient(session).linkState === LINK_STATE.none)
+  private runHere(session: Session, command: Command, route: number, args: Args): Verdict {
+    if (route === ROUTE.subscribe && raftClient(session).linkState === LINK_STATE.none)
       return this.subscribe(session, command, args);
-    if (place === PLACE.token) {
+    if (route === ROUTE.token) {
       const { journals } = session.server;
       const client = this.clientOf(session);
       client.positions ??= endPositions(journals);
@@ -185,7 +185,7 @@ export class CommandRelay implements Relay {
       if (!this.knowsCommits(session, client)) return this.awaitLeader(session, command, args);
       client.positions = null;
     }
-    const waits = place === PLACE.discovery && openRegions(this.raft).some(({ number }) => !this.hasLeader(number));
+    const waits = route === ROUTE.discovery && openRegions(this.raft).some(({ number }) => !this.hasLeader(number));
     return waits && this.mayWait(session, 'raft-wait') ? this.clientOf(session).park(args, RETRY_MS) : RUN;
   }
 
@@ -227,22 +227,22 @@ export class CommandRelay implements Relay {
     const refusal = this.refusalToLeave(session, command);
     if (refusal !== null) return client.isBusy ? client.park(args) : this.refuse(session, command, refusal);
     const { reply, counters } = this.worker;
-    const place = this.places[command.id];
-    if (place === PLACE.both) {
+    const route = this.routes[command.id];
+    if (route === ROUTE.both) {
       const start = reply.pos;
       command.session!(session, args, reply);
       reply.rewind(start);
     }
     counters[COUNTER.relayedCommands]++;
     session.lastCommand = command.id;
-    raftClient(session).hasUsedOtherNode ||= place === PLACE.data || command.isWrite;
-    client.send(command, place, args, region);
+    raftClient(session).hasUsedOtherNode ||= route === ROUTE.data || command.isWrite;
+    client.send(command, route, args, region);
     return ANSWERED;
   }
 
   /** Returns true if a read AFTER a token should wait for this follower, because it is in touch with the leader. */
   private catchesUp(session: Session, client: RelayedClient, command: Command, region: number): boolean {
-    if (raftClient(session).readMode !== READ_MODE.after || this.places[command.id] !== PLACE.data || !client.isNeutral)
+    if (raftClient(session).readMode !== READ_MODE.after || this.routes[command.id] !== ROUTE.data || !client.isNeutral)
       return false;
     if (((session.multi?.gateFlags(command) ?? command.flagBits) & CHANGES) !== 0) return false;
     const ageMs = dataAgeMs(this.raft.regions[region], session.server.uptimeMs());
@@ -255,7 +255,7 @@ export class CommandRelay implements Relay {
 
   private refusalToLeave({ multi, tracking }: Session, command: Command): string | null {
     if (tracking !== null && tracking.redirect !== 0 && !tracking.broadcast && !command.isWrite) return NO_REDIRECT;
-    const local = multi?.commands.find((one) => !mayLeaveInTransaction(one, this.places[one.id]));
+    const local = multi?.commands.find((one) => !mayLeaveInTransaction(one, this.routes[one.id]));
     return local === undefined
       ? null
       : `ERR '${local.shownName}' acts on this node, but the transaction needs the leader`;

@@ -12,7 +12,7 @@ import { parseLong } from '../../../resp/numbers.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { raftClient } from '../raft-client.ts';
 import type { Relayed } from '../relayed.ts';
-import { PLACE } from './command-places.ts';
+import { ROUTE } from './command-routes.ts';
 import { LeaderRequests } from './leader-requests.ts';
 import { STEP } from './link-protocol.ts';
 import { REQUEST } from './request-queue.ts';
@@ -169,7 +169,7 @@ export class RelayedClient implements Relayed {
   }
 
   /** Passes a command on to the leader of a region. */
-  send(command: Command, place: number, args: Args, region: number): void {
+  send(command: Command, route: number, args: Args, region: number): void {
     const { session, requests } = this;
     const { queue } = requests;
     if (queue.count === 0) requests.region = region;
@@ -180,8 +180,8 @@ export class RelayedClient implements Relayed {
     if (session.replyMode !== REPLY_MODE.on) bits |= REQUEST.silent;
     if (session.replyMode === REPLY_MODE.skipping) session.replyMode = REPLY_MODE.on;
     queue.add(bits);
-    if (place === PLACE.watch && requests.watch === 'none') requests.watch = 'open';
-    if (place === PLACE.snapshot || (command.runsTransaction && requests.snapshot === 'open')) {
+    if (route === ROUTE.watch && requests.watch === 'none') requests.watch = 'open';
+    if (route === ROUTE.snapshot || (command.runsTransaction && requests.snapshot === 'open')) {
       queue.writeWords([STEP, 'has-snapshot']);
       queue.add(REQUEST.silent);
       requests.asksForSnapshot = true;

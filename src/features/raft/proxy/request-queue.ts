@@ -17,7 +17,7 @@ export const REQUEST = {
 } as const;
 
 const KEPT_BYTES = 4096;
-const MAX_UNUSED_PLACES = 1024;
+const MAX_UNUSED_ENTRIES = 1024;
 
 export class RequestQueue {
   /** The number of requests, from the oldest on, that the present link has got. */
@@ -104,7 +104,7 @@ export class RequestQueue {
       this.sent--;
       this.sentBytes -= length;
     }
-    if (this.first > MAX_UNUSED_PLACES && this.first > this.count) {
+    if (this.first > MAX_UNUSED_ENTRIES && this.first > this.count) {
       lengths.splice(0, this.first);
       this.bits.splice(0, this.first);
       this.first = 0;

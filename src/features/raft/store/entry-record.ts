@@ -4,7 +4,7 @@ import { crc32 } from 'node:zlib';
 import { ENTRY_KINDS, type LogEntry } from '../core/raft-types.ts';
 import { inSlices } from '../long-work.ts';
 
-const AT = { headerSum: 0, bodySum: 4, index: 8, term: 14, length: 20, kind: 26, place: 28 } as const;
+const AT = { headerSum: 0, bodySum: 4, index: 8, term: 14, length: 20, kind: 26, indexInBatch: 28 } as const;
 export const HEADER_BYTES = 32;
 export const ALIGNMENT = 8;
 /** The kind of a header without a log entry. It says that all before it was synced. */
@@ -17,7 +17,7 @@ export interface RecordHeader {
   /** A position in ENTRY_KINDS, or SEAL. */
   readonly kind: number;
   /** How many log entries before this one were synced together with it. */
-  readonly place: number;
+  readonly indexInBatch: number;
   readonly bodySum: number;
 }
 
@@ -38,19 +38,22 @@ function encodeHeader(header: RecordHeader, salt: number): Buffer {
   bytes.writeUIntLE(header.term, AT.term, 6);
   bytes.writeUIntLE(header.length, AT.length, 6);
   bytes.writeUInt16LE(header.kind, AT.kind);
-  bytes.writeUInt32LE(header.place, AT.place);
+  bytes.writeUInt32LE(header.indexInBatch, AT.indexInBatch);
   bytes.writeUInt32LE(crc32(bytes.subarray(AT.bodySum), salt), AT.headerSum);
   return bytes;
 }
 
-export function entryHeader({ index, term, kind, bytes }: LogEntry, place: number, salt: number): Buffer {
+export function entryHeader({ index, term, kind, bytes }: LogEntry, indexInBatch: number, salt: number): Buffer {
   const bodySum = bodySumOf(bytes);
-  return encodeHeader({ index, term, length: bytes.length, kind: ENTRY_KINDS.indexOf(kind), place, bodySum }, salt);
+  return encodeHeader(
+    { index, term, length: bytes.length, kind: ENTRY_KINDS.indexOf(kind), indexInBatch, bodySum },
+    salt,
+  );
 }
 
 /** Returns the header of a seal. `index` is that of the next log entry, which will overwrite the seal. */
 export function sealHeader(index: number, salt: number): Buffer {
-  return encodeHeader({ index, term: 0, length: 0, kind: SEAL, place: 0, bodySum: 0 }, salt);
+  return encodeHeader({ index, term: 0, length: 0, kind: SEAL, indexInBatch: 0, bodySum: 0 }, salt);
 }
 
 /** Returns the header at `at`, or null if no valid one with an index from `min` to `max` begins there. */
@@ -65,7 +68,7 @@ export function decodeHeader(bytes: Buffer, at: number, min: number, max: number
     term: bytes.readUIntLE(at + AT.term, 6),
     length: bytes.readUIntLE(at + AT.length, 6),
     kind: bytes.readUInt16LE(at + AT.kind),
-    place: bytes.readUInt32LE(at + AT.place),
+    indexInBatch: bytes.readUInt32LE(at + AT.indexInBatch),
     bodySum: bytes.readUInt32LE(at + AT.bodySum),
   };
 }

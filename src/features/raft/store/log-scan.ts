@@ -111,7 +111,7 @@ function findEntries(segment: Segment, bytes: Buffer, salt: number): void {
 function hasLaterWrite({ bytes: end, next }: Segment, bytes: Buffer, salt: number): boolean {
   for (let at = end; at < bytes.length; at += ALIGNMENT) {
     const header = decodeHeader(bytes, at, next + 1, next + (at - end) / HEADER_BYTES, salt);
-    if (header !== null && header.index - header.place > next) return true;
+    if (header !== null && header.index - header.indexInBatch > next) return true;
   }
   return false;
 }

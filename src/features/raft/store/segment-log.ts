@@ -100,10 +100,10 @@ export class SegmentLog {
   private encode(entries: readonly LogEntry[]): { parts: Uint8Array[]; bytes: number } {
     const parts: Uint8Array[] = [];
     let bytes = 0;
-    for (let place = 0; place < entries.length; place++) {
-      const body = entries[place].bytes;
+    for (let indexInBatch = 0; indexInBatch < entries.length; indexInBatch++) {
+      const body = entries[indexInBatch].bytes;
       const padding = recordBytes(body.length) - HEADER_BYTES - body.length;
-      parts.push(entryHeader(entries[place], place, this.parts.salt));
+      parts.push(entryHeader(entries[indexInBatch], indexInBatch, this.parts.salt));
       if (body.length > 0) parts.push(body);
       if (padding > 0) parts.push(ZEROS.subarray(0, padding));
       bytes += recordBytes(body.length);

@@ -38,7 +38,7 @@ export interface ReplicaFeedParts extends DurableHeadParts {
 interface Replica {
   readonly session: Session;
   /** The index in the table of replicas. */
-  readonly place: number;
+  readonly index: number;
   /** The name that the log shows. */
   readonly name: string;
   readonly options: ReplicaOptions;
@@ -73,10 +73,10 @@ export class ReplicaFeed implements ReplicaFeedLink {
   /** Begins a partial synchronization. Returns false if the backlog does not have the offset at which the replica wants to continue. */
   resume(request: SyncRequest): boolean {
     const { log, control } = this.parts;
-    const { place, options, name } = this.replica;
+    const { index, options, name } = this.replica;
     // These are read first: if they change meanwhile, the replica is disconnected.
     const { historyName, id } = log;
-    if (!log.resume(place, request.id, request.position)) return false;
+    if (!log.resume(index, request.id, request.position)) return false;
     this.historyName = historyName;
     this.lines = options.takesNewId ? `+CONTINUE ${id}\r\n` : '+CONTINUE\r\n';
     this.phase = 'stream';
@@ -100,20 +100,20 @@ export class ReplicaFeed implements ReplicaFeedLink {
     this.phase = 'snapshot';
     this.progressMs = host.clock.monotonicMs();
     // As in Redis, a replica counts as waiting during a diskless transfer.
-    if (!snapshot.endsWithMark) log.replicas.setState(this.replica.place, REPLICA_STATE.loading);
+    if (!snapshot.endsWithMark) log.replicas.setState(this.replica.index, REPLICA_STATE.loading);
     this.continue();
   }
 
   acknowledge(offset: number, synced: number, hasStopped: boolean): void {
-    const { place, session, options } = this.replica;
+    const { index, session, options } = this.replica;
     if (this.phase === 'sent' && !options.isRdbOnly) {
       this.phase = 'stream';
       this.continueSoon();
     }
     if (this.phase !== 'stream') return;
     const { log, control } = this.parts;
-    log.acknowledge(place, offset, synced, session.nowMs);
-    if (log.replicas.setStopped(place, hasStopped)) control.send({ kind: 'replicas-changed' });
+    log.acknowledge(index, offset, synced, session.nowMs);
+    if (log.replicas.setStopped(index, hasStopped)) control.send({ kind: 'replicas-changed' });
   }
 
   // ---- sending
@@ -165,27 +165,27 @@ export class ReplicaFeed implements ReplicaFeedLink {
 
   private endSnapshot(snapshot: SnapshotSource): void {
     const { log, control } = this.parts;
-    const { place, name, options } = this.replica;
+    const { index, name, options } = this.replica;
     snapshot.close();
     this.snapshot = null;
     this.phase = snapshot.endsWithMark || options.isRdbOnly ? 'sent' : 'stream';
     if (options.isRdbOnly) return;
-    log.acknowledge(place, -1, -1, this.progressMs);
-    log.replicas.setState(place, REPLICA_STATE.online);
+    log.acknowledge(index, -1, -1, this.progressMs);
+    log.replicas.setState(index, REPLICA_STATE.online);
     control.log(`Synchronization with replica ${name} succeeded`);
     control.send({ kind: 'replicas-changed' });
   }
 
   private readStream(): number {
     const { log } = this.parts;
-    const { place } = this.replica;
-    const cursor = log.replicas.cursor(place);
+    const { index } = this.replica;
+    const cursor = log.replicas.cursor(index);
     const end = this.head.now();
     if (end <= cursor) return 0;
     const bytes = log.read(cursor, this.buf, end);
     if (this.isOfOldHistory()) return 0;
     if (bytes < 0) this.drop('the stream no longer has what it needs');
-    else log.advance(place, cursor + bytes);
+    else log.advance(index, cursor + bytes);
     return bytes;
   }
 
@@ -207,7 +207,7 @@ export class ReplicaFeed implements ReplicaFeedLink {
   private checkLag(): void {
     const { log, limits, host, counters } = this.parts;
     const { hardBytes, softBytes, softMs } = limits.output[OUTPUT_CLASS.replica];
-    const bytes = log.headNow() - log.replicas.cursor(this.replica.place);
+    const bytes = log.headNow() - log.replicas.cursor(this.replica.index);
     const nowMs = host.clock.monotonicMs();
     if (bytes <= softBytes) this.behindSinceMs = 0;
     else if (this.behindSinceMs === 0) this.behindSinceMs = nowMs;

@@ -33,11 +33,11 @@ export class ReplicaFeeds {
   begin(session: Session, options: ReplicaOptions, request: SyncRequest | null): boolean {
     const { log, worker, control, counters } = this.parts;
     const ip = options.ip || session.addr.slice(0, session.addr.lastIndexOf(':')).replace(/^\[|\]$/g, '');
-    const place = log.addReplica(session.id, ip, options.port, session.nowMs);
-    if (place < 0) return false;
+    const index = log.addReplica(session.id, ip, options.port, session.nowMs);
+    if (index < 0) return false;
     const name = `${ip}:${options.port}`;
-    const onEnd = (): void => this.forget(session, place, name);
-    const feed = new ReplicaFeed(this.parts, { session, place, name, options, usesPsync: request !== null, onEnd });
+    const onEnd = (): void => this.forget(session, index, name);
+    const feed = new ReplicaFeed(this.parts, { session, index, name, options, usesPsync: request !== null, onEnd });
     this.feeds.set(session.id, feed);
     replicaClient(session).feed = feed;
     session.isReplica = true;
@@ -56,16 +56,16 @@ export class ReplicaFeeds {
         `Partial resynchronization not accepted: the backlog does not have ${request.id.slice(0, 40)}:${request.position}`,
       );
     }
-    control.send({ kind: 'full-sync', replica: { place, client: session.id, worker, options } });
+    control.send({ kind: 'full-sync', replica: { place: index, client: session.id, worker, options } });
     return true;
   }
 
-  private forget(session: Session, place: number, name: string): void {
+  private forget(session: Session, index: number, name: string): void {
     const { log, worker, control } = this.parts;
     this.feeds.delete(session.id);
     replicaClient(session).feed = null;
     session.isReplica = false;
-    log.removeReplica(place);
+    log.removeReplica(index);
     log.countFeeder(worker, -1);
     control.log(`Connection with replica ${name} lost.`);
     control.send({ kind: 'replicas-changed' });

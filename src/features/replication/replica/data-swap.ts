@@ -8,12 +8,12 @@ import type { DataSwap } from '../sync-messages.ts';
 import { adoptHistory } from './role-switch.ts';
 
 /** Swaps in the loaded data with its history, libraries and journals, under all latches. Then it sends `data-swapped` to the acceptor. */
-export async function swapData(worker: WorkerThread, { place, libraries, journals }: DataSwap): Promise<void> {
+export async function swapData(worker: WorkerThread, { position, libraries, journals }: DataSwap): Promise<void> {
   const { access, replication, scripting, start, executor } = worker;
   worker.readClock();
   await underAllLatchesSoon(access, () => {
     for (const [shard, file] of journals.entries()) openJournal(start.journal, shard, file);
-    adoptHistory(access, replication, place);
+    adoptHistory(access, replication, position);
     // FAILOVER ABORT can promote the server at any moment.
     if (!replication.follows) replication.promote(newHistoryId());
     scripting.store.flushLibraries();

@@ -17,15 +17,15 @@ import { adoptHistory, switchRole } from './role-switch.ts';
 
 /** Saves the position in the stream at the end of a clean shutdown, if the journals have all data. */
 export function saveHistory({ settings, access, memory, stream, log }: Acceptor): void {
-  const place = stream.place();
+  const position = stream.place();
   const home = placeOf(settings);
   const hasAllData =
     new JournalControl(memory.journal).policy(0) !== POLICY.none &&
     !new DurabilityRules(settings.text('durability-rule')).hasNone &&
     (access.stateBits() & LOADING_BITS) === 0;
-  if (place === null || !hasAllData || !isClaimed(access.process, home)) return;
+  if (position === null || !hasAllData || !isClaimed(access.process, home)) return;
   try {
-    savePosition(home, memory.journal, place);
+    savePosition(home, memory.journal, position);
   } catch (error) {
     log.line('warning', `The replication offset cannot be saved: ${(error as Error).message}`);
   }
@@ -33,10 +33,10 @@ export function saveHistory({ settings, access, memory, stream, log }: Acceptor)
 
 /** Takes up the role, and the stream position that the files name. It runs at the start, under all latches, when the data is loaded. */
 export function resumeHistory({ host, settings, access, memory, stream, dataDirectory }: Acceptor): void {
-  const place = dataDirectory.streamPosition;
+  const position = dataDirectory.streamPosition;
   switchRole(settings, access, stream);
-  if (place === null) return;
-  adoptHistory(access, stream, place);
+  if (position === null) return;
+  adoptHistory(access, stream, position);
   if (stream.follows) return;
   // Replicas may have changes that came after the files were written.
   stream.promote(newHistoryId());

@@ -48,14 +48,14 @@ function introduction(settings: SettingsStore): Words[] {
 }
 
 function* psync(log: StreamLog, notice: (text: string) => void): Handshake {
-  const place = log.place();
-  const request = place === null ? ['?', -1] : [place.id, place.offset + 1];
-  if (place === null) notice('Partial resynchronization not possible (no cached master)');
+  const position = log.place();
+  const request = position === null ? ['?', -1] : [position.id, position.offset + 1];
+  if (position === null) notice('Partial resynchronization not possible (no cached master)');
   else notice(`Trying a partial resynchronization (request ${request.join(':')}).`);
   const answer = yield [['PSYNC', ...request, ...(log.failover === FAILOVER.handingOver ? ['FAILOVER'] : [])]];
   const full = /^\+FULLRESYNC (\w{40}) (\d{1,15})$/.exec(answer);
   if (full !== null) return { isFull: true, id: full[1], offset: Number(full[2]) };
   const partial = /^\+CONTINUE(?: (\w{40}))?$/.exec(answer);
-  if (partial === null || place === null) throw new LinkError(`PSYNC: ${answer}`);
-  return { isFull: false, id: partial[1] ?? place.id, offset: place.offset };
+  if (partial === null || position === null) throw new LinkError(`PSYNC: ${answer}`);
+  return { isFull: false, id: partial[1] ?? position.id, offset: position.offset };
 }

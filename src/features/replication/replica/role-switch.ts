@@ -23,9 +23,9 @@ export function switchRole(settings: SettingsStore, access: ShardAccess, stream:
   refuseStaleReads(settings, access, stream);
 }
 
-/** Lets the stream go on from `place`, the position that the data has. The caller must hold all latches. */
-export function adoptHistory(access: ShardAccess, stream: StreamLog, place: StreamPosition): void {
-  stream.adopt(place);
+/** Lets the stream go on from `position`, which the data has reached. The caller must hold all latches. */
+export function adoptHistory(access: ShardAccess, stream: StreamLog, position: StreamPosition): void {
+  stream.adopt(position);
   Atomics.or(access.process, PROCESS.notify, NOTIFY.stream);
 }
 

@@ -25,37 +25,37 @@ export async function replaceJournal(
   isWanted: () => boolean,
 ): Promise<JournalStart[] | string> {
   const { settings, access, memory, snapshots, log } = acceptor;
-  const place = placeOf(settings);
+  const location = placeOf(settings);
   while (isWanted() && snapshots.running) await snapshots.stop();
   if (!isWanted()) return STOPPED;
   log.line('notice', 'MASTER <-> REPLICA sync: Writing the new data to the journal');
   const rules = settings.text('durability-rule');
   try {
-    const written = await writeBases(place, memory.journal.shards, snapshots, () => {}, { libraries });
+    const written = await writeBases(location, memory.journal.shards, snapshots, () => {}, { libraries });
     if (typeof written === 'string') return written;
     if (!isWanted() || rules !== settings.text('durability-rule')) return STOPPED;
     // From here on, changes concern only the old data.
     await underAllLatchesSoon(access, () => closeUnwritten(memory.journal));
     new Float64Array(memory.saves)[SAVE.baseBytes] = written.fileBytes;
-    return placeDataSet(acceptor, place, written.bases);
+    return installDataSet(acceptor, location, written.bases);
   } catch (error) {
     if (error instanceof Error && 'syscall' in error) return error.message;
     throw error;
   } finally {
-    dropUnfinished(place);
+    dropUnfinished(location);
   }
 }
 
-function placeDataSet(
+function installDataSet(
   { settings, memory: { journal } }: Acceptor,
-  place: Place,
+  location: Place,
   bases: ManifestFile[],
 ): JournalStart[] {
   const starts = bases.map((_, shard) => new JournalWords(journal, shard).loadHead());
   const policies = wantedPolicies(settings, journal.shards);
   try {
-    const dataSet = finishReplacing(place, journal, bases, starts);
-    const shards = recoverShards(place, dataSet, { loadTruncated: false, warn() {} });
+    const dataSet = finishReplacing(location, journal, bases, starts);
+    const shards = recoverShards(location, dataSet, { loadTruncated: false, warn() {} });
     return shards.map((one) => startOf(one, policies[one.shard]));
   } catch (error) {
     if (!(error instanceof Error && 'syscall' in error)) throw error;

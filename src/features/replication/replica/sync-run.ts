@@ -104,7 +104,7 @@ export class SyncRun {
     if (!this.order.keepsOld) {
       log.line('notice', 'MASTER <-> REPLICA sync: Flushing old data');
       stream.link.isDataDropped = true;
-      await this.swap({ place: { id: newHistoryId(), offset: 0, db: 0 }, libraries: [], journals: [] });
+      await this.swap({ position: { id: newHistoryId(), offset: 0, db: 0 }, libraries: [], journals: [] });
     }
     log.line('notice', 'MASTER <-> REPLICA sync: Loading DB in memory');
     const failure = await this.loadAndSwap();
@@ -130,7 +130,7 @@ export class SyncRun {
     const journals = this.hasJournal ? await replaceJournal(acceptor, libraries, isWanted) : [];
     if (typeof journals === 'string')
       return { errorText: `the journal cannot be written: ${journals}`, cause: 'other' };
-    await this.swap({ place: { id, offset, db: loaded.streamDb }, libraries, journals });
+    await this.swap({ position: { id, offset, db: loaded.streamDb }, libraries, journals });
     const saves = new Float64Array(acceptor.memory.saves);
     saves[SAVE.loadedKeys] = loaded.keys;
     saves[SAVE.expiredKeys] = loaded.expired;

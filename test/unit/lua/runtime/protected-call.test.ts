@@ -95,10 +95,10 @@ describe('a script that is ended', () => {
   });
 });
 
-describe('the place of an error', () => {
+describe('the location of an error', () => {
   test('is known if nobody has caught it', () => {
     const f = compile("local x\n\nerror('text', 0)", 'user_script', LIBRARY);
-    expect(() => f()).toThrow(expect.objectContaining({ place: { chunk: 'user_script', line: 3 } }));
+    expect(() => f()).toThrow(expect.objectContaining({ location: { chunk: 'user_script', line: 3 } }));
   });
 
   test('is not looked for inside of pcall, but is again after it', () => {
@@ -106,7 +106,7 @@ describe('the place of an error', () => {
     const inside = attempt(() => {
       throw new LuaError(new LuaTable());
     });
-    expect(inside).toMatchObject({ place: null });
+    expect(inside).toMatchObject({ location: null });
     expect(run.guards).toBe(0);
   });
 });

@@ -99,8 +99,8 @@ function axesOf(
 }
 
 function hasCapacity(chart: uPlot, time: number): boolean {
-  const place = chart.valToPos(time, 'x');
-  return place > HALF_TIME && place < chart.over.clientWidth - HALF_TIME + RIGHT;
+  const position = chart.valToPos(time, 'x');
+  return position > HALF_TIME && position < chart.over.clientWidth - HALF_TIME + RIGHT;
 }
 
 function powersOfTen(low: number, high: number): number[] {

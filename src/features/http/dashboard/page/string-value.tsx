@@ -88,14 +88,14 @@ function formattedJson(text: string): string | null {
   }
 }
 
-/** Sixteen bytes on each line: their place, their values, and what of them is ASCII. */
+/** Sixteen bytes on each line: their offset, their values, and what of them is ASCII. */
 function hexDump(bytes: Bytes): string {
   const lines: string[] = [];
   for (let at = 0; at < Math.min(bytes.length, SHOWN_HEX_BYTES); at += 16) {
     const part = bytes.slice(at, at + 16);
     const hex = Array.from(part, (byte) => byte.charCodeAt(0).toString(16).padStart(2, '0')).join(' ');
-    const place = at.toString(16).padStart(6, '0');
-    lines.push(`${place}  ${hex.padEnd(47)}  ${part.replace(/[^\x20-\x7e]/g, '.')}`);
+    const offset = at.toString(16).padStart(6, '0');
+    lines.push(`${offset}  ${hex.padEnd(47)}  ${part.replace(/[^\x20-\x7e]/g, '.')}`);
   }
   if (bytes.length > SHOWN_HEX_BYTES) lines.push('…');
   return lines.join('\n');

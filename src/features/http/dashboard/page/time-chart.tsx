@@ -14,7 +14,7 @@ interface TimeChartProps extends ChartForm {
 
 export function TimeChart(props: TimeChartProps) {
   const { title, lines, samples, rangeMs, format, note } = props;
-  const place = useRef<HTMLDivElement>(null);
+  const container = useRef<HTMLDivElement>(null);
   const chart = useRef<uPlot | null>(null);
   const newest = useRef({ samples, rangeMs });
   newest.current = { samples, rangeMs };
@@ -22,7 +22,7 @@ export function TimeChart(props: TimeChartProps) {
 
   // a chart keeps its lines and units
   useEffect(() => {
-    const element = place.current!;
+    const element = container.current!;
     const rangeOf = (): [number, number] => {
       const { samples, rangeMs } = newest.current;
       const end = samples.at(-1)?.timeMs ?? Date.now();
@@ -65,7 +65,7 @@ export function TimeChart(props: TimeChartProps) {
           </div>
         ))}
       </dl>
-      <div class="plot" ref={place} aria-hidden="true" />
+      <div class="plot" ref={container} aria-hidden="true" />
     </section>
   );
 }

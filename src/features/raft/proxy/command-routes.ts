@@ -3,7 +3,7 @@ import { type Command, usesData } from '../../../engine/api/command.ts';
 import { FLAG } from '../../../engine/api/spec.ts';
 
 /** From `subscribe` on, the relay has work even at a node that leads all regions. */
-export const PLACE = {
+export const ROUTE = {
   local: 0,
   /** The command runs locally, but waits for an election, because clients use it to find the leader. */
   discovery: 1,
@@ -19,27 +19,27 @@ export const PLACE = {
   token: 8,
 } as const;
 
-const NAMED: readonly [place: number, names: RegExp][] = [
-  [PLACE.local, /\|help$|^script\|debug$/],
-  [PLACE.discovery, /^sentinel\|(get-master-addr-by-name|masters?)$|^cluster\|(slots|shards)$/],
-  [PLACE.watch, /^watch$/],
-  [PLACE.snapshot, /^client\|snapshot$/],
-  [PLACE.both, /^script\|(load|flush)$/],
-  [PLACE.subscribe, /^[ps]?subscribe$/],
-  [PLACE.token, /^client\|token$/],
+const NAMED: readonly [route: number, names: RegExp][] = [
+  [ROUTE.local, /\|help$|^script\|debug$/],
+  [ROUTE.discovery, /^sentinel\|(get-master-addr-by-name|masters?)$|^cluster\|(slots|shards)$/],
+  [ROUTE.watch, /^watch$/],
+  [ROUTE.snapshot, /^client\|snapshot$/],
+  [ROUTE.both, /^script\|(load|flush)$/],
+  [ROUTE.subscribe, /^[ps]?subscribe$/],
+  [ROUTE.token, /^client\|token$/],
 ];
 const AT_LEADER = /^(s?publish|wait|waitaof)$|^(pubsub|script|function)\|/;
 /** Local commands that mean the same at the leader, inside a transaction. */
 const ANYWHERE = /^(ping|echo|time|select|unwatch|client\|once)$/;
 
-export function placeOf(command: Command): number {
+export function routeOf(command: Command): number {
   const named = NAMED.find(([, names]) => names.test(command.fullName));
   if (named !== undefined) return named[0];
-  if ((command.flagBits & FLAG.protected) !== 0) return PLACE.local;
-  if (usesData(command)) return PLACE.data;
-  return AT_LEADER.test(command.fullName) ? PLACE.leader : PLACE.local;
+  if ((command.flagBits & FLAG.protected) !== 0) return ROUTE.local;
+  if (usesData(command)) return ROUTE.data;
+  return AT_LEADER.test(command.fullName) ? ROUTE.leader : ROUTE.local;
 }
 
-export function mayLeaveInTransaction(command: Command, place: number): boolean {
-  return (place >= PLACE.data && place <= PLACE.both) || ANYWHERE.test(command.fullName);
+export function mayLeaveInTransaction(command: Command, route: number): boolean {
+  return (route >= ROUTE.data && route <= ROUTE.both) || ANYWHERE.test(command.fullName);
 }
