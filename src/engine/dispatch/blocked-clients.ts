@@ -155,7 +155,7 @@ export class BlockedClients implements WaitingClients {
       (ctx.reads !== null && ctx.reads.readerWorker >= 0 ? REQUEST_OPTION.tracks : 0);
     const index = this.clients.claimIndex(record);
     return {
-      claimIndex: place: index,
+      claimIndex: index,
       ticket,
       worker: this.worker,
       rowId: lastRow,

@@ -147,9 +147,11 @@ function switchJournal(targets: SettingsTargets): string | null {
   try {
     if (isDone()) return null;
     if (!settings.flag('appendonly')) return turnJournalOff(access, journalMemory);
-    const place = dataSetLocation(settings);
+    const location = dataSetLocation(settings);
     const policies = wantedPolicies(settings, journal.shards);
-    return claimOnce(access.process, place, host) ?? turnJournalOn(place, access, journalMemory, policies, libraries);
+    return (
+      claimOnce(access.process, location, host) ?? turnJournalOn(location, access, journalMemory, policies, libraries)
+    );
   } catch (error) {
     if (error instanceof Error && 'syscall' in error) return error.message;
     throw error;

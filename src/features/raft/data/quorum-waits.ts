@@ -89,12 +89,12 @@ export class QuorumWaits implements CommitWait {
   }
 
   /** Replaces uncommitted replies with errors after a change of leader. */
-  withoutLost({ bytes, start, ledgerEntries: places, positions }: HeldOutput): Buffer {
+  withoutLost({ bytes, start, ledgerEntries, positions }: HeldOutput): Buffer {
     const isCommitted = positions.every((shard, i) => i % 2 === 1 || shard < 0 || this.isMet(shard, positions[i + 1]));
     const pieces: Buffer[] = [];
     let kept = 0;
-    for (let i = 0; i < places.length; i += MARK_WORDS) {
-      const [at, shard, position] = [places[i] - start, places[i + 1], places[i + 2]];
+    for (let i = 0; i < ledgerEntries.length; i += MARK_WORDS) {
+      const [at, shard, position] = [ledgerEntries[i] - start, ledgerEntries[i + 1], ledgerEntries[i + 2]];
       if (shard >= 0 && this.isMet(shard, position)) continue;
       if ((shard === PUSHES && isCommitted) || (shard === READ && isUnblocked(bytes, at))) continue;
       const error = shard === PUSHES ? NOTHING : shard === READ ? TRY_AGAIN : UNKNOWN_OUTCOME;

@@ -56,7 +56,7 @@ export class ReplicaFeeds {
         `Partial resynchronization not accepted: the backlog does not have ${request.id.slice(0, 40)}:${request.position}`,
       );
     }
-    control.send({ kind: 'full-sync', replica: { index: place: index, client: session.id, worker, options } });
+    control.send({ kind: 'full-sync', replica: { index, client: session.id, worker, options } });
     return true;
   }
 
