@@ -1,11 +1,17 @@
 /** Runs the tests of a single server against one that has an empty list of features: `npm run test:long -- no-features`. */
 import { spawnSync } from 'node:child_process';
+import { globSync } from 'node:fs';
 import { NO_FEATURES } from './feature-lists.ts';
 import { planted } from './planted-server.ts';
 import { PROJECT_DIRECTORY } from './server-command.ts';
 
 /** Tests that start their servers by `serverUnderTest`, and use no command of a feature. */
-const FILES = ['test/e2e/applications', 'test/e2e/checkers', 'test/e2e/differential', 'test/e2e/clients'];
+const FILES = [
+  'test/e2e/applications/{bullmq,client-pubsub,connect-redis,queue-patterns,redlock}',
+  'test/e2e/checkers/{linearizability,list-append,racing-transactions}',
+  'test/e2e/clients/{client-side-caching,ioredis,node-redis,pubsub,scripts,transaction-limits}',
+  'test/e2e/differential/{generated-commands,sort-commands}',
+].flatMap((pattern) => globSync(`${pattern}.test.ts`, { cwd: PROJECT_DIRECTORY }));
 
 const { nodeOptions, env } = planted([NO_FEATURES]);
 const server = [process.execPath, ...nodeOptions, `${PROJECT_DIRECTORY}src/main.ts`].join(' ');
