@@ -77,6 +77,16 @@ sed -i 's/.*r psync replicationid offset_str.*/&; verify_log_message 0 "*wrong o
 # XINFO STREAM has the six fields of Redis 8.6 as well.
 sed -i 's/^\( *assert_equal \[llength \$reply\]\) 18$/\1 30/' "$copy/tests/unit/type/stream-cgroups.tcl"
 
+# Workers free flushed scripts and measure the rest once a second.
+sed -i 's/^        assert \({\[s used_memory_lua\] < 1024\*100}\)$/        wait_for_condition 100 100 \1 else {fail "used_memory_lua stays high"}/' \
+  "$copy/tests/unit/scripting.tcl"
+# The kernel may keep 36 MB for a stopped replica (tcp_rmem and tcp_wmem), so the test must write more than that.
+sed -i 's/\(induce eviction" 100000\) 100 /\1 450 /' "$copy/tests/unit/maxmemory.tcl"
+# Half a second is too short for a busy machine. The save that the test must not wait for takes two.
+sed -i '/Temp rdb will be deleted in signal handle/,/^}/ s/wait_for_condition 50 10/wait_for_condition 120 10/' "$copy/tests/unit/shutdown.tcl"
+# After a busy port the suite empties the log, but would wait forever for more "Ready" lines than the log had before.
+sed -i 's/^ *close \[open \$stdout "w"\]$/&; set previous_ready_count 0/' "$copy/tests/support/server.tcl"
+
 # There is no debugger of scripts: a block that switches it on outside of any test goes on without it.
 sed -i 's/^    r script debug sync$/    r ping/' "$copy/tests/unit/scripting.tcl"
 
