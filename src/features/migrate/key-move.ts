@@ -18,6 +18,6 @@ export interface KeyMoveOrder {
 export interface SlotRules {
   /** Returns true if this node owns the slot, and sends clients to the target for keys that it lacks. */
   isMigrating(slot: number): boolean;
-  /** Is called under the latch. Returns true if a deletion in the slot will reach whoever owns it next. */
+  /** Returns true if a deletion in the slot will reach the slot's next owner. The caller must hold the latch. */
   mayDelete(slot: number): boolean;
 }

@@ -57,7 +57,7 @@ function run(...args: string[]) {
   return { status, stdout, stderr };
 }
 
-/** By directory: what runs the tests in it. */
+/** Maps each example directory to the arguments that start its test runner. */
 const RUNNERS: Record<string, (directory: string, name: string) => string[]> = {
   vitest: (directory) => [join(modules, 'vitest/vitest.mjs'), 'run', '--root', directory],
   node: (_, name) => ['--test', name],

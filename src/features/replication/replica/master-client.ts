@@ -73,7 +73,7 @@ export class MasterClient {
     return needsMore || this.hasStopped;
   }
 
-  /** Drops the input. Unread, it would fill the master's memory until that closes the connection, and then makes a snapshot for nothing. */
+  /** Discards the input. Otherwise the master would reach its output buffer limit, disconnect this replica, and start a useless full sync. */
   private discardInput(): void {
     const { socket } = this;
     this.offset += socket.bytes;
