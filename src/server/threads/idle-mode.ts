@@ -11,6 +11,8 @@ import { ACCEPTOR, GATE_BITS, PROCESS, ROLE_BITS } from '../../storage/shard/sha
 
 /** Idle mode begins after this long without a command. INFO shows rates of the last 1.6 s, which need samples until they are 0. */
 const QUIET_MS = 2000;
+/** Collecting the garbage of the start takes half as much CPU as the start itself. A server that lives for seconds only is spared that. */
+const TRIM_AFTER_MS = 20_000;
 
 /** Decides when one thread enters idle mode. */
 export class IdleMode {
@@ -21,7 +23,7 @@ export class IdleMode {
   /** The number of commands of all threads when it last changed, and the time at which that was seen. */
   private commands = -1;
   private sinceMs = 0;
-  private hasBeenIdle = false;
+  private hasTrimmed = false;
 
   constructor(host: Pick<Host, 'trimMemory'>, access: ShardAccess, thread: number, counters: ServerCounters) {
     this.host = host;
@@ -43,8 +45,10 @@ export class IdleMode {
     // A command that came meanwhile may not have seen the flag (rule "register, then check again").
     if (counters.sum('commandsProcessed') !== commands) return false;
     // The start leaves a third of the heap as garbage, which V8 would keep until it needs the space.
-    if (!this.hasBeenIdle) this.host.trimMemory();
-    this.hasBeenIdle = true;
+    if (!this.hasTrimmed && uptimeMs >= TRIM_AFTER_MS) {
+      this.hasTrimmed = true;
+      this.host.trimMemory();
+    }
     access.heartbeats.markIdle(this.thread);
     return true;
   }
