@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { InProcess } from './in-process.ts';
 
-/** A client that is `user`. */
+/** Connects a client that is authenticated as a user with these rules. */
 function asUser(server: InProcess, ...rules: string[]) {
   expect(server.run('ACL', 'SETUSER', 'u', 'on', 'nopass', ...rules)).toBe('+OK\r\n');
   const session = server.connect();
@@ -10,7 +10,7 @@ function asUser(server: InProcess, ...rules: string[]) {
 }
 
 describe('a restricted user', () => {
-  test('gets an error for other commands, keys and channels, which are counted and logged', () => {
+  test('is denied other commands, keys and channels, and the denials are counted and logged', () => {
     const server = new InProcess();
     const { run } = asUser(server, '~a*', '+@all', '-incr');
     expect(run('SET', 'a1', 'v')).toBe('+OK\r\n');
@@ -26,14 +26,14 @@ describe('a restricted user', () => {
     expect(server.run('ACL', 'LOG')).toBe('*0\r\n');
   });
 
-  test('may use a command with one first argument only', () => {
+  test('can be limited to one first argument of a command', () => {
     const { run } = asUser(new InProcess({ settings: { 'enable-debug-command': 'yes' } }), '+select|0', '+debug|jmap');
     expect(run('SELECT', '0')).toBe('+OK\r\n');
     expect(run('SELECT', '1')).toMatch(/^-NOPERM/);
     expect(run('DEBUG', 'SLEEP', '0')).toMatch(/^-NOPERM User u has no permissions to run the 'debug' command/);
   });
 
-  test('loses rights between MULTI and EXEC', () => {
+  test('is denied at EXEC when a permission was revoked after MULTI', () => {
     const server = new InProcess();
     const { run } = asUser(server, '~*', '+@all');
     for (const words of [['MULTI'], ['SET', 'a', '1'], ['INCR', 'a']]) run(...words);
@@ -42,7 +42,7 @@ describe('a restricted user', () => {
     expect(server.run('GET', 'a')).toBe('$1\r\n1\r\n');
   });
 
-  test('has the same rights in scripts', () => {
+  test('has the same permissions in scripts', () => {
     const { run } = asUser(new InProcess(), '~a', '+@all');
     expect(run('EVAL', "return redis.call('set', 'a', 1)", '0')).toBe('+OK\r\n');
     expect(run('EVAL', "return redis.pcall('set', 'b', 1)", '0')).toBe(
@@ -50,7 +50,7 @@ describe('a restricted user', () => {
     );
   });
 
-  test('cannot read keys with SORT that only patterns name', () => {
+  test('cannot read other keys through the BY and GET patterns of SORT', () => {
     const server = new InProcess();
     const { run } = asUser(server, '~list', '+@all');
     server.run('RPUSH', 'list', 'b', 'a');
@@ -63,7 +63,7 @@ describe('a restricted user', () => {
     expect(run('SORT', 'list', 'BY', 'w*', 'ALPHA')).toMatch(/^\*2/);
   });
 
-  test('is one of the users that it could use a command with', () => {
+  test('needs read or write permission for each key, all within one selector', () => {
     const { run } = asUser(new InProcess(), '%R~r:*', '%W~w:*', '+get', '+set', '+copy', '(~x +del)');
     expect(run('COPY', 'r:1', 'w:1')).toBe(':0\r\n');
     expect(run('COPY', 'w:1', 'r:1')).toMatch(/^-NOPERM/);
@@ -87,7 +87,7 @@ test('a disabled default user: clients must authenticate as another one', () => 
   expect(server.run('INFO', 'stats')).toContain('acl_access_denied_auth:1');
 });
 
-test('slow commands do not show rules and passwords', () => {
+test('the slow log redacts ACL rules and passwords', () => {
   const server = new InProcess({ settings: { 'slowlog-log-slower-than': '0' } });
   server.run('ACL', 'SETUSER', 'u', '>secret');
   server.run('ACL', 'SETUSER', 'u', '<secret2');

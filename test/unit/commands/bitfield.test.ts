@@ -10,7 +10,7 @@ const NOT_INTEGER = '-ERR value is not an integer or out of range\r\n';
 
 type Overflow = 'WRAP' | 'SAT' | 'FAIL';
 
-/** A row of bits that does what BITFIELD does, with nothing but bigints. */
+/** A reference model of BITFIELD that uses only a bit string and bigints. */
 class BitRow {
   bits = '';
 
@@ -62,7 +62,7 @@ const operation = fc.record({
   signed: fc.boolean(),
   offset: fc.nat(150),
   by: fc.oneof(
-    // values near the least int64 are a case of their own, see below
+    // Values near the minimum int64 are a special case, which is tested below.
     fc.bigInt({ min: -(2n ** 62n), max: 2n ** 63n - 1n }),
     fc.bigInt({ min: -300n, max: 300n }),
     fc.constantFrom(2n ** 52n, -(2n ** 52n), 2n ** 53n, 2n ** 52n - 1n),
@@ -80,7 +80,7 @@ describe.each([2, 3])('BITFIELD in RESP%i', (resp) => {
     return server;
   }
 
-  it('agrees with a row of bits', () => {
+  it('agrees with the reference model', () => {
     const commands = fc.array(fc.array(operation, { minLength: 1, maxLength: 4 }), { minLength: 1, maxLength: 6 });
     fc.assert(
       fc.property(commands, (all) => {
@@ -130,7 +130,7 @@ describe.each([2, 3])('BITFIELD in RESP%i', (resp) => {
     );
   });
 
-  it('reads nothing but zeros where there is no key', () => {
+  it('reads zeros from a missing key', () => {
     const server = started();
     expect(server.run('BITFIELD', 'k')).toBe('*0\r\n');
     expect(server.run('BITFIELD', 'k', 'OVERFLOW', 'SAT')).toBe('*0\r\n');

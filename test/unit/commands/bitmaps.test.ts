@@ -12,7 +12,7 @@ function bitText(value: string): string {
   return Array.from(value, (byte) => byte.charCodeAt(0).toString(2).padStart(8, '0')).join('');
 }
 
-/** The part of a text that Redis means by two places, counted from the end where negative. */
+/** Resolves two indexes to a range as Redis does. Negative indexes count from the end. */
 function between(text: string, from: number, to: number): [start: number, end: number] {
   const start = Math.max(from < 0 ? from + text.length : from, 0);
   const end = Math.min(Math.max(to < 0 ? to + text.length : to, 0), text.length - 1);
@@ -96,7 +96,7 @@ describe.each([2, 3])('bitmaps in RESP%i', (resp) => {
     );
   });
 
-  it('both check their arguments before they look at the key', () => {
+  it('BITCOUNT and BITPOS validate their arguments before they look up the key', () => {
     const server = started();
     expect(server.run('BITCOUNT', 'nokey', 0)).toBe(SYNTAX);
     expect(server.run('BITCOUNT', 'nokey', 'x', 0)).toBe(NOT_INTEGER);
@@ -141,7 +141,7 @@ describe.each([2, 3])('bitmaps in RESP%i', (resp) => {
         expect(server.run('BITOP', name, 'to', 'a', 'b', 'c')).toBe(`:${length}\r\n`);
         expect(server.run('TTL', 'to')).toBe(length === 0 ? ':-2\r\n' : ':-1\r\n');
         if (length > 0) expect(server.run('GET', 'to')).toBe(bulk(expected));
-        // the destination may be a source
+        // The destination may also be a source.
         expect(server.run('BITOP', name, 'a', 'a', 'b', 'c')).toBe(`:${length}\r\n`);
         if (length > 0) expect(server.run('GET', 'a')).toBe(bulk(expected));
       }),
@@ -149,7 +149,7 @@ describe.each([2, 3])('bitmaps in RESP%i', (resp) => {
     );
   });
 
-  it('BITOP NOT, big values and wrong calls', () => {
+  it('BITOP NOT, large values and invalid arguments', () => {
     const server = started(2);
     server.run('SET', 'a', 'a\0ÿ');
     expect(server.run('BITOP', 'NOT', 'to', 'a')).toBe(':3\r\n');

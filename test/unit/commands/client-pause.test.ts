@@ -1,10 +1,10 @@
-/** CLIENT PAUSE as the gate, the waiting and expiry see it; who sets the state is test/unit/server/main/pause-switch.test.ts. */
+/** Tests the effect of CLIENT PAUSE on commands and expiry. Setting the state is tested in test/unit/server/main/pause-switch.test.ts. */
 import { describe, expect, it } from 'vitest';
 import type { Peer, Session } from '../../../src/engine/api/session.ts';
 import { STATE } from '../../../src/storage/shard/shared-memory.ts';
 import { InProcess } from './in-process.ts';
 
-/** Another client, and what it was answered after it had to wait. */
+/** Connects another client and collects the replies to its postponed commands. */
 function client(server: InProcess): { session: Session; answers: string[] } {
   const session = server.connect();
   const answers: string[] = [];
@@ -25,7 +25,7 @@ function pause(server: InProcess, bit: number, on: boolean): void {
 }
 
 describe('a pause of writes', () => {
-  it('lets writes wait, in order, and reads run', () => {
+  it('postpones writes, keeps their order, and runs reads', () => {
     const server = new InProcess();
     const [a, b] = [client(server), client(server)];
     pause(server, STATE.pausedWrites, true);
@@ -46,7 +46,7 @@ describe('a pause of writes', () => {
     expect(server.run('INFO', 'commandstats')).toContain('cmdstat_append:calls=2,');
   });
 
-  it('lets scripts run that say that they only read, alone and in EXEC; others and PFCOUNT wait', () => {
+  it('runs read-only scripts, also in EXEC, and postpones other scripts, PFCOUNT and PUBLISH', () => {
     const server = new InProcess();
     server.run(
       'FUNCTION',
@@ -82,13 +82,13 @@ describe('a pause of writes', () => {
     ]);
   });
 
-  it('refuses at once what is refused anyway', () => {
+  it('rejects an invalid command immediately', () => {
     const server = new InProcess();
     pause(server, STATE.pausedWrites, true);
     expect(server.run('SET', 'k')).toContain('wrong number');
   });
 
-  it('drops the commands of clients that went', () => {
+  it('drops the commands of clients that disconnected', () => {
     const server = new InProcess();
     const gone = client(server);
     pause(server, STATE.pausedWrites, true);
@@ -99,7 +99,7 @@ describe('a pause of writes', () => {
     expect(gone.answers).toEqual([]);
   });
 
-  it('keeps expired keys, which are answered as gone', () => {
+  it('keeps expired keys but reports them as missing', () => {
     const server = new InProcess();
     server.run('SET', 'k', 'v', 'PX', 10);
     server.effects();
@@ -117,8 +117,8 @@ describe('a pause of writes', () => {
   });
 });
 
-describe('a pause of everything', () => {
-  it('lets session commands wait as well, until only writes have to', () => {
+describe('a pause of all commands', () => {
+  it('also postpones session commands, until it becomes a pause of writes', () => {
     const server = new InProcess();
     const { session, answers } = client(server);
     pause(server, STATE.pausedAll | STATE.pausedWrites, true);
@@ -132,7 +132,7 @@ describe('a pause of everything', () => {
 });
 
 describe('CLIENT PAUSE', () => {
-  it('asks for what its arguments say', () => {
+  it('requests the given duration and mode, and rejects invalid arguments', () => {
     const asked: [number, boolean][] = [];
     const server = new InProcess({
       control: {

@@ -1,4 +1,4 @@
-/** CLIENT TRACKING with many prefixes: which of them overlap, and what that costs. */
+/** Tests the overlap check of CLIENT TRACKING prefixes, and its cost with many prefixes. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { InProcess } from './in-process.ts';
@@ -6,7 +6,7 @@ import { InProcess } from './in-process.ts';
 const track = (server: InProcess, prefixes: readonly string[]): string =>
   server.run('CLIENT', 'TRACKING', 'ON', 'BCAST', ...prefixes.flatMap((prefix) => ['PREFIX', prefix]));
 
-/** As Redis looks for them: each new one against the old ones, then against those behind it. */
+/** Searches in the same order as Redis: each new prefix against the existing ones, then against the later new ones. */
 function firstOverlap(known: readonly string[], added: readonly string[]): string {
   const overlaps = (a: string, b: string) => a.startsWith(b) || b.startsWith(a);
   for (const [i, one] of added.entries()) {
@@ -37,7 +37,7 @@ test('names the first two prefixes that overlap', () => {
   );
 });
 
-// to compare each with each would take half a minute
+// Comparing all pairs would take half a minute.
 test('60,000 prefixes are compared quickly, also where two of them overlap', { timeout: 10_000 }, () => {
   const server = new InProcess();
   for (let from = 0; from < 60_000; from += 15_000)

@@ -23,7 +23,7 @@ function spec(name: string, more: Partial<CommandSpec> = {}): CommandSpec {
   };
 }
 
-/** Arguments as a reader would leave them. */
+/** Builds Args as the request reader would. */
 function argsOf(...words: string[]): Args {
   const args = new Args();
   args.buf = Buffer.from(words.join(' '), 'latin1');
@@ -38,7 +38,7 @@ function argsOf(...words: string[]): Args {
 }
 
 describe('the command table', () => {
-  it('has no more rows than the statistics have room for', () => {
+  it('rejects more commands than the stats have capacity for', () => {
     const specs = (rows: number) => Array.from({ length: rows }, (_, i) => spec(`c${i}`));
     expect(new CommandTable(specs(COMMAND_CAPACITY)).byId.length).toBe(COMMAND_CAPACITY);
     expect(() => new CommandTable(specs(COMMAND_CAPACITY + 1))).toThrow('room for');
@@ -80,13 +80,13 @@ describe('the command table', () => {
     );
   });
 
-  it('refuses two commands of one name and unknown ACL categories', () => {
+  it('rejects duplicate command names and unknown ACL categories', () => {
     expect(() => new CommandTable([spec('a'), spec('a')])).toThrow('two commands are called a');
     expect(() => new CommandTable([spec('long-name'), spec('long-name')])).toThrow('two commands');
     expect(() => new Command(spec('a', { acl: ['nosuch'] }), 0, null)).toThrow('no ACL category nosuch');
   });
 
-  it('every row has what it needs', () => {
+  it('every command has a handler, a summary and a complexity', () => {
     for (const command of COMMANDS.byId) {
       expect(
         Number(command.run !== null) + Number(command.session !== null) + Number(command.isContainer),
@@ -106,7 +106,7 @@ describe('keys of commands', () => {
     return [command.firstKey, command.lastKey, command.keyStep, (command.flagBits & FLAG.movablekeys) !== 0];
   };
 
-  it('are told to old clients by three numbers where that is possible', () => {
+  it('are described by the legacy first key, last key and step where possible', () => {
     expect(legacy()).toEqual([0, 0, 0, false]);
     expect(legacy(oneKey(2, 'RO'))).toEqual([2, 2, 1, false]);
     expect(legacy(keysFrom(1, 'RO'))).toEqual([1, -1, 1, false]);
@@ -142,13 +142,13 @@ describe('keys of commands', () => {
   });
 });
 
-describe('commands that hand out what they take away', () => {
-  it('are those whose keys all lose something that they answer', () => {
+describe('commands that return the data they remove', () => {
+  it('are those whose key specs all have the access and delete flags', () => {
     const takes = ({ flags }: KeySpec): boolean => flags.includes('access') && flags.includes('delete');
     const sinks = COMMANDS.byId.filter(({ spec: { keys } }) => keys.length > 0 && keys.every(takes));
-    // these answer only whether they did it
+    // These only reply whether they succeeded.
     const silent = ['move', 'migrate', 'delex', 'delifeq'];
-    // what one consumer gets no other will
+    // XREADGROUP counts too, because an entry is delivered to only one consumer.
     const expected = [...sinks.filter(({ fullName }) => !silent.includes(fullName)), COMMANDS.byName('xreadgroup')!];
     const names = (commands: readonly Command[]) => commands.map(({ fullName }) => fullName).sort();
     expect(names(COMMANDS.byId.filter(({ handsOut }) => handsOut))).toEqual(names(expected));

@@ -76,7 +76,7 @@ describe('the connection', () => {
     expect(server.session.resp).toBe(2);
   });
 
-  it('HELLO logs in', () => {
+  it('HELLO authenticates', () => {
     const server = new InProcess({ settings: { requirepass: 'secret' } });
     expect(server.run('HELLO', 3)).toMatch(/^-NOAUTH HELLO must be called with the client already authenticated/);
     expect(server.run('HELLO', 3, 'AUTH', 'default', 'no')).toMatch(/^-WRONGPASS/);
@@ -146,7 +146,7 @@ describe('CLIENT', () => {
     expect(server.run('CLIENT', 'LIST', 'ID')).toBe('-ERR syntax error\r\n');
   });
 
-  it('REPLY silences', () => {
+  it('REPLY OFF and SKIP suppress replies', () => {
     const server = new InProcess();
     expect(server.run('CLIENT', 'REPLY', 'OFF')).toBe('');
     expect(server.run('PING') + server.run('NOSUCH')).toBe('');
@@ -166,7 +166,7 @@ describe('CLIENT', () => {
     expect(server.session.closeAfterReply).toBe(true);
   });
 
-  it('KILL with filters marks the connections that all of them name', () => {
+  it('KILL with filters marks the connections that match all filters', () => {
     const server = new InProcess();
     const other = server.connect();
     const { clients } = server.server;
@@ -184,7 +184,7 @@ describe('CLIENT', () => {
     expect(server.session.closeAfterReply).toBe(true);
   });
 
-  it('LIST takes the filters of Valkey, and their inversions', () => {
+  it('LIST accepts the filters of Valkey and their negations', () => {
     const server = new InProcess();
     const other = server.connect();
     server.run('CLIENT', 'SETNAME', 'zoe');
@@ -213,7 +213,7 @@ describe('CLIENT', () => {
     expect(server.run('CLIENT', 'LIST', 'NOT-IDLE', 5)).toBe('-ERR syntax error\r\n');
   });
 
-  it('MAINT_NOTIFICATIONS is accepted: there is no maintenance to tell of', () => {
+  it('MAINT_NOTIFICATIONS is accepted, although no notifications are ever sent', () => {
     const server = new InProcess();
     const ask = (...words: string[]) => server.run('CLIENT', 'MAINT_NOTIFICATIONS', ...words);
     expect(ask('ON', 'moving-endpoint-type', 'external-ip')).toBe('+OK\r\n');
@@ -223,7 +223,7 @@ describe('CLIENT', () => {
     );
   });
 
-  it('KILL refuses bad filters', () => {
+  it('KILL rejects bad filters', () => {
     const server = new InProcess();
     const kill = (...filter: (string | number)[]) => server.run('CLIENT', 'KILL', ...filter);
     expect(kill('ID', 0)).toBe('-ERR client-id should be greater than 0\r\n');

@@ -1,6 +1,6 @@
 /**
- * RESTORE of payloads that were changed under a checksum that is right: each is refused, or gives a value that can be read, changed and
- * removed; never a bug, and no byte of memory stays behind.
+ * Tests RESTORE with corrupted payloads that have a valid checksum. Each is either rejected or yields a value that can be read,
+ * copied and deleted. None may cause an internal error or leak memory.
  */
 import { beforeAll, describe, expect, test } from 'vitest';
 import { PROCESS } from '../../../src/storage/shard/shared-memory.ts';
@@ -10,7 +10,7 @@ import { InProcess } from './in-process.ts';
 const many = (count: number, make: (i: number) => (string | number)[]): (string | number)[] =>
   Array.from({ length: count }, (_, i) => make(i)).flat();
 
-/** One key of each form; small, so that every bit can be changed. */
+/** There is one value per encoding. They are small, so that every bit can be changed. */
 const VALUES: Record<string, (string | number)[][]> = {
   text: [['SET', 'k', 'hello']],
   packed: [['SET', 'k', 'ab'.repeat(60)]],
@@ -47,7 +47,7 @@ const VALUES: Record<string, (string | number)[][]> = {
 
 const crc = new Crc64();
 
-/** The same payload with one byte changed and the checksum made right again. */
+/** Returns the payload with one byte changed and the checksum recomputed. */
 function changed(payload: Buffer, at: number, to: number): Buffer {
   const bytes = Buffer.from(payload);
   bytes[at] = to;
@@ -57,7 +57,7 @@ function changed(payload: Buffer, at: number, to: number): Buffer {
   return bytes;
 }
 
-describe('payloads that were changed', () => {
+describe('corrupted payloads', () => {
   let server: InProcess;
   const live = () => server.access.spaces[0].arena.liveBytes();
 
@@ -93,13 +93,13 @@ describe('payloads that were changed', () => {
     return true;
   }
 
-  test('a wrong checksum is refused, unless DEBUG says that it does not count', () => {
+  test('a wrong checksum is rejected unless DEBUG turns validation off', () => {
     const payload = payloadOf(VALUES['list']);
     payload[payload.length - 1] ^= 1;
     expect(server.run('RESTORE', 'k', 0, payload)).toMatch(/^-ERR DUMP payload version or checksum/);
     expect(server.run('DEBUG', 'SET-SKIP-CHECKSUM-VALIDATION', 1)).toBe('+OK\r\n');
     expect(tryPayload(payload)).toBe(true);
-    // the version still counts
+    // The version is still checked.
     payload[payload.length - 10] = 99;
     expect(server.run('RESTORE', 'k', 0, payload)).toMatch(/^-ERR DUMP payload version or checksum/);
     expect(server.run('DEBUG', 'SET-SKIP-CHECKSUM-VALIDATION', 0)).toBe('+OK\r\n');

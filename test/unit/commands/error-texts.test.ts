@@ -1,4 +1,4 @@
-/** Texts of errors about arguments that a row's arity lets through; each was compared with a stock redis-server. */
+/** Tests the error messages for invalid arguments that pass the arity check. Each was compared with redis-server. */
 import { expect, test } from 'vitest';
 import { InProcess } from './in-process.ts';
 

@@ -6,8 +6,8 @@ import { peek, put } from './seed-keys.ts';
 const NOT_INTEGER = '-ERR value is not an integer or out of range\r\n';
 const invalid = (name: string): string => `-ERR invalid expire time in '${name}' command\r\n`;
 
-describe('EXPIRE and its family', () => {
-  it('set absolute deadlines and journal them as such', () => {
+describe('EXPIRE and its variants', () => {
+  it('set an absolute expiry time and journal it as PEXPIREAT', () => {
     const server = new InProcess();
     const now = server.nowMs;
     put(server, 'k', 'v');
@@ -26,7 +26,7 @@ describe('EXPIRE and its family', () => {
     expect(server.effects()).toEqual([]);
   });
 
-  it('a deadline that is not in the future removes the key', () => {
+  it('an expiry time that is not in the future deletes the key', () => {
     const server = new InProcess({ shards: 2 });
     for (const [command, given] of [
       ['EXPIRE', -1],
@@ -43,7 +43,7 @@ describe('EXPIRE and its family', () => {
     expect(server.run('DBSIZE')).toBe(':0\r\n');
   });
 
-  it('refuse what is no time', () => {
+  it('reject invalid times', () => {
     const server = new InProcess();
     put(server, 'k', 'v');
     expect(server.run('EXPIRE', 'k', '')).toBe(NOT_INTEGER);
@@ -68,7 +68,7 @@ describe('EXPIRE and its family', () => {
     }
   });
 
-  it('refuse conditions that exclude each other', () => {
+  it('reject conflicting conditions', () => {
     const server = new InProcess();
     const nx = '-ERR NX and XX, GT or LT options at the same time are not compatible\r\n';
     expect(server.run('EXPIRE', 'k', 1, 'NX', 'XX')).toBe(nx);
@@ -83,7 +83,7 @@ describe('EXPIRE and its family', () => {
     expect(server.run('EXPIRE', 'k', 1, 'XX', 'GT')).toBe(':0\r\n');
   });
 
-  it('obey the conditions as a plain model says', () => {
+  it('apply NX, XX, GT and LT like a reference model', () => {
     const expiry = fc.integer({ min: 1, max: 20 });
     fc.assert(
       fc.property(
@@ -108,8 +108,8 @@ describe('EXPIRE and its family', () => {
   const shared = new InProcess();
 });
 
-describe('TTL and its family', () => {
-  it('tell what is left', () => {
+describe('TTL and its variants', () => {
+  it('report the remaining time or the expiry time', () => {
     const server = new InProcess();
     const now = server.nowMs;
     put(server, 'k', 'v', now + 1500);
@@ -129,7 +129,7 @@ describe('TTL and its family', () => {
     expect(server.effects()).toEqual(['0 0 DEL k']);
   });
 
-  it('PERSIST takes the deadline away', () => {
+  it('PERSIST removes the expiry', () => {
     const server = new InProcess({ shards: 3 });
     put(server, 'k', 'v', server.nowMs + 1500);
     expect(server.run('PERSIST', 'k')).toBe(':1\r\n');

@@ -58,7 +58,7 @@ describe.each([1, 3])('whole databases in %i shards', (shards) => {
     expect(server.effects()).toEqual(everyShard('0 FLUSHALL'));
   });
 
-  it('SWAPDB exchanges keys and deadlines', () => {
+  it('SWAPDB exchanges keys and their expiry times', () => {
     const server = new InProcess({ shards });
     const keys = populate(server);
     expect(server.run('SWAPDB', 0, 1)).toBe('+OK\r\n');

@@ -2,7 +2,7 @@
 import { TYPE_LIST, TYPE_SHIFT, WORD_META } from '../../../src/storage/keyspace/entry.ts';
 import type { InProcess } from './in-process.ts';
 
-/** Turns the string `key` (database 0) into what passes for a list. Nothing may be done to its value afterwards. */
+/** Marks the string `key` (database 0) as a list. Its value must not be accessed afterwards. */
 export function makeForeign(server: InProcess, key: string): void {
   for (const ks of server.access.spaces) {
     ks.forEach(0, (h) => {

@@ -16,7 +16,7 @@ describe('geo commands', () => {
     call('GEOADD', 'sicily', '13.361389', '38.115556', 'Palermo', '15.087269', '37.502669', 'Catania');
   });
 
-  it('places are scores of a sorted set', () => {
+  it('locations are stored as scores of a sorted set', () => {
     expect(call('ZRANGE', 'sicily', 0, -1, 'WITHSCORES')).toEqual([
       ...['Palermo', '3479099956230698', 'Catania', '3479447370796909'],
     ]);
@@ -28,7 +28,7 @@ describe('geo commands', () => {
     expect(call('ZCARD', 'sicily')).toBe(2);
   });
 
-  it('answers positions, distances and texts', () => {
+  it('GEOPOS, GEODIST and GEOHASH', () => {
     expect(call('GEOPOS', 'sicily', 'Palermo', 'nobody')).toEqual([
       ['13.36138933897018433', '38.11555639549629859'],
       null,
@@ -87,11 +87,11 @@ describe('geo commands', () => {
     server.effects();
     expect(call('GEOSEARCHSTORE', 'found', 'g', ...triangle)).toBe(4);
     expect(server.effects().join()).not.toMatch(/BYPOLYGON/);
-    // around half of the globe, its middle is on the other side
+    // This polygon spans more than half of the globe, so its center is on the opposite side.
     expect(call('GEOSEARCH', 'g', 'BYPOLYGON', 3, -179, -80, 179, -80, 0, 80)).toHaveLength(6);
   });
 
-  it('stores what it finds, also under keys with odd names', () => {
+  it('stores search results, also under a key that is named like an option', () => {
     const near = ['FROMLONLAT', 15, 37, 'BYRADIUS', 200, 'km'] as const;
     expect(call('GEOSEARCHSTORE', 'found', 'sicily', ...near, 'STOREDIST')).toBe(2);
     expect(call('ZSCORE', 'found', 'Catania')).toMatch(/^56\.44125787/);

@@ -1,4 +1,4 @@
-/** Deadlines of single fields: replies, what is seen when, what upkeep removes, and that a replay comes to the same state. */
+/** Tests hash field expiry: replies, visibility, removal by shard maintenance, and that a replay yields the same state. */
 import fc from 'fast-check';
 import { describe, expect, it, test } from 'vitest';
 import { ShardMaintenance } from '../../../src/engine/dispatch/shard-maintenance.ts';
@@ -17,7 +17,7 @@ function effectsOf(server: InProcess, ...words: Words): string[] {
   return server.effects().map((line) => line.slice(4));
 }
 
-/** What the owner does between commands. */
+/** Returns a function that runs the maintenance that the shard's owner does between commands. */
 function upkeepOf(server: InProcess): () => void {
   const { executor, reply } = server.parts();
   const maintenance = new ShardMaintenance({
@@ -44,8 +44,8 @@ const fieldsCount = (server: InProcess, key: string): number => {
   return h === 0 ? 0 : ks.values.hashes.count(ks.structure(h), ks.encodingOf(h));
 };
 
-describe('setting and asking', () => {
-  it('codes of HEXPIRE and its kin', () => {
+describe('setting and reading field expiry', () => {
+  it('reply codes of HEXPIRE and related commands', () => {
     const server = new InProcess();
     const now = server.nowMs;
     server.run('HSET', 'h', 'a', 1, 'b', 2, 'c', 3);
@@ -76,7 +76,7 @@ describe('setting and asking', () => {
     ]);
   });
 
-  it('errors, in the order of Redis', () => {
+  it('errors are checked in the same order as in Redis', () => {
     const server = new InProcess();
     server.run('HSET', 'h', 'a', 1);
     const misplaced = '-ERR Mandatory argument FIELDS is missing or not at the right position\r\n';
@@ -132,7 +132,7 @@ describe('setting and asking', () => {
       [['HTTL', 'h', 'FIELDS', 1, 'a'], '*1\r\n:-1\r\n'],
       [['HGETEX', 'h', 'PX', 500, 'FIELDS', 3, 'a', 'x', 'c'], '*3\r\n$1\r\n5\r\n$-1\r\n$1\r\n4\r\n'],
       [['HPTTL', 'h', 'FIELDS', 3, 'a', 'b', 'c'], '*3\r\n:500\r\n:10000\r\n:500\r\n'],
-      // options may also come behind the fields, as in Redis 8.8
+      // Options may also follow the fields, as in Redis 8.8.
       [['HEXPIRE', 'h', 100, 'FIELDS', 1, 'a', 'GT'], '*1\r\n:1\r\n'],
       [['HGETEX', 'h', 'FIELDS', 2, 'a', 'b', 'PERSIST'], '*2\r\n$1\r\n5\r\n$1\r\n2\r\n'],
       [['HTTL', 'h', 'FIELDS', 3, 'a', 'b', 'c'], '*3\r\n:-1\r\n:-1\r\n:1\r\n'],
@@ -149,8 +149,8 @@ describe('setting and asking', () => {
   });
 });
 
-describe('fields whose time is over', () => {
-  /** A hash with lapsed fields a and b beside c. */
+describe('expired fields', () => {
+  /** Creates a hash with the expired fields a and b and the live field c. */
   function lapsed(): InProcess {
     const server = new InProcess();
     server.run('HSET', 'h', 'a', 1, 'b', 2, 'c', 3);
@@ -160,7 +160,7 @@ describe('fields whose time is over', () => {
     return server;
   }
 
-  it('are seen by nobody, from their millisecond on', () => {
+  it('are invisible to all commands from the millisecond of their expiry', () => {
     const server = lapsed();
     server.nowMs--;
     expect(server.run('HLEN', 'h')).toBe(':3\r\n');
@@ -189,7 +189,7 @@ describe('fields whose time is over', () => {
     expect(fieldsCount(server, 'h')).toBe(3);
   });
 
-  it('are new when they are set again; the journal says what they became', () => {
+  it('count as new when set again, and the journal records the result', () => {
     const cases: [words: Words, reply: string, effects: string[]][] = [
       [['HSET', 'h', 'a', 9], ':1\r\n', ['HSET h a 9']],
       [['HSETNX', 'h', 'a', 9], ':1\r\n', ['HSET h a 9']],
@@ -211,7 +211,7 @@ describe('fields whose time is over', () => {
     }
   });
 
-  it('go with HDEL, uncounted', () => {
+  it('are removed by HDEL but not counted', () => {
     const server = lapsed();
     expect(server.run('HDEL', 'h', 'a')).toBe(':0\r\n');
     expect(server.effects()).toEqual(['0 0 HDEL h a']);
@@ -220,7 +220,7 @@ describe('fields whose time is over', () => {
     expect(server.run('EXISTS', 'h')).toBe(':0\r\n');
   });
 
-  it('are removed by upkeep, journalled, and the key with the last', () => {
+  it('are removed and journalled by maintenance, which deletes the key with its last field', () => {
     const server = lapsed();
     const ks = server.access.spaces[0];
     const tick = upkeepOf(server);
@@ -244,7 +244,7 @@ describe('fields whose time is over', () => {
     expect(ks.expiries.count(0)).toBe(0);
   });
 
-  it('many at once go in slices', () => {
+  it('are removed in batches when many expire at once', () => {
     const server = new InProcess();
     const names = Array.from({ length: 500 }, (_, i) => `f${i}`);
     server.run('HSET', 'h', ...names.flatMap((name) => [name, 1]), 'stays', 1);
@@ -258,7 +258,7 @@ describe('fields whose time is over', () => {
     expect(server.run('HGETALL', 'h')).toBe('*2\r\n$5\r\nstays\r\n$1\r\n1\r\n');
   });
 
-  it('HSET takes a deadline away, HINCRBY and HINCRBYFLOAT keep it', () => {
+  it('HSET clears the expiry, HINCRBY and HINCRBYFLOAT keep it', () => {
     const server = new InProcess();
     server.run('HSET', 'h', 'a', 1, 'b', 1);
     server.run('HEXPIRE', 'h', 100, 'FIELDS', 2, 'a', 'b');
@@ -276,7 +276,7 @@ describe('fields whose time is over', () => {
   });
 });
 
-it('the journal names absolute times and only what changed', () => {
+it('the journal records absolute times and only the fields that changed', () => {
   const server = new InProcess();
   const now = server.nowMs;
   server.run('HSET', 'h', 'a', 1, 'b', 2, 'c', 3);
@@ -351,7 +351,7 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.constant<Words>(['(upkeep)']) },
 );
 
-/** All that two servers hold: per database and key its deadline and its fields with theirs. */
+/** Returns the state to compare: for each database and key, its expiry time and its fields with their expiry times. */
 function contents(server: InProcess): string[] {
   const lines: string[] = [];
   for (const db of [0, 1]) {
@@ -373,7 +373,7 @@ function contents(server: InProcess): string[] {
   return lines;
 }
 
-test('the journal of random commands replays, without time, to the same state', () => {
+test('the journal of random commands replays to the same state with the clock at zero', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 50, size: 'max' }), (steps) => {
       const server = new InProcess({ databases: 2, arenaBytes: 2 ** 26 });

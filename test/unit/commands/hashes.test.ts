@@ -9,7 +9,7 @@ function expectReplies(server: InProcess, cases: [words: Words, reply: string][]
   for (const [words, reply] of cases) expect(server.run(...words), words.join(' ').slice(0, 80)).toBe(reply);
 }
 
-/** What a command journals in shard 0, database 0, without these two numbers. */
+/** Returns what a command journals, without the shard and database numbers. */
 function effectsOf(server: InProcess, ...words: Words): string[] {
   server.effects();
   server.run(...words);
@@ -124,7 +124,7 @@ describe('setting and reading fields', () => {
     expect(server.effects()).toHaveLength(2);
   });
 
-  it('counters over all of int64, and decimal ones', () => {
+  it('HINCRBY over the whole int64 range, and HINCRBYFLOAT', () => {
     expectReplies(new InProcess(), [
       [['HINCRBY', 'h', 'a', 5], ':5\r\n'],
       [['HINCRBY', 'h', 'a', -7], ':-2\r\n'],
@@ -143,7 +143,7 @@ describe('setting and reading fields', () => {
 describe('encodings', () => {
   const encoding = (server: InProcess, key: string) => server.run('OBJECT', 'ENCODING', key).split('\r\n')[1];
 
-  it('follow the settings, live', () => {
+  it('follow the settings, also after CONFIG SET', () => {
     const server = new InProcess({ settings: { 'hash-max-listpack-entries': '3', 'hash-max-listpack-value': '5' } });
     server.run('HSET', 'h', 'a', 1, 'b', 2, 'c', 'five5');
     expect(encoding(server, 'h')).toBe('listpack');
@@ -160,7 +160,7 @@ describe('encodings', () => {
     server.run('HSET', 'n', 'a', 1);
     server.run('HINCRBYFLOAT', 'n', 'a', '0.12345');
     expect(encoding(server, 'n')).toBe('hashtable');
-    // as many arguments as would not fit, were they all different
+    // The encoding is chosen by the number of arguments, even if the fields are duplicates.
     server.run('HSET', 'many', 'a', 1, 'a', 2, 'a', 3, 'a', 4);
     expect(encoding(server, 'many')).toBe('hashtable');
     server.run('CONFIG', 'SET', 'hash-max-listpack-entries', '4');
@@ -168,7 +168,7 @@ describe('encodings', () => {
     expect(encoding(server, 'four')).toBe('listpack');
   });
 
-  it('values of any size come back, and leave nothing behind', () => {
+  it('values of any size round-trip and leak no memory', () => {
     const server = new InProcess();
     server.run('SET', 'other', 'x');
     const memory = () => server.access.spaces[0].arena.liveBytes();
@@ -189,7 +189,7 @@ describe('encodings', () => {
     expect(memory()).toBe(empty);
   });
 
-  it('many fields grow and go without a rest', () => {
+  it('a hash with many fields leaks no memory when deleted', () => {
     const server = new InProcess();
     server.run('SET', 'other', 'x');
     const ks = server.access.spaces[0];
@@ -248,7 +248,7 @@ describe('HRANDFIELD and HSCAN', () => {
     expect(server.run('HRANDFIELD', 'h', -1, 'WITHVALUES')).toMatch(/^\*1\r\n\*2\r\n\$\d\r\nf\d+\r\n\$\d\r\nv\d+\r\n$/);
   });
 
-  it('a scan sees every field that stays, whatever comes and goes', () => {
+  it('a scan returns every remaining field while others are deleted', () => {
     const server = new InProcess();
     for (let i = 0; i < 3000; i++) server.run('HSET', 'h', `f${i}`, `v${i}`);
     const seen = new Set<string>();
@@ -269,7 +269,7 @@ describe('HRANDFIELD and HSCAN', () => {
     expect(round).toBeGreaterThan(10);
   });
 
-  it('a compact hash comes whole; MATCH', () => {
+  it('HSCAN returns a compact hash in one call and applies MATCH', () => {
     const server = new InProcess();
     server.run('HSET', 'h', 'aa', 1, 'ab', 2, 'b', 3);
     expectReplies(server, [
@@ -284,7 +284,7 @@ describe('HRANDFIELD and HSCAN', () => {
 });
 
 describe('what hash commands journal', () => {
-  it('themselves, if they changed anything; results where time or arithmetic matters', () => {
+  it('the command itself if it changed anything, or its result where time or arithmetic matters', () => {
     const server = new InProcess();
     const cases: [words: Words, effects: string[]][] = [
       [['HSET', 'h', 'a', 1, 'b', 2], ['HSET h a 1 b 2']],

@@ -12,7 +12,7 @@ const run = (...words: (string | number | Buffer)[]) => server.run(...words);
 const bytesOf = (key: string) => Buffer.from(peek(server, key)![0], 'latin1');
 
 describe('PFADD and PFCOUNT', () => {
-  test('tell whether something was new, and how much there is', () => {
+  test('report whether an element was new, and the cardinality', () => {
     expect(run('PFADD', 'h')).toBe(':1\r\n');
     expect(run('PFADD', 'h')).toBe(':0\r\n');
     expect(run('PFADD', 'h', 'a', 'b', 'c')).toBe(':1\r\n');
@@ -23,7 +23,7 @@ describe('PFADD and PFCOUNT', () => {
     expect(run('PFCOUNT', 'h', 'none', 'other')).toBe(':4\r\n');
   });
 
-  test('the count is remembered in the value, and journalled once for that', () => {
+  test('the count is cached in the value, and the cache update is journalled once', () => {
     run('PFADD', 'h', 'a', 'b');
     expect(bytesOf('h')[15] & 0x80).toBe(0x80);
     server.effects();
@@ -37,7 +37,7 @@ describe('PFADD and PFCOUNT', () => {
     expect(bytesOf('h')[15] & 0x80).toBe(0);
   });
 
-  test('turns dense where the sparse form would be too long; a deadline stays', () => {
+  test('converts to dense when the sparse form gets too long, and keeps the expiry', () => {
     run('CONFIG', 'SET', 'hll-sparse-max-bytes', 100);
     run('PFADD', 'h', 'a');
     run('EXPIRE', 'h', 100);
@@ -52,7 +52,7 @@ describe('PFADD and PFCOUNT', () => {
     expect(run('OBJECT', 'ENCODING', 'h')).toBe('$3\r\nraw\r\n');
   });
 
-  test('other values are refused; a damaged one stays as it is', () => {
+  test('other values are rejected, and a corrupted one is left unchanged', () => {
     run('SADD', 's', 'a');
     expect(run('PFADD', 's', 'a')).toContain('WRONGTYPE Operation against');
     run('SET', 'k', 'v');
@@ -70,7 +70,7 @@ describe('PFADD and PFCOUNT', () => {
 });
 
 describe('PFMERGE', () => {
-  test('is the union, dense if one of them is', () => {
+  test('stores the union, which is dense if any input is dense', () => {
     run('PFADD', 'a', 'x', 'y');
     run('PFADD', 'b', 'y', 'z');
     expect(run('PFMERGE', 'c', 'a', 'b', 'none')).toBe('+OK\r\n');
@@ -85,7 +85,7 @@ describe('PFMERGE', () => {
     expect(run('PFCOUNT', 'empty')).toBe(':0\r\n');
   });
 
-  test('looks its target up as one more source: a miss that is counted', () => {
+  test('counts the lookup of its destination as a keyspace hit or miss', () => {
     run('PFMERGE', 'target', 'source');
     expect(run('INFO', 'stats')).toContain('\r\nkeyspace_misses:2\r\n');
     run('PFMERGE', 'target');

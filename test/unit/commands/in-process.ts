@@ -1,6 +1,6 @@
 /**
- * A server without sockets and threads: commands go through look-up, gate, route and execute as in a worker, and the reply's
- * bytes come back. `effects()` gives what the commands journalled.
+ * A server without sockets or threads. Commands are looked up, checked, routed and executed as in a worker, and the reply is
+ * returned as bytes. `effects()` returns what the commands journalled.
  */
 
 import { Counters } from '../../../native-free-shm/counters.ts';
@@ -68,16 +68,16 @@ import { UnsaidChanges } from './unsaid-changes.ts';
 export interface InProcessOptions {
   shards?: number;
   databases?: number;
-  /** More than `databases`: the others are hidden. */
+  /** If this exceeds `databases`, the additional databases are hidden. */
   rootCount?: number;
   arenaBytes?: number;
-  /** False: nothing is recorded. */
+  /** If false, nothing is recorded. */
   journalled?: boolean;
-  /** True: commands run as records of a journal do at the start. */
+  /** If true, commands run like journal records that are replayed at startup. */
   replays?: boolean;
   settings?: Record<string, string>;
   otherSinks?: WorkerParts['otherSinks'];
-  /** Parts of the control that a test wants to see called. */
+  /** Overrides parts of ServerControl, so that a test can observe the calls. */
   control?: Partial<ServerControl>;
 }
 
@@ -194,7 +194,7 @@ const NO_CONTROL: ServerControl = {
   crash() {},
 };
 
-/** Redis's defaults with these settings over them. */
+/** Returns Redis's defaults, overridden by these settings. */
 function settingsOf(settings: Record<string, string>): SettingValues {
   const loaded = loadSettings(['-', ...Object.entries(settings).flatMap(([name, value]) => [`--${name}`, value])], {
     readFile: () => new Uint8Array(0),
@@ -212,9 +212,9 @@ export class InProcess {
   readonly server: ServerContext;
   readonly session: Session;
   readonly settings: SettingsStore;
-  /** Unix ms of the next commands; advance it as the test likes. */
+  /** The Unix time in ms that the next commands see. Tests may change it. */
   nowMs = 1_700_000_000_000;
-  /** What commands are timed with. */
+  /** The clock that measures command durations. */
   uptimeMs: () => number = () => performance.now();
   readonly timing: CommandTiming;
   readonly blocked: BlockedClients;
@@ -245,7 +245,7 @@ export class InProcess {
       (_, i) => new RecordingJournal(i, this.log, options.journalled ?? !options.replays) as unknown as Journal,
     );
     let seed = 42;
-    // the low bits of the bare sequence repeat after a few steps, so they are mixed with the high ones
+    // The low bits of the raw sequence repeat after a few steps, so they are mixed with the high bits.
     const random = (): number => {
       seed = (Math.imul(seed, 1664525) + 1013904223) >>> 0;
       return Math.imul(seed ^ (seed >>> 15), 0x2c1b3c6d) >>> 0;
@@ -267,7 +267,7 @@ export class InProcess {
         access.process[PROCESS.notify] |= NOTIFY.keyspaceEvents;
       },
     });
-    // what takes more than a turn is left for the test to go on with
+    // Work that takes more than one event loop iteration is left for the test to continue.
     const cleanup = new DeferredCleanup(
       () => this.uptimeMs(),
       () => {},
@@ -310,7 +310,7 @@ export class InProcess {
       latches: access.latches,
       shardLoads: new ShardLoads(createShardLoads(shards, 1), 0),
       slowLog,
-      // a connection fills them, of which there is none here
+      // Only a connection fills these logs, and there is none here.
       sizeLogs: new SizeLogs(slowLog, slowLog, this.settings, () => this.nowMs),
       hotKeys: new HotKeys(createHotKeys(1), 0, this.settings, new HalfSipHash(1, 2), () => this.nowMs),
       spaces: access.spaces,
@@ -390,7 +390,7 @@ export class InProcess {
     this.session = this.connect();
   }
 
-  /** Another client of the same server. */
+  /** Connects another client to the same server. */
   connect(): Session {
     const session = new Session(this.server, 1 + this.server.clients.count());
     session.record = this.server.clients.open({
@@ -404,7 +404,7 @@ export class InProcess {
     return session;
   }
 
-  /** What a benchmark drives by itself. */
+  /** Returns the components that a benchmark drives directly. */
   parts() {
     const { dispatcher, executor, reply, session } = this;
     executor.clockMs = session.nowMs = this.nowMs;
@@ -438,7 +438,7 @@ export class InProcess {
     readEvictionSettings(this.settings, this.access.usage, this.executor.memory, this.evictor);
     this.timing.refresh();
     this.unsaid.beforeCommand();
-    // an earlier command that asked the acceptor leaves the session parked
+    // An earlier command that sent a request to the acceptor leaves the session parked.
     const wasParked = session.parked;
     this.dispatcher.dispatch(session, this.args);
     if (session.parked && !wasParked && COMMANDS.byId[session.lastCommand]?.payloadArg > 0) this.finishSteps(session);
@@ -467,7 +467,7 @@ export class InProcess {
     return this.records().map(({ shard, db, words }) => `${shard} ${db} ${words.join(' ')}`);
   }
 
-  /** The same, word by word. */
+  /** Like effects(), but returns each record as separate words. */
   records(): JournalRecord[] {
     return this.log.splice(0);
   }

@@ -3,13 +3,13 @@ import { describe, expect, it } from 'vitest';
 import { InProcess } from './in-process.ts';
 import { peek, put } from './seed-keys.ts';
 
-/** The strings of an array reply, and the texts of an array of arrays one after the other. */
+/** Returns the strings of an array reply, with nested arrays flattened. */
 function texts(reply: string): string[] {
   const lines = reply.split('\r\n');
   return lines.filter((line, i) => i > 0 && lines[i - 1].startsWith('$') && line !== undefined);
 }
 
-/** One SCAN: the next cursor and the keys. */
+/** Runs one SCAN and returns the next cursor and the keys. */
 function scan(server: InProcess, cursor: string, ...options: (string | number)[]): [cursor: string, keys: string[]] {
   const [next, ...keys] = texts(server.run('SCAN', cursor, ...options));
   return [next, keys];
@@ -82,7 +82,7 @@ describe.each([1, 3])('SCAN in %i shards', (shards) => {
     );
   });
 
-  it('removes expired keys that it meets', () => {
+  it('deletes the expired keys that it visits', () => {
     const server = new InProcess({ shards });
     populate(server, 10);
     for (let i = 0; i < 20; i++) put(server, `old:${i}`, 'v', server.nowMs);
@@ -92,7 +92,7 @@ describe.each([1, 3])('SCAN in %i shards', (shards) => {
     expect(server.effects().length).toBe(20);
   });
 
-  it('refuses bad cursors and options', () => {
+  it('rejects bad cursors and options', () => {
     const server = new InProcess({ shards });
     for (const cursor of ['x', '', ' 1', '1 ', '18446744073709551616']) {
       expect(server.run('SCAN', cursor)).toBe('-ERR invalid cursor\r\n');

@@ -16,7 +16,7 @@ describe.each([1, 4])('keys in %i shards', (shards) => {
       const records = server.effects().map((line) => line.split(' ').slice(2).join(' '));
       if (shards === 1) expect(records).toEqual(['DEL old', `${command} a nokey b a c old`]);
       else {
-        // one record per shard, and one for the key that had expired
+        // There is one record per shard, and one for the expired key.
         const names = records.flatMap((record) => record.split(' ').slice(1));
         expect(names.sort()).toEqual(['a', 'b', 'c', 'old']);
         expect(records.length).toBeLessThanOrEqual(4);
@@ -26,7 +26,7 @@ describe.each([1, 4])('keys in %i shards', (shards) => {
     }
   });
 
-  it('EXISTS and TOUCH count, TYPE names', () => {
+  it('EXISTS and TOUCH count keys, and TYPE returns the type', () => {
     const server = new InProcess({ shards });
     put(server, 'a', '1');
     put(server, 'b', '2');
@@ -38,7 +38,7 @@ describe.each([1, 4])('keys in %i shards', (shards) => {
     expect(server.run('TYPE')).toBe("-ERR wrong number of arguments for 'type' command\r\n");
   });
 
-  it('OBJECT tells encoding, idle time and owners', () => {
+  it('OBJECT reports encoding, idle time and reference count', () => {
     const server = new InProcess({ shards });
     put(server, 'int', '-9223372036854775808');
     put(server, 'big', '9223372036854775808');
@@ -65,7 +65,7 @@ describe.each([1, 4])('keys in %i shards', (shards) => {
     expect(server.run('OBJECT', 'HELP')).toMatch(/^\*13\r\n\+OBJECT <subcommand>/);
   });
 
-  it('MEMORY USAGE is what the blocks of the key take', () => {
+  it('MEMORY USAGE reports the size of the blocks of the key', () => {
     const server = new InProcess({ shards });
     put(server, 'k', 'x'.repeat(100));
     const small = Number(server.run('MEMORY', 'USAGE', 'k').slice(1, -2));
@@ -79,13 +79,13 @@ describe.each([1, 4])('keys in %i shards', (shards) => {
   });
 });
 
-describe.each([1, 4])('RENAME and its family in %i shards', (shards) => {
+describe.each([1, 4])('RENAME, COPY and MOVE in %i shards', (shards) => {
   const pair = (server: InProcess): [string, string] => [
     keyInShard(server, 0, 'from'),
     keyInShard(server, shards - 1, 'to'),
   ];
 
-  it.each(['short', 'x'.repeat(100_000)])('RENAME takes value and deadline along', (value) => {
+  it.each(['short', 'x'.repeat(100_000)])('RENAME moves the value and its expiry', (value) => {
     const server = new InProcess({ shards });
     const [from, to] = pair(server);
     const expiry = server.nowMs + 1000;
@@ -102,7 +102,7 @@ describe.each([1, 4])('RENAME and its family in %i shards', (shards) => {
     expect(server.run('DBSIZE')).toBe(':1\r\n');
   });
 
-  it('RENAME without a deadline, onto itself and of nothing', () => {
+  it('RENAME without an expiry, onto itself and of a missing key', () => {
     const server = new InProcess({ shards });
     const [from, to] = pair(server);
     put(server, from, 'v');
@@ -116,7 +116,7 @@ describe.each([1, 4])('RENAME and its family in %i shards', (shards) => {
     expect(server.run('RENAME', from, from)).toBe('-ERR no such key\r\n');
   });
 
-  it('RENAMENX spares an existing key', () => {
+  it('RENAMENX does not overwrite an existing key', () => {
     const server = new InProcess({ shards });
     const [from, to] = pair(server);
     put(server, from, 'v');
@@ -130,7 +130,7 @@ describe.each([1, 4])('RENAME and its family in %i shards', (shards) => {
     expect(server.run('RENAMENX', from, to)).toBe('-ERR no such key\r\n');
   });
 
-  it.each(['short', 'x'.repeat(100_000)])('COPY copies value and deadline', (value) => {
+  it.each(['short', 'x'.repeat(100_000)])('COPY copies the value and its expiry', (value) => {
     const server = new InProcess({ shards });
     const [from, to] = pair(server);
     const expiry = server.nowMs + 1000;
@@ -155,7 +155,7 @@ describe.each([1, 4])('RENAME and its family in %i shards', (shards) => {
     expect(peek(server, from, 3)).toEqual(['new', -1]);
   });
 
-  it('COPY refuses nonsense', () => {
+  it('COPY rejects invalid arguments', () => {
     const server = new InProcess({ shards });
     const [from, to] = pair(server);
     expect(server.run('COPY', from, to)).toBe(':0\r\n');
@@ -166,7 +166,7 @@ describe.each([1, 4])('RENAME and its family in %i shards', (shards) => {
     expect(server.run('COPY', from, to, 'WHAT')).toBe('-ERR syntax error\r\n');
   });
 
-  it('keeps how a string was patched', () => {
+  it('COPY and RENAME keep the raw encoding of a string', () => {
     const server = new InProcess({ shards });
     const [from, to] = pair(server);
     put(server, from, '12', -1, 0, true);

@@ -1,4 +1,4 @@
-/** Every command on a large value, as bench/server/large/large-data.ts measures them: none may take time that grows faster than the value. */
+/** Runs the cases of bench/server/large/large-data.ts and checks that no command takes superlinear time on a large value. */
 import { afterAll, describe, expect, it } from 'vitest';
 import { encode, type LargeCase, type LargeGroup } from '../../../bench/server/large/large-case.ts';
 import { LARGE_GROUPS, WITHOUT_CASE } from '../../../bench/server/large/large-cases.ts';
@@ -6,11 +6,11 @@ import type { Command } from '../../../src/engine/api/command.ts';
 import { COMMANDS } from '../../../src/features/list.ts';
 import { InProcess } from './in-process.ts';
 
-/** Beyond the sizes up to which commands keep their private memory for the next one: what grows, grows each time. */
+/** This exceeds the sizes up to which commands reuse their scratch memory, so buffers have to grow on every run. */
 const ELEMENTS = 70_000;
-/** CPU time for one element that is beyond suspicion. What is quadratic takes more, even if each of its steps takes a nanosecond only. */
+/** A command passes if it needs less CPU time per element. A quadratic one needs more, even at one nanosecond per step. */
 const UNSUSPICIOUS_MICROS = 4;
-/** Four times the elements may take at most this many times as long: 4 where it grows in proportion, 16 where it is quadratic. */
+/** Four times the elements may take at most this many times as long. The factor is 4 if linear and 16 if quadratic. */
 const MAX_GROWTH = 9;
 const TRIES = 3;
 
@@ -43,7 +43,7 @@ class LargeServer {
     for (const command of group.fill(elements)) this.server.runFrame(this.server.session, encode(command));
   }
 
-  /** Milliseconds of CPU time of this thread: other processes do not count. */
+  /** Returns the CPU time of this thread in ms, which other processes do not affect. */
   measure(one: LargeCase): number {
     const session = this.server.connect();
     let last: Buffer = Buffer.alloc(0);

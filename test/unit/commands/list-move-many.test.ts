@@ -1,4 +1,4 @@
-/** LMOVEM against a model, and a replay of what it journals. */
+/** Tests LMOVEM against a model, and replays what it journals. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { InProcess } from './in-process.ts';
@@ -6,7 +6,7 @@ import { keyInShard } from './seed-keys.ts';
 
 const elements = (reply: string) => reply.split('\r\n').filter((_, i) => i > 0 && i % 2 === 0);
 
-/** What moves, in the order in which it stands in the destination, and what both lists are then. */
+/** Returns the moved elements in destination order, and both lists after the move. */
 function model(
   source: string[],
   target: string[] | null,
@@ -25,7 +25,7 @@ function model(
 
 const LISTS = fc.array(fc.constantFrom('a', 'bb', '12', '-5', 'x'.repeat(100)), { minLength: 1, maxLength: 8 });
 
-test.each([1, 2])('moves as the model does, and the journal says the same; %i shards', (shards) => {
+test.each([1, 2])('matches the model, also after a replay of the journal, with %i shards', (shards) => {
   const end = (isTail: boolean) => (isTail ? 'RIGHT' : 'LEFT');
   fc.assert(
     fc.property(
@@ -59,7 +59,7 @@ test.each([1, 2])('moves as the model does, and the journal says the same; %i sh
   );
 });
 
-test('refuses bad arguments, and tells a missing list from a wrong type', () => {
+test('rejects bad arguments, and tells a missing list from a wrong type', () => {
   const server = new InProcess();
   server.run('RPUSH', 'l', 1);
   server.run('SET', 's', 1);

@@ -49,7 +49,7 @@ describe('pushing and popping', () => {
     expect(server.effects()).toEqual(['0 0 RPUSH l m', '0 0 RPUSHX l n o', '0 0 LPUSHX l k']);
   });
 
-  test('counts of pops', () => {
+  test('the count argument of LPOP and RPOP', () => {
     expect(run('LPOP', 'none')).toBe('$-1\r\n');
     expect(run('LPOP', 'none', 1)).toBe('*-1\r\n');
     run('RPUSH', 'l', 'a');
@@ -62,7 +62,7 @@ describe('pushing and popping', () => {
     expect(run('RPOP', 'l', '9223372036854775807')).toBe(bulks('a'));
   });
 
-  test('bytes come back as they were, integers too', () => {
+  test('elements round-trip byte for byte, including those that look like integers', () => {
     const odd = [
       '',
       '0',
@@ -81,7 +81,7 @@ describe('pushing and popping', () => {
 });
 
 describe('LMPOP', () => {
-  test('takes from the first list that is there', () => {
+  test('pops from the first list that exists', () => {
     run('RPUSH', 'b', 1, 2, 3, 4);
     server.effects();
     expect(run('LMPOP', 2, 'a', 'b', 'left')).toBe(`*2\r\n${bulk('b')}${bulks(1)}`);
@@ -91,7 +91,7 @@ describe('LMPOP', () => {
     expect(server.effects()).toEqual(['0 0 LPOP b 1', '0 0 RPOP b 2', '0 0 LPOP b 1']);
   });
 
-  test('refuses what it does not understand', () => {
+  test('rejects invalid arguments', () => {
     const refused: [string, (string | number)[]][] = [
       ['numkeys should be greater than 0', [0, 'a', 'LEFT']],
       ['numkeys should be greater than 0', ['x', 'a', 'LEFT']],
@@ -118,7 +118,7 @@ describe('reading', () => {
     expect(run('LINDEX', 'none', 'x')).toBe('$-1\r\n');
   });
 
-  test('LRANGE cuts its ends', () => {
+  test('LRANGE clamps its indexes', () => {
     run('RPUSH', 'l', 'a', 'b', 'c');
     expect(run('LRANGE', 'l', 1, 1)).toBe(bulks('b'));
     expect(run('LRANGE', 'l', -2, 100)).toBe(bulks('b', 'c'));
@@ -191,7 +191,7 @@ describe('changing in the middle', () => {
     ['both ends, amid nodes', 2003, 2506],
     ['all but one', 4321, 4321],
     ['few', 50, 4950],
-  ])('LTRIM of a long list: %s; what goes is freed in steps', (_where, from, to) => {
+  ])('LTRIM of a long list: %s; removed elements are freed incrementally', (_where, from, to) => {
     server = new InProcess({ settings: { 'enable-debug-command': 'yes' } });
     const [space] = server.access.spaces;
     const texts = Array.from({ length: 5000 }, (_, i) => `element ${i} ${'x'.repeat(600)}`);
@@ -249,7 +249,7 @@ describe('LMOVE and RPOPLPUSH', () => {
     ]);
   });
 
-  test('over two shards as what happens in each', () => {
+  test('across two shards, a pop and a push are journalled', () => {
     server = new InProcess({ shards: 2 });
     const [a, b] = [keyInShard(server, 0, 'a'), keyInShard(server, 1, 'b')];
     run('RPUSH', a, 'x', 'y');
@@ -265,7 +265,7 @@ describe('LMOVE and RPOPLPUSH', () => {
     expect(all(b)).toBe(bulks('y', 'x'));
   });
 
-  test('the destination must be a list, even where the source is none', () => {
+  test('both keys must be lists, unless the source is missing', () => {
     run('SET', 's', 'v');
     run('RPUSH', 'l', 'x');
     expect(run('RPOPLPUSH', 'l', 's')).toBe(WRONGTYPE);
@@ -275,7 +275,7 @@ describe('LMOVE and RPOPLPUSH', () => {
   });
 });
 
-test('a key of another type is refused', () => {
+test('a key of another type is rejected', () => {
   run('SET', 'k', 'v');
   const commands = [
     ...['LPUSH', 'RPUSH', 'LPUSHX', 'RPUSHX', 'LPOS'].map((name) => [name, 'k', 'x']),
@@ -290,8 +290,8 @@ test('a key of another type is refused', () => {
   for (const command of commands) expect(run(...command), command.join(' ')).toBe(WRONGTYPE);
 });
 
-describe('forms', () => {
-  test('a listpack up to the limit, a quicklist beyond, back at half of it', () => {
+describe('encodings', () => {
+  test('a listpack becomes a quicklist above the limit and converts back at half of it', () => {
     run('CONFIG', 'SET', 'list-max-listpack-size', 10);
     run('RPUSH', 'l', ...Array.from({ length: 10 }, (_, i) => i));
     expect(encoding('l')).toBe('listpack');
@@ -305,7 +305,7 @@ describe('forms', () => {
     expect(encoding('at once')).toBe('quicklist');
   });
 
-  test('LSET counts as one element more', () => {
+  test('LSET counts as one additional element for the limit', () => {
     run('CONFIG', 'SET', 'list-max-listpack-size', 3);
     run('RPUSH', 'l', 1, 2, 3);
     expect(encoding('l')).toBe('listpack');
@@ -330,7 +330,7 @@ describe('forms', () => {
   });
 });
 
-/** What commands do to a plain array. */
+/** Applies a command to a plain array. */
 function model(list: string[], [name, ...words]: readonly string[]): void {
   const [first] = words;
   if (name === 'RPUSH') list.push(...words);
@@ -376,7 +376,7 @@ test('random commands do to a list what they do to an array, whatever the limits
   );
 });
 
-test('without room nothing changes', () => {
+test('a write that runs out of memory changes nothing', () => {
   server = new InProcess({ arenaBytes: 2 ** 25 });
   run('RPUSH', 'small', 'a', 'b');
   const long = 'x'.repeat(20_000);

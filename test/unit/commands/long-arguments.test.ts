@@ -1,4 +1,4 @@
-/** Long arguments that are almost valid: reading them takes time in proportion to their length. */
+/** Checks that long, almost valid arguments are parsed in linear time. */
 import { expect, test } from 'vitest';
 import { parseLooseInteger, parseMemory, splitWords } from '../../../src/config/settings-words.ts';
 import { parseManifest } from '../../../src/storage/files/aof-manifest.ts';
@@ -7,19 +7,19 @@ import { InProcess } from './in-process.ts';
 
 const LENGTH = 50_000;
 const DIGITS = '1'.repeat(LENGTH);
-/** Time that grows with the square of the length is more than ten times that. */
+/** Quadratic parsing would take more than ten times as long. */
 const MAX_MS = 2000;
 
 const VALUES = [`${DIGITS}x`, `0.${DIGITS}x`, DIGITS, '\\"'.repeat(LENGTH / 2)];
 
-/** CPU time, which other programs do not lengthen. */
+/** Measures CPU time, which other processes do not affect. */
 function millisOf(run: () => unknown): number {
   const begun = process.cpuUsage();
   run();
   return process.cpuUsage(begun).user / 1000;
 }
 
-test('of any command', () => {
+test('long arguments of every command are parsed quickly', () => {
   const server = new InProcess();
   const slow: string[] = [];
   let lines = 0;
@@ -37,7 +37,7 @@ test('of any command', () => {
   expect(lines).toBeGreaterThan(400);
 });
 
-test('of settings, of a configuration line and of a manifest', () => {
+test('long settings, configuration lines and manifest lines are parsed quickly', () => {
   const server = new InProcess();
   const lines = [
     DIGITS,

@@ -66,7 +66,7 @@ test('MEMORY USAGE counts the blocks of a key, whatever its type', () => {
     server.run(...write);
     const taken = used() - before;
     const told = Number(call('MEMORY', 'USAGE', write[1], 'SAMPLES', 0));
-    // the index of the keyspace may have grown
+    // The keyspace index may have grown as well.
     expect(Math.abs(taken - told), write[1]).toBeLessThan(5000);
     expect(Number(call('MEMORY', 'USAGE', write[1])) / told).toBeCloseTo(1, 0);
   }
@@ -77,7 +77,7 @@ test('MEMORY USAGE counts the blocks of a key, whatever its type', () => {
   );
 });
 
-test('MEMORY DOCTOR has something to say about a high peak', () => {
+test('MEMORY DOCTOR reports a high peak', () => {
   expect(String(call('MEMORY', 'DOCTOR'))).toContain('so little data');
   server.run('SET', 'large', 'x'.repeat(20_000_000));
   expect(String(call('MEMORY', 'DOCTOR'))).toContain('Nothing');

@@ -1,4 +1,4 @@
-/** Puts strings into the keyspace of an in-process server and reads them back, past all commands. */
+/** Writes and reads strings directly in the keyspace of an in-process server, bypassing the commands. */
 import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
 import { NO_EXPIRY } from '../../../src/storage/keyspace/entry.ts';
 import type { Keyspace } from '../../../src/storage/keyspace/keyspace.ts';
@@ -8,14 +8,14 @@ import type { InProcess } from './in-process.ts';
 /** The hash key of the in-process server. */
 const hasher = new HalfSipHash(0x12345678, 0x0abcdef0);
 
-/** Shard of a key. */
+/** Returns the shard of a key. */
 export function shardOf(server: InProcess, key: string): number {
   const shards = server.access.spaces.length;
   const bytes = Buffer.from(key, 'latin1');
   return shards === 1 ? 0 : shardOfSlot(slotOf(bytes, 0, bytes.length), shards);
 }
 
-/** A key with this prefix that lies in this shard. */
+/** Returns a key with this prefix that belongs to this shard. */
 export function keyInShard(server: InProcess, shard: number, prefix: string): string {
   for (let i = 0; ; i++) if (shardOf(server, `${prefix}${i}`) === shard) return `${prefix}${i}`;
 }
@@ -36,7 +36,7 @@ export function put(server: InProcess, key: string, value: string, expiry = NO_E
   ks.setString(db, hash, bytes, 0, bytes.length, v, 0, v.length, expiry, h, raw);
 }
 
-/** What a key holds, [value, deadline], or null. */
+/** Returns the value and the expiry time of a key, or null. */
 export function peek(server: InProcess, key: string, db = 0): [value: string, expiry: number] | null {
   const { ks, h } = look(server, db, key);
   if (h === 0) return null;

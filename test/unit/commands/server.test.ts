@@ -7,7 +7,7 @@ import { put } from './seed-keys.ts';
 
 const bulk = (text: string): string => `$${text.length}\r\n${text}\r\n`;
 
-/** The fields of an INFO reply, sections' titles as '# Title'. */
+/** Parses the fields of an INFO reply. Section titles appear as '# Title'. */
 function fields(reply: string): Map<string, string> {
   const lines = reply.split('\r\n').slice(1, -1);
   return new Map(
@@ -33,7 +33,7 @@ describe('INFO', () => {
     expect(server.run('INFO', 'cluster', 'modules')).toBe(bulk('# Modules\r\n\r\n# Cluster\r\ncluster_enabled:0\r\n'));
   });
 
-  it('shows true numbers', () => {
+  it('reports correct values', () => {
     const server = new InProcess({ shards: 2, settings: { maxmemory: '100mb' } });
     for (let i = 0; i < 50; i++) put(server, `k${i}`, 'x'.repeat(100), i < 10 ? server.nowMs + 1000 : -1);
     put(server, 'other', 'v', -1, 3);
@@ -105,7 +105,7 @@ describe('CONFIG', () => {
     expect(server.run('CONFIG', 'HELP')).toMatch(/^\*\d+\r\n\+CONFIG <subcommand>/);
   });
 
-  it('RESETSTAT lets the statistics start anew', () => {
+  it('RESETSTAT resets the stats', () => {
     const server = new InProcess();
     server.run('EXISTS', 'nokey');
     server.run('NOSUCH');
@@ -175,7 +175,7 @@ describe('COMMAND', () => {
   });
 });
 
-describe('the rest', () => {
+describe('other server commands', () => {
   it('TIME, LASTSAVE, ROLE', () => {
     const server = new InProcess();
     const { nowMs } = server;
@@ -200,7 +200,7 @@ describe('the rest', () => {
 describe('DEBUG', () => {
   const settings = { 'enable-debug-command': 'yes' };
 
-  it.each([1, 4])('digests are those of Redis, with %i shards', (shards) => {
+  it.each([1, 4])('digests match those of Redis, with %i shards', (shards) => {
     const server = new InProcess({ shards, settings });
     expect(server.run('DEBUG', 'DIGEST')).toBe(`+${'0'.repeat(40)}\r\n`);
     put(server, 'a', '1');
@@ -213,7 +213,7 @@ describe('DEBUG', () => {
     expect(server.run('DEBUG', 'CHECK')).toBe('+OK\r\n');
   });
 
-  it('calls what reaches beyond the thread', () => {
+  it('forwards process-wide subcommands to the server control', () => {
     const calls: unknown[] = [];
     const server = new InProcess({
       settings,
@@ -232,7 +232,7 @@ describe('DEBUG', () => {
     expect(calls).toEqual([250, false, true, 'DEBUG LOG: hello', { kind: 'reload', loadsAof: false }]);
   });
 
-  it('looks inside and answers samples', () => {
+  it('OBJECT, STRINGMATCH-LEN, ERROR, PROTOCOL and invalid subcommands', () => {
     const server = new InProcess({ settings });
     put(server, 'k', '12');
     expect(server.run('DEBUG', 'OBJECT', 'k')).toMatch(
@@ -276,7 +276,7 @@ describe('DEBUG', () => {
     }
   });
 
-  it('counts under one name and is shown as one command', () => {
+  it('all subcommands are counted as one command in the stats', () => {
     const server = new InProcess({ settings });
     server.run('DEBUG', 'LOG', 'x');
     server.run('DEBUG', 'DIGEST');
@@ -284,7 +284,7 @@ describe('DEBUG', () => {
   });
 });
 
-it('DEBUG POPULATE adds keys to all shards, journals each in its own, and leaves those that are there', () => {
+it('DEBUG POPULATE adds keys to all shards, journals each in its shard, and keeps existing keys', () => {
   const server = new InProcess({ shards: 3, settings: { 'enable-debug-command': 'yes' } });
   server.run('SET', 'key:7', 'mine');
   server.effects();

@@ -26,7 +26,7 @@ describe('members', () => {
     expect(server.effects()).toEqual(['0 0 SADD s b a b', '0 0 SREM s a x', '0 0 SREM s b b']);
   });
 
-  test('a key of another type is refused', () => {
+  test('a key of another type is rejected', () => {
     run('SET', 'k', 'v');
     for (const command of [
       ['SADD', 'k', 'a'],
@@ -41,7 +41,7 @@ describe('members', () => {
       expect(run(...command), command[0]).toBe(WRONGTYPE);
   });
 
-  test('RESP3 answers sets', () => {
+  test('replies use the set type in RESP3', () => {
     run('SADD', 's', '1');
     run('HELLO', 3);
     expect(run('SMEMBERS', 's')).toBe('~1\r\n$1\r\n1\r\n');
@@ -51,8 +51,8 @@ describe('members', () => {
   });
 });
 
-describe('forms', () => {
-  test('as Redis 7.2 chooses them', () => {
+describe('encodings', () => {
+  test('are chosen as in Redis 7.2', () => {
     run('SADD', 'i', '1', '2');
     expect(encoding('i')).toBe('intset');
     run('SADD', 'i', 'x');
@@ -82,8 +82,8 @@ describe('forms', () => {
   });
 });
 
-describe('combinations', () => {
-  test('answer members of several sets', () => {
+describe('set operations', () => {
+  test('return the intersection, union and difference, and their sizes', () => {
     run('SADD', 'a', '1', '2', '3', 'x');
     run('SADD', 'b', '3', 'x', 'y');
     run('SADD', 'c', 'x', '3', ...Array.from({ length: 300 }, (_, i) => `c${i}`));
@@ -138,7 +138,7 @@ describe('combinations', () => {
 });
 
 describe('SMOVE', () => {
-  test('moves, creates, removes', () => {
+  test('moves a member, creates the destination and deletes an empty source', () => {
     run('SADD', 'a', 'x', '1');
     expect(run('SMOVE', 'a', 'b', 'x')).toBe(':1\r\n');
     expect(run('SMOVE', 'a', 'b', 'x')).toBe(':0\r\n');
@@ -165,12 +165,12 @@ describe('SMOVE', () => {
   });
 });
 
-describe('chance', () => {
+describe('random members', () => {
   test.each([
     ['integers', (i: number) => String(i), 40],
     ['list', (i: number) => `m${i}`, 40],
     ['table', (i: number) => `m${i}`, 400],
-  ] as const)('SPOP of %s takes each member once and journals what it took', (_, name, count) => {
+  ] as const)('SPOP of %s removes each member once and journals the removed members', (_, name, count) => {
     const all = Array.from({ length: count }, (_, i) => name(i));
     run('SADD', 's', ...all);
     server.effects();
@@ -193,7 +193,7 @@ describe('chance', () => {
     expect(server.effects().map((record) => record.split(' ').length - 4)).toEqual([1024, 1024, 452]);
   });
 
-  test('SRANDMEMBER with a count gives different members, with a negative one any', () => {
+  test('SRANDMEMBER returns distinct members for a positive count and allows repeats for a negative one', () => {
     for (const size of [20, 1000]) {
       run('SADD', 's', ...Array.from({ length: size }, (_, i) => `m${i}`));
       for (const count of [1, 5, size - 3, size, size + 5]) {
@@ -208,7 +208,7 @@ describe('chance', () => {
     expect(run('SRANDMEMBER', 's', 0)).toBe('*0\r\n');
   });
 
-  test.each([5, 200])('every one of %i members is met about as often', (size) => {
+  test.each([5, 200])('each of %i members is picked about equally often', (size) => {
     run('SADD', 's', ...Array.from({ length: size }, (_, i) => `m${i}`));
     const seen = new Map<string, number>();
     const rounds = 100;
@@ -219,7 +219,7 @@ describe('chance', () => {
   });
 });
 
-test('SSCAN comes round', () => {
+test('SSCAN returns every member and terminates', () => {
   run('SADD', 's', ...Array.from({ length: 500 }, (_, i) => `m${i}`));
   const seen = new Set<string>();
   let cursor = '0';
@@ -250,8 +250,8 @@ describe('one set given many times', () => {
     expect(run('SINTERCARD', 20_001, 'none', ...many('a'))).toBe(':0\r\n');
   });
 
-  // a thousand million comparisons otherwise
-  test('is gone through once', { timeout: 10_000 }, () => {
+  // Otherwise this would take a billion comparisons.
+  test('is iterated only once', { timeout: 10_000 }, () => {
     for (let i = 0; i < 50_000; i += 1000) run('SADD', 'big', ...Array.from({ length: 1000 }, (_, j) => `m${i + j}`));
     expect(run('SINTERCARD', 20_000, ...many('big'))).toBe(':50000\r\n');
   });

@@ -20,7 +20,7 @@ describe('SLOWLOG', () => {
     expect(server.run('SLOWLOG', 'GET', -1)).toMatch(/^\*5\r\n/);
   });
 
-  it('refuses what is no count', () => {
+  it('rejects an invalid count', () => {
     const server = new InProcess();
     const refusal = '-ERR count should be greater than or equal to -1\r\n';
     expect(server.run('SLOWLOG', 'GET', -2)).toBe(refusal);
@@ -29,7 +29,7 @@ describe('SLOWLOG', () => {
     expect(server.run('SLOWLOG', 'HELP')).toContain('RESET');
   });
 
-  it('shows no secret', () => {
+  it('redacts secrets', () => {
     const shown = (...words: string[]): string => {
       const args = Args.of(...words);
       const command = COMMANDS.lookup(args)!;
@@ -46,7 +46,7 @@ describe('SLOWLOG', () => {
 describe('LATENCY', () => {
   function withEvents(): InProcess {
     const server = new InProcess({ settings: { 'latency-monitor-threshold': '1' } });
-    // on a busy machine LATENCY itself would be one more spike
+    // On a busy machine, LATENCY itself would otherwise be recorded as a spike.
     server.uptimeMs = () => 1;
     server.server.latencyEvents.add('command', 300, 1_700_000_000_000);
     server.server.latencyEvents.add('command', 100, 1_700_000_001_000);
@@ -54,7 +54,7 @@ describe('LATENCY', () => {
     return server;
   }
 
-  it('shows and forgets events', () => {
+  it('lists and resets events', () => {
     const server = withEvents();
     expect(server.run('LATENCY', 'LATEST')).toBe(`*1\r\n*4\r\n${bulk('command')}:1700000001\r\n:100\r\n:300\r\n`);
     const history = '*2\r\n*2\r\n:1700000000\r\n:300\r\n*2\r\n:1700000001\r\n:100\r\n';
@@ -66,7 +66,7 @@ describe('LATENCY', () => {
     expect(server.run('LATENCY', 'GRAPH', 'command')).toBe("-ERR No samples available for event 'command'\r\n");
   });
 
-  it('draws and reports', () => {
+  it('GRAPH and DOCTOR', () => {
     const server = withEvents();
     const graph = server.run('LATENCY', 'GRAPH', 'command').split('\n');
     expect(graph[1]).toBe('command - high 300 ms, low 100 ms (all time high 300 ms)');
@@ -79,7 +79,7 @@ describe('LATENCY', () => {
     expect(new InProcess().run('LATENCY', 'DOCTOR')).toContain('monitoring is off');
   });
 
-  it('shows histograms of named commands, subcommands by their container', () => {
+  it('HISTOGRAM shows the named commands, and the subcommands of a named container', () => {
     const server = new InProcess();
     let now = 1;
     server.uptimeMs = () => (now += 0.0005);

@@ -9,7 +9,7 @@ beforeEach(() => {
 const run = (...words: (string | number)[]) => server.run(...words);
 const words = (reply: string) => reply.split('\r\n').filter((line) => line !== '' && !/^[*$~]\d/.test(line));
 
-describe('what is sorted', () => {
+describe('SORT input', () => {
   test('numbers of a list, a set, a sorted set', () => {
     run('RPUSH', 'l', '3', '10', '-1', '2.5');
     run('SADD', 's', '3', '10', '1');
@@ -23,13 +23,13 @@ describe('what is sorted', () => {
     expect(run('SORT', 'none')).toBe('*0\r\n');
   });
 
-  test('texts', () => {
+  test('strings need ALPHA', () => {
     run('RPUSH', 'l', 'b', 'a', 'B', '');
     expect(run('SORT', 'l')).toBe("-ERR One or more scores can't be converted into double\r\n");
     expect(run('SORT', 'l', 'ALPHA')).toBe('*4\r\n$0\r\n\r\n$1\r\nB\r\n$1\r\na\r\n$1\r\nb\r\n');
   });
 
-  test('other types and wrong options are refused', () => {
+  test('other types and wrong options are rejected', () => {
     run('SET', 'k', 'v');
     expect(run('SORT', 'k')).toContain('-WRONGTYPE');
     expect(run('SORT', 'l', 'LIMIT', 1)).toBe('-ERR syntax error\r\n');
@@ -38,8 +38,8 @@ describe('what is sorted', () => {
   });
 });
 
-describe('other keys', () => {
-  test.each([1, 4])('are reached from %i shards', (shards) => {
+describe('keys in BY and GET patterns', () => {
+  test.each([1, 4])('are looked up across %i shards', (shards) => {
     server = new InProcess({ shards });
     run('RPUSH', 'l', '1', '2', '3');
     run('MSET', 'w_1', '30', 'w_2', '20', 'w_3', '10', 'n_1', 'one', 'n_3', 'three');

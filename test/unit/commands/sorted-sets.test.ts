@@ -23,7 +23,7 @@ describe.each([
     server = new InProcess({ settings: { 'zset-max-listpack-entries': entries } });
   });
 
-  it('ZADD tells what it did', () => {
+  it('ZADD replies according to its options', () => {
     expect(call('ZADD', 'z', 1, 'a', 2, 'b')).toBe(2);
     expect(call('ZADD', 'z', 3, 'a', 3, 'c')).toBe(1);
     expect(call('ZADD', 'z', 'CH', 4, 'a', 4, 'd', 3, 'c')).toBe(2);
@@ -39,7 +39,7 @@ describe.each([
     expect(call('EXISTS', 'none')).toBe(0);
   });
 
-  it('ZADD and ZINCRBY refuse what Redis refuses, and change nothing then', () => {
+  it('ZADD and ZINCRBY reject what Redis rejects, and change nothing then', () => {
     expect(error('ZADD', 'z', 'NX', 'XX', 1, 'a')).toBe('ERR XX and NX options at the same time are not compatible');
     expect(error('ZADD', 'z', 'GT', 'LT', 1, 'a')).toMatch(/GT, LT, and\/or NX/);
     expect(error('ZADD', 'z', 'INCR', 1, 'a', 2, 'b')).toMatch(/single increment-element pair/);
@@ -54,7 +54,7 @@ describe.each([
     expect(server.effects()).toEqual(['0 0 ZADD z inf a', '0 0 SET s x']);
   });
 
-  it('a set without members is no key', () => {
+  it('removing the last member deletes the key', () => {
     fill('z', 5);
     expect(call('ZREM', 'z', 'm0', 'm1', 'nobody', 'm0')).toBe(2);
     expect(call('ZPOPMIN', 'z')).toEqual(['m2', '2']);
@@ -94,7 +94,7 @@ describe.each([
     expect(call('ZREMRANGEBYLEX', 'lex', '[a', '[b')).toBe(2);
   });
 
-  it('answers pairs and doubles in RESP3', () => {
+  it('replies with pairs and doubles in RESP3', () => {
     call('ZADD', 'z', '1.5', 'a', 2, 'b');
     server.run('HELLO', 3);
     expect(server.run('ZRANGE', 'z', 0, 0, 'WITHSCORES')).toBe('*1\r\n*2\r\n$1\r\na\r\n,1.5\r\n');
@@ -134,7 +134,7 @@ describe.each([
     expect(error('ZDIFF', 1, 'b', 'WEIGHTS', 1)).toBe('ERR syntax error');
   });
 
-  it('ZRANDMEMBER chooses from all', () => {
+  it('ZRANDMEMBER can return any member', () => {
     fill('z', 10);
     const all = new Set<Reply>();
     for (let i = 0; i < 300; i++) all.add(call('ZRANDMEMBER', 'z'));
@@ -160,7 +160,7 @@ describe.each([
     expect(seen.sort()).toEqual(Array.from({ length: count }, (_, i) => `m${i}`).sort());
   });
 
-  it('ZSCAN meets every member', () => {
+  it('ZSCAN returns every member', () => {
     fill('z', 500);
     const seen = new Set<string>();
     let cursor = '0';
@@ -186,7 +186,7 @@ describe.each([
     ['half', 2500, 4999],
     ['less than half', 1000, 3000],
     ['few', 2000, 2400],
-  ])('a range of many elements: %s', (_where, from, to) => {
+  ])('removing a large range: %s', (_where, from, to) => {
     const names = Array.from({ length: 5000 }, (_, i) => `m${i}`);
     const before = [...names.slice(0, from), ...names.slice(to + 1)];
     const removals = [
@@ -217,7 +217,7 @@ describe.each([
     while (space.freeDropped(50));
     const full = space.arena.liveBytes();
     expect(call('ZREMRANGEBYSCORE', 'z', 10, '+inf')).toBe(8990);
-    // nothing of it yet
+    // Nothing has been freed yet.
     expect(space.arena.liveBytes()).toBeGreaterThan(full);
     let steps = 0;
     while (space.freeDropped(32)) steps++;
@@ -226,7 +226,7 @@ describe.each([
     expect(call('ZCARD', 'z')).toBe(10);
   });
 
-  it('gives all memory back', () => {
+  it('frees all memory', () => {
     const memory = () => server.access.spaces[0].arena.liveBytes();
     call('SET', 'other', 'x');
     const before = memory();
@@ -248,7 +248,7 @@ describe('effects of sorted set commands', () => {
     server = new InProcess({ shards: 2 });
   });
 
-  it('commands on one shard go verbatim', () => {
+  it('single-shard commands are journalled verbatim', () => {
     call('ZADD', 'z', 1, 'a', 2, 'b');
     call('ZINCRBY', 'z', '0.1', 'a');
     call('ZPOPMAX', 'z');
@@ -262,7 +262,7 @@ describe('effects of sorted set commands', () => {
     ]);
   });
 
-  it('what crosses shards is a value there and a pop here', () => {
+  it('cross-shard commands are journalled as RESTORE, a pop or DEL', () => {
     const [a, b] = ['a', 'b', 'c', 'd', 'e'].reduce<string[]>((keys, key) => {
       call('ZADD', key, 1, 'm', 2, 'n');
       const shard = server.effects()[0][0];

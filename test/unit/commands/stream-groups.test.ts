@@ -16,7 +16,7 @@ function effectsOf(server: InProcess, ...words: Word[]): string[] {
   return server.effects().map((line) => line.slice(4));
 }
 
-/** A stream of entries 1-0 … n-0 with a group g that has read nothing. */
+/** Creates a stream with entries 1-0 … n-0 and a group g that has read nothing. */
 function withGroup(entries: number): InProcess {
   const server = new InProcess();
   for (let i = 1; i <= entries; i++) server.run('XADD', 's', `${i}-0`, 'f', `v${i}`);
@@ -27,11 +27,11 @@ function withGroup(entries: number): InProcess {
 const read = (server: InProcess, consumer: string, from: string, ...options: Word[]): string =>
   server.run('XREADGROUP', 'GROUP', 'g', consumer, ...options, 'STREAMS', 's', from);
 
-/** Ids in a reply, in their order. */
+/** Returns the ids in a reply, in order. */
 const idsIn = (reply: string): string[] => [...reply.matchAll(/\r\n(\d+-\d+)\r\n/g)].map(([, id]) => id);
 
 describe('XREADGROUP', () => {
-  it('gives each entry to one consumer, and history to who has it', () => {
+  it('delivers each entry to one consumer, and returns a consumer its own history', () => {
     const server = withGroup(4);
     expect(idsIn(read(server, 'a', '>', 'COUNT', 2))).toEqual(['1-0', '2-0']);
     expect(idsIn(read(server, 'b', '>'))).toEqual(['3-0', '4-0']);
@@ -46,7 +46,7 @@ describe('XREADGROUP', () => {
     );
   });
 
-  it('journals who has got what, and how far the group has read', () => {
+  it('journals each delivery and the position of the group', () => {
     const server = withGroup(2);
     const now = server.nowMs;
     server.effects();
@@ -67,7 +67,7 @@ describe('XREADGROUP', () => {
     expect(server.effects()).toEqual(['0 0 XGROUP CREATECONSUMER s g z']);
   });
 
-  it('journals no count that cannot be', () => {
+  it('never journals an invalid ENTRIESREAD', () => {
     const server = new InProcess();
     for (const id of ['0-1', '1-0']) server.run('XADD', 's', id, 'f', 'v');
     server.run('XSETID', 's', '1-0', 'ENTRIESADDED', '9223372036854775807');
@@ -88,7 +88,7 @@ describe('XREADGROUP', () => {
     expect(server.effects().at(-1)).toBe('0 0 XGROUP SETID s g 4294967296-1 ENTRIESREAD 4294967296');
   });
 
-  it('takes entries back that another consumer has, when the group is set back', () => {
+  it('reassigns pending entries to another consumer after the group is rewound', () => {
     const server = withGroup(2);
     read(server, 'a', '>');
     server.run('XGROUP', 'SETID', 's', 'g', '1-0');
@@ -97,7 +97,7 @@ describe('XREADGROUP', () => {
     expect(idsIn(read(server, 'b', '0'))).toEqual(['2-0']);
   });
 
-  it('refuses what is not there', () => {
+  it('rejects a missing group and invalid arguments', () => {
     const server = withGroup(1);
     expect(server.run('XREADGROUP', 'GROUP', 'x', 'c', 'STREAMS', 's', '>')).toBe(
       "-NOGROUP No such key 's' or consumer group 'x' in XREADGROUP with GROUP option\r\n",
@@ -111,7 +111,7 @@ describe('XREADGROUP', () => {
 });
 
 describe('XGROUP', () => {
-  it('makes, moves and removes groups and consumers', () => {
+  it('creates and deletes groups and consumers', () => {
     const server = new InProcess();
     expect(server.run('XGROUP', 'CREATE', 's', 'g', '$')).toMatch(
       /^-ERR The XGROUP subcommand requires the key to exist/,
@@ -167,7 +167,7 @@ describe('XCLAIM and XAUTOCLAIM', () => {
     expect(server.run('XCLAIM', 's', 'x', 'b', 0, '1-0')).toBe("-NOGROUP No such key 's' or consumer group 'x'\r\n");
   });
 
-  it('forget entries that are in the stream no more', () => {
+  it('drop pending entries that were deleted from the stream', () => {
     const server = withGroup(3);
     read(server, 'a', '>');
     server.run('XDEL', 's', '1-0', '2-0');
@@ -181,7 +181,7 @@ describe('XCLAIM and XAUTOCLAIM', () => {
     expect(server.run('XAUTOCLAIM', 's', 'g', 'b', 0, '-', 'COUNT', 0)).toBe('-ERR COUNT must be > 0\r\n');
   });
 
-  it('make pending entries out of nothing under FORCE, if the stream has them', () => {
+  it('create pending entries with FORCE if the stream has them', () => {
     const server = withGroup(1);
     expect(server.run('XCLAIM', 's', 'g', 'b', 0, '1-0')).toBe('*0\r\n');
     expect(server.run('XCLAIM', 's', 'g', 'b', 0, '1-0', '2-0', 'FORCE', 'JUSTID')).toBe(`*1\r\n${bulk('1-0')}`);
@@ -193,14 +193,14 @@ describe('XCLAIM and XAUTOCLAIM', () => {
 });
 
 describe('XINFO', () => {
-  /** Entries read and lag of group g. */
+  /** Returns entries-read and lag of group g. */
   function progress(server: InProcess): string[] {
     const reply = server.run('XINFO', 'GROUPS', 's');
     const value = (name: string) => new RegExp(`${name}\r\n(:-?\\d+|\\$-1)`).exec(reply)?.[1] ?? 'none';
     return [value('entries-read'), value('lag')];
   }
 
-  it('tells how far a group is behind, unless entries were deleted before it', () => {
+  it('reports the lag of a group, unless entries ahead of it were deleted', () => {
     const server = withGroup(5);
     expect(progress(server)).toEqual(['$-1', ':5']);
     read(server, 'c', '>', 'COUNT', 2);
@@ -268,7 +268,7 @@ describe('XINFO', () => {
     expect(progress(server)).toEqual([':5', ':0']);
   });
 
-  it('has the number of entries left to deliver as its lag, or nil, after any deletions, trims and reads', () => {
+  it('reports the number of undelivered entries or nil as the lag, after any deletions, trims and reads', () => {
     const number = fc.integer({ min: 0, max: 12 });
     const id = number.map((n) => `${n}-0`);
     const command = fc.oneof(
@@ -301,7 +301,7 @@ describe('XINFO', () => {
     expect(known).toBeGreaterThan(500);
   });
 
-  it('tells when a consumer asked last, and when it got something', () => {
+  it('reports the idle and inactive times of a consumer', () => {
     const server = withGroup(1);
     read(server, 'c', '0');
     server.nowMs += 7;
@@ -321,19 +321,19 @@ describe('what is journalled', () => {
   const KEYS = ['s:1', 's:2', '{t}s', '{t}future', 'a', 'b', 'c', 'key:1'];
   const noBlanks = fromRows(STREAMS).filter((words) => words.every((word) => word !== '' && !/[\s\0]/.test(word)));
 
-  /** All that streams and groups are, but for when consumers were seen. */
+  /** Returns the full state of streams and groups, except for the seen and active times of consumers. */
   function state(server: InProcess): string {
     const replies = KEYS.map((key) => server.run('XINFO', 'STREAM', key, 'FULL', 'COUNT', 0));
     return replies.join('\n').replace(/(seen-time|active-time)\r\n:-?\d+/g, '$1');
   }
 
-  it('is a command that can be run, however great the number was', () => {
+  it('is a valid command, even for a huge MAXLEN', () => {
     const server = new InProcess();
     server.run('XADD', 's', 'MAXLEN', '9223372036854775807', '1-*', 'f', 'v');
     expect(server.effects()).toEqual([`0 0 XADD s MAXLEN = ${Number.MAX_SAFE_INTEGER} 1-0 f v`]);
   });
 
-  it('makes the same streams and groups again', () => {
+  it('replays to the same streams and groups', () => {
     fc.assert(
       fc.property(fc.array(noBlanks, { minLength: 20, maxLength: 60 }), (commands) => {
         const server = new InProcess({ shards: 2, settings: { 'stream-node-max-entries': '4' } });
@@ -354,7 +354,7 @@ describe('what is journalled', () => {
     );
   });
 
-  it('and all memory comes back', () => {
+  it('random stream commands leak no memory', () => {
     fc.assert(
       fc.property(fc.array(noBlanks, { minLength: 20, maxLength: 60 }), (commands) => {
         const server = new InProcess({ settings: { 'stream-node-max-entries': '4' } });
@@ -378,7 +378,7 @@ describe('what is journalled', () => {
     ['XACK', ['XACK', 's', 'g', '1-0', '2-0', '3-0']],
     ['XGROUP DELCONSUMER', ['XGROUP', 'DELCONSUMER', 's', 'g', 'b']],
     ['XAUTOCLAIM of what is gone', ['XAUTOCLAIM', 's', 'g', 'c', '0', '-']],
-  ])('%s gives back what pending entries took', (_name, words) => {
+  ])('%s frees the memory of pending entries', (_name, words) => {
     const server = withGroup(3);
     const [ks] = server.access.spaces;
     server.run('XGROUP', 'CREATECONSUMER', 's', 'g', 'c');

@@ -6,7 +6,7 @@ import { InProcess } from './in-process.ts';
 const add = (server: InProcess, producer: string, id: string | number, value = 'v'): string =>
   server.run('XADD', 's', 'IDMP', producer, id, '*', 'f', value);
 
-/** Settings and numbers of XINFO STREAM: duration, most ids, producers, ids, ids added, repetitions. */
+/** Returns these XINFO STREAM fields: duration, max ids, producers, ids tracked, ids added, duplicates. */
 function numbersOf(server: InProcess): number[] {
   const names = ['idmp-duration', 'idmp-maxsize', 'pids-tracked', 'iids-tracked', 'iids-added', 'iids-duplicates'];
   const info = server.run('XINFO', 'STREAM', 's');
@@ -35,7 +35,7 @@ describe('IDMP', () => {
     expect(numbersOf(server)).toEqual([100, 100, 2, 2, 2, 1]);
   });
 
-  it('forgets an id after the duration, and the oldest beyond the size', () => {
+  it('forgets an id after the duration, and the oldest id when the max size is exceeded', () => {
     const server = new InProcess({ settings: { 'stream-idmp-maxsize': '2', 'stream-idmp-duration': '10' } });
     const [one, two, three] = [1, 2, 3].map((id) => add(server, 'p', id));
     expect([add(server, 'p', 3), add(server, 'p', 2)]).toEqual([three, two]);
@@ -47,7 +47,7 @@ describe('IDMP', () => {
     expect(add(server, 'p', 3)).not.toBe(three);
   });
 
-  it('does not keep producers that are silent', () => {
+  it('drops inactive producers', () => {
     const server = new InProcess();
     const [ks] = server.access.spaces;
     let max = 0;
@@ -83,7 +83,7 @@ it('XCFGSET makes a stream forget its ids, if it changes something', () => {
   expect(numbersOf(server)[1]).toBe(100);
 });
 
-it('records of Redis 8 are replayed: new entries have an id, repetitions have none', () => {
+it('replays records of Redis 8, in which new entries have an id and duplicates do not', () => {
   const server = new InProcess({ replays: true });
   const id = `${server.nowMs}-0`;
   const words = [

@@ -7,7 +7,7 @@ type Word = string | number;
 
 const call = (server: InProcess, ...words: Word[]): Reply => decodeReply(Buffer.from(server.run(...words), 'latin1'));
 
-/** Entries 1-0 … n-0 of a stream, all of them pending with alice in group g. */
+/** Creates a stream with entries 1-0 … n-0, all pending for alice in group g. */
 function delivered(entries: number): InProcess {
   const server = new InProcess({ settings: { 'enable-debug-command': 'yes' } });
   for (let i = 1; i <= entries; i++) server.run('XADD', 's', `${i}-0`, 'f', 'v');
@@ -20,14 +20,14 @@ function delivered(entries: number): InProcess {
 const pending = (server: InProcess): Reply => call(server, 'XPENDING', 's', 'g', '-', '+', 100);
 const claim = (server: InProcess, consumer: string, ...options: Word[]): Reply =>
   call(server, 'XREADGROUP', 'GROUP', 'g', consumer, 'CLAIM', ...options, 'STREAMS', 's', '>');
-/** What CLAIM gives: id, idle time, earlier deliveries. */
+/** Extracts the id, idle time and delivery count of each entry from a CLAIM reply. */
 function claimed(reply: Reply): Reply[][] {
   const [[, entries]] = reply as [string, Reply[][]][];
   return entries.map(([id, , idleMs, times]) => [id, idleMs, times]);
 }
 
 describe('XNACK', () => {
-  it('leaves entries pending without a consumer; the mode says how often they count as delivered', () => {
+  it('leaves entries pending without a consumer, and the mode sets their delivery count', () => {
     const server = delivered(4);
     expect(server.run('XNACK', 's', 'g', 'SILENT', 'IDS', 2, '1-0', '9-0')).toBe(':1\r\n');
     server.run('XNACK', 's', 'g', 'FAIL', 'IDS', 1, '2-0');
@@ -44,7 +44,7 @@ describe('XNACK', () => {
     expect(server.run('DEBUG', 'CHECK')).toBe('+OK\r\n');
   });
 
-  it('with FORCE also what the group has not delivered, if it exists', () => {
+  it('with FORCE also accepts existing entries that were never delivered', () => {
     const server = delivered(2);
     server.run('XADD', 's', '3-0', 'f', 'v');
     expect(server.run('XNACK', 's', 'g', 'FAIL', 'IDS', 2, '3-0', '4-0')).toBe(':0\r\n');
@@ -52,7 +52,7 @@ describe('XNACK', () => {
     expect((pending(server) as Reply[]).at(-1)).toEqual(['3-0', '', -1, 5]);
   });
 
-  it('what is nacked can be claimed at once in every way, and acknowledged', () => {
+  it('nacked entries can be claimed immediately by every claim command, and acknowledged', () => {
     const server = delivered(4);
     server.run('XNACK', 's', 'g', 'FAIL', 'IDS', 4, '1-0', '2-0', '3-0', '4-0');
     expect(server.run('XCLAIM', 's', 'g', 'bob', 1_000_000, '1-0', 'JUSTID')).toContain('1-0');
@@ -63,7 +63,7 @@ describe('XNACK', () => {
     expect(server.run('XINFO', 'STREAM', 's', 'FULL')).toContain('nacked-count\r\n:0\r\n');
   });
 
-  it('is freed with its group', () => {
+  it('nacked entries are freed with their group', () => {
     const server = new InProcess();
     const [ks] = server.access.spaces;
     const round = (): number => {
@@ -80,7 +80,7 @@ describe('XNACK', () => {
 });
 
 describe('XREADGROUP with CLAIM', () => {
-  it('gives nacked entries in their order, then the idlest, then new ones', () => {
+  it('returns nacked entries in order, then the longest idle ones, then new ones', () => {
     const server = delivered(5);
     server.run('XADD', 's', '6-0', 'f', 'v');
     server.nowMs += 100;
@@ -99,7 +99,7 @@ describe('XREADGROUP with CLAIM', () => {
     expect(call(server, 'XPENDING', 's', 'g')).toEqual([6, '1-0', '6-0', [['bob', '6']]]);
   });
 
-  it('gives only what has been idle for long enough, and no more than COUNT', () => {
+  it('claims only entries that have been idle long enough, and at most COUNT', () => {
     const server = delivered(3);
     server.nowMs += 100;
     server.run('XCLAIM', 's', 'g', 'alice', 0, '1-0');
@@ -115,7 +115,7 @@ describe('XREADGROUP with CLAIM', () => {
     );
   });
 
-  it('passes over entries that were deleted, and does not claim for a history', () => {
+  it('skips deleted entries, and claims nothing when reading history', () => {
     const server = delivered(3);
     server.run('XDEL', 's', '1-0');
     expect(claimed(claim(server, 'bob', 0, 'COUNT', 1))).toEqual([['2-0', 0, 1]]);

@@ -1,4 +1,4 @@
-/** KEEPREF, DELREF and ACKED: entries are deleted although, or only if no, groups refer to them. XDELEX, XACKDEL, XADD, XTRIM. */
+/** Tests KEEPREF, DELREF and ACKED in XDELEX, XACKDEL, XADD and XTRIM. They control the deletion of entries that groups refer to. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { LEFT_OUT_OF_JOURNALS, replay, stateOf } from '../storage/files/stored-state.ts';
@@ -8,7 +8,7 @@ type Word = string | number;
 
 const SETTINGS = { 'stream-node-max-entries': '3', 'enable-debug-command': 'yes' };
 
-/** Entries 1-0 … n-0. Group g has got all of them, group h the first `got`; both have acknowledged `acked`. */
+/** Creates entries 1-0 … n-0. Group g has read all of them and group h the first `got`. Both have acknowledged `acked`. */
 function filled(entries: number, acked: readonly number[], got = entries): InProcess {
   const server = new InProcess({ settings: SETTINGS });
   for (let i = 1; i <= entries; i++) server.run('XADD', 's', `${i}-0`, 'f', 'v');
@@ -23,7 +23,7 @@ function filled(entries: number, acked: readonly number[], got = entries): InPro
   return server;
 }
 
-/** The same; what is journalled from now on counts. */
+/** Like filled(), but discards the journal records of the setup. */
 function withGroups(...how: Parameters<typeof filled>): InProcess {
   const server = filled(...how);
   server.effects();
@@ -38,7 +38,7 @@ const effectsOf = (server: InProcess): string[] => server.effects().map((line) =
 const numbers = (...all: number[]): string => `*${all.length}\r\n${all.map((n) => `:${n}\r\n`).join('')}`;
 
 describe('XDELEX', () => {
-  it('deletes, and leaves entries pending', () => {
+  it('KEEPREF deletes entries and leaves them pending', () => {
     const server = withGroups(3, []);
     expect(server.run('XDELEX', 's', 'KEEPREF', 'IDS', 2, '1-0', '9-0')).toBe(numbers(1, -1));
     expect([idsOf(server), pendingOf(server, 'g')]).toEqual([
@@ -48,7 +48,7 @@ describe('XDELEX', () => {
     expect(effectsOf(server)).toEqual(['XDEL s 1-0']);
   });
 
-  it('ends what is pending, also of entries that are gone', () => {
+  it('DELREF removes pending references, also to entries that are already deleted', () => {
     const server = withGroups(3, [], 1);
     server.run('XDEL', 's', '2-0');
     server.effects();
@@ -57,7 +57,7 @@ describe('XDELEX', () => {
     expect(effectsOf(server).sort()).toEqual(['XACK s g 1-0 2-0', 'XACK s h 1-0', 'XDEL s 1-0']);
   });
 
-  it('deletes only what all groups have got and acknowledged', () => {
+  it('ACKED deletes only entries that all groups have read and acknowledged', () => {
     const server = withGroups(4, [1, 3, 4], 3);
     expect(server.run('XDELEX', 's', 'ACKED', 'IDS', 4, '1-0', '2-0', '3-0', '4-0')).toBe(numbers(1, 2, 1, 2));
     expect(idsOf(server)).toEqual([2, 4]);
@@ -66,7 +66,7 @@ describe('XDELEX', () => {
 });
 
 describe('XACKDEL', () => {
-  it('acknowledges in one group, and deletes what the others allow', () => {
+  it('acknowledges in one group, and deletes depending on the references of other groups', () => {
     const server = withGroups(3, [], 3);
     server.run('XACK', 's', 'h', '1-0');
     server.effects();
@@ -79,7 +79,7 @@ describe('XACKDEL', () => {
 });
 
 describe('XADD and XTRIM', () => {
-  it('trim around entries that groups refer to, and journal that for Redis 7', () => {
+  it('skip referenced entries when trimming, and journal commands that Redis 7 can replay', () => {
     const server = withGroups(9, [1, 2, 4, 5, 6, 8], 8);
     expect(server.run('XTRIM', 's', 'ACKED', 'MAXLEN', 0)).toBe(':6\r\n');
     expect(idsOf(server)).toEqual([3, 7, 9]);
@@ -89,7 +89,7 @@ describe('XADD and XTRIM', () => {
     expect(effectsOf(server)).toEqual(['XADD s MINID = 9-0 10-0 f v', 'XACK s g 3-0 7-0', 'XACK s h 3-0 7-0']);
   });
 
-  it('journal nothing of what was done without a journal', () => {
+  it('do not journal leftovers from a server that ran without a journal', () => {
     const without = new InProcess({ journalled: false });
     without.run('XADD', 's', '1-0', 'f', 'v');
     without.run('XGROUP', 'CREATE', 's', 'g', 0);
@@ -100,14 +100,14 @@ describe('XADD and XTRIM', () => {
     expect(effectsOf(server)).toEqual(['XADD s MINID = 2-0 3-0 f v', 'XACK s g 1-0', 'XACK s h 1-0']);
   });
 
-  it('approximately means exactly here, but no more than the limit', () => {
+  it('trim exactly with ~ and ACKED, but respect LIMIT', () => {
     const server = withGroups(9, [1, 2, 3, 4, 5, 6, 7, 8, 9]);
     expect(server.run('XTRIM', 's', 'ACKED', 'MAXLEN', '~', 1, 'LIMIT', 4)).toBe(':3\r\n');
     expect(server.run('XTRIM', 's', 'ACKED', 'MAXLEN', '~', 2)).toBe(':4\r\n');
     expect(idsOf(server)).toEqual([8, 9]);
   });
 
-  it('without groups the entry that is added can go at once', () => {
+  it('without groups the new entry can be trimmed immediately', () => {
     const server = new InProcess();
     server.run('XADD', 's', 'ACKED', 'MAXLEN', 0, '1-0', 'f', 'v');
     expect(effectsOf(server)).toEqual(['XADD s MINID = 18446744073709551615-18446744073709551615 1-0 f v']);
@@ -115,7 +115,7 @@ describe('XADD and XTRIM', () => {
   });
 });
 
-it('what is journalled makes the same stream and groups', () => {
+it('the journal replays to the same stream and groups', () => {
   const some = fc.uniqueArray(fc.integer({ min: 1, max: 9 }), { maxLength: 8 });
   const references = fc.constantFrom('KEEPREF', 'DELREF', 'ACKED');
   const limit = fc.oneof(

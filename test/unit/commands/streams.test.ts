@@ -11,7 +11,7 @@ function bulk(text: string): string {
   return `$${text.length}\r\n${text}\r\n`;
 }
 
-/** What a command journals in shard 0, database 0, without these two numbers. */
+/** Returns what a command journals, without the shard and database numbers. */
 function effectsOf(server: InProcess, ...words: Word[]): string[] {
   server.effects();
   server.run(...words);
@@ -25,7 +25,7 @@ function withEntries(...ids: string[]): InProcess {
 }
 
 describe('XADD', () => {
-  it('makes ids out of the time, and never smaller ones', () => {
+  it('generates increasing ids from the clock, even if it goes back', () => {
     const server = new InProcess();
     const now = server.nowMs;
     expect(server.run('XADD', 's', '*', 'f', 'v')).toBe(bulk(`${now}-0`));
@@ -42,7 +42,7 @@ describe('XADD', () => {
     expect(server.run('XLEN', 's')).toBe(':6\r\n');
   });
 
-  it('ends with the last id there is', () => {
+  it('rejects ids beyond the maximum, and 0-0', () => {
     const server = new InProcess();
     const last = '18446744073709551615-18446744073709551615';
     expect(server.run('XADD', 's', '18446744073709551615-18446744073709551614', 'f', 'v')).toContain('614');
@@ -53,7 +53,7 @@ describe('XADD', () => {
     expect(server.run('XADD', 't', '0-*', 'f', 'v')).toBe(bulk('0-1'));
   });
 
-  it('asks for fields in pairs, and makes no stream under NOMKSTREAM', () => {
+  it('requires field-value pairs, and creates no stream with NOMKSTREAM', () => {
     const server = new InProcess();
     expect(server.run('XADD', 's', '*', 'f')).toBe("-ERR wrong number of arguments for 'xadd' command\r\n");
     expect(server.run('XADD', 's', '*', 'f', 'v', 'g')).toBe("-ERR wrong number of arguments for 'xadd' command\r\n");
@@ -63,7 +63,7 @@ describe('XADD', () => {
     expect(server.run('TYPE', 's')).toBe('+none\r\n');
   });
 
-  it('journals the id that it made, and what trimming left', () => {
+  it('journals the generated id and the exact result of trimming', () => {
     const server = new InProcess({ settings: { 'stream-node-max-entries': '2' } });
     const now = server.nowMs;
     expect(effectsOf(server, 'XADD', 's', 'NOMKSTREAM', '*', 'f', 'v')).toEqual([]);
@@ -83,7 +83,7 @@ describe('XADD', () => {
 });
 
 describe('reading entries', () => {
-  it('XRANGE and XREVRANGE take ends, excluded ends and a count', () => {
+  it('XRANGE and XREVRANGE accept inclusive and exclusive bounds and a count', () => {
     const server = withEntries('1-1', '1-2', '2-0', '3-0');
     const all = ['1-1', '1-2', '2-0', '3-0'].map((id) => entry(id, 'f', id));
     expect(server.run('XRANGE', 's', '-', '+')).toBe(`*4\r\n${all.join('')}`);
@@ -111,7 +111,7 @@ describe('reading entries', () => {
     expect(server.run('XRANGE', 's', '-', '+')).toBe(`*1\r\n${entry('1-1', ...values, long)}`);
   });
 
-  it('XREAD answers what stands behind the ids, of several streams', () => {
+  it('XREAD returns the entries after the given ids, from several streams', () => {
     const server = withEntries('1-1', '2-0');
     server.run('XADD', 't', '7-7', 'g', 'h');
     const s = `*2\r\n${bulk('s')}*1\r\n${entry('2-0', 'f', '2-0')}`;
@@ -125,7 +125,7 @@ describe('reading entries', () => {
     expect(server.run('XREAD', 'STREAMS', 's', '2-0')).toBe('_\r\n');
   });
 
-  it('XREAD finds its keys behind its options, whatever they are called', () => {
+  it('XREAD finds its keys after the options, even if they are named like options', () => {
     const server = new InProcess({ shards: 4 });
     server.run('XADD', 'STREAMS', '1-1', 'f', 'v');
     server.run('XGROUP', 'CREATE', 'STREAMS', 'streams', 0);
@@ -148,7 +148,7 @@ describe('reading entries', () => {
 });
 
 describe('deleting entries', () => {
-  it('XDEL counts what was there, and the stream stays', () => {
+  it('XDEL counts the deleted entries and keeps an empty stream', () => {
     const server = withEntries('1-1', '2-0');
     expect(server.run('XDEL', 's', '1-1', '1-1', '9-9')).toBe(':1\r\n');
     expect(effectsOf(server, 'XDEL', 's', '9-9')).toEqual([]);
@@ -160,7 +160,7 @@ describe('deleting entries', () => {
     expect(server.run('XADD', 's', '2-0', 'f', 'v')).toMatch(/equal or smaller/);
   });
 
-  it('XTRIM goes exactly as far as it is told, with ~ by whole nodes', () => {
+  it('XTRIM trims exactly, or by whole nodes with ~', () => {
     const server = new InProcess({ settings: { 'stream-node-max-entries': '10' } });
     for (let i = 1; i <= 45; i++) server.run('XADD', 's', `${i}-0`, 'f', 'v');
     expect(effectsOf(server, 'XTRIM', 's', 'MAXLEN', '~', 28)).toEqual(['XTRIM s MAXLEN = 35']);
@@ -185,13 +185,13 @@ describe('deleting entries', () => {
     [['MAXLEN', 'x'], /value is not an integer/],
     [['MINID', 'x'], /Invalid stream ID/],
     [['BAD', '1'], /syntax error/],
-  ])('XTRIM s %j is refused', (words, error) => {
+  ])('XTRIM s %j is rejected', (words, error) => {
     expect(withEntries('1-1').run('XTRIM', 's', ...words)).toMatch(error);
   });
 });
 
 describe('XSETID', () => {
-  it('sets what the stream remembers, if that can be true', () => {
+  it('sets the stream metadata and rejects inconsistent values', () => {
     const server = withEntries('1-1', '5-0');
     expect(server.run('XSETID', 's', '9-9', 'ENTRIESADDED', '9223372036854775807', 'MAXDELETEDID', '3-3')).toBe(
       '+OK\r\n',
@@ -222,7 +222,7 @@ describe('streams among the other types', () => {
     server.run('XDEL', 's', '6-3');
     expect(server.run('TYPE', 's')).toBe('+stream\r\n');
     expect(server.run('OBJECT', 'ENCODING', 's')).toBe(bulk('stream'));
-    // asked of a stock server
+    // The digest comes from a Redis server.
     expect(server.run('DEBUG', 'DIGEST-VALUE', 's')).toBe('*1\r\n+b18d8cbfb3855bb7946b604e51a873feea019d73\r\n');
     expect(Number(server.run('MEMORY', 'USAGE', 's').slice(1))).toBeGreaterThan(200);
     expect(server.run('GET', 's')).toMatch(/^-WRONGTYPE/);

@@ -54,7 +54,7 @@ test('SET and DELEX compare digests', () => {
 });
 
 describe('MSETEX', () => {
-  test('sets all or none, with a deadline for all', () => {
+  test('sets all keys or none, with one expiry for all', () => {
     expect(run('MSETEX', 2, 'a', '1', 'b', '2', 'EX', 100)).toBe(':1\r\n');
     expect([run('MGET', 'a', 'b'), run('TTL', 'a'), run('TTL', 'b')]).toEqual([
       '*2\r\n$1\r\n1\r\n$1\r\n2\r\n',
@@ -75,7 +75,7 @@ describe('MSETEX', () => {
     expect(run('EXISTS', 'a')).toBe(':0\r\n');
   });
 
-  test('refuses what does not fit together', () => {
+  test('rejects invalid and conflicting arguments', () => {
     expect(run('MSETEX', 'x', 'a', '1')).toBe('-ERR invalid numkeys value\r\n');
     expect(run('MSETEX', 0, 'a', '1')).toBe('-ERR invalid numkeys value\r\n');
     expect(run('MSETEX', '2147483648', 'a', '1')).toBe('-ERR invalid numkeys value\r\n');
@@ -87,7 +87,7 @@ describe('MSETEX', () => {
     expect(run('DBSIZE')).toBe(':0\r\n');
   });
 
-  test('over two shards each journals its own', () => {
+  test('each of two shards journals its own keys', () => {
     server = new InProcess({ shards: 2 });
     const [a, b] = [keyInShard(server, 0, 'a'), keyInShard(server, 1, 'b')];
     expect(run('MSETEX', 2, a, '1', b, '2')).toBe(':1\r\n');

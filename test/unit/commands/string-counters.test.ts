@@ -27,7 +27,7 @@ describe.each([2, 3])('counters in RESP%i', (resp) => {
     expect(server.run('GET', 'k')).toBe(bulk('1000'));
   });
 
-  it('keep the life time and become integers again', () => {
+  it('keep the TTL and restore the int encoding', () => {
     const server = started();
     server.run('SET', 'k', '99', 'PX', 5000);
     expect(server.run('INCR', 'k')).toBe(':100\r\n');
@@ -39,7 +39,7 @@ describe.each([2, 3])('counters in RESP%i', (resp) => {
     expect(server.run('OBJECT', 'ENCODING', 'k')).toBe(bulk('int'));
   });
 
-  it('refuse what is no integer', () => {
+  it('reject values that are not integers', () => {
     const server = started();
     for (const text of ['', 'x', ' 1', '1 ', '+1', '01', '-0', '1.0', '9223372036854775808', '1'.repeat(30)]) {
       server.run('SET', 'k', text);
@@ -52,7 +52,7 @@ describe.each([2, 3])('counters in RESP%i', (resp) => {
     expect(server.run('EXISTS', 'new')).toBe(':0\r\n');
   });
 
-  it('add exactly in all of int64', () => {
+  it('are exact over the whole int64 range', () => {
     const number = fc.oneof(
       fc.bigInt({ min: MIN, max: MAX }),
       fc.bigInt({ min: -100n, max: 100n }),

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { InProcess } from './in-process.ts';
 import { keyInShard, shardOf } from './seed-keys.ts';
 
-/** What a command journals in shard 0, database 0, without these two numbers. */
+/** Returns what a command journals, without the shard and database numbers. */
 function effectsOf(server: InProcess, ...words: (string | number)[]): string[] {
   server.effects();
   server.run(...words);
@@ -10,7 +10,7 @@ function effectsOf(server: InProcess, ...words: (string | number)[]): string[] {
 }
 
 describe('what string commands journal', () => {
-  it('SET and its forms: a plain SET with the absolute deadline', () => {
+  it('SET and its variants: a plain SET with the absolute expiry time', () => {
     const server = new InProcess();
     const now = server.nowMs;
     const cases: [words: (string | number)[], effects: string[]][] = [
@@ -38,7 +38,7 @@ describe('what string commands journal', () => {
     for (const [words, effects] of cases) expect(effectsOf(server, ...words), words.join(' ')).toEqual(effects);
   });
 
-  it('reads that change a life: the change', () => {
+  it('GETEX and GETDEL: only the expiry change or the deletion', () => {
     const server = new InProcess();
     const now = server.nowMs;
     server.run('SET', 'k', 'v');
@@ -107,7 +107,7 @@ describe('what string commands journal', () => {
     expect(server.effects()).toEqual([`2 0 SET ${to} abc`, `0 0 SET ${a} abc`, `2 0 DEL ${to}`]);
   });
 
-  it.each(['MSET', 'MSETNX'])('%s over shards: in each one its own pairs', (command) => {
+  it.each(['MSET', 'MSETNX'])('%s across shards: each shard journals its own pairs', (command) => {
     const server = new InProcess({ shards: 3 });
     const keys = Array.from({ length: 12 }, (_, i) => `k${i}`);
     server.run(command, ...keys.flatMap((key, i) => [key, i]), 'k0', 'again');

@@ -61,7 +61,7 @@ describe.each([
     expect(server.run('LCS', 'a', 'a')).toBe(bulk('ohmytext'));
   });
 
-  it('LCS refuses what makes no sense and what takes too long', () => {
+  it('LCS rejects invalid options and inputs that are too large', () => {
     const server = started();
     server.run('MSET', 'a', 'x'.repeat(12_000), 'b', 'y'.repeat(12_000));
     expect(server.run('LCS', 'a', 'b', 'LEN')).toBe(
@@ -78,7 +78,7 @@ describe.each([
 
 describe('memory', () => {
   it.each([1, 16, 250])(
-    'an MSET with values of %i bytes finds room for all of them, or changes nothing',
+    'an MSET with values of %i bytes stores all of them, or changes nothing when out of memory',
     (valueBytes) => {
       const server = new InProcess({ shards: 2, arenaBytes: 14 << 20 });
       const count = 10_000;
@@ -98,7 +98,7 @@ describe('memory', () => {
     },
   );
 
-  it('strings that grow in any way stop growing with an error when memory ends', () => {
+  it('every command that grows a string fails cleanly when out of memory', () => {
     const server = new InProcess({ shards: 2, arenaBytes: 16 << 20 });
     const values = new Map<string, Buffer>();
     const value = (key: string): Buffer => values.get(key) ?? Buffer.alloc(0);

@@ -44,7 +44,7 @@ describe.each([2, 3])('strings in RESP%i', (resp) => {
     expect(server.run('MGET', 'k', 'new', 'other')).toBe(`*3\r\n${bulk('3')}${bulk('1')}${NULL}`);
   });
 
-  it('SET that compares', () => {
+  it('SET with IFEQ and IFNE', () => {
     const server = serverFor(resp);
     expect(server.run('SET', 'k', 'b', 'IFEQ', 'a')).toBe(NULL);
     expect(server.run('EXISTS', 'k')).toBe(':0\r\n');
@@ -65,7 +65,7 @@ describe.each([2, 3])('strings in RESP%i', (resp) => {
     }
   });
 
-  it('SET with a life time', () => {
+  it('SET with an expiry', () => {
     const server = serverFor(resp);
     const now = server.nowMs;
     const cases: [string, number, number][] = [
@@ -87,17 +87,17 @@ describe.each([2, 3])('strings in RESP%i', (resp) => {
     expect(server.run('GET', 'k')).toBe(NULL);
     expect(server.run('SET', 'k', 'v', 'KEEPTTL')).toBe(OK);
     expect(server.run('TTL', 'k')).toBe(':-1\r\n');
-    // the last of several times counts
+    // The last of several expiry options wins.
     expect(server.run('SET', 'k', 'v', 'PX', 100, 'PX', 200)).toBe(OK);
     expect(server.run('PTTL', 'k')).toBe(':200\r\n');
     expect(server.run('SET', 'k', 'v')).toBe(OK);
     expect(server.run('TTL', 'k')).toBe(':-1\r\n');
-    // a time that has passed is a removal
+    // An expiry time in the past deletes the key.
     expect(server.run('SET', 'k', 'v', 'PXAT', server.nowMs)).toBe(OK);
     expect(server.run('DBSIZE')).toBe(':0\r\n');
   });
 
-  it('SET refuses what makes no sense', () => {
+  it('SET rejects invalid options', () => {
     const server = serverFor(resp);
     server.run('SET', 'k', 'v');
     for (const options of [
@@ -167,7 +167,7 @@ describe.each([2, 3])('strings in RESP%i', (resp) => {
     }
     expect(server.run('GETEX', 'k', 'EX', 0)).toBe(invalidTime('getex'));
     expect(server.run('GETEX', 'k', 'EX', 'x')).toBe(NOT_INTEGER);
-    // the time of a key that does not exist is not looked at
+    // The expiry argument is not validated for a missing key.
     expect(server.run('GETEX', 'nokey', 'EX', 0)).toBe(NULL);
     expect(server.run('GETEX', 'k', 'PXAT', now)).toBe(bulk('v'));
     expect(server.run('EXISTS', 'k')).toBe(':0\r\n');

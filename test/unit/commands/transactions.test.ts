@@ -13,7 +13,7 @@ function transact(server: InProcess, ...commands: string[]): string {
 }
 
 describe.each([1, 4])('%i shards', (shards) => {
-  test('what is queued runs in order, and nothing before EXEC', () => {
+  test('queued commands run in order, and not before EXEC', () => {
     const server = new InProcess({ shards });
     server.run('MULTI');
     expect(server.run('SET', 'a', '1')).toBe(QUEUED);
@@ -29,21 +29,21 @@ describe.each([1, 4])('%i shards', (shards) => {
     expect(transact(new InProcess({ shards }))).toBe('*0\r\n');
   });
 
-  test('an error at run time stops nothing', () => {
+  test('a runtime error does not stop the other commands', () => {
     const server = new InProcess({ shards });
     server.run('SET', 's', 'text');
     expect(transact(server, 'SET a 1', 'INCR s', 'SET b 2')).toMatch(/^\*3\r\n\+OK\r\n-ERR value[^\r]*\r\n\+OK\r\n$/);
     expect(server.run('MGET', 'a', 'b')).toBe('*2\r\n$1\r\n1\r\n$1\r\n2\r\n');
   });
 
-  test('commands over several keys, over everything, and a choice of shards', () => {
+  test('multi-key and whole-keyspace commands', () => {
     const server = new InProcess({ shards });
     const reply = transact(server, 'MSET a 1 b 2 c 3 d 4', 'DBSIZE', 'RENAME a e', 'MGET a e', 'FLUSHALL', 'DBSIZE');
     expect(reply).toBe('*6\r\n+OK\r\n:4\r\n+OK\r\n*2\r\n$-1\r\n$1\r\n1\r\n+OK\r\n:0\r\n');
     expect(transact(server, 'SET k v', 'RANDOMKEY', 'SCAN 0')).toMatch(/^\*3\r\n\+OK\r\n\$1\r\nk\r\n\*2\r\n/);
   });
 
-  test('SELECT holds for the commands behind it and for the session', () => {
+  test('SELECT applies to the following commands and stays in effect after EXEC', () => {
     const server = new InProcess({ shards });
     expect(transact(server, 'SET a 0', 'SELECT 3', 'SET a 3', 'GET a')).toBe('*4\r\n+OK\r\n+OK\r\n+OK\r\n$1\r\n3\r\n');
     expect(server.run('GET', 'a')).toBe('$1\r\n3\r\n');
@@ -51,7 +51,7 @@ describe.each([1, 4])('%i shards', (shards) => {
     expect(server.run('GET', 'a')).toBe('$1\r\n0\r\n');
   });
 
-  test('one transaction in the journals, with what was meant and nothing of what failed', () => {
+  test('only the commands that changed something are journalled', () => {
     const server = new InProcess({ shards: 1 });
     server.effects();
     transact(server, 'SET a 1', 'SETNX a 2', 'INCR a', 'GET a', 'SELECT 2', 'SET b 1');
@@ -59,7 +59,7 @@ describe.each([1, 4])('%i shards', (shards) => {
   });
 });
 
-describe('refusals while commands are queued', () => {
+describe('errors while commands are queued', () => {
   test.each([
     ['an unknown command', ['NOSUCH'], /^-ERR unknown command/],
     ['a wrong number of arguments', ['GET'], /^-ERR wrong number of arguments for 'get' command/],
@@ -83,7 +83,7 @@ describe('refusals while commands are queued', () => {
     expect(server.run('EXEC')).toBe('*0\r\n');
   });
 
-  test('EXEC with arguments gives the transaction up', () => {
+  test('EXEC with arguments aborts the transaction', () => {
     const server = new InProcess();
     server.run('MULTI');
     expect(server.run('EXEC', 'x')).toBe(
@@ -99,7 +99,7 @@ describe('refusals while commands are queued', () => {
     expect(server.run('UNWATCH')).toBe(OK);
   });
 
-  test('DISCARD, RESET and QUIT work at once', () => {
+  test('DISCARD, RESET and QUIT run immediately instead of being queued', () => {
     const server = new InProcess();
     server.run('MULTI');
     server.run('SET', 'a', '1');
@@ -152,7 +152,7 @@ describe.each([1, 4])('WATCH with %i shards', (shards) => {
     expect(raced(keys, commands, before)).toBe(outcome);
   });
 
-  test('expiry after WATCH counts, whoever notices it', () => {
+  test('expiry after WATCH aborts EXEC, whether or not another client accessed the key', () => {
     for (const noticed of [false, true]) {
       const server = new InProcess({ shards });
       server.run('SET', 'a', '1', 'PX', '10');
@@ -163,7 +163,7 @@ describe.each([1, 4])('WATCH with %i shards', (shards) => {
     }
   });
 
-  test('a key that was expired at WATCH may be removed, but not made anew', () => {
+  test('for a key already expired at WATCH, removal does not abort EXEC but recreation does', () => {
     const server = new InProcess({ shards });
     const other = server.connect();
     server.run('SET', 'a', '1', 'PX', '10');
@@ -178,7 +178,7 @@ describe.each([1, 4])('WATCH with %i shards', (shards) => {
     expect(transact(server, 'PING')).toBe('*-1\r\n');
   });
 
-  test('the own changes after WATCH count, those before do not', () => {
+  test('a write by the client itself aborts EXEC only if it follows WATCH', () => {
     const server = new InProcess({ shards });
     server.run('SET', 'a', '1');
     server.run('WATCH', 'a');
@@ -188,9 +188,9 @@ describe.each([1, 4])('WATCH with %i shards', (shards) => {
     expect(transact(server, 'PING')).toBe('*-1\r\n');
   });
 
-  test.each(['UNWATCH', 'DISCARD', 'RESET', 'leave'])('%s ends it', (how) => {
+  test.each(['UNWATCH', 'DISCARD', 'RESET', 'leave'])('%s clears the watches', (how) => {
     const server = new InProcess({ shards });
-    // a busy machine would leave a part of the clean-up for later
+    // On a busy machine, part of the cleanup would otherwise be deferred.
     server.uptimeMs = () => 0;
     const other = server.connect();
     server.run('WATCH', 'a', 'b', 'a');
@@ -203,7 +203,7 @@ describe.each([1, 4])('WATCH with %i shards', (shards) => {
   });
 });
 
-test('CLIENT LIST shows the transaction, what it holds, and a broken watch', () => {
+test('CLIENT LIST shows the transaction, its queue, and a modified watched key', () => {
   const server = new InProcess();
   const other = server.connect();
   server.run('WATCH', 'a', 'b');

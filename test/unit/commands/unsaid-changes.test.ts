@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { COMMANDS } from '../../../src/features/list.ts';
 import { InProcess } from './in-process.ts';
 
-test('a handler that forgets to say what it changed fails its test', () => {
+test('a handler that does not signal its modification fails its test', () => {
   const server = new InProcess();
   const command = COMMANDS.byName('set')!;
   const { run } = command;

@@ -1,6 +1,6 @@
 /**
- * Finds handlers that change data without `CommandContext.signalModified`: their journal entries would be lost. The first commands of each server are looked at,
- * while it has little data: there tests try commands one by one.
+ * Detects handlers that change data without `CommandContext.signalModified`, which would lose their journal entries. Only the first
+ * commands of each server are checked, and only while it has little data, because that is where tests try commands one by one.
  */
 
 import type { Command } from '../../../src/engine/api/command.ts';
@@ -11,7 +11,7 @@ import { payloadOf } from '../../../src/storage/keyspace/rdb-payload.ts';
 
 const MAX_COMMANDS = 200;
 const MAX_BYTES = 20_000;
-/** They note when a consumer has asked last, which is not journalled, as in Redis. */
+/** These update the seen time of a consumer, which is not journalled, as in Redis. */
 const ASK_FOR_ENTRIES: ReadonlySet<string> = new Set(['xreadgroup', 'xclaim', 'xautoclaim']);
 
 export class UnsaidChanges {
@@ -34,16 +34,16 @@ export class UnsaidChanges {
   afterCommand(command: Command, args: Args): void {
     const { ctx, before } = this;
     if (before === null || command.run === null || !command.isWrite || ctx.dirty > 0 || ctx.hasExplicitEffects) return;
-    // clients that waited have been served since
+    // Blocked clients have been served in the meantime.
     if (ctx.args !== args) return;
-    // a key whose time was over is journalled by removeExpiredKey
+    // An expired key is journalled by removeExpiredKey.
     if (ctx.counters[COUNTER.expiredKeys] !== this.expiredKeys) return;
     if (ASK_FOR_ENTRIES.has(command.fullName)) return;
     if (this.state() !== before)
       throw new Error(`${command.fullName} changed something without CommandContext.signalModified`);
   }
 
-  /** Every key with its deadline and value. */
+  /** Serializes every key with its expiry time and value. */
   private state(): string {
     const entries: string[] = [];
     for (const ks of this.ctx.spaces) {

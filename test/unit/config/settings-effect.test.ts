@@ -1,13 +1,13 @@
-/** Each setting says whether this version implements it. That must be true. */
+/** Checks that the `implemented` flag of each setting matches the source code. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { SETTINGS } from '../../../src/config/settings-table.ts';
 
 const ROOT = new URL('../../../', import.meta.url);
-/** The tables, which name every setting. */
+/** These files are skipped because they define the settings and so name all of them. */
 const TABLES = /config\/settings-(cluster|memory|network|own|persistence|process|replication|tls)\.ts$/;
 
-/** Code names them, but does not act on them. */
+/** The code mentions these settings but does not act on them. */
 const ONLY_NAMED = ['daemonize'];
 
 const code = ['src', 'workers']

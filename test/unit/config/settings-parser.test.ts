@@ -43,7 +43,7 @@ function refusal(args: string[], files: Record<string, string> = {}): string {
 }
 
 describe('words', () => {
-  test('a quoted word comes back, whatever its bytes', () => {
+  test('quoting round-trips any bytes', () => {
     const bytes = fc.uint8Array({ maxLength: 40 }).map((array) => Buffer.from(array).toString('latin1'));
     fc.assert(
       fc.property(fc.array(bytes, { minLength: 1 }), (words) => {
@@ -101,7 +101,7 @@ describe('loadSettings', () => {
     ]);
   });
 
-  test('file, standard input and options win in this order', () => {
+  test('options override standard input, which overrides the file', () => {
     const files = { '/a': 'port 1\ntimeout 1\nhz 1' };
     const args = ['/a', '--hz', '3', '-'];
     expect(['port', 'timeout', 'hz'].map((name) => shown(args, files, name, '\nhz 2\ntimeout 2'))).toEqual([
@@ -123,7 +123,7 @@ describe('loadSettings', () => {
     expect(shown(['--port', '5', '--save'], {}, 'save')).toBe('');
   });
 
-  test('several words may come as one', () => {
+  test('several words may be passed as one argument', () => {
     expect(shown(['--save', '3600 1 60 10'], {}, 'save')).toBe('3600 1 60 10');
     expect(shown(['/a'], { '/a': 'save \'3600 1\'\nsave "60 10"' }, 'save')).toBe('3600 1 60 10');
     expect(shown(['--shutdown-on-sigterm', 'nosave force'], {}, 'shutdown-on-sigterm')).toBe('nosave force');
@@ -152,7 +152,7 @@ describe('loadSettings', () => {
     );
   });
 
-  test('a refused line is shown with its number, text, reason and file', () => {
+  test('a rejected line is shown with its number, text, reason and file', () => {
     expect(refusal(['/a', '--port', 'abc'], { '/a': 'port 1\n' })).toBe(
       `\n*** FATAL CONFIG FILE ERROR (Skein) ***\nReading the configuration file, at line 3\n>>> 'port "abc"'\n` +
         "argument couldn't be parsed into an integer\n(options)",
@@ -169,7 +169,7 @@ describe('loadSettings', () => {
     expect(refusal(['-x'])).toContain('Bad directive');
   });
 
-  test('settings without effect are named when they leave their default', () => {
+  test('settings without effect are reported when they differ from their default', () => {
     const text = 'io-threads 4\nrepl-timeout 60\nactivedefrag yes\nmaxmemory-policy allkeys-lru\nport 9';
     const { withoutEffect } = loadSettings(['/a'], world({ '/a': text }));
     expect(withoutEffect).toEqual(['io-threads', 'activedefrag']);
@@ -178,14 +178,14 @@ describe('loadSettings', () => {
   test.each([
     ['socket-mark-id 7', 'marks'],
     ['aof-timestamp-enabled yes', 'times'],
-  ])('%s stops the start with one line that names file and line', (line, missing) => {
+  ])('%s fails startup with a one-line error that names the file and line', (line, missing) => {
     const errorText = refusal(['/a'], { '/a': `port 1\n\n${line}\nhz 10` });
     expect(errorText).toMatch(/^\/a, line 3: '[a-z-]+' cannot be obeyed: this version has no [^\n]+$/);
     expect(errorText).toContain(missing);
     expect(errorText).not.toContain('secret');
   });
 
-  test('what such a setting asks for may be there already, or be taken back', () => {
+  test('an unsupported setting is accepted if its value is harmless or is overridden later', () => {
     const harmless = [
       'cluster-enabled no\ntls-port 0\ntls-cluster no\ntls-replication no\nreplicaof no one',
       'min-slaves-to-write 0\nmin-replicas-max-lag 5\nmasterauth x\ntls-cert-file /x',
@@ -198,7 +198,7 @@ describe('loadSettings', () => {
     expect(() => loadSettings(['/a', '--socket-mark-id', '0'], world({ '/a': 'socket-mark-id 1' }))).not.toThrow();
   });
 
-  test('users are lines, each name once', () => {
+  test('user lines accumulate, and a duplicate name is rejected', () => {
     const text = 'user alice on >secret ~* +@all\nuser bob off "(+get ~b)"';
     expect(loadSettings(['/a'], world({ '/a': text })).values.get('user')).toBe(
       'alice on >secret ~* +@all\nbob off "(+get ~b)"',
@@ -209,7 +209,7 @@ describe('loadSettings', () => {
     expect(twice).not.toContain('secret');
   });
 
-  test('files with the marks and the bytes that editors leave', () => {
+  test('a UTF-8 BOM is accepted, and UTF-16 and NUL bytes are rejected', () => {
     expect(shown(['/a'], { '/a': '\ufeffport 7' }, 'port')).toBe('7');
     expect(shown(['/a'], { '/a': 'include /b', '/b': '\ufeffport 7' }, 'port')).toBe('7');
     const bytes = (encoded: Buffer) => ({ ...world(), readFile: () => encoded, readStdin: () => encoded });
@@ -224,7 +224,7 @@ describe('loadSettings', () => {
     expect(refusal(['/a'], { '/a': 'port 7\n\nhz 1\0 0' })).toContain("'/a': line 3 has a NUL byte");
   });
 
-  test('any bytes are settings or a refusal', () => {
+  test('arbitrary bytes either load or throw a SettingsError', () => {
     const byte = fc.oneof(
       fc.constantFrom(...'\0"\'\\ \t\r\n\v\f#x0-'),
       fc.nat(255).map((code) => String.fromCharCode(code)),
@@ -242,14 +242,14 @@ describe('loadSettings', () => {
         } catch (error) {
           expect(error).toBeInstanceOf(SettingsError);
         }
-        // a word at least for each thing that is no blank
+        // There cannot be more words than characters.
         expect(splitWords(file)?.length ?? 0).toBeLessThanOrEqual(file.length);
       }),
       { numRuns: 2000 },
     );
   });
 
-  test('names in any case, aliases, withdrawn names, clamping', () => {
+  test('case-insensitive names, aliases, obsolete names and clamping', () => {
     expect(shown(['/a'], { '/a': 'PORT 12' }, 'port')).toBe('12');
     expect(shown(['/a'], { '/a': 'lua-time-limit 12' }, 'busy-reply-threshold')).toBe('12');
     expect(shown(['/a'], { '/a': 'list-max-ziplist-entries 5\nhz 5000' }, 'hz')).toBe('500');
@@ -295,7 +295,7 @@ describe('help for beginners', () => {
     ['save', 'save'],
     ['nonsense', null],
     ['x', null],
-  ])('%s means %s', (typed, meant) => {
+  ])('the suggestion for %s is %s', (typed, meant) => {
     const names = SETTINGS.map((setting) => setting.name);
     expect(nearestWord(typed, names)).toBe(meant);
   });

@@ -21,7 +21,7 @@ function load(text: string): SettingValues {
   return Object.fromEntries(values) as SettingValues;
 }
 
-/** Values of the file after these CONFIG SETs. */
+/** Returns the settings of the file after these CONFIG SET calls. */
 function changed(text: string, pairs: [string, string][]): SettingValues {
   const store = new SettingsStore(SettingsStore.create(load(text)));
   const context = {
@@ -44,7 +44,7 @@ function rewritten(text: string, pairs: [string, string][]): string[] {
 }
 
 describe('CONFIG REWRITE', () => {
-  test('changed lines are replaced where they stand, comments stay', () => {
+  test('changed lines are replaced in place, and comments are kept', () => {
     const text = '# top\nport 1\n\n\n\n# memory\nmaxmemory 100mb\n  Timeout  "3"\n';
     expect(
       rewritten(text, [
@@ -54,7 +54,7 @@ describe('CONFIG REWRITE', () => {
     ).toEqual(['# top', 'port 1', '', '# memory', 'maxmemory 2gb', 'timeout 9']);
   });
 
-  test('what left its default is appended under one signature', () => {
+  test('non-default settings are appended under a single marker comment', () => {
     const once = rewriteConfig(
       'port 1\n',
       changed('port 1\n', [
@@ -70,7 +70,7 @@ describe('CONFIG REWRITE', () => {
     expect(twice).toContain('timeout 7');
   });
 
-  test('lines that are left over go, unknown ones become comments, directives stay', () => {
+  test('redundant lines are removed, unknown ones become comments, and directives are kept', () => {
     const text =
       'save 1 1\nsave 2 2\nport 1\nport 2\nrequirepass x\nnonsense 5\ninclude /a\n' +
       'rename-command KEYS ""\nRename-Command set  "x y"\nuser default on nopass ~* +@all\nlua-time-limit 9';
@@ -94,7 +94,7 @@ describe('CONFIG REWRITE', () => {
     ]);
   });
 
-  test('round trip: what is written is what is read again, and writing again keeps it', () => {
+  test('a rewritten file loads to the same values, also after a second rewrite', () => {
     const bytes = fc.uint8Array({ maxLength: 20 }).map((array) => Buffer.from(array).toString('latin1'));
     const settings = fc.record(
       {
@@ -164,7 +164,7 @@ describe('CONFIG REWRITE', () => {
 });
 
 describe('skein.conf', () => {
-  test('is the one made from the table (npx node src/config/settings-doc.ts > skein.conf)', () => {
+  test('matches the file generated from the table (npx node src/config/settings-doc.ts > skein.conf)', () => {
     expect(readFileSync(new URL('../../../skein.conf', import.meta.url), 'utf8')).toBe(settingsDocument());
   });
 

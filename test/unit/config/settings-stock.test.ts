@@ -1,4 +1,4 @@
-/** The table and CONFIG GET/SET against a stock redis-server 7.0, which is the oracle for names, defaults, forms and errors. */
+/** Compares the settings table and CONFIG GET/SET with redis-server 7.0, the oracle for names, defaults, formats and errors. */
 
 import { existsSync, readFileSync } from 'node:fs';
 import fc from 'fast-check';
@@ -21,7 +21,7 @@ const DEBIAN_CONF = '/etc/redis/redis.conf';
 /** Redis's default, which ServerProcess would replace by 0. */
 const STOCK_DELAY = { 'repl-diskless-sync-delay': 5 };
 
-/** Names of 7.2, 8.6 and Valkey 9 that the stock 7.0 does not know, and Skein's own. */
+/** These settings come from Redis 7.2, Redis 8.6 and Valkey 9, and are unknown to Redis 7.0. */
 const NEWER = [
   ...settingNames().filter((name) => name.startsWith('commandlog-')),
   'set-max-listpack-entries',
@@ -33,10 +33,10 @@ const NEWER = [
   'stream-idmp-maxsize',
 ];
 const OWN: string[] = [...OWN_SETTINGS, ...HTTP_SETTINGS, ...RAFT_SETTINGS].map((row) => row.name);
-/** Aliases of 7.2 under which 7.0 has the setting itself. */
+/** Redis 7.2 renamed these settings. Redis 7.0 knows them only by their aliases. */
 const RENAMED = ['server-cpulist', 'bio-cpulist', 'aof-rewrite-cpulist', 'bgsave-cpulist'];
 
-/** Not set on the oracle: they would move it, cut our connection, or depend on how it was built and what it may do. */
+/** These are not set on the oracle: they would move it, close our connection, or depend on its build and privileges. */
 const UNTOUCHED =
   /^(bind|port|dir|tls-.*|maxclients|requirepass|appendonly|activedefrag|oom-score-adj.*|loglevel|.*-delay|watchdog-period|proc-title-template|timeout|bind-source-addr)$/;
 
@@ -128,7 +128,7 @@ const VALUES = [
   ],
 ];
 
-describeWith([STOCK.program], 'settings against stock', () => {
+describeWith([STOCK.program], 'settings compared with Redis', () => {
   const servers = new ServerGroup();
   let client: RespClient;
 
@@ -173,7 +173,7 @@ describeWith([STOCK.program], 'settings against stock', () => {
     expect(more.sort()).toEqual([...NEWER, ...OWN, ...RENAMED].sort());
   });
 
-  test('which settings are hidden, and which cannot be set at run time', async () => {
+  test('the same settings are hidden, and the same are immutable', async () => {
     for (const row of SETTINGS) {
       if (row.fileOnly) {
         expect([row.name, (await stockGet(row.name)).size]).toEqual([row.name, 0]);
@@ -194,14 +194,14 @@ describeWith([STOCK.program], 'settings against stock', () => {
     }
   });
 
-  test('CONFIG SET of any value: same answer, same value afterwards', async () => {
+  test('CONFIG SET of any value gives the same reply and the same resulting value', async () => {
     const store = new SettingsStore(SettingsStore.create({ 'enable-protected-configs': 'yes', save: '' }));
     const rows = SETTINGS.filter(
       (row) =>
         ![...NEWER, ...OWN].includes(row.name) &&
         !row.isHidden &&
         !UNTOUCHED.test(row.name) &&
-        // they are refused: see settings-parser.test.ts
+        // Unsupported settings are rejected: see settings-parser.test.ts.
         row.missingFeature === undefined,
     );
     const settable = rows
@@ -227,7 +227,7 @@ describeWith([STOCK.program], 'settings against stock', () => {
     expect(different).toEqual([]);
   });
 
-  test('CONFIG SET of several: the same problem is named', async () => {
+  test('CONFIG SET of several settings reports the same error', async () => {
     const names = [
       'hz',
       'HZ',
@@ -304,7 +304,7 @@ describeWith([STOCK.program], 'settings against stock', () => {
     'rename-command a',
     'hz yes\nport x',
     'sentinel monitor x 1 2 3',
-  ])('a file with %j is refused in the same words', async (config) => {
+  ])('a file with %j is rejected with the same message', async (config) => {
     const server = servers.add(await ServerProcess.spawn({ command: STOCK, config }));
     expect((await server.exit()).code).toBe(1);
     const lines = server.log().split('\n');
@@ -316,7 +316,7 @@ describeWith([STOCK.program], 'settings against stock', () => {
     expect(refusal(config).split('\n').slice(2, 5)).toEqual(report);
   });
 
-  test("Debian's own file parses, to the values that stock makes of it", async ({ skip }) => {
+  test("Debian's redis.conf parses to the same values as in Redis", async ({ skip }) => {
     if (!existsSync(DEBIAN_CONF)) skip(`no ${DEBIAN_CONF}`);
     const config = readFileSync(DEBIAN_CONF, 'latin1').replace(
       /^(logfile|pidfile|dir|daemonize|bind|port) .*$/gm,
@@ -328,7 +328,7 @@ describeWith([STOCK.program], 'settings against stock', () => {
     for (let i = 0; i < flat.length; i += 2) {
       const name = flat[i];
       const row = settingByName(name)!;
-      // Given to the oracle on its command line
+      // The oracle gets these on its command line.
       if (['port', 'save', 'dir', 'bind', 'appendonly'].includes(name)) continue;
       expect([name, row.codec.format(values.get(row.name)!)]).toEqual([name, flat[i + 1]]);
     }

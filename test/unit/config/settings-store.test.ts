@@ -26,7 +26,7 @@ function get(store: SettingsStore, name: string): string {
 }
 
 describe('SettingsStore', () => {
-  test('a new store has the defaults, and what it was given', () => {
+  test('a new store has the defaults plus the given values', () => {
     const store = fresh({ maxmemory: '1gb', slaveof: 'h 1', appendfsync: 'always' });
     for (const row of SETTINGS) {
       if (['maxmemory', 'replicaof', 'appendfsync'].includes(row.name)) continue;
@@ -43,14 +43,14 @@ describe('SettingsStore', () => {
     expect(() => fresh({ port: 'x' })).toThrow('port: argument');
   });
 
-  test('texts that are read as numbers have them in their places', () => {
+  test('a text setting with several numbers also stores them in its numeric slots', () => {
     const store = fresh();
     expect(configSet(store, [['client-output-buffer-limit', 'replica 1mb 2kb 3 normal 5 6 7']], context())).toBe(null);
     const at = INDEX['client-output-buffer-limit'];
     expect([...store.values.slice(at, at + 9)]).toEqual([5, 6, 7, 2 ** 20, 2048, 3, 33554432, 8388608, 60]);
   });
 
-  test('another attachment sees a change and the epoch moves by it', () => {
+  test('another store on the same memory sees a change and a new epoch', () => {
     const memory = SettingsStore.create(new Map(), '/etc/s.conf');
     const one = new SettingsStore(memory);
     const two = new SettingsStore(memory);
@@ -75,7 +75,7 @@ describe('SettingsStore', () => {
     expect(two.path('dir')).toBe('.');
   });
 
-  test('listeners run at once, and once after each change', () => {
+  test('listeners run when registered, and once after each change', () => {
     const memory = SettingsStore.create({ hz: 10 });
     const store = new SettingsStore(memory);
     const seen: number[] = [];
@@ -89,7 +89,7 @@ describe('SettingsStore', () => {
     expect(seen).toEqual([10, 20]);
   });
 
-  test('texts beyond the shared room are refused and change nothing', () => {
+  test('texts that exceed the shared capacity are rejected and change nothing', () => {
     const store = fresh({ requirepass: 'old' });
     const error = configSet(
       store,
@@ -103,7 +103,7 @@ describe('SettingsStore', () => {
     expect([store.text('requirepass'), store.number('timeout')]).toEqual(['old', 0]);
   });
 
-  test('threads that set at the same time never show a mixture', async () => {
+  test('concurrent writers never expose a partial update', async () => {
     const memory = SettingsStore.create(new Map());
     const source = `
       const { parentPort, workerData } = require('node:worker_threads');
@@ -167,7 +167,7 @@ describe('CONFIG SET and GET', () => {
     expect([get(store, 'timeout'), get(store, 'hz'), store.epoch]).toEqual(['0', '10', store.epoch]);
   });
 
-  test('a change that cannot be carried out is taken back and named', () => {
+  test('a change that cannot be applied is rolled back, and the error names the setting', () => {
     const store = fresh();
     const applied: string[] = [];
     const apply = (names: readonly string[]): string | null => {
@@ -185,7 +185,7 @@ describe('CONFIG SET and GET', () => {
     );
     expect(error).toBe("ERR CONFIG SET failed (possibly related to argument 'port') - Unable to listen on this port.");
     expect([get(store, 'timeout'), get(store, 'port')]).toEqual(['0', '6379']);
-    // hz had that value already: nothing to carry out
+    // hz already had that value, so it is not applied.
     expect(applied).toEqual(['timeout=5', 'port=1', 'timeout=0', 'port=6379']);
   });
 

@@ -1,4 +1,4 @@
-/** What servers leave in the process of their program. Each test has a process of its own. */
+/** Checks what embedded servers leave behind in the host process. Each test runs in its own process. */
 import { spawnSync } from 'node:child_process';
 import { expect, test } from 'vitest';
 
@@ -26,7 +26,7 @@ function run(flags: readonly string[], program: string) {
   return JSON.parse(stdout);
 }
 
-/** V8's optimizing compilers and its young generation grow as any program runs on, which would hide a leak. */
+/** V8's optimizing compilers and young generation use more memory as any program runs, which would hide a leak. */
 const STEADY_ENGINE = ['--no-maglev', '--no-opt', '--max-semi-space-size=4', '--expose-gc'];
 
 test.runIf(process.platform === 'linux')('closed servers leave nothing behind', () => {
@@ -50,14 +50,14 @@ test.runIf(process.platform === 'linux')('closed servers leave nothing behind', 
     print([await countAfter(100), await countAfter(200)]);`,
   );
   expect(late.held).toEqual(early.held);
-  // caches of the thread may point to the last server
+  // Per-thread caches may still refer to the last server.
   expect(late.memories).toBeLessThanOrEqual(2);
-  // 200 servers that stay have 50 MB of heap, and 400 MB in all
+  // 200 leaked servers would take 50 MB of heap and 400 MB in total.
   expect(late.heapUsed - early.heapUsed).toBeLessThan(3e6);
   expect(late.rss - early.rss).toBeLessThan(40e6);
 });
 
-test('a script that is short of memory leaves the flags of V8 as they were', () => {
+test('a script that runs out of memory leaves the V8 flags unchanged', () => {
   const [reply, gc] = run(
     ['--max-old-space-size=128'],
     `const { reply } = await serve('EVAL "return #string.rep([[x]], 4e8)" 0');
@@ -67,7 +67,7 @@ test('a script that is short of memory leaves the flags of V8 as they were', () 
   expect(gc).toBe('undefined');
 });
 
-test('each view of shared memory has an explicit length, for other views are slow (shared-bytes.ts)', () => {
+test('every view of shared memory has an explicit length, because other views are slow (shared-bytes.ts)', () => {
   const places = run(
     [],
     `const places = [];

@@ -21,7 +21,7 @@ const fail = (): never => {
   throw bug;
 };
 
-describe('an error ends the server once, with the error as the cause', () => {
+describe('an error stops the server once, with the error as the cause', () => {
   test.each<[string, (host: EmbeddedHost) => void]>([
     ['in a callback', (host) => host.guard(fail, undefined)()],
     ['in the next iteration', (host) => host.soon(fail)],
@@ -37,7 +37,7 @@ describe('an error ends the server once, with the error as the cause', () => {
   });
 });
 
-test('after the end nothing runs, and everything is given back', async () => {
+test('after exit no callback runs, and the exit handlers have run', async () => {
   const { host } = setUp();
   const ran: string[] = [];
   const note = host.guard((what: string) => ran.push(what), -1);
@@ -52,7 +52,7 @@ test('after the end nothing runs, and everything is given back', async () => {
   expect(ran).toEqual(['before', 'freed']);
 });
 
-test('time that advances fires the timers that are due, the earliest first, and only those', async () => {
+test('advancing the clock fires only the timers that are due, earliest first', async () => {
   const { host } = setUp();
   const ran: string[] = [];
   host.after(60_000, () => ran.push('second'));

@@ -50,7 +50,7 @@ describe('createServer', () => {
     await expect(client.get('k')).rejects.toThrow();
   });
 
-  test('several servers are apart: data, renamed commands, passwords, scripts', async () => {
+  test('servers are isolated: data, renamed commands, passwords, scripts', async () => {
     const renamed = await start({ 'rename-command': ['FLUSHALL ""', 'GET fetch'], requirepass: 'a b/c' });
     const plain = await start();
     const [one, other] = [connect(renamed.url), connect(plain.url)];
@@ -62,7 +62,7 @@ describe('createServer', () => {
     expect(await other.get('k')).toBe('other');
     await other.script('LOAD', 'return 1');
     expect(await one.script('EXISTS', 'e0e1f9fabfc9d4800c877a703b823ac0578ff8db')).toEqual([0]);
-    // does not need the name that clients use
+    // flush() works even though FLUSHALL is disabled for clients.
     await renamed.flush();
     expect(await one.dbsize()).toBe(0);
     expect(await other.dbsize()).toBe(1);
@@ -72,7 +72,7 @@ describe('createServer', () => {
     [{ nonsense: 1 } as ServerOptions, 'There is no setting nonsense'],
     [{ maxmemory: 'much' }, 'Setting maxmemory: argument must be a memory value'],
     [{ appendonly: true }, 'need the setting dir'],
-  ])('refuses %o', async (options, message) => {
+  ])('rejects %o', async (options, message) => {
     await expect(createServer(options)).rejects.toThrow(message);
   });
 
@@ -81,7 +81,7 @@ describe('createServer', () => {
     await expect(createServer({ port })).rejects.toThrow(`Failed listening on port ${port}`);
   });
 
-  test('keeps data in `dir` if it should', async () => {
+  test('persists data in `dir` with appendonly', async () => {
     const dir = directory();
     const first = await start({ dir, appendonly: true });
     await connect(first.url).set('k', 'v');
@@ -90,7 +90,7 @@ describe('createServer', () => {
     expect(await connect(second.url).get('k')).toBe('v');
   });
 
-  test('keeps what was written after the journal was turned on, however soon it closes', async () => {
+  test('keeps writes made after the journal was enabled, even if it closes immediately', async () => {
     const dir = directory();
     const first = await start({ dir });
     const client = connect(first.url);
@@ -111,7 +111,7 @@ describe('createServer', () => {
   });
 });
 
-describe('the end of a server', () => {
+describe('stopping a server', () => {
   test('SHUTDOWN closes it', async () => {
     const server = await start();
     const client = connect(server.url);
@@ -123,7 +123,7 @@ describe('the end of a server', () => {
   test.each([
     ['SEGFAULT', 'ended by SIGSEGV'],
     ['PANIC', 'DEBUG PANIC'],
-  ])('DEBUG %s ends only this one, with the cause', async (kind, cause) => {
+  ])('DEBUG %s stops only this server, and `closed` rejects with the cause', async (kind, cause) => {
     const server = await start({ 'enable-debug-command': 'yes' });
     const other = await start();
     const client = connect(server.url);
@@ -135,7 +135,7 @@ describe('the end of a server', () => {
     expect(await connect(other.url).ping()).toBe('PONG');
   });
 
-  test('a client that does not read its output does not hold it up', async () => {
+  test('a client that does not read its output does not block close()', async () => {
     const server = await start();
     const client = connect(server.url);
     await client.set('k', Buffer.alloc(8_000_000));
@@ -147,7 +147,7 @@ describe('the end of a server', () => {
   });
 });
 
-test('a program ends by itself after close()', () => {
+test('a program exits by itself after close()', () => {
   const program = `
     import { createServer } from './src/embedded/embedded-server.ts';
     const cwd = process.cwd();
@@ -163,8 +163,8 @@ test('a program ends by itself after close()', () => {
   expect({ stdout, stderr, status }).toEqual({ stdout: 'true true true\n', stderr: '', status: 0 });
 });
 
-describe('tests of programs', () => {
-  test('time advances at once: keys expire, blocked commands end', async () => {
+describe('helpers for application tests', () => {
+  test('advancing the clock expires keys and times out blocked commands immediately', async () => {
     const server = await start();
     const client = connect(server.url);
     await client.set('short', 'x', 'EX', 60);
@@ -180,13 +180,13 @@ describe('tests of programs', () => {
     await expect(server.clock.advance(-1)).rejects.toThrow(RangeError);
   });
 
-  test('a server that had nothing to do for minutes still answers', async () => {
+  test('a server that was idle for minutes still replies', async () => {
     const server = await start();
     for (let i = 0; i < 3; i++) await server.clock.advance(60_000);
     expect(await connect(server.url).ping()).toBe('PONG');
   });
 
-  test('all expired keys are gone when time has advanced, however many', async () => {
+  test('advancing the clock deletes all expired keys, however many', async () => {
     const server = await start();
     const client = connect(server.url);
     const pipeline = client.pipeline();
@@ -196,7 +196,7 @@ describe('tests of programs', () => {
     expect(await client.dbsize()).toBe(0);
   });
 
-  test('a snapshot brings all keys back, with their types, databases and lifetimes, also in another server', async () => {
+  test('a snapshot restores all keys with their types, databases and TTLs, also in another server', async () => {
     const [server, other] = [await start(), await start()];
     const client = connect(server.url);
     await client.set('text', Buffer.from([0, 255, 10]), 'EX', 100);
@@ -225,7 +225,7 @@ describe('tests of programs', () => {
     }
   });
 
-  test('a watched key notices that it was restored', async () => {
+  test('a restore aborts transactions that watch a key', async () => {
     const server = await start();
     const client = connect(server.url);
     await client.set('k', '1');
@@ -236,7 +236,7 @@ describe('tests of programs', () => {
   });
 });
 
-test('a read-only replica refuses flush and restore', async () => {
+test('a read-only replica rejects flush and restore', async () => {
   const server = await start();
   const snapshot = await server.snapshot();
   const client = connect(server.url);
@@ -256,8 +256,8 @@ test('an empty snapshot empties the server', async () => {
   expect(await client.dbsize()).toBe(0);
 });
 
-describe('in a thread of its own', () => {
-  test('a server has the same methods, and answers while the program computes', async () => {
+describe('with ownThread', () => {
+  test('a server has the same methods, and replies while the main thread is blocked', async () => {
     const server = await start({ ownThread: true, requirepass: 'secret' });
     const client = connect(server.url);
     await client.set('k', 'v', 'EX', 60);
@@ -276,7 +276,7 @@ describe('in a thread of its own', () => {
     await expect(server.flush()).rejects.toThrow('The server has ended');
   });
 
-  test('it ends alone, too', async () => {
+  test('a crash or an invalid setting rejects the promise and leaves the host running', async () => {
     const server = await start({ ownThread: true, 'enable-debug-command': 'yes' });
     void connect(server.url)
       .call('DEBUG', 'PANIC')

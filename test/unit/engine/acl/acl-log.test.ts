@@ -5,7 +5,7 @@ const GET: Refusal = { reason: 'command', context: 'toplevel', object: 'get', us
 
 const shown = (log: AclLog) => log.newest(100).map(({ object, count, id }) => `${object} ${count} #${id}`);
 
-test('like refusals within a minute are one entry, the newest', () => {
+test('identical denials within a minute are merged into one entry, which becomes the newest', () => {
   const memory = createAclLog();
   const [log, other] = [new AclLog(memory), new AclLog(memory)];
   log.add(GET, 1000, 128);
@@ -18,7 +18,7 @@ test('like refusals within a minute are one entry, the newest', () => {
   expect(shown(other)).toEqual(['get 1 #3', 'get 1 #2', 'get 2 #0', 'set 1 #1']);
 });
 
-test('the oldest entries make room', () => {
+test('the oldest entries are dropped when the log is full', () => {
   const log = new AclLog(createAclLog());
   for (let i = 0; i < 10; i++) log.add({ ...GET, object: `k${i}` }, i, 3);
   expect(shown(log)).toEqual(['k9 1 #9', 'k8 1 #8', 'k7 1 #7']);

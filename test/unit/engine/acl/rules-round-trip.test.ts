@@ -30,7 +30,7 @@ function loadConfig(text: string): SettingsStore {
   return new SettingsStore(SettingsStore.create(Object.fromEntries(values) as SettingValues));
 }
 
-/** The fields that decide a user's rights. The text alone would hide a user that is described wrongly. */
+/** Serializes the fields that decide a user's permissions. Comparing only the text would hide a wrong description. */
 function rightsOf(user: User | null): string {
   return JSON.stringify(user, (name, value) => {
     if (['catalog', 'number', 'derivedKeys'].includes(name)) return undefined;

@@ -19,7 +19,7 @@ describe('the description of a user', () => {
       ['%R~a*', '%W~a*', '%W~b', '&c', '+get', '+@read'],
       'off sanitize-payload ~a* %W~b resetchannels &c -@all +get +@read',
     ],
-    // later rules about the same command replace the earlier ones, also those of its subcommands
+    // A later rule for a command replaces the earlier ones, including those for its subcommands.
     [['+config|get', '-config|set', '+config'], 'off sanitize-payload resetchannels -@all +config'],
     [['+@all', '-client', '+client|id'], 'off sanitize-payload resetchannels +@all -client +client|id'],
     [['+select|0', '+select|1'], 'off sanitize-payload resetchannels -@all +select|0 +select|1'],
@@ -45,7 +45,7 @@ test.each([
   ['~a b', 'Syntax error'],
   ['nope', 'Syntax error'],
   ['#12', 'The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters'],
-])('%s is refused', (rule, message) => {
+])('%s is rejected', (rule, message) => {
   expect(new User('u', 1, catalog, false).apply([rule], false)).toEqual({ rule, message });
 });
 
@@ -55,7 +55,7 @@ test('errors do not show passwords', () => {
   expect(errorText?.message).toMatch(/^The password you are trying to remove/);
 });
 
-test('a parenthesis that stays open is named', () => {
+test('the error names an unmatched parenthesis', () => {
   expect(new User('u', 1, catalog, false).apply(['(+get', '~x'], false)?.message).toBe(
     "Unmatched parenthesis in acl selector starting at '(+get'.",
   );

@@ -5,7 +5,7 @@ import { COMMANDS } from '../../../../src/features/list.ts';
 
 const catalog = aclCatalog(COMMANDS);
 
-/** Two threads with the same memory. */
+/** Returns two instances on the same memory, as two threads would have. */
 function twoThreads(logBytes?: number) {
   const memory = createUsers(logBytes);
   let changes = 0;
@@ -26,12 +26,12 @@ describe('users', () => {
     expect(alice.text).toBe(one.find('alice')!.text);
     other.set('alice', ['-get']);
     one.sync();
-    // sessions keep the object
+    // The object must stay the same, because sessions refer to it.
     expect(other.find('alice')).toBe(alice);
     expect(one.find('alice')!.selectors[0].commandText).toBe('-@all -get');
   });
 
-  test('a rule that is refused changes nothing', () => {
+  test('a rule that is rejected changes nothing', () => {
     const { one, other } = twoThreads();
     one.set('alice', ['on', '+get']);
     expect(one.set('alice', ['+set', 'nope'])?.message).toBe('Syntax error');
@@ -41,7 +41,7 @@ describe('users', () => {
     expect(names(other)).toEqual(['alice', 'default']);
   });
 
-  test('a deleted user has no rights, and a new one with the name is another one', () => {
+  test('a deleted user loses its permissions, and recreating the name creates a different user', () => {
     const { one, other } = twoThreads();
     one.set('alice', ['~*', '&*', '+@all']);
     other.sync();
@@ -54,7 +54,7 @@ describe('users', () => {
     expect(other.withNumber(alice.number)).toBeNull();
   });
 
-  test('the log begins anew when it is full', () => {
+  test('the change log is compacted when it is full', () => {
     const { one, other } = twoThreads(4096);
     one.set('alice', ['on', '~*', '&*', '+@all']);
     one.set('gone', ['on']);
@@ -71,7 +71,7 @@ describe('users', () => {
     expect(names(one)).toEqual(['alice', 'bob', 'default']);
   });
 
-  test('all users are replaced at once; without a line the default user may do everything', () => {
+  test('replaceAll is atomic, and resets the default user to full access if it is not listed', () => {
     const { one, other } = twoThreads();
     one.set('alice', ['on']);
     one.set('bob', ['on']);

@@ -1,4 +1,4 @@
-/** Exceptions that have changed no data become error replies, and long arguments cause none that the client would not understand. */
+/** Checks that exceptions that changed no data become error replies, and that long arguments produce clear errors. */
 import { afterEach, expect, test, vi } from 'vitest';
 import type { SessionHandler } from '../../../../src/engine/api/spec.ts';
 import { ServerEndedError } from '../../../../src/env/host.ts';
@@ -31,7 +31,7 @@ function bug(): never {
 
 afterEach(() => vi.restoreAllMocks());
 
-test('an exception in a command without keys is its reply: alone, in EXEC and in a script', () => {
+test('an exception in a keyless command becomes its reply: alone, in EXEC and in a script', () => {
   const { worker, send, breakEcho } = connect();
   const log = vi.spyOn(worker.server.control, 'log');
   breakEcho(bug);
@@ -71,7 +71,7 @@ test('a client that waits for another thread is closed, because the reply may st
   expect(close).toHaveBeenCalled();
 });
 
-test('an exception under latches or after a change, and the end of the server, are not answered', () => {
+test('an exception under latches or after a change, and ServerEndedError, are rethrown', () => {
   const ended = connect();
   ended.breakEcho(() => {
     throw new ServerEndedError('ended');
@@ -87,7 +87,7 @@ test('an exception under latches or after a change, and the end of the server, a
   expect(() => latched.send('ECHO', 'a')).toThrow('a bug');
 });
 
-test('a long argument is rejected where a name belongs, and accepted as a value', () => {
+test('a long argument is rejected as a name and accepted as a value', () => {
   const { send } = connect();
   expect(send('HELLO', 3, LONG)).toBe(TOO_LONG);
   expect(send('AUTH', LONG, 'password')).toBe(TOO_LONG);
@@ -104,7 +104,7 @@ test('long names of scripts are unknown and a long cursor is invalid, also under
   expect(send('EXEC')).toMatch(/^\*3\r\n-ERR Function not found\r\n-NOSCRIPT.*\r\n-ERR invalid cursor/);
 });
 
-test('the check of rights, ACL LOG and the slow log take long arguments', () => {
+test('permission checks, ACL LOG and the slow log handle long arguments', () => {
   const { rig, worker, send } = connect();
   rig.settings.change(() => new Map([['slowlog-log-slower-than', 0]]));
   expect(send('CONFIG', 'SET', LONG, 'x')).toBe(TOO_LONG);
@@ -117,7 +117,7 @@ test('the check of rights, ACL LOG and the slow log take long arguments', () => 
   expect(worker.server.aclLog.newest(1)[0].object).toBe('x'.repeat(512));
 });
 
-test('a copy of arguments with one replaced keeps a long one', () => {
+test('Args.replaced keeps a long argument intact', () => {
   const copy = Args.of('a', 'b', LONG.toString('latin1')).replaced(1, 'new');
   expect([copy.text(0), copy.text(1), copy.bytes(2).equals(LONG)]).toEqual(['a', 'new', true]);
 });

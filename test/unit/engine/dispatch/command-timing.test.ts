@@ -1,10 +1,10 @@
-/** Which commands are timed, and what follows from it: the clock of these tests moves only when a test says so. */
+/** Tests which commands are timed and how the times are used. The clock advances only when a test advances it. */
 import { describe, expect, it } from 'vitest';
 import { COMMANDS } from '../../../../src/features/list.ts';
 import { Args } from '../../../../src/resp/args.ts';
 import { InProcess } from '../../commands/in-process.ts';
 
-/** A server whose every look at the clock advances it by `stepMs`. */
+/** Returns a server whose clock advances by `stepMs` on every read. */
 function steppingServer(stepMs: number, settings: Record<string, string> = {}) {
   let now = 1;
   let looks = 0;
@@ -17,7 +17,7 @@ function steppingServer(stepMs: number, settings: Record<string, string> = {}) {
 }
 
 describe('timing of commands', () => {
-  it('looks at the clock for one quick call in 256, and for each call of other commands', () => {
+  it('times one in 256 calls of a fast command, and every call of other commands', () => {
     const { server, looks } = steppingServer(0.003);
     for (let i = 0; i < 16; i++) server.run('GET', 'k');
     expect(looks()).toBe(32);
@@ -39,18 +39,18 @@ describe('timing of commands', () => {
     expect(server.run('INFO', 'latencystats')).toBe('$16\r\n# Latencystats\r\n\r\n');
   });
 
-  it('lets a sample stand for the calls that were not timed', () => {
+  it('extrapolates from a sample to the calls that were not timed', () => {
     const { server } = steppingServer(0.9);
     for (let i = 0; i < 16; i++) server.run('GET', 'k');
     let now = 1;
     server.uptimeMs = () => (now += 0.003);
     for (let i = 0; i < 256; i++) server.run('GET', 'k');
-    // 16 calls of 900 µs, each for itself, and one of 3 µs for 256
+    // 16 calls of 900 µs count individually, and one sample of 3 µs counts for 256 calls.
     expect(server.run('INFO', 'commandstats')).toContain(`cmdstat_get:calls=272,usec=${16 * 900 + 256 * 3},`);
     expect(server.run('LATENCY', 'HISTOGRAM', 'get')).toContain('*4\r\n:4\r\n:256\r\n:1024\r\n:272\r\n');
   });
 
-  it('times the first calls again after CONFIG RESETSTAT: every command that is called shows its time and has a histogram', () => {
+  it('times the first calls again after CONFIG RESETSTAT, so every called command has a time and a histogram', () => {
     const { server } = steppingServer(0.003);
     for (let i = 0; i < 100; i++) server.run('GET', 'k');
     server.run('CONFIG', 'RESETSTAT');
@@ -59,7 +59,7 @@ describe('timing of commands', () => {
     expect(server.run('INFO', 'commandstats')).toContain(line);
     expect(server.run('INFO', 'latencystats')).toContain('latency_percentiles_usec_get:p50=3.');
     expect(server.run('LATENCY', 'HISTOGRAM', 'get')).toContain('$3\r\nget\r\n');
-    // a thread that did not run the command sees it with its next batch
+    // A thread that did not run RESETSTAT notices the reset with its next batch.
     for (let i = 0; i < 100; i++) server.run('GET', 'k');
     server.server.commandStats.reset();
     server.timing.openSegment(0);
@@ -67,7 +67,7 @@ describe('timing of commands', () => {
     expect(server.run('INFO', 'commandstats')).toContain(line);
   });
 
-  it('has an event of its own for the serving of who waits in blocking', () => {
+  it('records a separate latency event for serving blocked clients', () => {
     const { server } = steppingServer(0.003, { 'latency-monitor-threshold': '15' });
     const serve = (ms: number): void =>
       server.timing.endUnblocked(COMMANDS.byName('blpop')!, Args.of('BLPOP', 'k', '0'), ms, { addr: '', name: '' }, 0);
@@ -94,7 +94,7 @@ describe('timing of commands', () => {
     expect(server.run('SLOWLOG', 'LEN')).toBe(':0\r\n');
   });
 
-  it('notes a slow quick command that was alone in its segment, and times all after one that was not', () => {
+  it('logs a slow untimed call that was alone in its segment, and times all calls after a slow longer segment', () => {
     const { server } = steppingServer(0);
     let now = 1;
     server.uptimeMs = () => now;
@@ -117,7 +117,7 @@ describe('timing of commands', () => {
     server.uptimeMs = () => now;
     timing.closeSegment(4, get, Args.of('get', 'met'), session);
     expect(server.server.slowLog.newest(1)[0].args).toEqual(['GET', 'met']);
-    // ten seconds later it samples again
+    // Ten seconds later it goes back to sampling.
     now += 10_001;
     timing.openSegment(4);
     timing.closeSegment(4, -1, Args.of('get'), session);
@@ -127,27 +127,27 @@ describe('timing of commands', () => {
     expect(server.server.slowLog.length()).toBe(2);
   });
 
-  it('counts the time of a command for the shards that it held', () => {
+  it('attributes the time of a command to the shards that it held', () => {
     let now = 1;
     const server = new InProcess({ shards: 2 });
     server.uptimeMs = () => (now += 0.003);
     const busy = () => [0, 1].map((shard) => Math.round(server.server.shardLoads.busyMicros(shard)));
-    // 'b' and 'a' are keys of different halves of the slots
+    // The keys 'b' and 'a' belong to different shards.
     for (let i = 0; i < 16; i++) server.run('GET', 'b');
     expect(busy()).toEqual([16 * 3, 0]);
     server.run('SET', 'a', '1');
     expect(busy()).toEqual([16 * 3, 3]);
-    // one call of the next 256 is timed, and stands for all of them
+    // One of the next 256 calls is timed and counts for all of them.
     for (let i = 0; i < 256; i++) server.run('GET', 'b');
     expect(busy()).toEqual([16 * 3 + 256 * 3, 3]);
-    // it concerns no shard
+    // CLIENT ID uses no shard.
     server.run('CLIENT', 'ID');
     server.run('MGET', 'a', 'b');
     expect(busy()).toEqual([16 * 3 + 256 * 3 + 3, 3 + 3]);
     expect(server.run('INFO', 'shards')).toContain(`,busy_usec=${16 * 3 + 256 * 3 + 3},latch_waits=0`);
   });
 
-  it('tells slow events of fast and other commands apart', () => {
+  it('records separate latency events for fast and other commands', () => {
     const { server } = steppingServer(10, { 'latency-monitor-threshold': '10' });
     server.run('GET', 'k');
     server.run('KEYS', '*');

@@ -1,4 +1,4 @@
-/** What cannot run now, what no longer may, and what passes between workers. */
+/** Tests commands that must wait, commands that are rejected under the latch, and forwarding between workers. */
 import { describe, expect, test } from 'vitest';
 import { Command, REACH } from '../../../../src/engine/api/command.ts';
 import { ERR } from '../../../../src/engine/api/errors.ts';
@@ -13,8 +13,8 @@ function ticketsTaken(rig: WorkerRig): number {
   return new Int32Array(rig.shared.process)[PROCESS.latchPriority];
 }
 
-describe('the turn', () => {
-  test('is kept for the unit that asked for it, whatever else of its thread gets through', () => {
+describe('latch priority', () => {
+  test('stays with the command that requested it while other commands of its thread run', () => {
     const rig = new WorkerRig({ shards: 3 });
     const [worker] = rig.workers;
     const [both, other] = [worker.connect(), worker.connect()];
@@ -29,14 +29,14 @@ describe('the turn', () => {
     latches[2].release();
     rig.poll();
     expect([other.replies, both.replies]).toEqual([[OK], []]);
-    // the first ticket is still the one that counts: nobody gave it up and stood in line again
+    // The first ticket is still in use, so the thread did not release it and queue again.
     expect([worker.access.latchPriority.mine(), ticketsTaken(rig)]).toEqual([true, 1]);
     latches[1].release();
     rig.poll();
     expect([both.replies, worker.access.latchPriority.requested()]).toEqual([[OK], false]);
   });
 
-  test('passes to another unit of the thread, or is given back, when its unit is gone', () => {
+  test('passes to another command of the thread, or is released, when its client disconnects', () => {
     const rig = new WorkerRig({ shards: 2 });
     const [worker] = rig.workers;
     const [one, two] = [worker.connect(), worker.connect()];
@@ -75,7 +75,7 @@ describe('between workers', () => {
     expect(worker.send(client, 'STRLEN', rig.keyOf(0))).toBe(`:${long.length}\r\n`);
   });
 
-  test('a command that is too long for the ring waits at home', () => {
+  test('a command that is too long for the ring waits on its own worker', () => {
     const { rig, worker, client } = busyRig();
     rig.outside.latches[0].tryAcquire();
     expect(worker.send(client, 'SET', rig.keyOf(0), long)).toBe(null);
@@ -85,7 +85,7 @@ describe('between workers', () => {
     expect(client.replies).toEqual([OK]);
   });
 
-  test('a reply in fragments arrives whole', () => {
+  test('a fragmented reply is reassembled', () => {
     const { rig, worker, client } = busyRig();
     const value = 'y'.repeat(90_000);
     worker.send(client, 'SET', rig.keyOf(0), value);
@@ -97,10 +97,10 @@ describe('between workers', () => {
     expect(client.replies[1]).toBe(`$90000\r\n${value}\r\n`);
   });
 
-  test('a reply names all shards that it shows, whatever its command was sent for', () => {
+  test('a reply carries the positions of all shards that it read, not only of the shard it was routed to', () => {
     const { rig, worker, client } = busyRig();
     for (let n = 0; n < 30; n++) for (const shard of [0, 1]) worker.send(client, 'SET', rig.keyOf(shard, n), 'v');
-    // by its cursor the walk stands in shard 0, whose owner is the other worker
+    // The cursor points into shard 0, which the other worker owns.
     rig.outside.latches[0].tryAcquire();
     expect(worker.send(client, 'SCAN', '1', 'COUNT', '20')).toBe(null);
     const helper = worker.connect();
@@ -113,7 +113,7 @@ describe('between workers', () => {
 });
 
 describe('memory', () => {
-  test('is asked for again under the latch, for what may be refused', () => {
+  test('is checked again under the latch for commands that can be rejected with OOM', () => {
     const rig = new WorkerRig();
     const [worker] = rig.workers;
     const client = worker.connect();
@@ -125,7 +125,7 @@ describe('memory', () => {
     expect(worker.send(client, 'DEL', 'k')).toBe(':1\r\n');
   });
 
-  test('is refused for the reason that there is', () => {
+  test('errors name the actual cause: maxmemory, a full journal or a full arena', () => {
     const rig = new WorkerRig();
     const [worker] = rig.workers;
     const client = worker.connect();
@@ -149,7 +149,7 @@ describe('memory', () => {
     expect(worker.send(client, 'SET', 'k', 'v')).toBe(`-${ERR.OOM}\r\n`);
   });
 
-  test('of the journal is asked for with what the transaction has staged already', () => {
+  test('reserved in the journal includes what the transaction has already staged', () => {
     const rig = new WorkerRig({ shards: 2 });
     const [worker] = rig.workers;
     const client = worker.connect();
@@ -168,7 +168,7 @@ describe('memory', () => {
     expect(asked.map((bytes) => bytes > 5_000_000)).toEqual([false, true, true]);
   });
 
-  test('that a command has brought along does not speak against it', () => {
+  test('taken by the value of a command does not count against that command', () => {
     const rig = new WorkerRig();
     const [worker] = rig.workers;
     const client = worker.connect();
@@ -178,7 +178,7 @@ describe('memory', () => {
     expect(worker.send(client, 'SET', 'k', 'x'.repeat(100_000))).toMatch(/^-OOM/);
   });
 
-  test('is looked at when a waiting command runs', () => {
+  test('is checked when a waiting command finally runs', () => {
     const rig = new WorkerRig();
     const [worker] = rig.workers;
     const client = worker.connect();
@@ -192,7 +192,7 @@ describe('memory', () => {
     expect(client.replies[0]).toMatch(/^-OOM/);
   });
 
-  test('that is full still lets go of keys, and of their lives', () => {
+  test('being full does not prevent EXPIRE or deleting keys', () => {
     const rig = new WorkerRig({ arenaBytes: 16 << 20 });
     const [worker] = rig.workers;
     const client = worker.connect();
@@ -201,7 +201,7 @@ describe('memory', () => {
     while (worker.send(client, 'SET', `k${keys}`, value) === OK) keys++;
     expect(keys).toBeGreaterThan(1000);
     expect(worker.send(client, 'EXPIRE', 'k0', '100')).toBe(':1\r\n');
-    // those that need memory and may not be refused share the emergency room; even behind its end keys can be removed
+    // Commands that need memory but must not be rejected share the emergency reserve. Keys can be deleted even when it is used up.
     let moved = 0;
     while (moved < keys && worker.send(client, 'EXPIRE', `k${moved}`, '100') === ':1\r\n') moved++;
     for (const command of [['DEL', 'k1'], ['UNLINK', 'k2'], ['FLUSHALL']]) {
@@ -209,7 +209,7 @@ describe('memory', () => {
     }
   });
 
-  test('that is used up is no reason to keep keys', () => {
+  test('that cannot be reserved fails EXPIRE but not GETDEL or DEL', () => {
     const rig = new WorkerRig();
     const [worker] = rig.workers;
     const client = worker.connect();
@@ -222,7 +222,7 @@ describe('memory', () => {
   });
 });
 
-describe('a journal that cannot follow', () => {
+describe('a journal with a full backlog', () => {
   function expiredKey(): { rig: WorkerRig; worker: RigWorker; client: RigClient } {
     const rig = new WorkerRig();
     const [worker] = rig.workers;
@@ -234,7 +234,7 @@ describe('a journal that cannot follow', () => {
     return { rig, worker, client };
   }
 
-  test('gets no removals from reads, which see the keys as gone', () => {
+  test('gets no expiry deletions from reads, which still see the keys as missing', () => {
     const { rig, worker, client } = expiredKey();
     expect(worker.send(client, 'GET', 'k')).toBe('$-1\r\n');
     expect(worker.send(client, 'MGET', 'k', 'k')).toBe('*2\r\n$-1\r\n$-1\r\n');
@@ -247,7 +247,7 @@ describe('a journal that cannot follow', () => {
     expect([rig.journals[0].records, worker.access.spaces[0].count(0)]).toEqual([1, 0]);
   });
 
-  test('RANDOMKEY finds the key that lives among those that do not', () => {
+  test('RANDOMKEY finds the only live key among expired ones', () => {
     const { rig, worker, client } = expiredKey();
     rig.journals[0].full = false;
     for (let i = 0; i < 50; i++) worker.send(client, 'SET', `e${i}`, 'v', 'PX', '10');
@@ -257,7 +257,7 @@ describe('a journal that cannot follow', () => {
     expect(worker.send(client, 'RANDOMKEY')).toBe('$5\r\nalive\r\n');
   });
 
-  test('makes writes wait, which then remove what has expired', () => {
+  test('makes writes wait, and they then delete expired keys', () => {
     const { rig, worker, client } = expiredKey();
     expect(worker.send(client, 'SET', 'k', 'w', 'XX')).toBe(null);
     rig.poll();
@@ -268,9 +268,9 @@ describe('a journal that cannot follow', () => {
     expect([rig.journals[0].records, worker.access.spaces[0].count(0)]).toEqual([1, 0]);
   });
 
-  test('is no reason for a write that has begun to leave what has expired in its way', () => {
+  test('does not stop a write that has already started from deleting an expired key', () => {
     const { rig, worker, client } = expiredKey();
-    // others fill the journal behind the gate
+    // Other commands fill the journal after this one has passed the gate.
     let looks = 0;
     rig.journals[0].backlogFull = () => ++looks > 2;
     expect(worker.send(client, 'SETNX', 'k', 'w')).toBe(':1\r\n');
@@ -298,7 +298,7 @@ describe('a command that chooses its shards', () => {
     ['all of them', SHARD_CHOICE.all, -1, [0, 1, 2]],
     ['one of them', 1, 1, [1]],
     ['those of its keys', SHARD_CHOICE.keys, 2, [2]],
-  ])('takes %s', (_, choice, outcome, held) => {
+  ])('is routed to %s', (_, choice, outcome, held) => {
     const rig = new WorkerRig({ shards: 3 });
     const { executor } = rig.workers[0];
     const command = new Command({ ...spec, shardChoice: () => choice }, 0, null);

@@ -19,7 +19,7 @@ describe('durability rules', () => {
     expect(policyOf(rules, 0, 'other')).toBe(POLICY.everysec);
     expect(policyOf(rules, 0, 'other', POLICY.always)).toBe(POLICY.always);
     expect(policyOf(rules, 0, 'a:q', POLICY.always)).toBe(POLICY.everysec);
-    // no database: a pattern like any other
+    // db:* is not a database number, so it is an ordinary key pattern.
     expect(policyOf(rules, 0, 'db:7')).toBe(POLICY.always);
     expect(rules).toMatchObject({ hasNone: true, hasAlways: true, promises: true, hasDatabases: true });
     expect(new DurabilityRules('a none')).toMatchObject({ hasNone: true, hasAlways: false, promises: false });
@@ -27,7 +27,7 @@ describe('durability rules', () => {
     expect(policyOf(new DurabilityRules(''), 0, 'k')).toBe(POLICY.everysec);
   });
 
-  test('isNone is policyOf none, whatever the shard has', () => {
+  test('isNone is true only if the first matching rule is none', () => {
     const rules = new DurabilityRules('a* everysec ?* none');
     const key = Buffer.from('ab');
     expect(rules.isNone(0, key, 0, 2)).toBe(false);
@@ -35,7 +35,7 @@ describe('durability rules', () => {
     expect(new DurabilityRules('a always').isNone(0, key, 1, 2)).toBe(false);
   });
 
-  test('their text in the process words: each change is a new number, odd while there are rules', () => {
+  test('each change of the shared text gets a new version number, which is odd while there are rules', () => {
     const shared = createSharedMemory({ shards: 1, workers: 1, databases: 1, arenaBytes: 2 ** 24, hashKey: [1, 2] });
     const process = new Int32Array(shared.process);
     const seen = new Set<number>();

@@ -1,4 +1,4 @@
-/** Eviction: each policy gives up the keys that it should, memory stays within maxmemory, and the journal knows of it. */
+/** Tests that each eviction policy evicts the right keys, that memory stays within maxmemory, and that evictions are journalled. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { InProcess } from '../../commands/in-process.ts';
@@ -7,7 +7,7 @@ const MIB = 2 ** 20;
 
 function limited(policy: string, options: { shards?: number; spareBytes?: number } = {}): InProcess {
   const server = new InProcess({ shards: options.shards ?? 2 });
-  // the first keys make the tables
+  // The first keys allocate the tables.
   for (let i = 0; i < 100; i++) server.run('SET', `first:${i}`, 'x');
   server.run('FLUSHALL');
   server.run('CONFIG', 'SET', 'maxmemory-policy', policy);
@@ -22,7 +22,7 @@ const exists = (server: InProcess, prefix: string, count: number): number =>
     (sum, one) => sum + one,
   );
 
-/** Writes `count` keys, one each ten seconds. */
+/** Writes `count` keys, one every ten seconds. */
 function fill(server: InProcess, prefix: string, count: number, ...more: (string | number)[]): void {
   for (let i = 0; i < count; i++) {
     server.nowMs += 10_000;
@@ -31,7 +31,7 @@ function fill(server: InProcess, prefix: string, count: number, ...more: (string
 }
 
 describe('at maxmemory', () => {
-  test('allkeys-lru keeps the keys that were used last', () => {
+  test('allkeys-lru keeps the most recently used keys', () => {
     const server = limited('allkeys-lru');
     fill(server, 'old', 1000);
     for (let i = 0; i < 500; i++) server.run('GET', `old:${i}`);
@@ -45,7 +45,7 @@ describe('at maxmemory', () => {
     expect(server.run('INFO', 'stats')).toMatch(/evicted_keys:[1-9]/);
   });
 
-  test('allkeys-lrm keeps the keys that were written last, whatever is read', () => {
+  test('allkeys-lrm keeps the most recently written keys, regardless of reads', () => {
     const server = limited('allkeys-lrm');
     fill(server, 'old', 1000);
     for (let i = 0; i < 1000; i++) server.run(i < 500 ? 'GET' : 'APPEND', `old:${i}`, ...(i < 500 ? [] : ['x']));
@@ -54,7 +54,7 @@ describe('at maxmemory', () => {
     expect(exists(server, 'new', 1600)).toBeGreaterThan(1500);
   });
 
-  test('allkeys-lfu keeps the keys that are used most', () => {
+  test('allkeys-lfu keeps the most frequently used keys', () => {
     const server = limited('allkeys-lfu');
     server.run('CONFIG', 'SET', 'lfu-decay-time', 0);
     fill(server, 'k', 1000);
@@ -65,7 +65,7 @@ describe('at maxmemory', () => {
     expect(exists(server, 'k', 300)).toBeGreaterThan(290);
   });
 
-  test('volatile-ttl evicts what would expire first, and refuses writes when no key expires', () => {
+  test('volatile-ttl evicts what would expire first, and rejects writes when no key expires', () => {
     const server = limited('volatile-ttl');
     for (let i = 0; i < 1000; i++) server.run('SET', `k:${i}`, value, 'PX', 1_000_000 + i * 1000);
     for (let i = 0; i < 1200; i++) expect(server.run('SET', `kept:${i}`, value)).toBe('+OK\r\n');
@@ -77,7 +77,7 @@ describe('at maxmemory', () => {
   });
 
   test.each(['volatile-lru', 'volatile-lfu', 'volatile-random', 'volatile-lrm'])(
-    '%s evicts no key that stays',
+    '%s evicts no key without an expiry',
     (policy) => {
       const server = limited(policy);
       fill(server, 'kept', 500);
@@ -87,7 +87,7 @@ describe('at maxmemory', () => {
     },
   );
 
-  test('keys that are made persistent while they are candidates stay', () => {
+  test('eviction candidates that are made persistent are not evicted', () => {
     const server = limited('volatile-lru', { shards: 1 });
     fill(server, 'k', 2500, 'EX', 1_000_000);
     const left = Array.from({ length: 2500 }, (_, i) => i).filter((i) => server.run('PERSIST', `k:${i}`) === ':1\r\n');
@@ -96,7 +96,7 @@ describe('at maxmemory', () => {
     for (const i of left) expect(server.run('EXISTS', `k:${i}`)).toBe(':1\r\n');
   });
 
-  test('the journal gets a DEL, subscribers an event', () => {
+  test('each eviction is journalled as a DEL', () => {
     const server = limited('allkeys-random', { shards: 1 });
     server.effects();
     fill(server, 'k', 3000);
@@ -104,7 +104,7 @@ describe('at maxmemory', () => {
     expect(deleted.size).toBe(3000 - Number(server.run('DBSIZE').slice(1)));
   });
 
-  test('a large value is freed in steps, and nothing is evicted for it twice', () => {
+  test('an evicted large value is freed incrementally without causing extra evictions', () => {
     const server = limited('allkeys-lru', { spareBytes: 8 * MIB });
     for (let i = 0; i < 100; i++) server.run('RPUSH', 'large', ...Array.from({ length: 500 }, () => 'e'.repeat(100)));
     server.nowMs += 100_000;
@@ -115,7 +115,7 @@ describe('at maxmemory', () => {
     expect(exists(server, 'k', 100)).toBeGreaterThan(60);
   });
 
-  test('during a snapshot a large value makes room, too, and most other keys stay', () => {
+  test('during a snapshot, evicting a large value also frees capacity, and most other keys are kept', () => {
     const server = limited('allkeys-lru', { shards: 1, spareBytes: 8 * MIB });
     for (let i = 0; i < 100; i++) server.run('RPUSH', 'large', ...Array.from({ length: 500 }, () => 'e'.repeat(100)));
     server.nowMs += 100_000;
@@ -127,7 +127,7 @@ describe('at maxmemory', () => {
     for (let i = 0; i < 100; i++) server.evictor.ensureCapacity();
     expect(server.run('SET', 'new', 'x')).toBe('+OK\r\n');
     expect(server.run('EXISTS', 'large')).toBe(':0\r\n');
-    // samples of five keys may miss the large one at first
+    // Samples of five keys may miss the large one at first.
     expect(exists(server, 'k', 100)).toBeGreaterThan(50);
     server.access.snapshots[0].end();
   });
@@ -162,13 +162,13 @@ describe('memory that waits to be freed', () => {
     }
   });
 
-  test('lets no write pass that finds too much in use afterwards', () => {
+  test('does not admit a write if memory is still over the limit afterwards', () => {
     const server = overLimit(1000);
     server.run('UNLINK', 'large');
     expect(server.run('SET', 'new', 'v')).toMatch(/^-OOM/);
   });
 
-  test('costs no key while its shard is busy', () => {
+  test('causes no evictions while its shard is busy', () => {
     const server = overLimit(2 * MIB);
     server.run('UNLINK', 'large');
     const latch = server.access.latches[server.parts().executor.ctx.shardOfKey(Buffer.from('large'), 0, 5)];
@@ -199,7 +199,7 @@ function observe(server: InProcess, count: () => void, end: () => void): void {
   }
 }
 
-describe('eviction of much memory does not delay other commands', () => {
+describe('evicting a lot of memory does not delay other commands', () => {
   function withTooMuch(): InProcess {
     const server = limited('allkeys-lru', { spareBytes: 64 * MIB });
     for (let i = 0; i < 100; i++) server.run('SADD', 'large', ...Array.from({ length: 1000 }, (_, j) => `${i}:${j}`));
@@ -208,7 +208,7 @@ describe('eviction of much memory does not delay other commands', () => {
     return server;
   }
 
-  test('a latch is released after some hundred blocks', () => {
+  test('a latch is released after a few hundred blocks', () => {
     const server = withTooMuch();
     let [freed, greatest, all] = [0, 0, 0];
     observe(
@@ -228,7 +228,7 @@ describe('eviction of much memory does not delay other commands', () => {
     expect(greatest).toBeLessThan(500);
   });
 
-  test('commands that take no memory do not wait for it', () => {
+  test('commands that allocate no memory do not wait for it', () => {
     const server = withTooMuch();
     const before = used(server);
     for (let i = 0; i < 100; i++) expect(server.run('GET', `k:${i}`)).toBe('$1\r\nv\r\n');
@@ -263,7 +263,7 @@ test.each(['allkeys-lru', 'allkeys-lfu', 'allkeys-random', 'noeviction'])(
           for (const [name, name2, bytes] of writes) {
             server.run('DEL', `${name}-of-another-type`);
             server.run(name, name2, ...(name === 'GET' ? [] : ['x'.repeat(bytes)]));
-            // a growing list or string is copied with some spare bytes
+            // A growing list or string is copied with some spare capacity.
             expect(memory.usedBytes()).toBeLessThanOrEqual(memory.maxBytes + 3 * bytes + 300_000 * 0.3);
           }
           for (const { db, words } of server.records()) {

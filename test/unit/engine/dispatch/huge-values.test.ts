@@ -1,6 +1,6 @@
 /**
- * Freeing a huge value is nobody's long pause: whatever drops it gives back few blocks at once, and each latched step of upkeep
- * few more. Measured in blocks, not by the clock.
+ * Checks that freeing a huge value causes no long pause. The command that drops it frees only a few blocks, and so does each
+ * maintenance step under the latch. The work is measured in blocks, not in time.
  */
 import { describe, expect, test } from 'vitest';
 import { ShardMaintenance } from '../../../../src/engine/dispatch/shard-maintenance.ts';
@@ -10,13 +10,13 @@ import { InProcess } from '../../commands/in-process.ts';
 
 const MEMBERS = 24_000;
 const ARGUMENTS = 2000;
-/** What a command or one step of 32 may give back; a member has a block of its own, or shares one with hundreds. */
+/** The max blocks that a command or a step with a budget of 32 may free. A member has its own block or shares one with hundreds. */
 const MAX_BLOCKS = 200;
 const STEP_BUDGET = 32;
 
 type Words = (string | number)[];
 
-/** Sends `head` with what `item` says for every number below MEMBERS, many of them in one command. */
+/** Sends `head` followed by `item(i)` for every i below MEMBERS, with many items per command. */
 function fill(server: InProcess, head: Words, item: (i: number) => Words): void {
   for (let from = 0; from < MEMBERS; from += ARGUMENTS) {
     const words = Array.from({ length: ARGUMENTS }, (_, i) => item(from + i)).flat();
@@ -57,14 +57,14 @@ function arenaOf(server: InProcess) {
   return server.access.spaces[0].arena;
 }
 
-/** How many blocks `act` gives back; below 0: it takes some. */
+/** Returns how many blocks `act` frees. The result is negative if it allocates. */
 function given(server: InProcess, act: () => void): number {
   const before = arenaOf(server).liveBlocks();
   act();
   return before - arenaOf(server).liveBlocks();
 }
 
-/** Frees what waits to be freed, as upkeep does; the most blocks of one step. */
+/** Frees pending values as maintenance does, and returns the max blocks freed in one step. */
 function freeInSteps(server: InProcess): number {
   const [ks] = server.access.spaces;
   let max = 0;
@@ -77,7 +77,7 @@ function freeInSteps(server: InProcess): number {
   return max;
 }
 
-/** ShardMaintenance whose ticks are one slice each. */
+/** Returns a ShardMaintenance that runs one slice per tick. */
 function upkeepOf(server: InProcess): ShardMaintenance {
   let uptimeMs = 0;
   return new ShardMaintenance({
@@ -98,7 +98,7 @@ describe.each(Object.keys(BUILDERS))('a huge %s', (name) => {
   const server = new InProcess();
   const { spaces } = server.access;
   server.run('SET', 'other', 'x');
-  // the first deadline of a database creates its heap, which stays
+  // The first expiry in a database allocates its heap, which is never freed.
   server.run('SET', 'huge', 'x', 'PX', 1_000_000);
   server.run('DEL', 'huge');
   const empty = arenaOf(server).liveBlocks();
@@ -150,7 +150,7 @@ test('a full shard frees a huge value in small steps, too', () => {
   for (let i = 0; server.run('SADD', 'huge', `member ${i}`) === ':1\r\n'; ) i++;
   const blocks = arenaOf(server).liveBlocks();
   while (arenaOf(server).reserve(4096)) arenaOf(server).allocate(4096);
-  // a page must become free first
+  // A page must be freed first.
   expect(given(server, () => server.run('UNLINK', 'huge'))).toBeLessThan(blocks / 10);
   expect(freeInSteps(server)).toBeLessThan(MAX_BLOCKS);
 });

@@ -1,6 +1,6 @@
 /**
- * Long values move outside the latch: while one worker copies, another one runs commands on the same key, and everybody sees
- * whole values in one order. "Copying" is made visible by running those commands from inside the copies.
+ * Long values are copied outside the latch. While one worker copies, another runs commands on the same key, and all clients must
+ * see whole values in one order. The tests force this overlap by running those commands from inside the copy functions.
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -36,7 +36,7 @@ function unhook(worker: RigWorker): void {
   Reflect.deleteProperty(worker.reply, 'insertBulks');
 }
 
-/** Live blocks after all keys are gone: what is left over has leaked. */
+/** Returns the blocks that are still live after all keys were deleted. These have leaked. */
 function leaked(rig: WorkerRig): number {
   const [worker] = rig.workers;
   worker.send(worker.connect(), 'FLUSHALL');
@@ -58,7 +58,7 @@ function pair(): { rig: WorkerRig; one: RigWorker; two: RigWorker; a: RigClient;
 
 const OLD = 'o'.repeat(LONG);
 
-describe('a long value that is answered', () => {
+describe('a long value in a reply', () => {
   test.each([
     ['SET', 'k', 'short'],
     ['SET', 'k', 'n'.repeat(LONG)],
@@ -70,7 +70,7 @@ describe('a long value that is answered', () => {
     ['EXPIRE', 'k', '100'],
     ['RENAME', 'k', 'l'],
     ['FLUSHALL'],
-  ])('is what it was under the latch, whatever %s does meanwhile', (...command) => {
+  ])('stays as it was under the latch, even if %s runs during the copy', (...command) => {
     const { rig, one, two, a, b } = pair();
     one.send(a, 'SET', 'k', OLD);
     const copy = onCopy(one, 'out', () => {
@@ -78,7 +78,7 @@ describe('a long value that is answered', () => {
       const capacity = two.access.spaces[0];
       while (capacity.freeDropped(1000));
       capacity.arena.freeOrphans();
-      // whoever gets freed memory writes into it
+      // These writes would overwrite the value if its memory had been freed.
       for (let i = 0; i < 4; i++) two.send(b, 'SET', `other${i}`, 'x'.repeat(LONG));
     });
     expect(one.send(a, 'GET', 'k')).toBe(bulk(OLD));
@@ -93,7 +93,7 @@ describe('a long value that is answered', () => {
     ['GETEX', ['GETEX', 'k', 'EX', '5'], OLD],
     ['GETSET', ['GETSET', 'k', 'n'], OLD],
     ['SET with GET', ['SET', 'k', 'n', 'GET'], OLD],
-  ])('leaves the latch as a pin: %s', (_, command, answer) => {
+  ])('is pinned and copied after the latch is released: %s', (_, command, answer) => {
     const { rig, one, two, a, b } = pair();
     one.send(a, 'SET', 'k', OLD);
     const copy = onCopy(one, 'out', () => two.send(b, 'SET', 'k', 'm'.repeat(LONG)));
@@ -103,7 +103,7 @@ describe('a long value that is answered', () => {
     expect(leaked(rig)).toBe(0);
   });
 
-  test('stands in its place among others', () => {
+  test('keeps its position among the other values of MGET', () => {
     const { rig, one, two, a, b } = pair();
     const values = ['s', OLD, null, 't'.repeat(70), 'u'.repeat(LONG), 'v'.repeat(LONG + 1)];
     for (const [i, value] of values.entries()) if (value !== null) one.send(a, 'SET', `k${i}`, value);
@@ -115,7 +115,7 @@ describe('a long value that is answered', () => {
     expect(leaked(rig)).toBe(0);
   });
 
-  test('a reply that finds no memory is an error, and the pin is given back', () => {
+  test('a reply that runs out of memory becomes an error, and the pin is released', () => {
     const { rig, one, a } = pair();
     one.send(a, 'SET', 'k', OLD);
     onCopy(one, 'out', () => {
@@ -160,7 +160,7 @@ describe('a long value that is stored', () => {
     ['MSETNX', ['MSETNX', 'j', NEW, 'k', NEW], ':0\r\n'],
     ['SET with a bad option', ['SET', 'k', NEW, 'WHAT'], '-ERR syntax error\r\n'],
     ['MSET without a value', ['MSET', 'j', NEW, 'k'], "-ERR wrong number of arguments for 'mset' command\r\n"],
-  ])('leaves nothing behind where it is not stored: %s', (_, command, answer) => {
+  ])('does not leak when the command does not store it: %s', (_, command, answer) => {
     const { rig, one, a } = pair();
     one.send(a, 'SET', 'k', 'old');
     const copy = onCopy(one, 'in', () => {});
@@ -170,7 +170,7 @@ describe('a long value that is stored', () => {
     expect(leaked(rig)).toBe(0);
   });
 
-  test('takes its room once, and is refused where there is none', () => {
+  test('is allocated only once, and rejected if it does not fit', () => {
     const rig = new WorkerRig({ arenaBytes: 32 << 20 });
     const [worker] = rig.workers;
     const client = worker.connect();
@@ -180,7 +180,7 @@ describe('a long value that is stored', () => {
     expect(leaked(rig)).toBe(0);
   });
 
-  test('waits with its command, and is copied once', () => {
+  test('is not copied again when its command has to wait', () => {
     const { rig, one, a } = pair();
     const latch = rig.outside.latches[0];
     let copies = 0;
@@ -199,7 +199,7 @@ describe('a long value that is stored', () => {
     expect(leaked(rig)).toBe(0);
   });
 
-  test('is given up when the client goes away meanwhile', () => {
+  test('is freed if the client disconnects while waiting', () => {
     const { rig, one, a } = pair();
     const latch = rig.outside.latches[0];
     onCopy(one, 'in', () => latch.tryAcquire());
@@ -213,7 +213,7 @@ describe('a long value that is stored', () => {
     expect(leaked(rig)).toBe(0);
   });
 
-  test.each(['before', 'while'])('goes to the owner where the latch is busy %s it is copied', (when) => {
+  test.each(['before', 'while'])('is forwarded to the owner if the latch is busy %s it is copied', (when) => {
     const { rig, two, b } = pair();
     const latch = rig.outside.latches[0];
     if (when === 'before') latch.tryAcquire();
@@ -224,7 +224,7 @@ describe('a long value that is stored', () => {
     rig.poll();
     expect(b.replies).toEqual(['+OK\r\n']);
     unhook(two);
-    // the owner is asked for it again, and answers through the ring
+    // The GET is also forwarded to the owner, which replies through the ring.
     latch.tryAcquire();
     two.send(b, 'GET', 'k');
     rig.poll();
@@ -235,7 +235,7 @@ describe('a long value that is stored', () => {
   });
 });
 
-/** A command of the property, as words and as what it does to the value of the one key. */
+/** A command for the property test: its words, and its effect on the value of the single key. */
 interface Act {
   words: string[];
   apply(value: string | null): { value: string | null; reply: string };
@@ -268,7 +268,7 @@ const acts: fc.Arbitrary<Act> = fc.oneof(
   })),
 );
 
-test('commands that run inside the copies of others all fall into one order', () => {
+test('commands that run during the copies of other commands are linearizable', () => {
   const round = fc.record({ outer: acts, atIn: acts, atOut: acts });
   fc.assert(
     fc.property(fc.array(round, { minLength: 1, maxLength: 12 }), (rounds) => {
@@ -280,7 +280,7 @@ test('commands that run inside the copies of others all fall into one order', ()
         expect(two.send(b, ...act.words)).toBe(effect.reply);
       };
       for (const { outer, atIn, atOut } of rounds) {
-        // the outer command happens when it has the latch: behind what runs in its copy in, before what runs in its copy out
+        // The outer command takes effect under the latch: after what runs during its copy in, and before what runs during its copy out.
         let expected: string | null = null;
         const happen = (): void => {
           const effect = outer.apply(value);

@@ -1,4 +1,4 @@
-/** The bytes of each memory rule are exact after every command. */
+/** Checks that the byte count of each memory rule is exact after every command. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { MemoryRules } from '../../../../src/engine/api/memory-rules.ts';
@@ -12,7 +12,7 @@ const TEXTS = [
 ];
 const DATABASES = 3;
 
-/** By rule: the bytes of all its keys, counted one by one. */
+/** Returns the bytes per rule by adding up all keys. */
 function recount(server: InProcess, text: string): number[] {
   const { rules } = new MemoryRules(text);
   const all = new MemoryRules(text);
@@ -40,7 +40,7 @@ function freeDeletedValues(server: InProcess): void {
   for (const ks of server.access.spaces) while (ks.values.objectsPending > 0) ks.freeDropped(1000);
 }
 
-/** Keys of all rules; most commands find the type that they need. */
+/** Generates keys for all rules. The type is part of the name, so that most commands find the type they need. */
 const typed = (type: string): fc.Arbitrary<string> =>
   fc.tuple(fc.constantFrom('a', 'b', 'c'), fc.integer({ min: 0, max: 1 })).map(([name, i]) => `${name}:${type}${i}`);
 const [string, list, set, sorted, hash, stream, counted] = ['1', 'l', 's', 'z', 'h', 'x', 'p'].map(typed);
@@ -118,7 +118,7 @@ const command = fc.oneof(
     key,
     member,
   ),
-  // it changes a key that it has not named: its changes are undone, and it begins again
+  // This script changes an undeclared key, so its changes are undone and it restarts.
   words(
     fixed('EVAL'),
     fixed("redis.call('RPUSH', KEYS[1], ARGV[1]) return redis.call('DEL', ARGV[2])"),
@@ -129,7 +129,7 @@ const command = fc.oneof(
   ),
 );
 
-/** Some keys of each type in each database. */
+/** Creates some keys of each type in each database. */
 function seed(server: InProcess): void {
   const some = Array.from({ length: 150 }, (_, i) => `m${i}`);
   for (let db = DATABASES - 1; db >= 0; db--) {
@@ -148,7 +148,7 @@ function seed(server: InProcess): void {
   }
 }
 
-test('random commands: each rule has the bytes of its keys, also after a change of the rules', () => {
+test('after random commands each rule counts exactly the bytes of its keys, also when the rules change', () => {
   fc.assert(
     fc.property(
       fc.array(fc.tuple(command, fc.integer({ min: 0, max: 100 })), { minLength: 30, maxLength: 150 }),
@@ -163,7 +163,7 @@ test('random commands: each rule has the bytes of its keys, also after a change 
         let text = first;
         for (const [i, [line, ms]] of commands.entries()) {
           server.nowMs += ms;
-          // during a snapshot, freed memory stays in use
+          // During a snapshot, freed memory stays in use.
           if (i === 20) for (const snapshot of server.access.snapshots) snapshot.begin();
           if (i === 50) for (const snapshot of server.access.snapshots) snapshot.end();
           if (i === 60) countByRules(server.access, (text = second));

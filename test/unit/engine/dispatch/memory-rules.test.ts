@@ -24,7 +24,7 @@ function withRules(rules: string, options: { shards?: number; policy?: string } 
   return server;
 }
 
-/** Bytes of the keys of a rule, as INFO shows them. */
+/** Returns the bytes used by a rule, as reported by INFO. */
 function used(server: InProcess, rule: number): number {
   return Number(new RegExp(`memory_rule_${rule}:used=(\\d+),`).exec(server.run('INFO', 'memory'))![1]);
 }
@@ -40,7 +40,7 @@ const ok = (replies: string[]): boolean => replies.every((one) => one === '+OK\r
 describe('a cache and a queue on one server', () => {
   const RULES = 'cache:* 1mb allkeys-lru queue:* 1mb noeviction';
 
-  test('the cache evicts what was used longest ago; the queue refuses writes and says why', () => {
+  test('the cache evicts the least recently used keys, and the queue rejects writes with an error that names its rule', () => {
     const server = withRules(RULES);
     expect(ok(write(server, 'cache', 0, 1000))).toBe(true);
     server.nowMs += 100_000;
@@ -48,7 +48,7 @@ describe('a cache and a queue on one server', () => {
     expect(ok(write(server, 'cache', 1000, 2500))).toBe(true);
     expect(used(server, 1)).toBeLessThanOrEqual(MIB + 1000);
     expect(used(server, 1)).toBeGreaterThan(0.9 * MIB);
-    // about 600 of the 900 that were not used again are gone
+    // About 600 of the 900 keys that were not read again have been evicted.
     expect(present(server, 'cache', 500, 600)).toBeGreaterThan(90);
     expect(present(server, 'cache', 1000, 2500)).toBeGreaterThan(1400);
 
@@ -56,10 +56,10 @@ describe('a cache and a queue on one server', () => {
     expect(replies.at(-1)).toBe("-OOM command not allowed when used memory > 'memory-rule queue:* 1048576'.\r\n");
     const kept = replies.filter((one) => one === '+OK\r\n').length;
     expect(present(server, 'queue', 0, 3000)).toBe(kept);
-    // other keys have no limit
+    // The full queue does not affect other keys.
     expect(ok(write(server, 'cache', 3000, 3100))).toBe(true);
     expect(ok(write(server, 'other', 0, 5000))).toBe(true);
-    // what is taken from the queue makes room
+    // Deleting from the queue frees capacity.
     for (let i = 0; i < 10; i++) server.run('DEL', `queue:${i}`);
     expect(ok(write(server, 'queue', 0, 5))).toBe(true);
     // The keys of a flushed database are freed before a write is rejected.
@@ -77,12 +77,12 @@ describe('a cache and a queue on one server', () => {
     expect(server.run('LMOVE', 'cache:jobs', 'queue:jobs', 'LEFT', 'RIGHT')).toMatch(/^-OOM/);
     expect(server.run('EVAL', "return redis.call('LPOP', KEYS[1])", 1, 'queue:jobs')).toBe('$1\r\nb\r\n');
     expect(server.run('EVAL', "return redis.call('RPUSH', KEYS[1], 'x')", 1, 'queue:jobs')).toMatch(/^-OOM/);
-    // a script that has written already goes on
+    // A script that has already written is allowed to continue.
     const script = "redis.call('SET', 'other', 'x') return redis.call('RPUSH', KEYS[1], 'x')";
     expect(server.run('EVAL', script, 1, 'queue:jobs')).toBe(':2\r\n');
   });
 
-  test('maxmemory evicts other keys, but none of the queue; if only those are left, it refuses writes', () => {
+  test('maxmemory evicts other keys, but none of the queue; if only those are left, it rejects writes', () => {
     const server = withRules('queue:* 0 noeviction', { policy: 'allkeys-lru' });
     write(server, 'queue', 0, 1000);
     server.nowMs += 100_000;
@@ -119,7 +119,7 @@ test('a limit without a policy follows maxmemory-policy', () => {
   expect(used(server, 1)).toBeLessThanOrEqual(MIB + 1000);
 });
 
-test('volatile policies: keys without a deadline stay, and if no other is left, writes are refused', () => {
+test('volatile policies keep keys without an expiry, and reject writes when only those are left', () => {
   const server = withRules('s:* 1mb volatile-ttl');
   for (let i = 0; i < 500; i++) server.run('SET', `s:${i}`, value, 'EX', 1000 + i);
   const replies = write(server, 's', 1000, 4000);
@@ -137,7 +137,7 @@ test('the few keys of a rule are found among many others', () => {
   expect(present(server, 'other', 0, 50_000)).toBe(50_000);
 });
 
-test('policies that record the use of keys in different ways are refused together', () => {
+test('policies that track key usage differently cannot be combined', () => {
   const server = withRules('a:* 1mb allkeys-lru');
   expect(server.run('CONFIG', 'SET', 'memory-rule', 'a:* 1mb allkeys-lru b:* 1mb allkeys-lfu')).toMatch(
     /cannot be used together/,
@@ -177,7 +177,7 @@ test('random writes: no rule exceeds its limit by more than one command needs', 
         server.run('CONFIG', 'SET', 'maxmemory-eviction-tenacity', 100);
         for (const [command, key, bytes] of all) {
           server.run(command, key, ...(command === 'DEL' ? [] : ['x'.repeat(bytes)]));
-          // a growing list or string is copied with some spare bytes, and has at most what was written before
+          // A growing list or string is copied with some spare capacity, which is at most what was written before.
           for (const [i, limit] of limits.entries())
             expect(used(server, i + 1)).toBeLessThanOrEqual(limit * 1.3 + 3 * bytes);
         }

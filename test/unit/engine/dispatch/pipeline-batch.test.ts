@@ -1,4 +1,4 @@
-/** Commands of a pipeline that run under one latch do what they do one by one, and whoever waits for the latch gets it in between. */
+/** Checks that pipelined commands under one latch behave as if run one by one, and that waiting threads get the latch in between. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Latch } from '../../../../native-free-shm/latch.ts';
@@ -17,7 +17,7 @@ const OTHER_THREAD = 1;
 class Pipelines {
   readonly server: InProcess;
   private readonly pipeline: PipelineReader;
-  /** How many commands went in each run, since it was asked last. */
+  /** The number of commands in each batch since the last takeRan(). */
   ran: number[] = [];
 
   constructor(options: InProcessOptions = {}) {
@@ -25,7 +25,7 @@ class Pipelines {
     this.pipeline = new PipelineReader(this.server.parts().executor);
   }
 
-  /** Sends the commands at once; returns their replies, one behind the other. */
+  /** Sends the commands as one pipeline and returns their concatenated replies. */
   send(commands: readonly Command[], session: Session = this.server.session, stopAt = WIDE, untimed = 1000): string {
     const { dispatcher, executor, reply } = this.server.parts();
     this.server.timing.countdown.fill(untimed);
@@ -75,7 +75,7 @@ const command: fc.Arbitrary<Command> = fc.oneof(
 );
 
 describe('commands under one latch', () => {
-  test('answer and journal what they do one by one', () => {
+  test('reply and journal the same as when run one by one', () => {
     let together = 0;
     fc.assert(
       fc.property(fc.array(command, { maxLength: 60 }), (commands) => {
@@ -107,7 +107,7 @@ describe('commands under one latch', () => {
     expect(stats).toContain('errorstat_WRONGTYPE:count=1');
   });
 
-  test('give the latch to a thread that waits for it, behind the running command', () => {
+  test('hand the latch to a waiting thread after the current command', () => {
     const pipelines = new Pipelines();
     const { access } = pipelines.server;
     const other = new Latch(access.headers[0].i32, SHARD.latch, OTHER_THREAD, access.doorbells);
@@ -133,7 +133,7 @@ describe('commands under one latch', () => {
     expect(pipelines.takeRan()).toEqual([3, 13]);
   });
 
-  test('give way to the holder of the turn', () => {
+  test('yield to the thread that has latch priority', () => {
     const pipelines = new Pipelines();
     const { access } = pipelines.server;
     const other = new Latch(access.headers[0].i32, SHARD.latch, OTHER_THREAD, access.doorbells);
@@ -158,7 +158,7 @@ describe('commands under one latch', () => {
     expect(lengths).toEqual([2, 6]);
   });
 
-  test('end behind the command that fills the memory of a snapshot', () => {
+  test('stop after the command that fills the snapshot memory', () => {
     const pipelines = new Pipelines();
     const { access, server } = pipelines.server;
     const publish = server.journals[0].publish.bind(server.journals[0]);
@@ -171,7 +171,7 @@ describe('commands under one latch', () => {
     expect(pipelines.takeRan()).toEqual([3]);
   });
 
-  test('end where the replies are to end, and before a value that is copied without the latch', () => {
+  test('stop at the reply size limit, and at a value that is copied outside the latch', () => {
     const pipelines = new Pipelines();
     pipelines.send(increments(8), undefined, 0);
     expect(pipelines.takeRan()).toEqual([1, 1, 1, 1, 1, 1, 1]);
@@ -186,14 +186,14 @@ describe('commands under one latch', () => {
     expect(pipelines.takeRan()).toEqual([2, 2]);
   });
 
-  test('are timed as those that run alone, and end when they have taken long enough', () => {
+  test('are timed like single commands, and stop when their time budget is used up', () => {
     const pipelines = new Pipelines();
     const { server } = pipelines;
     server.run('CONFIG', 'SET', 'slowlog-log-slower-than', '0');
     server.run('CONFIG', 'RESETSTAT');
     server.run('SLOWLOG', 'RESET');
     let clockMs = 1000;
-    // each reading of the clock is 4.5 µs later
+    // Each clock read advances the time by 4.5 µs.
     server.uptimeMs = () => (clockMs += 0.0045);
     pipelines.send(
       Array.from({ length: 16 }, (_, i) => ['LRANGE', `list ${i}`, '0', '-1']),
@@ -201,14 +201,14 @@ describe('commands under one latch', () => {
       WIDE,
       0,
     );
-    // the fifth one ends beyond 20 µs, each time; the last one is alone
+    // In each batch the fifth command exceeds 20 µs. The last command runs alone.
     expect(pipelines.takeRan()).toEqual([5, 5, 5]);
     expect(server.run('INFO', 'commandstats')).toMatch(/cmdstat_lrange:calls=16,usec=72,/);
     const noted = server.run('SLOWLOG', 'GET', '-1');
     for (let i = 0; i < 16; i++) expect(noted).toContain(`list ${i}\r\n`);
   });
 
-  test('of reads go together while only writes are delayed', () => {
+  test('are still batched if they are reads and only writes are paused', () => {
     const pipelines = new Pipelines();
     const { process } = pipelines.server.access;
     process[PROCESS.state] = STATE.pausedWrites + 5 * STATE_GENERATION;
@@ -220,7 +220,7 @@ describe('commands under one latch', () => {
     expect(pipelines.takeRan()).toEqual([]);
   });
 
-  test('end when the generation of the state changes', () => {
+  test('stop when the state generation changes', () => {
     const pipelines = new Pipelines();
     const { server } = pipelines.server;
     const { process } = pipelines.server.access;
@@ -272,7 +272,7 @@ describe('commands under one latch', () => {
     ],
   ];
 
-  test.each(ALONE)('are none %s', (_, prepare) => {
+  test.each(ALONE)('are not batched: %s', (_, prepare) => {
     const pipelines = new Pipelines();
     pipelines.send(increments(2));
     expect(pipelines.takeRan()).toEqual([2]);

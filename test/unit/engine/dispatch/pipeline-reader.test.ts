@@ -1,4 +1,4 @@
-/** Commands parsed ahead of their turn are the same, and so is everything that happens to them. */
+/** Checks that parsing commands ahead of their execution changes neither the commands nor how they are handled. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { PipelineReader } from '../../../../src/engine/dispatch/pipeline-reader.ts';
@@ -12,7 +12,7 @@ const wordsOf = (args: Args): string[] => Array.from({ length: args.count }, (_,
 const frame = (words: string[]): string =>
   `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
 
-/** All commands of an input, each with where it ends; at last what the reader says of the rest. */
+/** Returns all commands of an input with their end offsets, followed by the reader's result for the remainder. */
 function oneByOne(input: Buffer): string[] {
   const reader = new RequestReader();
   const args = new OwnArgs();
@@ -33,7 +33,7 @@ function ahead(input: Buffer, executor: ConstructorParameters<typeof PipelineRea
   for (let turn = 1; ; turn++) {
     const next = look.read(reader, input, pos, input.length, 0);
     if (next < 0) return [...out, next === PROTOCOL_ERROR ? reader.error : `more: ${reader.needBytes}`];
-    // a command that waits leaves those behind it for later: they are read again
+    // When a command has to wait, the commands after it are read again later.
     const taken = turn % skipAt === 0 ? Math.min(look.count, 1 + (turn % 3)) : look.count;
     for (let i = 0; i < taken; i++) {
       out.push(`${look.ends[i]} ${wordsOf(look.args[i])}`);
@@ -56,7 +56,7 @@ const command = fc.oneof(
 );
 
 describe('reading ahead', () => {
-  test('gives the commands that reading one by one gives, wherever the input ends', () => {
+  test('yields the same commands as reading one by one, wherever the input is cut', () => {
     const { executor } = new InProcess({ shards: 3 }).parts();
     fc.assert(
       fc.property(
@@ -73,7 +73,7 @@ describe('reading ahead', () => {
     );
   });
 
-  test('tells hash and shard of a key as routing does', () => {
+  test('computes the same hash and shard of a key as the router', () => {
     const { executor } = new InProcess({ shards: 4 }).parts();
     const look = new PipelineReader(executor);
     const keys = ['a', 'b', '{b}c', 'x'.repeat(300)];
@@ -91,7 +91,7 @@ describe('reading ahead', () => {
     }
   });
 
-  test('does not begin before the client is authenticated: what may come depends on it', () => {
+  test('is disabled until the client is authenticated, because the size limits depend on that', () => {
     const { executor } = new InProcess().parts();
     const look = new PipelineReader(executor);
     const reader = new RequestReader();
@@ -103,7 +103,7 @@ describe('reading ahead', () => {
     expect(look.read(reader, input, next, input.length, 0)).toBe(input.length);
   });
 
-  test('a batch inside a batch has commands of its own', () => {
+  test('a nested batch gets its own reader', () => {
     const { executor } = new InProcess().parts();
     const look = new PipelineReader(executor);
     const outer = look.take();
@@ -113,7 +113,7 @@ describe('reading ahead', () => {
     expect(look.take()).toBe(outer);
   });
 
-  test('a frame that was read too early and cut is read again from its first byte', () => {
+  test('an incomplete frame that was read ahead is read again from its first byte', () => {
     const { executor } = new InProcess().parts();
     const look = new PipelineReader(executor);
     const reader = new RequestReader();
@@ -124,7 +124,7 @@ describe('reading ahead', () => {
   });
 });
 
-test('touching memory that other threads are changing does no harm, whatever stands there', () => {
+test('prefetching is safe even if other threads have overwritten the memory', () => {
   const server = new InProcess({ shards: 1 });
   const { executor } = server.parts();
   for (let i = 0; i < 5000; i++) server.run('SET', `key:${i}`, i);
@@ -139,7 +139,7 @@ test('touching memory that other threads are changing does no harm, whatever sta
         const words = arena.i32[0];
         const kept = words.slice(0, 1 << 16);
         const roots = ks.roots.slice();
-        // everything below a root that holds: directory, buckets, entries
+        // This corrupts everything below a valid root: directory, buckets and entries.
         for (let i = 0; i < 1 << 16; i++) words[i] = noise[i % noise.length] ^ (i * 0x9e3779b1);
         for (const hash of hashes) prefetcher.add(ks, 0, hash);
         prefetcher.run();

@@ -1,4 +1,4 @@
-/** A second sink of records beside the journals: what it gets, in this order, makes the same data on a server that runs it as a client's commands. */
+/** Tests a second record sink beside the journals. Running its records in order as client commands must rebuild the same data. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { CommandContext } from '../../../../src/engine/api/command-context.ts';
@@ -69,7 +69,7 @@ function twoSinks(options: { journalled: boolean }): { server: InProcess; publis
   return { server: new InProcess({ ...options, shards: SHARDS, databases: 2, otherSinks }), published };
 }
 
-describe('a second taker of records', () => {
+describe('a second record sink', () => {
   test.each([true, false])('can rebuild the data; with journals: %s', (journalled) => {
     fc.assert(
       fc.property(fc.array(operation, { maxLength: 40 }), (operations) => {

@@ -1,4 +1,4 @@
-/** ShardMaintenance: who does it, in which order, and what it leaves alone. */
+/** Tests which shards ShardMaintenance handles, in which order, and which it skips. */
 import { expect, test } from 'vitest';
 import { ShardMaintenance } from '../../../../src/engine/dispatch/shard-maintenance.ts';
 import { Args } from '../../../../src/resp/args.ts';
@@ -14,7 +14,7 @@ interface Setup {
   maintenance: ShardMaintenance;
 }
 
-/** A worker with expired keys in every shard, and upkeep whose clock goes on by `stepMs` whenever it is read. */
+/** Sets up a worker with expired keys in every shard, and maintenance whose clock advances by `stepMs` on every read. */
 function setup(stepMs: number, owns: (shard: number) => boolean, isAbandoned: (shard: number) => boolean): Setup {
   const rig = new WorkerRig({ shards: SHARDS });
   const [worker] = rig.workers;
@@ -42,8 +42,8 @@ function counts({ worker }: Setup): number[] {
   return worker.access.spaces.map((ks) => ks.count(0));
 }
 
-test('ticks that end early come round to every shard', () => {
-  // the clock lets a tick do one slice
+test('ticks that run out of time rotate through all shards', () => {
+  // The clock allows one slice per tick.
   const it = setup(
     0.4,
     () => true,
@@ -53,7 +53,7 @@ test('ticks that end early come round to every shard', () => {
   for (const count of counts(it)) expect(count).toBeLessThan(KEYS);
 });
 
-test('with time enough everything goes at once', () => {
+test('with enough time, one tick deletes all expired keys', () => {
   const it = setup(
     0,
     () => true,
@@ -63,7 +63,7 @@ test('with time enough everything goes at once', () => {
   expect(counts(it)).toEqual([0, 0, 0]);
 });
 
-test('the earliest deadline of the owned shards is known', () => {
+test('nextExpiry returns the earliest expiry time of the owned shards', () => {
   const it = setup(
     0,
     (shard) => shard === 1,
@@ -78,7 +78,7 @@ test('the earliest deadline of the owned shards is known', () => {
   expect(it.maintenance.nextExpiry()).toBe(it.rig.nowMs + 500);
 });
 
-test('shards of others are left alone, unless their owner does not come round', () => {
+test('shards of other workers are skipped unless they are abandoned', () => {
   const it = setup(
     0,
     (shard) => shard === 0,
@@ -88,7 +88,7 @@ test('shards of others are left alone, unless their owner does not come round', 
   expect(counts(it)).toEqual([0, KEYS, 0]);
 });
 
-test('a journal that cannot follow gets no removals, and no tick at once', () => {
+test('a shard with a full journal backlog is skipped and does not request another tick', () => {
   const it = setup(
     0,
     () => true,
@@ -102,7 +102,7 @@ test('a journal that cannot follow gets no removals, and no tick at once', () =>
   expect(counts(it)).toEqual([0, 0, 0]);
 });
 
-test('blocks that nobody needs any more are freed', () => {
+test('unpinned orphan blocks are freed', () => {
   const it = setup(
     0,
     () => true,
@@ -120,7 +120,7 @@ test('blocks that nobody needs any more are freed', () => {
   expect(arena.liveBlocks()).toBe(live - 1);
 });
 
-test('what is freed in steps is counted, while it waits and when it has gone', () => {
+test('incrementally freed objects are counted as pending and then as freed', () => {
   const it = setup(
     0,
     () => true,
@@ -143,7 +143,7 @@ test('what is freed in steps is counted, while it waits and when it has gone', (
   expect(stats()).toEqual(keys.map((count) => [0, count]));
 });
 
-test('the average time that keys have to live is estimated', () => {
+test('the average TTL is estimated', () => {
   const it = setup(
     0,
     () => true,

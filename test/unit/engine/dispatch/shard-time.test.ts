@@ -14,7 +14,7 @@ const HOUR = 3_600_000;
 const NIL = '$-1\r\n';
 const V = '$1\r\nv\r\n';
 
-/** Runs maintenance to its end, then the commands that wait. */
+/** Runs maintenance to completion, then the waiting commands. */
 function maintain(rig: WorkerRig): void {
   const [{ access, executor, reply }] = rig.workers;
   const { ctx, time } = executor;
@@ -91,7 +91,7 @@ describe('a master', () => {
     expect(client.replies.at(-1)).toBe(`*2\r\n${NIL}${V}`);
   });
 
-  test('does not either when it serves a blocked client, or when a script uses one more shard', () => {
+  test('does not expire such a key when it serves a blocked client, or when a script uses another shard', () => {
     const { rig, worker, client, send, a, b } = twoShards();
     const [source, reader] = [rig.keyOf(1, 1), worker.connect()];
     send('SET', rig.keyOf(0, 1), 'v', 'PX', 1000);
@@ -106,7 +106,7 @@ describe('a master', () => {
     expect([client.replies.at(-1), reader.replies.at(-1)]).toEqual([V, V]);
   });
 
-  test('expires nothing for one wrong reading, or for that of a batch from before the step', () => {
+  test('expires nothing because of one wrong clock reading, or a stale reading from before the clock step', () => {
     const { rig, worker, send, a } = twoShards();
     send('SET', a, 'v', 'PX', 500);
     const { executor } = worker;
@@ -116,7 +116,7 @@ describe('a master', () => {
     expect(send('GET', a)).toBe(V);
   });
 
-  test('begins histories anew', () => {
+  test('restarts key histories when the clock goes back', () => {
     const { rig, worker, send, a } = twoShards();
     setHistoryRules(worker.access.process, '* 86400', rig.nowMs);
     const valueAt = (ms: number) => [send('CLIENT', 'SNAPSHOT', 'AT', ms), send('GET', a), send('RESET')][1];
@@ -149,7 +149,7 @@ describe('a follower whose clock has expired a key, and then goes back', () => {
     return { leader, follower, time };
   }
 
-  test('hides it while the leader deletes, and shows it when the leader has stopped', () => {
+  test('hides the key while the leader is still deleting, and shows it again after the timeout', () => {
     const { leader, follower, time } = pair();
     time.uptimeMs += DELETION_TIMEOUT_MS - 1;
     leader.send('DEL', '{b}2');
@@ -169,7 +169,7 @@ describe('a follower whose clock has expired a key, and then goes back', () => {
     expect(follower.send('PTTL', '{b}3')).toBe(':500\r\n');
   });
 
-  test('deletes it if it becomes the leader first', () => {
+  test('deletes the key if it becomes the leader first', () => {
     const { follower } = pair();
     follower.setMode(MODE.leading);
     maintain(follower.rig);

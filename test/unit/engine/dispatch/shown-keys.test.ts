@@ -1,6 +1,6 @@
 /**
- * Which journal positions replies show. The model knows no commands: it compares the contents of all keys after each step, and notes the head
- * of the journal for those that differ.
+ * Tests which journal position a reply depends on. The model knows no commands: it compares the contents of all keys after each
+ * step, and records the journal head for those that changed.
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -65,7 +65,7 @@ class World {
     return this.worker.executor.ctx.shardOfKey(Buffer.from(name, 'latin1'), 0, name.length);
   }
 
-  /** Deadline and value in each database, read without a command. */
+  /** Returns the expiry time and value of the key in each database, without running a command. */
   contentOf(name: string): string {
     const key = Buffer.from(name, 'latin1');
     const ks = this.worker.access.spaces[this.shardOf(name)];
@@ -112,7 +112,7 @@ test(`no read shows a position before the last change of its key (SHOWN_SEED=${S
       const shard = world.shardOf(key);
       const content = world.contentOf(key);
       const hasChanged = content !== known.content && world.journals[shard].head() > before[shard];
-      // a step can have several operations, and positions are ends of operations
+      // A step can have several operations, and a position marks the end of an operation.
       if (hasChanged) known.position = before[shard] + 1;
       if (hasChanged) seen.changes++;
       if (known.position === 0) model.delete(key);

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { PROCESS, STATE } from '../../../../src/storage/shard/shared-memory.ts';
 import { InProcess } from '../../commands/in-process.ts';
 
-test('a server that shuts down queues writes, and refuses their EXEC', () => {
+test('a server that shuts down queues writes, and rejects their EXEC', () => {
   const server = new InProcess();
   server.access.process[PROCESS.state] = STATE.shuttingDown;
   server.run('MULTI');

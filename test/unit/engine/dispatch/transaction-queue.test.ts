@@ -1,4 +1,4 @@
-/** What MULTI keeps of queued commands: their bytes in chunks, and where in them the arguments are. */
+/** Tests how MULTI stores queued commands: their bytes in chunks, and the offsets of their arguments. */
 import { expect, test } from 'vitest';
 import { endTransaction, newTransaction, type Transaction } from '../../../../src/engine/api/transaction.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
@@ -40,7 +40,7 @@ function queuedIn(transaction: Transaction): string[][] {
   return all;
 }
 
-test('commands of all lengths come back as they were, the frames of regular ones too', () => {
+test('commands of any length round-trip, including their RESP frames', () => {
   const seed = Date.now() % 1_000_000;
   let state = seed;
   const roll = (n: number): number => {
@@ -55,7 +55,7 @@ test('commands of all lengths come back as they were, the frames of regular ones
     for (let i = roll(60); i >= 0; i--) {
       const max = [8, 300, 5000, round === 0 ? 400_000 : 20_000][roll(4)];
       const words = Array.from({ length: 1 + roll(8) }, () => String.fromCharCode(97 + roll(26)).repeat(1 + roll(max)));
-      // inline requests have no frame, and are short
+      // Inline requests are short and have no frame.
       const isInline = words.join(' ').length < 200 && roll(3) === 0;
       const text = isInline ? `${words.join('  ')}\r\n` : frame(words);
       const args = reader.read(text);
@@ -72,7 +72,7 @@ test('commands of all lengths come back as they were, the frames of regular ones
   }
 });
 
-test('what is taken again is empty', () => {
+test('a reused transaction object is empty', () => {
   const first = newTransaction();
   first.queue(SET, Args.of('SET', 'k', 'v'), SET.flagBits);
   first.shards[3] = 1;
@@ -83,7 +83,7 @@ test('what is taken again is empty', () => {
   expect([again.count, again.bytes, again.writes, again.aborted, again.shards[3]]).toEqual([0, 0, false, false, 0]);
 });
 
-test('two clients that queue in turns do not see each other’s commands', () => {
+test('two clients that queue alternately do not see each other’s commands', () => {
   const [worker] = new WorkerRig({ shards: 4 }).workers;
   const clients = [worker.connect(), worker.connect()];
   for (let round = 0; round < 3; round++) {
@@ -100,7 +100,7 @@ test('two clients that queue in turns do not see each other’s commands', () =>
   expect(values).toEqual([Array(5).fill('$2\r\n02\r\n'), Array(5).fill('$3\r\n012\r\n')]);
 });
 
-test('who ends his own connection inside EXEC keeps what runs for himself', () => {
+test('the transaction of a client that disconnects during its own EXEC is not reused', () => {
   const [worker] = new WorkerRig({ shards: 2 }).workers;
   const [client, other] = [worker.connect(), worker.connect()];
   worker.send(client, 'MULTI');

@@ -1,4 +1,4 @@
-/** Clients that wait in XREADGROUP with CLAIM get entries that become idle meanwhile, which no command tells them. */
+/** Clients blocked in XREADGROUP with CLAIM must get entries that become idle, although no command signals that. */
 import { beforeEach, expect, test } from 'vitest';
 import { type RigClient, type RigWorker, WorkerRig } from './worker-rig.ts';
 
@@ -23,7 +23,7 @@ function waiting(blockMs: number, idleMs: number): RigClient {
   return client;
 }
 
-/** Lets time pass as the timers of a worker do. */
+/** Advances time as the timers of a worker would. */
 function pass(ms: number): void {
   for (let left = ms; left > 0; left -= 10) {
     rig.nowMs += 10;
@@ -39,7 +39,7 @@ function deliver(id: string): void {
   one.send(writer, 'EXEC');
 }
 
-test('an entry that was pending before', () => {
+test('an entry that was already pending is delivered when it becomes idle', () => {
   deliver('1-0');
   pass(50);
   const client = waiting(0, 500);
@@ -51,7 +51,7 @@ test('an entry that was pending before', () => {
   expect(client.session.blocked).toBe(null);
 });
 
-test('an entry that another consumer gets meanwhile, or gives back', () => {
+test('an entry is delivered when it becomes idle with another consumer, or is nacked', () => {
   const client = waiting(0, 500);
   pass(100);
   deliver('1-0');
@@ -68,7 +68,7 @@ test('an entry that another consumer gets meanwhile, or gives back', () => {
   expect(next.replies[0]).toContain('2-0');
 });
 
-test('BLOCK ends in time, however often the command has run', () => {
+test('BLOCK times out on schedule, however often the command was retried', () => {
   const client = waiting(1000, 300);
   pass(990);
   expect([client.replies, client.session.blocked === null]).toEqual([[], false]);
@@ -76,7 +76,7 @@ test('BLOCK ends in time, however often the command has run', () => {
   expect(client.replies).toEqual(['*-1\r\n']);
 });
 
-test('a client that leaves while its command is to run again is not answered', () => {
+test('a client that disconnects before its retry gets no reply', () => {
   const client = waiting(0, 100);
   rig.nowMs += 100;
   two.blocked.expire();

@@ -1,4 +1,4 @@
-/** Clients that wait for keys, over several workers and shards in one thread: who is served, when, and what is left behind. */
+/** Tests blocked clients across several workers and shards in one thread: who is served, when, and what is cleaned up. */
 import { afterEach, expect, test } from 'vitest';
 import { INTEREST, SHARD } from '../../../../src/storage/shard/shared-memory.ts';
 import { type RigClient, type RigWorker, WorkerRig } from './worker-rig.ts';
@@ -6,7 +6,7 @@ import { type RigClient, type RigWorker, WorkerRig } from './worker-rig.ts';
 let rig: WorkerRig;
 
 afterEach(() => {
-  // nobody waits any more, and nothing is left of those who did
+  // No client may still be blocked, and no waiter state may be left.
   for (const worker of rig.workers) worker.server.cleanup.work();
   for (const queues of rig.workers[0].blocked.queues) {
     const { table } = queues;
@@ -20,7 +20,7 @@ function start(shards = 2, workers = 2): RigWorker[] {
   return rig.workers;
 }
 
-/** The last reply to a client that was parked. */
+/** Returns the last reply to a parked client. */
 function answerOf(client: RigClient): string | undefined {
   rig.poll();
   return client.replies.at(-1);
@@ -36,7 +36,7 @@ function waiting(worker: RigWorker, ...words: (string | number)[]): RigClient {
 const bulks = (...texts: string[]): string =>
   `*${texts.length}\r\n${texts.map((text) => `$${text.length}\r\n${text}\r\n`).join('')}`;
 
-test('first come first served, whatever the worker', () => {
+test('clients are served in FIFO order across workers', () => {
   const [one, two] = start();
   const key = rig.keyOf(0);
   const clients = [waiting(two, 'BLPOP', key, 0), waiting(one, 'BLPOP', key, 0), waiting(two, 'BLPOP', key, 0)];
@@ -49,12 +49,12 @@ test('first come first served, whatever the worker', () => {
   expect(clients.every(({ session }) => session.blocked === null)).toBe(true);
 });
 
-test('a key whose time is over when its transaction ends is given to nobody', () => {
+test('a key that has expired by the end of its transaction serves no client', () => {
   const [one] = start();
   const key = rig.keyOf(0);
   const client = waiting(one, 'BLPOP', key, 0);
   const pusher = one.connect();
-  // each look at the clock is 200 ms later than the last one
+  // Each clock read advances the time by 200 ms.
   let now = rig.nowMs;
   Object.defineProperty(rig, 'nowMs', { get: () => (now += 200), set: () => {} });
   one.send(pusher, 'MULTI');
@@ -67,7 +67,7 @@ test('a key whose time is over when its transaction ends is given to nobody', ()
   expect(answerOf(client)).toBe(bulks(key, 'b'));
 });
 
-test('the reply is stamped with the shard whose effect it shows', () => {
+test('the reply carries the journal position of the shard that served it', () => {
   const [one, two] = start();
   const client = waiting(two, 'BLPOP', rig.keyOf(1), 0);
   one.send(one.connect(), 'RPUSH', rig.keyOf(1), 'a');
@@ -75,7 +75,7 @@ test('the reply is stamped with the shard whose effect it shows', () => {
   expect(client.positions).toEqual([1]);
 });
 
-test('keys in several shards: one element each, and the other key has no waiter any more', () => {
+test('a client blocked on keys in several shards is served once and stops waiting for the others', () => {
   const [one, two] = start(4);
   const keys = [0, 1, 2, 3].map((shard) => rig.keyOf(shard));
   const client = waiting(two, 'BLPOP', ...keys, 0);
@@ -87,7 +87,7 @@ test('keys in several shards: one element each, and the other key has no waiter 
   expect(one.send(pusher, 'LRANGE', keys[0], 0, -1)).toBe(bulks('y'));
 });
 
-test('the same key twice, and keys of another type are no reason to be served', () => {
+test('a key may be given twice, and a value of another type does not unblock the client', () => {
   const [one] = start();
   const key = rig.keyOf(0);
   const client = waiting(one, 'BLPOP', key, key, 0);
@@ -101,7 +101,7 @@ test('the same key twice, and keys of another type are no reason to be served', 
   expect(answerOf(client)).toBe(bulks(key, 'a'));
 });
 
-test('a chain of moves ends in one unit, and those who wait at its end are served', () => {
+test('a chain of blocked moves completes at once and serves the client at its end', () => {
   const [one, two] = start();
   const [a, b, c] = [0, 1, 2].map((n) => rig.keyOf(0, n));
   const last = waiting(two, 'BLPOP', c, 0);
@@ -128,7 +128,7 @@ test('BLMOVEM EXACTLY waits for the length, and others are served meanwhile', ()
   expect(one.send(pusher, 'LRANGE', to, 0, -1)).toBe(bulks('a', 'b', 'c', 'd', 'e'));
 });
 
-test('a move into a list of another type answers an error and leaves the element to the next', () => {
+test('a move to a key of another type fails and leaves the element for the next client', () => {
   const [one] = start();
   const [a, b] = [rig.keyOf(0, 0), rig.keyOf(0, 1)];
   one.send(one.connect(), 'SET', b, 'text');
@@ -152,7 +152,7 @@ test('a move to another shard takes both latches', () => {
 });
 
 test.each([0, 1])(
-  'where the other latch is busy nobody steals the element: shard %i waits until both are there',
+  'while the other latch is busy, shard %i waits for both and no other client takes the element',
   (source) => {
     const [one, two] = start();
     const [from, to] = [rig.keyOf(source), rig.keyOf(1 - source)];
@@ -176,7 +176,7 @@ test.each([0, 1])(
   },
 );
 
-test('two moves across, whose sources were pushed while both latches of the others were busy', () => {
+test('two cross-shard moves complete after the latch of their common destination is released', () => {
   const [one, two] = start(3);
   const [a, b, c] = [rig.keyOf(0), rig.keyOf(1), rig.keyOf(2)];
   const first = waiting(one, 'BLMOVE', a, c, 'LEFT', 'RIGHT', 0);
@@ -190,7 +190,7 @@ test('two moves across, whose sources were pushed while both latches of the othe
   expect(one.send(one.connect(), 'LLEN', c)).toBe(':2\r\n');
 });
 
-test('a settling waiter that gives up leaves the shard to others', () => {
+test('a move that times out while waiting for its second latch releases the source shard', () => {
   const [one, two] = start();
   const [from, to] = [rig.keyOf(0), rig.keyOf(1)];
   const mover = waiting(two, 'BLMOVE', from, to, 'LEFT', 'RIGHT', 1);
@@ -204,7 +204,7 @@ test('a settling waiter that gives up leaves the shard to others', () => {
   expect(one.send(one.connect(), 'LPOP', from)).toBe('$1\r\nx\r\n');
 });
 
-test('a timeout is answered when its time has come, not before', () => {
+test('a timeout fires on time, not earlier', () => {
   const [one] = start();
   const clients = [3, 1, 2].map((seconds) => waiting(one, 'BLPOP', rig.keyOf(0), seconds));
   const { blocked } = one;
@@ -223,12 +223,12 @@ test('a timeout is answered when its time has come, not before', () => {
   one.send(one.connect(), 'DEL', rig.keyOf(0));
 });
 
-test('the time of a served command is that of the unit that served it, on whatever thread', () => {
+test('the duration of a served command is the time spent serving it, on any thread', () => {
   const [one, two] = start();
   let now = 0;
   const client = waiting(two, 'BLPOP', rig.keyOf(0), 0);
   const timed = waiting(two, 'BLPOP', rig.keyOf(1), 1);
-  // each look at the clock finds it 20 ms later; the default threshold is 10
+  // Each clock read advances the time by 20 ms. The default threshold is 10 ms.
   rig.uptimeMs = () => (now += 20);
   one.send(one.connect(), 'RPUSH', rig.keyOf(0), 'a');
   expect(answerOf(client)).toBe(bulks(rig.keyOf(0), 'a'));
@@ -237,12 +237,12 @@ test('the time of a served command is that of the unit that served it, on whatev
   two.blocked.expire();
   expect(timed.replies).toEqual(['*-1\r\n']);
   const log = one.send(one.connect(), 'SLOWLOG', 'GET', -1)!;
-  // the unit's 20 ms, and nothing of the waiting
+  // Only the 20 ms of serving count, not the time spent blocked.
   expect(log.match(/:(\d+)\r\n\*3\r\n\$5\r\nBLPOP/g)).toHaveLength(1);
   expect(log).toMatch(/:20000\r\n\*3\r\n\$5\r\nBLPOP/);
 });
 
-test('CLIENT UNBLOCK from another worker, in both ways; once only', () => {
+test('CLIENT UNBLOCK works from another worker, with and without ERROR, and only once', () => {
   const [one, two] = start();
   const clients = [waiting(two, 'BLPOP', rig.keyOf(0), 0), waiting(two, 'BLMOVE', 'a', 'b', 'LEFT', 'LEFT', 0)];
   const admin = one.connect();
@@ -254,7 +254,7 @@ test('CLIENT UNBLOCK from another worker, in both ways; once only', () => {
   expect(clients.map(answerOf)).toEqual(['*-1\r\n', '-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n']);
 });
 
-test('who is gone is served nothing', () => {
+test('a disconnected client is not served', () => {
   const [one, two] = start();
   const key = rig.keyOf(0);
   const gone = waiting(two, 'BLPOP', key, 0);
@@ -265,7 +265,7 @@ test('who is gone is served nothing', () => {
   expect(gone.replies).toEqual([]);
 });
 
-test('a command that waited for its latch first says so when it waits in blocking', () => {
+test('a command that first waited for its latch notifies the connection when it blocks', () => {
   const [one, two] = start();
   const latch = rig.outside.latches[0];
   latch.tryAcquire();
@@ -279,7 +279,7 @@ test('a command that waited for its latch first says so when it waits in blockin
   expect(answerOf(client)).toBe(bulks(rig.keyOf(0), 'a'));
 });
 
-test('in MULTI nobody waits; waiters are served after EXEC with what it leaves', () => {
+test('commands in MULTI do not block, and waiters are served after EXEC from its final state', () => {
   const [one, two] = start();
   const [a, b] = [rig.keyOf(0), rig.keyOf(1)];
   const client = waiting(two, 'BLPOP', a, b, 0);
@@ -290,7 +290,7 @@ test('in MULTI nobody waits; waiters are served after EXEC with what it leaves',
   expect(answerOf(client)).toBe(bulks(b, 'y'));
 });
 
-test('what brings keys about besides pushes: RENAME, COPY, SORT STORE, SWAPDB, ZUNIONSTORE', () => {
+test('RENAME, COPY, SORT STORE, SWAPDB and ZUNIONSTORE serve blocked clients', () => {
   const [one] = start(1, 1);
   const writer = one.connect();
   const served = (wait: (string | number)[], ...writes: (string | number)[][]): string | undefined => {
@@ -305,7 +305,7 @@ test('what brings keys about besides pushes: RENAME, COPY, SORT STORE, SWAPDB, Z
   expect(served(['BLPOP', 'k', 0], ['SELECT', 1], ['RPUSH', 'k', 'c'], ['SWAPDB', 0, 1])).toBe(bulks('k', 'c'));
 });
 
-test('… MOVE, RESTORE, LMOVE, SUNIONSTORE of another type, GEOSEARCHSTORE, ZRANGESTORE, scripts', () => {
+test('MOVE, RESTORE, LMOVE, GEOSEARCHSTORE, ZRANGESTORE and scripts serve blocked clients', () => {
   const [one] = start(1, 1);
   const writer = one.connect();
   const served = (wait: (string | number)[], ...writes: (string | number)[][]): string | undefined => {
@@ -338,7 +338,7 @@ test('… MOVE, RESTORE, LMOVE, SUNIONSTORE of another type, GEOSEARCHSTORE, ZRA
   one.send(writer, 'FLUSHALL');
 });
 
-test('scripts and EXEC do not wait, whatever they call', () => {
+test('blocking commands do not block in scripts, also inside EXEC', () => {
   const [one] = start();
   const client = one.connect();
   const key = rig.keyOf(0);
@@ -356,7 +356,7 @@ test('scripts and EXEC do not wait, whatever they call', () => {
   expect(one.send(client, 'EXEC')).toBe('*1\r\n$-1\r\n');
 });
 
-test('XREAD waits behind the last id of its time; XREADGROUP hears of the end of its stream', () => {
+test('XREAD $ waits for entries after the current last id, and XREADGROUP fails when its stream is deleted', () => {
   const [one, two] = start();
   const key = rig.keyOf(0);
   const writer = one.connect();
@@ -373,7 +373,7 @@ test('XREAD waits behind the last id of its time; XREADGROUP hears of the end of
   expect(answerOf(members[1])).toMatch(/^-NOGROUP/);
 });
 
-test('what waiters had in shared memory is given back', () => {
+test('waiters leak no shared memory', () => {
   const [one, two] = start();
   const keys = [rig.keyOf(0), rig.keyOf(1), rig.keyOf(1, 1)];
   const { queues } = one.blocked;
@@ -388,13 +388,13 @@ test('what waiters had in shared memory is given back', () => {
   expect(round()).toEqual(round());
 });
 
-/** The clock goes on by this with each look, so that turns that end by time end after the same work on every machine. */
+/** Advances the clock on every read, so that time slices cover the same work on every machine. */
 function tickingClock(): void {
   let nowMs = 0;
   rig.uptimeMs = () => (nowMs += 0.1);
 }
 
-test('a client that waited for many keys goes in steps: others are served meanwhile', () => {
+test('a client blocked on many keys is cleaned up incrementally while others are served', () => {
   const [one, two] = start();
   tickingClock();
   const { queues } = one.blocked;
@@ -416,7 +416,7 @@ test('a client that waited for many keys goes in steps: others are served meanwh
   expect(turns).toBeGreaterThan(20);
 });
 
-test('FLUSHALL does not look at those who wait for elements', () => {
+test('FLUSHALL does not visit clients that are blocked on list pops', () => {
   const [one, two] = start(1);
   waiting(two, 'BLPOP', ...Array.from({ length: 1000 }, (_, i) => `many:${i}`), 0).session.leave();
   const client = waiting(two, 'BLPOP', 'a', 'b', 0);

@@ -1,4 +1,4 @@
-/** EXEC where latches are busy, and units of several commands as scripts will use them. */
+/** Tests EXEC with busy latches, and atomic batches of commands as scripts use them. */
 import { expect, test } from 'vitest';
 import { DONE, NEEDS_LATCHES } from '../../../../src/engine/api/verdict.ts';
 import { AtomicBatch } from '../../../../src/engine/dispatch/atomic-batch.ts';
@@ -34,7 +34,7 @@ test('waits for a busy latch and holds none meanwhile', () => {
   expect(worker.send(client, 'GET', rig.keyOf(0))).toBe('$1\r\n1\r\n');
 });
 
-test('what happens to a watched key while EXEC waits counts', () => {
+test('a change to a watched key while EXEC waits aborts the transaction', () => {
   const rig = new WorkerRig({ shards: 2 });
   const [worker] = rig.workers;
   const [client, other] = [worker.connect(), worker.connect()];
@@ -49,7 +49,7 @@ test('what happens to a watched key while EXEC waits counts', () => {
   expect([worker.send(other, 'GET', rig.keyOf(1)), watches(worker)]).toEqual(['$-1\r\n', 0]);
 });
 
-test('who goes while his EXEC waits leaves nothing behind, once the latches are free', () => {
+test('a disconnect while EXEC waits drops the queue, and the watches once the latches are free', () => {
   const rig = new WorkerRig({ shards: 2 });
   const [worker] = rig.workers;
   const [client, other] = [worker.connect(), worker.connect()];
@@ -66,7 +66,7 @@ test('who goes while his EXEC waits leaves nothing behind, once the latches are 
   expect([worker.send(other, 'GET', rig.keyOf(1)), watches(worker)]).toEqual(['$-1\r\n', 0]);
 });
 
-test('with cross-shard ring WATCH and EXEC stay at home; any worker marks the watch', () => {
+test('with cross-shard ring, WATCH and EXEC are not forwarded, and any worker can invalidate the watch', () => {
   const rig = new WorkerRig({ workers: 2, shards: 2 });
   const [home, away] = rig.workers;
   home.dispatcher.ringMode = true;
@@ -80,7 +80,7 @@ test('with cross-shard ring WATCH and EXEC stay at home; any worker marks the wa
   expect(away.send(other, 'GET', rig.keyOf(1))).toBe('$1\r\n1\r\n');
 });
 
-test('answers of other threads are put where they belong', () => {
+test('replies from other threads are inserted at their positions in the EXEC reply', () => {
   const server = new InProcess({ control: { ask: (session) => session.park() } });
   const answers: string[] = [];
   server.run('MULTI');
@@ -94,7 +94,7 @@ test('answers of other threads are put where they belong', () => {
   expect(answers).toEqual(['*5\r\n+OK\r\n+one\r\n$1\r\n1\r\n+two\r\n+PONG\r\n']);
 });
 
-test('a unit can take more latches while it runs, if that needs no waiting and no time passes', () => {
+test('a running batch can take more latches if they are free and their shards are not ahead in time', () => {
   const rig = new WorkerRig({ shards: 3 });
   const [worker] = rig.workers;
   const { executor, reply } = worker;

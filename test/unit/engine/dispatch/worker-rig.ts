@@ -1,6 +1,6 @@
 /**
- * Several workers in one thread, without sockets: each has its own executor and dispatcher over the same shared memory, and
- * rings to the others. Nothing runs by itself: `poll` is what a bell would do. Latches can be held by a thread of the test.
+ * Runs several workers in one thread, without sockets. Each has its own executor and dispatcher on the same shared memory, and
+ * rings to the others. Nothing runs by itself: `poll` replaces wake-ups. Tests can hold latches as an outside thread.
  */
 
 import { Counters } from '../../../../native-free-shm/counters.ts';
@@ -62,7 +62,7 @@ export interface RigOptions {
   hasRaft?: boolean;
   isCluster?: boolean;
   maxMessageBytes?: number;
-  /** The journals of one worker, instead of the stubs. */
+  /** Creates the journals of one worker, instead of the stubs. */
   journals?: () => Journal[];
 }
 
@@ -70,7 +70,7 @@ const RING_BYTES = 1 << 16;
 const DATABASES = 2;
 const HASH_KEY: [number, number] = [1, 2];
 
-/** A shard's journal as far as gates see it: counts records. */
+/** A stub of a shard's journal that supports the gate checks and counts records. */
 export class StubJournal {
   readonly shard: number;
   enabled = true;
@@ -127,16 +127,16 @@ export class StubJournal {
   }
 }
 
-/** A client: what it was answered, in order. */
+/** A client that records its replies in order. */
 export class RigClient {
   readonly session: Session;
   readonly replies: string[] = [];
   readonly pushes: string[] = [];
-  /** Shards that the last reply was stamped with. */
+  /** The shards whose journal positions the last reply depends on. */
   positions: number[] = [];
-  /** By shard: the journal position that the last reply shows; 0: none. */
+  /** For each shard, the journal position that the last reply depends on, or 0 for none. */
   shown: number[] = [];
-  /** How often a parked command turned out to wait in blocking. */
+  /** Counts how often a parked command went on to block. */
   waits = 0;
 
   constructor(worker: RigWorker) {
@@ -204,7 +204,7 @@ export class RigWorker {
       byId: () => null,
       noteAllChanges() {},
     });
-    // what takes more than a turn is left for the test to go on with
+    // Work that takes more than one event loop iteration is left for the test to continue.
     const cleanup = new DeferredCleanup(
       () => rig.uptimeMs(),
       () => {},
@@ -243,7 +243,7 @@ export class RigWorker {
         aclLog: new AclLog(rig.aclLog),
         ownCounters: counters.own(0),
         slowLog,
-        // a connection fills them, of which there is none here
+        // Only a connection fills these logs, and there is none here.
         sizeLogs: new SizeLogs(slowLog, slowLog, rig.settings, () => rig.nowMs),
         hotKeys: new HotKeys(createHotKeys(1), 0, rig.settings, new HalfSipHash(1, 2), () => rig.nowMs),
         settings: rig.settings,
@@ -306,7 +306,7 @@ export class RigWorker {
     return new RigClient(this);
   }
 
-  /** Sends one command; its reply, if it came at once, is the client's last, and is returned too. Null: it is parked. */
+  /** Sends one command. Returns the reply and appends it to the client's replies, or returns null if the command is parked. */
   send(client: RigClient, ...words: (string | number | Buffer)[]): string | null {
     const parts: Buffer[] = [Buffer.from(`*${words.length}\r\n`)];
     for (const word of words) {
@@ -320,7 +320,7 @@ export class RigWorker {
     this.access.usage.advance(this.rig.nowMs);
     const outcome = this.dispatcher.dispatch(client.session, this.args);
     this.dispatcher.publish();
-    // the read buffer is used again for the next batch
+    // A connection reuses its read buffer for the next batch.
     frame.fill(0);
     if (outcome !== ANSWERED) {
       this.executor.batch.clear();
@@ -357,12 +357,12 @@ export class WorkerRig {
   readonly scripts = createScriptStore(2 ** 20);
   readonly clients: ClientRecordsMemory;
   readonly pubsub: PubsubMemory;
-  /** The latches as a thread sees them that is no worker. */
+  /** Gives access to the latches as a thread that is not a worker. */
   readonly outside: ShardAccess;
   readonly raftMemory: RaftMemory | null;
   readonly slotTable: SlotTable | null;
   nowMs = 1_700_000_000_000;
-  /** What commands are timed with. */
+  /** The clock that measures command durations. */
   uptimeMs: () => number = () => performance.now();
   private seed = 1;
 
@@ -401,16 +401,16 @@ export class WorkerRig {
     return (this.seed = (Math.imul(this.seed, 1664525) + 1013904223) >>> 0);
   }
 
-  /** Lets all workers handle what they have, until nothing is under way between them. */
+  /** Polls all workers until no messages are in flight between them. */
   poll(): void {
     for (let round = 0; round < 64; round++) for (const worker of this.workers) worker.dispatcher.poll();
   }
 
-  /** By shard: the keys that `keyOf` has found so far. */
+  /** Caches the keys that `keyOf` has found, per shard. */
   private readonly keys: string[][] = [];
   private keyCount = 0;
 
-  /** A key of this shard. */
+  /** Returns the n-th key that belongs to this shard. */
   keyOf(shard: number, n = 0): string {
     while (this.keys[shard]?.[n] === undefined) {
       const key = Buffer.from(`k${this.keyCount++}`);

@@ -22,7 +22,7 @@ function append(log: EventLog, a: string, b = ''): number {
   return log.append(EVENT.message, 3, -7, 1.5, left, 0, left.length, right, 0, right.length);
 }
 
-/** What `read` shows until there is no more; 'LOST' where it says so. */
+/** Reads all available records, with 'LOST' where the log reports a loss. */
 function readAll(log: EventLog): string[] {
   const seen: string[] = [];
   for (;;) {
@@ -51,7 +51,7 @@ describe('the event log', () => {
     expect(readAll(second)).toEqual([`${behind}:two|`]);
   });
 
-  test('rings who listens, once per batch, and counts who wants what', () => {
+  test('wakes listening workers once per batch, and tracks what they want', () => {
     const memory = createEventLog(2, RING_BYTES);
     const rung: number[] = [];
     const [first, second] = [open(memory, 0, rung), open(memory, 1)];
@@ -72,7 +72,7 @@ describe('the event log', () => {
     expect(second.anyMonitor).toBe(true);
   });
 
-  test('says to a reader that lags that it has lost records, and never waits for it', () => {
+  test('tells a lagging reader that it lost records, and never waits for it', () => {
     const memory = createEventLog(2, RING_BYTES);
     const [writer, reader] = [open(memory, 0), open(memory, 1)];
     reader.want(WANT.subscriptions, true);
@@ -82,7 +82,7 @@ describe('the event log', () => {
     expect(readAll(reader)).toEqual([`${at}:after|`]);
   });
 
-  test('refuses what is longer than half of it', () => {
+  test('rejects a record longer than half its capacity', () => {
     const log = open(createEventLog(1, RING_BYTES), 0);
     expect(() => append(log, 'x'.repeat(log.maxBytes + 1))).toThrow('event log');
     log.want(WANT.subscriptions, true);
@@ -90,7 +90,7 @@ describe('the event log', () => {
     expect(readAll(log)).toHaveLength(1);
   });
 
-  test('gives a long record whole, in several slices', () => {
+  test('delivers long records intact, over several reads', () => {
     const memory = createEventLog(2, 1 << 20);
     const [writer, reader] = [open(memory, 0), open(memory, 1)];
     reader.want(WANT.subscriptions, true);
@@ -105,7 +105,7 @@ describe('the event log', () => {
     expect(seen).toEqual(texts);
   });
 
-  test('is a queue to a reader that keeps up, whatever the lengths', () => {
+  test('behaves like a queue for a reader that keeps up, with any record lengths', () => {
     const steps = fc.array(fc.oneof(fc.constant('read' as const), fc.nat(1500)), { maxLength: 60 });
     fc.assert(
       fc.property(steps, (all) => {

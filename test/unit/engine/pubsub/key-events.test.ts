@@ -1,4 +1,4 @@
-/** Which events commands tell of, in which order, checked against the list that Redis's documentation gives. */
+/** Tests which keyspace events commands emit, and in which order, against the list in Redis's documentation. */
 import { describe, expect, test } from 'vitest';
 import { ShardMaintenance } from '../../../../src/engine/dispatch/shard-maintenance.ts';
 import { eventBitsOf } from '../../../../src/engine/pubsub/key-event-records.ts';
@@ -7,14 +7,14 @@ import { Args } from '../../../../src/resp/args.ts';
 import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';
 import { InProcess } from '../../commands/in-process.ts';
 
-/** A server whose events of the letters are seen by `take`: `event key`, database 0. */
+/** Returns a server with these event classes enabled. `take` returns the events as `event key`, prefixed with the database unless it is 0. */
 function listening(letters: string) {
   const server = new InProcess({ shards: 2 });
   const { pushes } = server.server;
   pushes.changes.eventBits = eventBitsOf(letters);
   const { ctx } = server.parts().executor;
   ctx.signalNewKeys(letters.includes('n'));
-  // what the worker does when the setting is not empty
+  // This enables change notifications, as the worker does when the setting is not empty.
   server.run('CLIENT', 'TRACKING', 'ON');
   const subscriber = server.connect();
   let text = '';
@@ -91,7 +91,7 @@ describe('key events', () => {
     expect(take()).toEqual(events);
   });
 
-  test('only the classes that are asked for', () => {
+  test('only the enabled classes are emitted', () => {
     const { server, take } = listening('Eg$');
     server.run('SET', 'k', 'v');
     server.run('SADD', 's', 'm');
@@ -99,7 +99,7 @@ describe('key events', () => {
     expect(take()).toEqual(['set k', 'del k', 'del s']);
   });
 
-  test('misses and new keys, which A does not mean', () => {
+  test('keymiss and new events, which class A does not include', () => {
     const { server, take } = listening('EAmn');
     server.run('GET', 'none');
     server.run('SET', 'k', 'v');
@@ -107,7 +107,7 @@ describe('key events', () => {
     expect(take()).toEqual(['keymiss none', 'new k', 'set k', 'set k']);
   });
 
-  test('expiry, found by a command', () => {
+  test('a command that finds an expired key emits expired', () => {
     const { server, take } = listening('Ex');
     server.run('SET', 'k', 'v', 'PX', 5);
     server.nowMs += 10;
@@ -115,7 +115,7 @@ describe('key events', () => {
     expect(take()).toEqual(['expired k']);
   });
 
-  test('expiry of fields, by upkeep', () => {
+  test('maintenance emits hexpired for expired fields', () => {
     const { server, take } = listening('Eghx');
     server.run('HSET', 'h', 'f', 'v', 'g', 'w');
     server.run('HPEXPIRE', 'h', 5, 'FIELDS', 1, 'f');

@@ -1,4 +1,4 @@
-/** Two workers' hubs over the same memory, without sockets: who receives what, and what the others are told of it. */
+/** Tests the hubs of two workers on the same memory, without sockets: who receives what, and what the other worker sees. */
 import { describe, expect, test } from 'vitest';
 import { HeapAccount, HeapBudget } from '../../../../native-free-shm/heap-budget.ts';
 import { eventBitsOf } from '../../../../src/engine/pubsub/key-event-records.ts';
@@ -36,19 +36,19 @@ class FakeListener implements Listener {
     this.resp = resp;
   }
 
-  /** Words of what came since the last call. */
+  /** Returns the words received since the last call. */
   take(): string[] {
     const words = this.text.split('\r\n').filter((line) => line !== '' && !/^[$*>]/.test(line));
     this.text = '';
     return words;
   }
 
-  /** All of it. */
+  /** Returns the received text unparsed. */
   get raw(): string {
     return this.text;
   }
 
-  /** The first byte of what came. */
+  /** Returns the first received byte. */
   get type(): string {
     return this.text.slice(0, 1);
   }
@@ -93,7 +93,7 @@ function workers(logBytes = 1 << 16) {
 }
 
 describe('publishing over two workers', () => {
-  test('counts and reaches channels and patterns of both, in one order', () => {
+  test('counts and reaches channel and pattern subscribers of both workers, in one order', () => {
     const { hubs, connect, publish } = workers();
     const [a, b, c] = [connect(0), connect(1, 3), connect(1)];
     hubs[0].subscribe(a, TOPIC.channel, 'news');
@@ -116,7 +116,7 @@ describe('publishing over two workers', () => {
     expect([hubs[0].channelCount(), hubs[0].patternCount(), hubs[0].shardChannelCount()]).toEqual([1, 2, 1]);
   });
 
-  test('messages that are delivered together: runs of several channels, both protocols, who came amid a run', () => {
+  test('batched delivery handles several channels, both protocols, and clients that subscribe mid-batch', () => {
     const { hubs, connect } = workers();
     const [two, three, late, lateThree] = [connect(0), connect(0, 3), connect(0), connect(0, 3)];
     const append = (channel: string, message: string, isShard = false): void => {
@@ -147,12 +147,12 @@ describe('publishing over two workers', () => {
     raw(lateThree, '>', '3', '5');
   });
 
-  test('a subscription begins with the first message behind it, and ends at once', () => {
+  test('a subscription starts with the next published message, and ends immediately', () => {
     const { hubs, connect, publish } = workers();
     const [early, late] = [connect(0), connect(0)];
     hubs[0].subscribe(early, TOPIC.channel, 'c');
     const buf = Buffer.from('cm');
-    // appended, and not delivered yet
+    // The message is appended but not delivered yet.
     expect(hubs[1].registry.publish(false, hubs[1].log, buf, 0, 1, 1, 2)).toBe(1);
     hubs[0].subscribe(late, TOPIC.channel, 'c');
     hubs[0].catchUp();
@@ -167,7 +167,7 @@ describe('publishing over two workers', () => {
     expect(channelsOf(hubs[1])).toEqual([]);
   });
 
-  test('a worker that lags keeps the listeners for whom it has lost nothing', () => {
+  test('a lagging worker disconnects only the subscribers that lost messages', () => {
     const { hubs, connect, publish } = workers(4096);
     const [idle, caching, wanting] = [connect(0), connect(0, 3), connect(0)];
     hubs[0].subscribe(idle, TOPIC.pattern, 'other*');
@@ -196,7 +196,7 @@ describe('publishing over two workers', () => {
     expect(hubs[1].log.head()).toBeGreaterThan(0);
   });
 
-  test('a worker that lags loses its listeners', () => {
+  test('a lagging worker disconnects its subscribers', () => {
     const { hubs, connect } = workers(4096);
     const slow = connect(0);
     hubs[0].subscribe(slow, TOPIC.channel, 'c');
@@ -221,7 +221,7 @@ describe('client-side caching over two workers', () => {
   const key = Buffer.from('key');
   const HASH = 99;
 
-  test('whoever read a key is told once; NOLOOP spares the one that changed it', () => {
+  test('a client that read a key is notified once, and NOLOOP skips the client that changed it', () => {
     const { hubs, connect } = workers();
     const [reader, writer] = [connect(0, 3), connect(1, 3)];
     for (const [hub, listener] of [
@@ -241,7 +241,7 @@ describe('client-side caching over two workers', () => {
     expect([hubs[0].trackedKeys(), hubs[0].trackedItems()]).toEqual([0, 0]);
   });
 
-  test('goes to the client of another worker, and says so when that has gone', () => {
+  test('invalidations are redirected to a client of another worker, and its disconnect is reported', () => {
     const { hubs, connect, clients } = workers();
     const [reader, target] = [connect(0, 3), connect(1)];
     hubs[1].subscribe(target, TOPIC.channel, '__redis__:invalidate');
@@ -259,7 +259,7 @@ describe('client-side caching over two workers', () => {
     expect(reader.take()).toEqual(['tracking-redir-broken', `:${target.id}`]);
   });
 
-  test('BCAST tells the changes of a round together, by prefix', () => {
+  test('BCAST sends the changed keys of a batch together, filtered by prefix', () => {
     const { hubs, connect } = workers();
     const listener = connect(0, 3);
     hubs[0].tracking.start(listener, { ...OPTIONS, broadcast: true, prefixes: ['ke'] });
@@ -276,7 +276,7 @@ describe('client-side caching over two workers', () => {
     expect(hubs[0].log.listening).toBe(false);
   });
 
-  test('BCAST tells of the key with the empty name, and not of keys that make room in the table', () => {
+  test('BCAST reports the empty key name, but not keys evicted from the tracking table', () => {
     const { hubs, connect } = workers();
     const [listener, reader] = [connect(0, 3), connect(1, 3)];
     hubs[0].tracking.start(listener, { ...OPTIONS, broadcast: true, prefixes: [''] });
@@ -292,7 +292,7 @@ describe('client-side caching over two workers', () => {
     expect(listener.take()).toEqual(['invalidate']);
   });
 
-  test('a client that leaves piece by piece hears of nothing from the first one on', () => {
+  test('a client that is cleaned up incrementally gets no invalidations after the first step', () => {
     const { hubs, connect } = workers();
     const [gone, stays] = [connect(0, 3), connect(0, 3)];
     const prefixes = ['a', 'b', 'c'];
@@ -309,7 +309,7 @@ describe('client-side caching over two workers', () => {
     expect([hubs[1].trackedPrefixes(), hubs[0].log.listening]).toEqual([0, false]);
   });
 
-  test('tracks no more keys than it may', () => {
+  test('evicts tracked keys above the limit', () => {
     const { hubs, connect } = workers();
     const listener = connect(0, 3);
     hubs[0].tracking.start(listener, OPTIONS);

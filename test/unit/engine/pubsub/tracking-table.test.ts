@@ -2,11 +2,11 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { createTrackingTable, TrackingTable } from '../../../../src/engine/pubsub/tracking-table.ts';
 
-/** Few homes, so that runs of slots form, also around the end of the table. */
+/** These hashes share few home slots, so that probe sequences form and wrap around the end of the table. */
 const hashes = fc.constantFrom(-1, -2, -3, 0, 1, 2, 2 ** 21, 2 ** 21 + 1, -(2 ** 21) - 1, 2 ** 22 - 1, 5);
 
 describe('the table of tracked keys', () => {
-  test('is a set of hashes to whoever registers, takes and evicts', () => {
+  test('behaves like a set of hashes under register, take and evict', () => {
     const step = fc.oneof(
       fc.record({ kind: fc.constantFrom('register', 'take'), hash: hashes }),
       fc.constant({ kind: 'evict', hash: 0 }),

@@ -8,7 +8,7 @@ const mistake = (): never => {
   throw new TypeError('a mistake');
 };
 
-/** Runs a script on an engine whose server fails in all that it does. */
+/** Runs a script on an engine whose host throws on every command and ACL check. */
 function run(source: string, logged: string[] = []): number {
   const log = (_: number, text: string) => void logged.push(text);
   const engine = new CompiledEngine({
@@ -20,18 +20,18 @@ function run(source: string, logged: string[] = []): number {
   return engine.run('s', new Args(), 0, 0, new ReplyWriter());
 }
 
-test('a mistake of the engine ends the script only, and is logged', () => {
+test('an internal error of the engine fails only the script, and is logged', () => {
   const logged: string[] = [];
   expect(run("pcall(redis.acl_check_cmd, 'ping')", logged)).toBe(OUTCOME.failed);
   expect(logged).toEqual([expect.stringContaining('TypeError: a mistake')]);
 });
 
-test('a mistake in a command passes through', () => {
+test('an internal error in a command propagates to the caller', () => {
   expect(() => run("pcall(redis.call, 'ping')")).toThrow('a mistake');
 });
 
 test.each(["pcall(redis.call, 'ping')", "coroutine.resume(coroutine.create(function() redis.call('ping') end))"])(
-  'a stack that overflows inside of a command is no error that Lua can catch: %s',
+  'Lua cannot catch a stack overflow inside a command: %s',
   (source) => {
     const call = (): boolean => !call();
     const engine = new CompiledEngine({

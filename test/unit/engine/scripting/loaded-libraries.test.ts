@@ -14,7 +14,7 @@ const SLOW = Buffer.from(
 const CALL = new Args();
 splitInline(Buffer.from('f'), 0, 1, CALL);
 
-/** A worker whose clock moves by `tickMs` with each look at it. */
+/** A worker whose clock advances by `tickMs` on every read. */
 class Thread {
   readonly warnings: string[] = [];
   readonly runtime: ScriptRuntime;
@@ -42,17 +42,17 @@ class Thread {
   }
 }
 
-test('only the load by a client has the timeout of 500 ms', () => {
+test('the 500 ms timeout applies only to a load by a client', () => {
   const memory = createScriptStore(2 ** 20);
   const [fast, slow] = [new Thread(memory, 0), new Thread(memory, 200)];
   expect(slow.runtime.libraries.add(SLOW, false, NO_LIMIT)).toContain('FUNCTION LOAD timeout');
   expect(fast.runtime.libraries.add(SLOW, false, NO_LIMIT)).toEqual({ name: 'slow' });
   expect(slow.runtime.libraries.prepare(CALL, 0)).toMatchObject({ library: 'slow' });
-  // as a replica does it
+  // A replica loads the library this way.
   expect(slow.runtime.libraries.add(SLOW, true, null)).toEqual({ name: 'slow' });
 });
 
-test('a load that fails is logged once, named by FCALL, and tried again', () => {
+test('a failed load is logged once, reported by FCALL, and retried', () => {
   const thread = new Thread(createScriptStore(2 ** 20), 5000);
   const { libraries } = thread.runtime;
   thread.runtime.storeLibrary(SLOW);
@@ -66,7 +66,7 @@ test('a load that fails is logged once, named by FCALL, and tried again', () => 
   expect(libraries.errorOf('slow')).toBeUndefined();
 });
 
-test('a library of a file is kept even if its first line is wrong, and a full store is an error', () => {
+test('a library from a file is kept even if its first line is invalid, and a full store is an error', () => {
   const { runtime, warnings } = new Thread(createScriptStore(2 ** 20), 0);
   const code = Buffer.from('#!js name=other\n');
   runtime.storeLibrary(code);
@@ -76,7 +76,7 @@ test('a library of a file is kept even if its first line is wrong, and a full st
   expect(() => runtime.storeLibrary(Buffer.concat([SLOW, Buffer.alloc(2 ** 20, ' ')]))).toThrow('no room');
 });
 
-test('a script that asks for INFO after a new library has come can still be stopped', () => {
+test('a script that calls INFO after a new library was stored can still be stopped', () => {
   const call: ScriptHost['call'] = (_, reply) => {
     reply.integer(thread.runtime.stats().libraries);
     return true;

@@ -1,4 +1,4 @@
-/** A script reaches nothing of JavaScript, and leaves nothing behind for the next one. The CVEs of single libraries are in their tests. */
+/** Checks that scripts cannot reach JavaScript or leave state for the next script. CVEs of single libraries are tested with those. */
 import { expect, test } from 'vitest';
 import { InProcess } from '../../commands/in-process.ts';
 
@@ -20,7 +20,7 @@ test('values have no properties of JavaScript', () => {
   }
 });
 
-test('no text of a script becomes JavaScript', () => {
+test('script text is never evaluated as JavaScript', () => {
   for (const text of ['"+process.exit()+"', '*/throw 1/*', '\x011\x01\x02\x03', "\\'`$&"]) {
     expect(run(`return [[${text}]]`)).toBe(`$${text.length}\r\n${text}\r\n`);
     expect(run(`local t = {[ [[${text}]] ] = function() return 7 end} return t[ [[${text}]] ]()`)).toBe(':7\r\n');

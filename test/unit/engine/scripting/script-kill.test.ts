@@ -3,7 +3,7 @@ import { createScriptStore, RUNS, ScriptStore } from '../../../../src/engine/scr
 
 const THREAD = 2;
 
-test("of a script's first write and another thread's SCRIPT KILL only the earlier one succeeds", () => {
+test("when a script's first write races with SCRIPT KILL, only the earlier one succeeds", () => {
   const memory = createScriptStore();
   const [own, other] = [new ScriptStore(memory), new ScriptStore(memory)];
   own.begin(THREAD, RUNS.script, 0);

@@ -6,7 +6,7 @@ import { createScriptSources, NOT_STORED, ScriptSources } from '../../../../src/
 const CAPACITY = 16 * 1024;
 const NO_LIMIT = Number.POSITIVE_INFINITY;
 
-test('every thread reads the right source or none, while scripts come, go and move', () => {
+test('every thread reads the right source or none while scripts are added, removed and moved', () => {
   const step = fc.record({ script: fc.nat(60), isLoaded: fc.nat(4), flushes: fc.nat(40), thread: fc.nat(1) });
   fc.assert(
     fc.property(fc.array(step, { maxLength: 200, size: 'max' }), (steps) => {
@@ -15,7 +15,7 @@ test('every thread reads the right source or none, while scripts come, go and mo
       const added: { source: Buffer; handle: typeof NOT_STORED; mustStay: boolean }[] = [];
       for (const { script, isLoaded, flushes, thread } of steps) {
         const source = Buffer.alloc(script * 23, `${script} `);
-        // few buckets, so that they have chains
+        // The hashes use few buckets, so that chains form.
         const sha = `0000000${script % 3}${scriptSha(source).slice(8)}`;
         const { handle } = threads[thread].add(sha, source, isLoaded === 0, NO_LIMIT);
         if (handle !== NOT_STORED) {

@@ -1,6 +1,6 @@
 /**
- * What a script did is taken back when it meets a busy latch (rule "scripts can be undone"): everything is as it was, byte for byte where clients can see it and
- * block for block in the arena.
+ * A script that hits a busy latch is rolled back (rule "scripts can be undone"). The data that clients see must be restored byte for
+ * byte, and the arena block for block.
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -112,7 +112,7 @@ function seen(worker: RigWorker, client: RigClient): (string | null)[] {
 test.each([
   ['commands of all types', command],
   ['commands on streams', streamCommand],
-] as const)('a script that meets a busy latch leaves no trace, and runs when it has all latches: %s', (_, some) => {
+] as const)('a script that hits a busy latch is rolled back, and reruns with all latches: %s', (_, some) => {
   fc.assert(
     fc.property(
       fc.array(some, { maxLength: 30, size: 'max' }),
@@ -134,7 +134,7 @@ test.each([
         expect([after.liveBytes, after.liveBlocks]).toEqual([liveBytes, liveBlocks]);
         expect(rig.journals[shard].records).toBe(head);
         rig.outside.latches[1 - shard].release();
-        // what waits has not run yet: the state is that of before
+        // The waiting script has not run again yet, so the state is unchanged.
         expect(seen(worker, twin)).toEqual(before);
         rig.poll();
         expect(client.replies.at(-1)).toBe('$3\r\nend\r\n');

@@ -6,7 +6,7 @@ import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';
 
 const PLACES = 400;
 
-test('a script that is stopped says so, wherever it is', () => {
+test('a stopped script reports the stop, at whichever instruction it happens', () => {
   let nowMs = 0;
   const engine = new CompiledEngine({
     host: { call: () => true, runsOn: () => false, log() {}, setReplicated() {}, allows: () => true, find: () => null },
@@ -15,7 +15,7 @@ test('a script that is stopped says so, wherever it is', () => {
   });
   const outcomes = new Map<number, number>();
   for (let n = 0; n < PLACES; n++) {
-    // each moves the moment of the stop by some instructions
+    // Each script shifts the moment of the stop by a few instructions.
     const loop = 'while true do coroutine.resume(coroutine.create(function() while true do end end)) end';
     engine.define(`s${n}`, Buffer.from(`local n = 0 ${'n = n + 1 '.repeat(n)}${loop}`));
     const outcome = engine.run(`s${n}`, new Args(), 0, 0, new ReplyWriter());
@@ -30,7 +30,7 @@ test.each([
   "pcall(redis.call, 'ping')",
   "loadstring(('f()'):rep(1e5))",
   "string.find(('a'):rep(1e5), ('a'):rep(1e4) .. 'b', 1, true)",
-])('it ends inside the library, and tells its line: %s', (line) => {
+])('a script can be stopped inside a library function, and reports its line: %s', (line) => {
   let nowMs = 0;
   const engine = new CompiledEngine({
     host: {
@@ -51,7 +51,7 @@ test.each([
   expect(engine.failure.line).toBe(3);
 });
 
-test('it ends while its result is converted', () => {
+test('a script can be stopped while its result is converted', () => {
   let nowMs = 0;
   const engine = new CompiledEngine({
     host: { call: () => true, runsOn: () => false, log() {}, setReplicated() {}, allows: () => true, find: () => null },

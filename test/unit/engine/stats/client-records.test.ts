@@ -60,7 +60,7 @@ describe('client records', () => {
     expect(() => own.close(record)).toThrow('not open');
   });
 
-  it('marks the largest connections until the others fit', () => {
+  it('marks the largest connections for eviction until the rest fit', () => {
     const memory = createClientRecords(2, 8);
     const workers = [new ClientRecords(memory, 0), new ClientRecords(memory, 1)];
     const records = [1, 2, 3, 4, 5].map((id) => {
@@ -72,7 +72,7 @@ describe('client records', () => {
     workers[1].setFlag(records[4], CLIENT_FLAG.noEvict, true);
     expect(workers[0].evictLargest(2_000_000)).toEqual([]);
     expect(workers[0].evictLargest(900_000).map(({ id }) => id)).toEqual([4, 3]);
-    // they are about to be closed
+    // The marked connections are about to be closed, so they no longer count.
     expect(workers[1].evictLargest(900_000)).toEqual([]);
     expect(workers[1].list().map(({ id }) => id)).toEqual([1, 2, 5]);
     expect(workers[1].evictLargest(0).map(({ id }) => id)).toEqual([2, 1]);
@@ -90,7 +90,7 @@ describe('client records', () => {
     expect([first.open(opening(5)), first.isPinned(0), first.dynamicBytes()]).toEqual([0, false, 0]);
   });
 
-  it('a kill meets the connection it was meant for and not the next one in its record', () => {
+  it('a kill hits its target connection, not a later one that reuses the record', () => {
     const records = new ClientRecords(createClientRecords(1, 1), 0);
     const record = records.open(opening(2 ** 32 + 5));
     expect(records.killWanted(record)).toBe(false);
@@ -103,7 +103,7 @@ describe('client records', () => {
     expect(records.killWanted(record)).toBe(false);
   });
 
-  it('an owner looks for kills only where somebody wants one', () => {
+  it('only the worker that owns the connection sees a pending kill', () => {
     const memory = createClientRecords(2, 2);
     const [one, other] = [new ClientRecords(memory, 0), new ClientRecords(memory, 1)];
     const record = other.open(opening(7));
@@ -115,7 +115,7 @@ describe('client records', () => {
     expect(other.takeKillWanted()).toBe(false);
   });
 
-  it('numbers clients beyond 32 bits, over all workers, and can close each of them', () => {
+  it('assigns client ids beyond 32 bits across workers, and can kill each of them', () => {
     const memory = createClientRecords(2, 2);
     const [one, other] = [new ClientRecords(memory, 0), new ClientRecords(memory, 1)];
     expect([one.nextId(), other.nextId()]).toEqual([1, 2]);
@@ -132,7 +132,7 @@ describe('client records', () => {
     }
   });
 
-  it('cuts texts that are longer than their field', () => {
+  it('truncates texts that are longer than their field', () => {
     const records = new ClientRecords(createClientRecords(1, 2), 0);
     const record = records.open(opening(1));
     records.describe(record, { name: 'n'.repeat(5000), libName: 'l'.repeat(5000) });
@@ -200,7 +200,7 @@ describe('client records', () => {
     let readings = 0;
     while (Atomics.load(stop, 1) < 20_000 || readings < 1000) {
       const info = records.read(0);
-      // the writer above leaves hardly a moment between two changes, so that a reader may give up
+      // The writer above hardly pauses between changes, so a reader may give up.
       if (info === null) continue;
       readings++;
       expect(new Set(info.name).size).toBeLessThanOrEqual(1);

@@ -24,7 +24,7 @@ test('sums by key, and ranks by each metric', () => {
   expect(other.top(3, METRIC.micros)).toEqual([]);
 });
 
-test('a full table keeps the dearest keys', () => {
+test('a full table keeps the most expensive keys', () => {
   const table = new HotKeyTable(createHotKeyTable());
   for (let i = 0; i < HOT_KEY_ENTRIES * 5; i++) {
     add(table, `key ${i}`, 1);

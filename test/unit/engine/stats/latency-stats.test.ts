@@ -3,8 +3,8 @@ import { describe, expect, it } from 'vitest';
 import { createLatencyEvents, LatencyEvents } from '../../../../src/engine/stats/latency-events.ts';
 import { createLatencyHistograms, LatencyHistograms } from '../../../../src/engine/stats/latency-histograms.ts';
 
-describe('histograms of latency', () => {
-  it('tell percentiles to within a sixteenth, over all threads', () => {
+describe('latency histograms', () => {
+  it('report percentiles to within a sixteenth, across all threads', () => {
     const times = fc.array(fc.double({ min: 0.001, max: 1e7, noNaN: true }), { minLength: 1, maxLength: 50 });
     fc.assert(
       fc.property(times, fc.integer({ min: 1, max: 100 }), (micros, percent) => {
@@ -24,7 +24,7 @@ describe('histograms of latency', () => {
     );
   });
 
-  it('count calls up to powers of two of microseconds, scaled to all calls', () => {
+  it('count calls in power-of-two microsecond buckets, scaled to the total calls', () => {
     const histograms = new LatencyHistograms(createLatencyHistograms(1, 1), 0);
     histograms.add(0, 0.5, 1);
     histograms.add(0, 3, 2);
@@ -42,8 +42,8 @@ describe('histograms of latency', () => {
   });
 });
 
-describe('events of latency', () => {
-  it('keep one sample a second, the last 160, and the highest', () => {
+describe('latency events', () => {
+  it('keep one sample per second, the last 160 samples, and the maximum', () => {
     const memory = createLatencyEvents();
     const [a, b] = [new LatencyEvents(memory), new LatencyEvents(memory)];
     a.add('command', 20.9, 1500);

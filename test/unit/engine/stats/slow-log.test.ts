@@ -6,8 +6,8 @@ import { Args } from '../../../../src/resp/args.ts';
 const CLIENT = { addr: '127.0.0.1:5', name: 'joe' };
 const none = () => false;
 
-describe('the list of slow commands', () => {
-  it('shows what was noted, the newest first, with what two threads noted in one order', () => {
+describe('the slow log', () => {
+  it('lists the entries of all threads in one order, newest first', () => {
     const memory = createSlowLog();
     const [a, b] = [new SlowLog(memory), new SlowLog(memory)];
     a.add(Args.of('set', 'k', 'v'), none, 12.9, 5999, CLIENT, 10);
@@ -22,7 +22,7 @@ describe('the list of slow commands', () => {
     expect(b.newest(1)[0].id).toBe(2);
   });
 
-  it('cuts long arguments and long lists of arguments, and has room for the longest entry', () => {
+  it('truncates long arguments and long argument lists, and fits the longest entry', () => {
     const log = new SlowLog(createSlowLog());
     const long = 'x'.repeat(1000);
     log.add(Args.of(...Array.from({ length: 40 }, () => long)), none, 1, 1, { addr: long, name: long }, 10);
@@ -36,7 +36,7 @@ describe('the list of slow commands', () => {
     expect(full.name).toBe('x'.repeat(256));
   });
 
-  it('agrees with a plain list whatever the limit becomes', () => {
+  it('agrees with a plain list as the limit changes', () => {
     const step = fc.oneof(
       {
         weight: 8,
@@ -64,7 +64,7 @@ describe('the list of slow commands', () => {
     );
   });
 
-  it('goes round its slots', () => {
+  it('wraps around when all slots are used', () => {
     const log = new SlowLog(createSlowLog());
     for (let i = 0; i < SLOWLOG_SLOTS + 100; i++) log.add(Args.of(String(i)), none, 1, 1, CLIENT, 2 ** 53);
     expect(log.length()).toBe(SLOWLOG_SLOTS);

@@ -8,7 +8,7 @@ import { COUNTER, COUNTER_NAMES } from '../../../../src/engine/stats/server-coun
 import { createServerSamples, ServerSamples } from '../../../../src/engine/stats/server-samples.ts';
 
 describe('command statistics', () => {
-  it('adds up what the threads counted, and starts anew after a reset', () => {
+  it('sums the counts of all threads, and restarts from zero after a reset', () => {
     const memory = createCommandStats(3, 2);
     const [a, b] = [new CommandStats(memory, 0), new CommandStats(memory, 1)];
     a.called(1, 10, false);
@@ -73,7 +73,7 @@ describe('error statistics', () => {
 });
 
 describe('server samples', () => {
-  it('shows the mean rate of the last 16 samples and the highest memory', () => {
+  it('reports the mean rate of the last 16 samples and the peak memory', () => {
     const counters = new Counters(new SharedArrayBuffer(Counters.bytes(COUNTER_NAMES, 1)), COUNTER_NAMES, 1);
     const own = counters.own(0);
     const samples = new ServerSamples(createServerSamples());
@@ -98,7 +98,7 @@ describe('server samples', () => {
   });
 });
 
-it('sizes for people', () => {
+it('formats human-readable sizes', () => {
   expect([0, 1023, 1024, 1536, 2 ** 20, 3.5 * 2 ** 30].map(humanBytes)).toEqual([
     '0B',
     '1023B',

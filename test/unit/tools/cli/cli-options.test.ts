@@ -8,11 +8,11 @@ const parse = (args: string, env: Record<string, string> = {}) =>
   parseCliOptions(args.split(' '), { env, isTerminal: false });
 
 describe('options', () => {
-  test('the first other word begins the command', () => {
+  test('the first non-option word starts the command', () => {
     expect(parse('-n 3 set -n 4')).toMatchObject({ db: 3, words: ['set', '-n', '4'] });
   });
 
-  test('a password of the command line wins over that of the environment', () => {
+  test('a password on the command line overrides the environment', () => {
     expect(parse('ping', { REDISCLI_AUTH: 'a' }).password).toBe('a');
     expect(parse('-a b ping', { REDISCLI_AUTH: 'a' }).password).toBe('b');
     expect(parse('ping').password).toBe(null);
@@ -24,7 +24,7 @@ describe('options', () => {
     expect(parse('-2 --json ping').resp3).toBe('no');
   });
 
-  test('the help is as wide as a terminal, and every option is known', () => {
+  test('the help fits 80 columns, and every option in it is accepted', () => {
     for (const line of CLI_USAGE.split('\n')) expect(line.length).toBeLessThanOrEqual(80);
     for (const [name] of CLI_USAGE.matchAll(/(?<=\s|\[)--?[a-zA-Z0-9][a-z-]*/g)) {
       const value = name === '--show-pushes' ? 'yes' : 'redis://host';

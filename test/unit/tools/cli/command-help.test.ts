@@ -28,13 +28,13 @@ test.each([
   expect(help.hint(line.split(' '))).toBe(hint);
 });
 
-test('commands and topics are completed, in the letters that were typed', () => {
+test('commands and topics are completed in the case that was typed', () => {
   expect(help.completions('dbs')).toEqual(['dbsize']);
   expect(help.completions('CLIENT SETI')).toEqual(['CLIENT SETINFO']);
   expect(help.completions('help @hyp')).toEqual(['help @hyperloglog']);
 });
 
-test('help for a command, its subcommands, a group and nothing', () => {
+test('help for a command, its subcommands, a group, an unknown topic and no topic', () => {
   expect(help.text(['dbsize'])).toMatch(/^ {2}DBSIZE\n {2}summary: .+\n {2}since: 1.0.0\n {2}group: server\n$/);
   expect(help.text(['object'])).toContain('  OBJECT ENCODING key\n');
   expect(help.text(['@hyperloglog'])).toContain('  PFCOUNT key [key ...]\n');

@@ -46,7 +46,7 @@ const { reply } = fc.letrec<{ reply: Reply }>((tie) => ({
   ),
 }));
 
-/** All replies in `text`, which arrives in chunks of these sizes. */
+/** Parses all replies in `text`, feeding it in chunks of these sizes. */
 function parse(text: string, sizes: readonly number[]): Reply[] {
   const parser = new ReplyParser();
   const input = Buffer.from(text, 'latin1');
@@ -69,7 +69,7 @@ test('replies are read as they were sent, whatever chunks they arrive in', () =>
   );
 });
 
-test('attributes are left out, and null has three forms', () => {
+test('attributes are skipped, and all three null forms parse as nil', () => {
   const item = { kind: 'integer', text: '1', items: [] };
   const nil = { kind: 'nil', text: '', items: [] };
   expect(parse('|1\r\n+ttl\r\n*1\r\n:5\r\n*1\r\n|1\r\n+a\r\n+b\r\n:1\r\n$-1\r\n*-1\r\n_\r\n', [7])).toEqual([
@@ -80,13 +80,13 @@ test('attributes are left out, and null has three forms', () => {
   ]);
 });
 
-test('a million items and a long string take time in proportion to their size', () => {
+test('a million items and a long string are parsed within the test timeout', () => {
   const [list] = parse(`*1000000\r\n${':7\r\n'.repeat(1_000_000)}`, [65_536]);
   expect(list.items).toHaveLength(1_000_000);
   const [text] = parse(`$50000000\r\n${'x'.repeat(50_000_000)}\r\n`, [65_536]);
   expect(text.text).toHaveLength(50_000_000);
 });
 
-test('bytes that are no reply are refused', () => {
+test('bytes that are not RESP are rejected', () => {
   expect(() => parse('HTTP/1.1 400 Bad Request\r\n', [100])).toThrow('Protocol error, got "H" as reply type byte');
 });

@@ -3,7 +3,7 @@ import { totalsOf } from '../../../../bench/support/memtier.ts';
 import { ReplyCounter } from '../../../../src/tools/tune/reply-counter.ts';
 import { addTime, newBuckets, timeAt } from '../../../../src/tools/tune/time-buckets.ts';
 
-test('a reply counts with its last byte, however the stream is cut', () => {
+test('a reply is counted when its last byte arrives, however the stream is split', () => {
   const replies = [
     '+OK',
     ':-12',

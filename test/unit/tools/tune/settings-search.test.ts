@@ -1,4 +1,4 @@
-/** The search and its report, on a model of a machine. */
+/** Tests the search and its report on a simulated machine. */
 import { expect, test } from 'vitest';
 import type { Trial } from '../../../../src/tools/tune/comparison.ts';
 import { inTurns } from '../../../../src/tools/tune/rounds.ts';
@@ -51,7 +51,7 @@ async function search(
   return { ...found, tookMs: Math.round(now) };
 }
 
-test('finds the best of each setting within the budget', async () => {
+test('finds the best value of each setting within the budget', async () => {
   const best = { ...BASELINE, workers: 4, shards: 32, 'connection-routing': 'even', 'cross-shard': 'ring' };
   const found = await search(
     (settings) => 2 ** Object.values(settings).filter((value, i) => value === Object.values(best)[i]).length,
@@ -83,7 +83,7 @@ test('weaker durability is shown with its risk, and never wins', async () => {
 test.each([
   [16_000, 0],
   [120_000, 15_000],
-])('names the steps that do not fit %i ms', async (budgetMs, loadingMs) => {
+])('reports the steps that do not fit in %i ms', async (budgetMs, loadingMs) => {
   const found = await search(({ workers }) => (workers === 4 ? 200 : 100), { budgetMs }, loadingMs);
   expect(found.change).toBe(1);
   expect(found.tookMs).toBeLessThanOrEqual(budgetMs);
@@ -110,7 +110,7 @@ test('noise and a saturated generator are reported', async () => {
   expect(doubtsOf({ ...calm, trials: [short] }, goal)).toEqual([expect.stringContaining('too short')]);
 });
 
-test('each round starts with another contender', async () => {
+test('each round starts with a different candidate', async () => {
   let turn = 0;
   expect(await inTurns(['a', 'b'], 3, async () => turn++)).toEqual([
     [0, 3, 4],

@@ -1,4 +1,4 @@
-/** Options, statistics and facts of the machine. */
+/** Tests the inputs of the tuner: options, recorded stats and machine facts. */
 import { expect, test } from 'vitest';
 import { keysThatFit } from '../../../../src/tools/tune/machine-capacity.ts';
 import { adviceFor, type MachineFacts } from '../../../../src/tools/tune/machine-facts.ts';
@@ -16,7 +16,7 @@ test.each([
   ['--tls', 'needs --record'],
   ['--record a:1 --workload b', 'not both'],
   ['--port 6379', '--port'],
-])('refuses %s', (line, reason) => {
+])('rejects %s', (line, reason) => {
   expect(() => parseTuneOptions(line.split(' '))).toThrow(reason);
 });
 
@@ -68,7 +68,7 @@ test.each([
   expect(adviceFor({ ...GOOD, ...fact })).toEqual([expect.stringContaining(text)]);
 });
 
-test('the data of all servers fits memory and disk', () => {
+test('the number of keys is limited so that the data of all servers fits in memory and on disk', () => {
   expect(keysThatFit(USUAL_WORKLOAD, GOOD, 4, 10)).toBe(USUAL_WORKLOAD.keys);
   const large = { ...USUAL_WORKLOAD, valueBytes: 1 << 20 };
   expect(keysThatFit(large, GOOD, 4, 86_400)).toBe(512);
