@@ -52,7 +52,7 @@ test('a file is replaced atomically, even after an interrupted replacement', () 
   expect(systemFiles.list(directory)).toEqual(['m']);
 });
 
-test('folders', () => {
+test('directories are created, renamed and removed', () => {
   expect(systemFiles.list(`${directory}/none`)).toEqual([]);
   systemFiles.makeDirectory(`${directory}/x/y`);
   systemFiles.makeDirectory(`${directory}/x/y`);
@@ -65,7 +65,7 @@ test('folders', () => {
   expect(systemFiles.exists(`${directory}/z`)).toBe(false);
 });
 
-test('errors as numbers and as texts of the system', () => {
+test('errors are converted to errno values and system messages', () => {
   expect(errnoFrom(() => systemFiles.open(`${directory}/none`, OPEN.read))).toBe(-2);
   expect(errnoText(-2)).toBe('no such file or directory');
   expect(errnoText(-28)).toMatch(/no space left/);
@@ -73,7 +73,7 @@ test('errors as numbers and as texts of the system', () => {
 });
 
 test('more than 2 GiB are written in parts, because Node.js counts one write in an int32', () => {
-  // never touched, so it uses no memory
+  // The buffer is never touched, so it uses no memory.
   const gibibyte = new Uint8Array(2 ** 30);
   const writes: number[][] = [];
   const files = {

@@ -15,12 +15,12 @@ export interface Player {
   sip: HalfSipHash;
   root: number;
   heapRoot: number;
-  /** Word 0: number of the turn; even turns are thread 0's. -1: a thread has failed. */
+  /** Word 0 is the turn number, or -1 if a thread has failed. Even turns belong to thread 0. */
   turn: Int32Array;
   me: number;
 }
 
-/** Keys of a turn; those of every fourth turn stay. */
+/** Returns the keys of a turn. The keys of every fourth turn are kept. */
 export function keysOf(turn: number): Buffer[] {
   return Array.from({ length: KEYS_PER_TURN }, (_, i) => Buffer.from(`turn:${turn}:${i}`));
 }

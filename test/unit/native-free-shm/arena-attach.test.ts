@@ -16,7 +16,7 @@ describe('an arena with two threads attached', () => {
     const arena = new Arena(memory);
     const table = new HashTable(arena, 16, 28);
     const heap = new ExpiryHeap(arena, BACK_WORD);
-    // leaves little room in the first segment, so that the threads soon use the second
+    // This nearly fills the first segment, so that the threads soon use the second.
     const ballast = arena.allocate(2 ** 30 - 2 ** 18);
     const root = table.create();
     const heapRoot = heap.create();

@@ -65,7 +65,7 @@ function picture(memory: ArenaMemory, arena: Arena): Map<number, string> {
 const sip = new HalfSipHash(3, 4);
 
 const goodHash = (key: Buffer): number => sip.hash(key, 0, key.length);
-/** Long overflow chains. */
+/** This hash produces long overflow chains. */
 const badHash = (key: Buffer): number => sip.hash(key, 0, key.length) & 3;
 
 /** A keyspace: a table and a heap, changed at random. */
@@ -135,7 +135,7 @@ class Store {
 }
 
 describe('a capture', () => {
-  it('announces enough old bytes to undo any change of table and heap', () => {
+  it('reports enough old bytes to undo any change to the table and the heap', () => {
     const scale = fc.constantFrom(
       [300, goodHash, 500] as const,
       [200, badHash, 300] as const,
@@ -194,7 +194,7 @@ describe('a capture', () => {
     store.check();
   });
 
-  it('is seen by every attached thread object, and a writer without a sink is stopped', () => {
+  it('is visible to every attached Arena, and a write without a sink throws', () => {
     const memory = createArenaMemory(MIB);
     const arena = new Arena(memory);
     const other = new Arena(memory);

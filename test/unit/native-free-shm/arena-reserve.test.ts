@@ -19,7 +19,7 @@ function copyOf(memory: ArenaMemory): ArenaMemory {
 
 let turn = 0;
 
-/** Ways to spend a reservation: each yields the next request, given what is left. */
+/** Strategies for using up a reservation. Each returns the size of the next request, given the bytes left. */
 const SPENDERS: readonly ((left: number, largest: number, random: () => number) => number)[] = [
   (left, largest) => Math.min(left, largest),
   (left) => Math.min(left, 17),
@@ -45,7 +45,7 @@ function holedMemory(
   try {
     for (let i = 0; ; i++) handles.push(arena.allocate(sizes[i % sizes.length]));
   } catch {
-    // full
+    // The arena is full.
   }
   for (const handle of handles) if (random() % 1000 < releasedShare * 1000) arena.release(handle);
   return memory;
@@ -65,7 +65,7 @@ function spendAll(
   }
 }
 
-/** The most bytes that reserve grants. */
+/** Returns the max number of bytes that reserve grants. */
 function maxReservable(arena: Arena, largest: number): number {
   let granted = 0;
   for (let step = 64 * MIB; step >= 1024; step /= 2) {

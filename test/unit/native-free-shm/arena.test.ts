@@ -78,7 +78,7 @@ describe('arena', () => {
     expect(() => {
       for (;;) handles.push(arena.allocate(48));
     }).toThrow(ArenaFullError);
-    // page 0 is never handed out, so that one slab does not fit
+    // Page 0 is never allocated, so one slab fewer fits.
     expect(handles.length).toBe(31 * Math.floor(65536 / 48));
     expect(new Set(handles).size).toBe(handles.length);
     expect(checkMemory(memory).liveBytes).toBe(handles.length * 48);
@@ -135,7 +135,7 @@ describe('arena', () => {
     expect(() => createArenaMemory(65 * GIB)).toThrow(RangeError);
   });
 
-  it('refuses handles that are not live blocks', () => {
+  it('rejects handles that are not live blocks', () => {
     const arena = new Arena(createArenaMemory(MIB));
     const small = arena.allocate(100);
     const other = arena.allocate(100);

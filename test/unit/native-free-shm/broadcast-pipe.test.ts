@@ -6,7 +6,7 @@ const READERS = 3;
 const RING_BYTES = 16;
 const step = fc.tuple(fc.nat(READERS), fc.integer({ min: 1, max: 40 }));
 
-test('each reader gets all bytes in order, also where the counts wrap', () => {
+test('each reader gets all bytes in order, even when the counters wrap', () => {
   const check = (steps: [who: number, bytes: number][], first: number): void => {
     const memory = createPipeMemory(READERS, RING_BYTES);
     for (const word of [0, 3, 5, 7]) new Int32Array(memory.control)[word] = first;
@@ -30,7 +30,7 @@ test('each reader gets all bytes in order, also where the counts wrap', () => {
   fc.assert(fc.property(fc.array(step, { minLength: 100 }), fc.constantFrom(0, 2 ** 31 - 20, -20), check));
 });
 
-test('a reader that is removed frees the pipe, and never sees its end', () => {
+test('removing a reader unblocks the writer, and that reader gets `gone` instead of end of data', () => {
   const pipe = new BroadcastPipe(createPipeMemory(2, RING_BYTES));
   const buf = Buffer.alloc(RING_BYTES);
   pipe.write(buf, 0);

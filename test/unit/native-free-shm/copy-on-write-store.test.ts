@@ -113,7 +113,7 @@ describe('a snapshot', () => {
     );
   });
 
-  test('counts what it keeps', () => {
+  test('counts the bytes that it retains', () => {
     const numbers = new NumberTable();
     apply(
       numbers,

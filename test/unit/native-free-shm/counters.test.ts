@@ -60,7 +60,7 @@ test('threads that count at the same time lose nothing', async () => {
   const jobs = Array.from({ length: threads }, (_, me): CountersJob => ({ memory, names, threads, me, increments }));
   let done = false;
   const run = runThreads('./counters-stress-thread.ts', jobs).finally(() => (done = true));
-  // Read while they count: sums only grow, in the steps that are counted
+  // Read while the threads count: sums must only grow, and in whole steps.
   for (let last = 0; !done; ) {
     const sum = counters.sum('second');
     expect(Number.isInteger(sum) && sum >= last).toBe(true);

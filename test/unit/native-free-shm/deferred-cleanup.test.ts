@@ -59,7 +59,7 @@ test('an item with a busy latch waits for the next call and delays no other', ()
   expect(taken).toEqual(['free', 'latched']);
 });
 
-test('a new item is not delayed by those that met a busy latch', () => {
+test('adding an item does not retry those that found a busy latch', () => {
   const { cleanup } = setUp();
   let tries = 0;
   function* kept(): CleanupSteps & Iterable<boolean> {
@@ -72,7 +72,7 @@ test('a new item is not delayed by those that met a busy latch', () => {
   expect(tries).toBe(100);
 });
 
-test('a thread that met a busy latch is rung when the latch is free', () => {
+test('a thread that found a latch busy is woken when it is released', () => {
   const words = (count: number) => new Int32Array(new SharedArrayBuffer(count * 4));
   const rung: number[] = [];
   class CountedBell extends Doorbell {
@@ -100,7 +100,7 @@ test('a thread that met a busy latch is rung when the latch is free', () => {
   expect(taken).toBe(1);
 });
 
-test('cleanup added during an operation starts after it, and may meet a latch of its own thread', () => {
+test('cleanup added during an operation starts after it, and tolerates a latch held by its own thread', () => {
   const { cleanup, turns } = setUp();
   const latch = new Latch(new Int32Array(new SharedArrayBuffer(LATCH_WORDS * 4)), 0, 1, []);
   const taken: string[] = [];

@@ -1,5 +1,5 @@
 /**
- * A ringer or the owner in the doorbell stress test. A ringer increments its number, rings, and blocks until the owner has answered with
+ * A ringer or the owner in the doorbell stress test. A ringer increments its number, wakes the owner, and blocks until the owner echoes
  * this number: one lost wake-up stops it.
  */
 import { parentPort, workerData } from 'node:worker_threads';
@@ -10,7 +10,7 @@ export interface DoorbellJob {
   ringer: number;
   ringers: number;
   bell: SharedArrayBuffer;
-  /** Int32 per ringer (LINE words apart): its number; then the owner's answers; then the number of finished ringers. */
+  /** Holds one Int32 per ringer (LINE words apart) for its number, then the owner's replies, then the count of finished ringers. */
   numbers: SharedArrayBuffer;
   style: 'blocking' | 'events' | 'batches';
   runMs: number;
@@ -45,7 +45,7 @@ function wakeAndWait(): void {
         throw new Error(`ringer ${job.ringer}: ring ${report.rings} was lost`);
       }
     }
-    // meets the owner in every phase of falling asleep
+    // The random delay catches the owner in every phase of going to sleep.
     for (let n = Math.floor(Math.random() * 400); n > 0; n--) Atomics.pause();
   }
   Atomics.add(numbers, throughAt, 1);
@@ -71,7 +71,7 @@ function own(): void {
     parentPort!.postMessage(report);
     return;
   }
-  // as sockets in a server, something other than the doorbell keeps the event loop alive and busy
+  // This timer keeps the event loop alive and busy, as sockets do in a server.
   const other = setInterval(() => {
     if (job.style !== 'batches') return;
     bell.beginBatch();

@@ -1,4 +1,4 @@
-/** The doorbell with real threads: no ring is lost. */
+/** Tests the doorbell with real threads: no wake-up is lost. */
 import { expect, test } from 'vitest';
 import { DOORBELL_WORDS } from '../../../native-free-shm/doorbell.ts';
 import type { DoorbellJob, DoorbellReport } from './doorbell-stress-thread.ts';
@@ -8,7 +8,7 @@ const LINE = 16;
 const RINGERS = 2;
 
 for (const style of ['blocking', 'events', 'batches'] as const) {
-  test(`no ring is lost by an owner that waits in style "${style}"`, { timeout: stressTimeout(1) }, async () => {
+  test(`no wake-up is lost by an owner that waits in style "${style}"`, { timeout: stressTimeout(1) }, async () => {
     const shared = {
       ringers: RINGERS,
       bell: new SharedArrayBuffer(DOORBELL_WORDS * 4),

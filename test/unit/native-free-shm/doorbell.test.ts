@@ -40,7 +40,7 @@ async function sleeping(emptyTurns = 0): Promise<Owner> {
   return owner;
 }
 
-test('polls once at the start, then once per ring while it sleeps', async () => {
+test('polls once at the start, then once per wake-up while it sleeps', async () => {
   const owner = await sleeping();
   expect(owner.polls).toBe(1);
   for (let n = 2; n < 50; n++) {
@@ -52,7 +52,7 @@ test('polls once at the start, then once per ring while it sleeps', async () => 
   owner.bell.close();
 });
 
-test('polls again without a ring while poll returns true', async () => {
+test('polls again without a wake-up while poll returns true', async () => {
   const owner = await sleeping();
   owner.more = 5;
   owner.ringer.ring();
@@ -61,7 +61,7 @@ test('polls again without a ring while poll returns true', async () => {
   owner.bell.close();
 });
 
-test('a ring during a poll leads to another poll', async () => {
+test('a wake-up during a poll causes another poll', async () => {
   const owner = await sleeping();
   owner.onPoll = () => {
     if (owner.polls < 4) owner.ringer.ring();
@@ -82,7 +82,7 @@ test('polls `idlePolls` more times before it sleeps', async () => {
   owner.bell.close();
 });
 
-test('a ring during a batch is remembered, and endBatch polls', async () => {
+test('a wake-up during a batch is remembered, and endBatch polls', async () => {
   const owner = await sleeping();
   owner.bell.beginBatch();
   expect(owner.state).toBe(AWAKE);
@@ -91,10 +91,10 @@ test('a ring during a batch is remembered, and endBatch polls', async () => {
   expect([owner.polls, owner.state]).toEqual([1, RUNG]);
   owner.bell.endBatch();
   expect([owner.polls, owner.state]).toEqual([2, ASLEEP]);
-  // the waitAsync from before the batch still works
+  // The waitAsync from before the batch still works.
   owner.ringer.ring();
   await owner.until(() => owner.polls === 3 && owner.state === ASLEEP);
-  // batches without a ring do not poll
+  // Batches without a wake-up do not poll.
   for (let n = 0; n < 5; n++) {
     owner.bell.beginBatch();
     owner.bell.endBatch();
@@ -103,12 +103,12 @@ test('a ring during a batch is remembered, and endBatch polls', async () => {
   owner.bell.close();
 });
 
-test('a batch that begins after the ring that ends the sleep loses nothing', async () => {
+test('no wake-up is lost if a batch begins right after one', async () => {
   const owner = await sleeping();
   owner.ringer.ring();
   owner.bell.beginBatch();
   owner.bell.endBatch();
-  // asleep again before the wake-up by the first ring arrives: it must serve the second ring too
+  // The owner is asleep again before the first wake-up arrives, so that wake-up must serve the second one too.
   expect([owner.polls, owner.state]).toEqual([2, ASLEEP]);
   owner.ringer.ring();
   await owner.until(() => owner.polls === 3 && owner.state === ASLEEP);
@@ -161,7 +161,7 @@ test('a closed doorbell can be listened to again', async () => {
   owner.bell.close();
 });
 
-test('waitSync returns immediately if rung before, and false after a timeout', () => {
+test('waitSync returns immediately after an earlier wake-up, and false after a timeout', () => {
   const owner = new Owner();
   expect(owner.bell.waitSync(0)).toBe(false);
   owner.ringer.ring();

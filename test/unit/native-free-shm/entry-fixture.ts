@@ -1,4 +1,4 @@
-/** Entries for tests: the words that hash table and deadline heap use, and a key. */
+/** Test entries consist of the words that the hash table and the expiry heap use, and a key. */
 import type { Arena } from '../../../native-free-shm/arena.ts';
 
 export const BACK_WORD = 6;

@@ -12,7 +12,7 @@ function positionOf(arena: Arena, entry: number): number {
   return arena.i32[entry >>> 26][((entry & 0x3ffffff) << 2) + BACK_WORD];
 }
 
-describe('deadline heap', () => {
+describe('expiry heap', () => {
   it('behaves like a sorted list', () => {
     const expiry = fc.oneof(
       fc.integer({ min: 0, max: 50 }),

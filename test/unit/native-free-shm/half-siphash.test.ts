@@ -34,7 +34,7 @@ function plainHalfSipHash(c: number, d: number, k0: number, k1: number, bytes: U
 }
 
 describe('HalfSipHash', () => {
-  it('is compared with a simple version that gives the published values of HalfSipHash-2-4', () => {
+  it('the reference implementation gives the published values of HalfSipHash-2-4', () => {
     // key 00 01 … 07, messages '', 00, 00 01
     const published = [0x5b9f35a9, 0xb85a4727, 0x03a662fa];
     published.forEach((value, length) => {

@@ -22,7 +22,7 @@ class Pair {
   }
 
   find(key: string): number {
-    // at unaligned places in a larger buffer, as in a socket's read buffer
+    // The key is at an unaligned offset in a larger buffer, as in a socket's read buffer.
     const bytes = Buffer.from(`xyz${key}#`, 'latin1');
     return this.table.find(this.root, this.hashOf(Buffer.from(key, 'latin1')), bytes, 3, 3 + key.length);
   }
@@ -256,7 +256,7 @@ describe('hash table', () => {
 });
 
 describe('HashTable.sampleEntries', () => {
-  it.each([1, 7, 100, 5000])('gives every one of %i entries a chance', (keys) => {
+  it.each([1, 7, 100, 5000])('eventually samples each of %i entries', (keys) => {
     const pair = new Pair(goodHash);
     for (let i = 0; i < keys; i++) pair.set(`key:${i}`, false);
     const random = seeded(42);

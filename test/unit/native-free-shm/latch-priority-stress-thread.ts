@@ -35,7 +35,7 @@ while (performance.now() < endMs) {
   data[1]++;
   turns++;
   latchPriority.end();
-  // meets the others in every phase of queueing
+  // The random delay catches the other threads in every phase of queueing.
   for (let n = Math.floor(Math.random() * 40); n > 0; n--) Atomics.pause();
 }
 parentPort!.postMessage(turns);

@@ -1,6 +1,6 @@
 /**
  * A thread of the latch stress tests. In every round it takes some latches, checks and changes plain numbers that they protect, and
- * releases them. It fails if no ring ends a wait within lostMs.
+ * releases them. It fails if it is not woken within lostMs.
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import { DOORBELL_WORDS, Doorbell } from '../../../native-free-shm/doorbell.ts';
@@ -78,7 +78,7 @@ function choose(): void {
   }
 }
 
-/** True: all chosen latches are held. False: none is, and the bell will ring. */
+/** Returns true if all chosen latches are held. Otherwise none is held, and the thread will be woken. */
 function acquire(): boolean {
   if (failures === 0 && acquireAllOrBusy(chosen, chosen.length, job.spinMicros) === -1) return true;
   failures++;
@@ -112,7 +112,7 @@ function useAndRelease(): void {
   failures = 0;
 }
 
-/** Called before the first wait of a round and after the last one: measures the wait. */
+/** Starts measuring the wait at the first sleep of a round. */
 function noteWait(): void {
   report.sleeps++;
   if (waitingSinceMs === 0) waitingSinceMs = performance.now();

@@ -56,12 +56,12 @@ async function run(latchCount: number, threads: Thread[]): Promise<LatchReport[]
   return reports;
 }
 
-test('blocking threads on one latch add up, and every wait ends', { timeout: stressTimeout(1) }, async () => {
+test('blocking threads on one latch lose no update and no wake-up', { timeout: stressTimeout(1) }, async () => {
   const reports = await run(1, [{}, {}, {}, {}]);
   expect(reports.some((report) => report.sleeps > 0)).toBe(true);
 });
 
-test('event loops on one latch add up, and every wait ends', { timeout: stressTimeout(1) }, async () => {
+test('event loops on one latch lose no update and no wake-up', { timeout: stressTimeout(1) }, async () => {
   await run(1, [{ style: 'events', spinMicros: 5 }, { style: 'events' }, { style: 'events', holdSpins: 50 }]);
 });
 
@@ -82,6 +82,6 @@ test('an operation that needs all latches succeeds while other threads keep them
 }, async () => {
   const busy: Thread = { pick: 'one', holdSpins: 100 };
   const reports = await run(4, [busy, busy, busy, { pick: 'all', failuresBeforePriority: 3, holdSpins: 1 }]);
-  // failuresBeforePriority, one wait for priority per other thread that requests it (none here), then one per overtaking thread and latch
+  // Expected failures: failuresBeforePriority, one per other thread that requests priority (none here), one per overtaking thread and latch.
   expect(reports[3].maxFailures).toBeLessThan(100);
 });

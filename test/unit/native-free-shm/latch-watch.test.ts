@@ -27,7 +27,7 @@ test('beats are counted, and ages are correct even when the 31 bits of the clock
     const before = heartbeats.beats(HOLDER);
     heartbeats.beat(HOLDER, startMs);
     expect(heartbeats.beats(HOLDER)).toBe(before + 1);
-    // the lowest bit means "has beaten"
+    // The lowest bit marks that the thread has sent a heartbeat.
     for (const age of [0, 1, 2, 10, 100, 100_000]) {
       expect(Math.abs(heartbeats.ageMs(HOLDER, startMs + age) - age)).toBeLessThanOrEqual(1);
     }
@@ -63,7 +63,7 @@ test('a thread that holds a latch for long without an event loop iteration is re
   expect(reportsIn(29)).toEqual([]);
   expect(look()).toEqual({ thread: HOLDER, latches: [1], ms: 4000 });
   expect(reportsIn(1000)).toHaveLength(2);
-  // another batch: it may have released the latch meanwhile
+  // A new batch began, so the thread may have released the latch meanwhile.
   heartbeats.beat(HOLDER, nowMs);
   expect(reportsIn(10)).toEqual([]);
   held[1].release();
@@ -89,7 +89,7 @@ test('a thread finds only the latch that it holds itself', () => {
   expect(heldByMe(watched)).toBe(-1);
 });
 
-test('a beat clears the task', () => {
+test('a heartbeat clears the current task', () => {
   const { heartbeats } = setUp();
   const task = heartbeats.taskWord(HOLDER);
   task[0] = 7;
@@ -98,7 +98,7 @@ test('a beat clears the task', () => {
   expect(task[0]).toBe(0);
 });
 
-test('a thread without beats has stalled, until its next beat', () => {
+test('a thread without heartbeats counts as stalled until its next heartbeat', () => {
   const { heartbeats, watched } = setUp();
   const watch = new StallWatch(watched, heartbeats, (thread) => thread === HOLDER);
   for (let ms = 0; ms < 5000; ms += 500) watch.check(ms);
@@ -109,7 +109,7 @@ test('a thread without beats has stalled, until its next beat', () => {
   expect(watch.stalledFor(5000)).toBe(0);
 });
 
-test('a slow thread has not stalled, nor has one in a process that was stopped', () => {
+test('neither a slow thread nor a stopped process counts as a stall', () => {
   const { heartbeats, held, watched } = setUp();
   const watch = new StallWatch(watched, heartbeats, (thread) => thread === HOLDER);
   held[0].tryAcquire();
@@ -122,7 +122,7 @@ test('a slow thread has not stalled, nor has one in a process that was stopped',
   expect(watch.stalledFor(5000)).toBe(0);
 });
 
-test('a thread that need not beat has stalled only while it holds a latch', () => {
+test('a thread that needs no heartbeat counts as stalled only while it holds a latch', () => {
   const { heartbeats, held, watched } = setUp();
   const watch = new StallWatch(watched, heartbeats, () => false);
   for (let ms = 0; ms < 10_000; ms += 500) watch.check(ms);

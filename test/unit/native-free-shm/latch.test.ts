@@ -49,7 +49,7 @@ describe('one latch', () => {
     expect(() => b.release()).toThrow(/held by 1/);
   });
 
-  test('all threads together count how often they had to wait for it', () => {
+  test('the wait count is shared by all threads', () => {
     const fleet = new Fleet([1, 2], 2);
     for (const [[first], times] of [
       [fleet.latches[0], 2],
@@ -68,7 +68,7 @@ describe('one latch', () => {
     expect(() => new Fleet([5], 1).latches[0][0].release()).toThrow(/held by 0/);
   });
 
-  test('release rings all enqueued threads, in both words of the waiting set', () => {
+  test('release wakes all enqueued threads, in both words of the waiting set', () => {
     const numbers = [1, 2, 31, 32, 33, 63];
     const fleet = new Fleet(numbers, 1);
     expect(fleet.latches[0][0].tryAcquire()).toBe(true);
@@ -94,7 +94,7 @@ class Model {
   /** Position of the holder in `numbers`, -1 = free. */
   readonly holder = [-1, -1, -1];
   readonly wantedBy = [-1, -1, -1];
-  /** debts[t][l]: enqueue returned false, and the thread has not been rung since. */
+  /** debts[t][l] is true if enqueue returned false and the thread has not been woken since. */
   readonly debts = this.numbers.map(() => [false, false, false]);
   readonly priorityDebts = this.numbers.map(() => false);
   readonly line: number[] = [];
@@ -104,7 +104,7 @@ class Model {
   }
 
   hasRung(t: number): boolean {
-    // waitSync(0) consumes the ring, as the owner would
+    // waitSync(0) consumes the wake-up, as the owner would.
     if (!this.fleet.doorbells[this.numbers[t]].waitSync(0)) return false;
     this.debts[t].fill(false);
     this.priorityDebts[t] = false;
@@ -144,7 +144,7 @@ class Model {
     this.check();
   }
 
-  /** Every thread that could continue has been rung. */
+  /** Checks that every thread that could continue has been woken. */
   check(): void {
     for (let t = 0; t < this.numbers.length; t++) {
       const owed =
@@ -159,7 +159,7 @@ class Model {
 }
 
 describe('latches and latch priority against a model', () => {
-  test('one holder at a time, priority is respected, and every waiting thread is rung when it can continue', () => {
+  test('one holder at a time, priority is respected, and every waiting thread is woken when it can continue', () => {
     const step = fc.record({
       do: fc.constantFrom('try', 'enqueue', 'release', 'release', 'bell', 'request', 'want', 'end'),
       t: fc.nat(3),
@@ -169,7 +169,7 @@ describe('latches and latch priority against a model', () => {
       fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
         const model = new Model();
         for (const each of steps) model.run(each);
-        // all threads release their latches: every waiting thread must be rung
+        // All threads release their latches, so every waiting thread must be woken.
         for (let t = 0; t < 4; t++) for (let l = 0; l < 3; l++) model.run({ do: 'release', t, l });
         while (model.line.length > 0) {
           const [t] = model.line;
@@ -200,7 +200,7 @@ describe('several latches', () => {
     expect(tryAcquireAll(mine, 0)).toBe(true);
   });
 
-  test('enqueueAll holds no latch while it waits, and the release of the busy one rings it', () => {
+  test('enqueueAll holds no latch while it waits, and is woken when the busy one is released', () => {
     const fleet = new Fleet([1, 2], 4);
     const [mine, others] = fleet.latches;
     expect(others[1].tryAcquire()).toBe(true);
@@ -212,7 +212,7 @@ describe('several latches', () => {
     expect(enqueueAll(mine, 4, fleet.doorbells[1])).toBe(true);
   });
 
-  test('enqueueAll rings its own bell if a latch becomes free after every failure and is taken again before the next attempt', () => {
+  test('enqueueAll wakes its own thread if a latch is free after every failure but busy at every attempt', () => {
     class Fickle extends Latch {
       override acquireSpin(): boolean {
         return false;
@@ -227,7 +227,7 @@ describe('several latches', () => {
 });
 
 describe('latch priority', () => {
-  test('other threads leave the latch to the one with priority, whose release rings them', () => {
+  test('other threads yield the latch to the thread with priority, and are woken when it releases it', () => {
     const fleet = new Fleet([1, 2, 3], 2);
     const [a, b, c] = fleet.latches;
     const [latchPriority] = fleet.priorities;
@@ -251,7 +251,7 @@ describe('latch priority', () => {
     expect(c[0].tryAcquire()).toBe(true);
   });
 
-  test('a thread that gives up its priority rings the others', () => {
+  test('a thread that gives up its priority wakes the others', () => {
     const fleet = new Fleet([1, 2], 1);
     expect(fleet.priorities[0].request()).toBe(true);
     fleet.priorities[0].want(fleet.latches[0], 1);
@@ -277,7 +277,7 @@ describe('latch priority', () => {
     }
   });
 
-  test('cannot be used without having it', () => {
+  test('end and want throw in a thread without priority', () => {
     const fleet = new Fleet([1, 2], 1);
     expect(() => fleet.priorities[0].end()).toThrow(/does not have/);
     expect(() => fleet.priorities[0].want(fleet.latches[0], 1)).toThrow(/without priority/);

@@ -43,7 +43,7 @@ describe('layout', () => {
     for (let i = 0; i < 3; i++) expect(Number(rows[i][4])).toBeLessThanOrEqual([57, 105, 297][i]);
   });
 
-  it('arena.ts repeats the numbers of arena-layout.ts', () => {
+  it('the constants in arena.ts match arena-layout.ts', () => {
     const source = read('../../../native-free-shm/arena.ts');
     const numbers: Record<string, number> = {
       CTL_BIG_RUN,

@@ -231,7 +231,7 @@ describe('ordered tree', () => {
     }
   });
 
-  it('announces every block before it changes', () => {
+  it('reports every block to the capture sink before changing it', () => {
     const f = fixture();
     const random = seeded(3);
     const announced = new Set<number>();
@@ -273,7 +273,7 @@ describe('ordered tree', () => {
     }
   });
 
-  it('refuses NaN and existing elements, and removes no absent ones', () => {
+  it('rejects NaN and duplicates, and ignores the removal of absent elements', () => {
     const f = fixture();
     expect(() => put(f, Number.NaN, 1)).toThrow(RangeError);
     put(f, 0, 1);

@@ -27,7 +27,7 @@ function faultsOf(arena: Arena, handle: number, bytes: number): number {
   return process.resourceUsage().minorPageFault - before;
 }
 
-/** Page faults of a 4 MiB block that was touched before, at most; 1024 without that, in memory new to this process. */
+/** The max page faults for a prefaulted 4 MiB block. Without prefaulting, memory that is new to the process takes 1024. */
 const FEW = 200;
 
 /** The pages that are touched while `act` runs, as segment and number. */
@@ -51,7 +51,7 @@ function pagesOf(handle: number, bytes: number): string[] {
 }
 
 describe('the page prefaulter', () => {
-  it('touches exactly the pages that are handed out next', () => {
+  it('touches exactly the pages that are allocated next', () => {
     const { arena, ahead } = setUp(64 * MIB);
     ahead.prepare(8 * MIB);
     let steps = 0;

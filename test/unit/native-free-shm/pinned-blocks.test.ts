@@ -73,7 +73,7 @@ class World {
     const { arena } = this;
     if (!arena.reserve(bytes)) return;
     const handle = isPrivate ? arena.allocatePrivate(bytes) : arena.allocate(bytes);
-    // a negative stamp: the block was private, and may be adopted
+    // A negative stamp marks a block that was private and may be adopted.
     const stamp = ++this.positions;
     const block = { handle, bytes, stamp: isPrivate ? -stamp : stamp, pins: isPrivate ? 1 : 0, inData: !isPrivate };
     bytesOf(arena, block).fill(stamp & 255);
@@ -112,7 +112,7 @@ describe('pinned and private blocks', () => {
     );
   });
 
-  test('a released block is freed only without its pin', () => {
+  test('a released block is freed only after its last pin is removed', () => {
     const { arena, memory } = new World();
     const handle = arena.allocate(100_000);
     arena.pin(handle);
@@ -125,7 +125,7 @@ describe('pinned and private blocks', () => {
     expect(() => arena.unpin(handle)).toThrow(/not pinned/);
   });
 
-  test('a reservation uses orphans without pins', () => {
+  test('a reservation reclaims unpinned orphan blocks', () => {
     const { arena } = new World();
     const handle = arena.allocatePrivate(ARENA_BYTES - 400_000);
     expect(arena.reserve(1 << 20)).toBe(false);

@@ -66,7 +66,7 @@ function produce(): void {
     free.push(buf.readInt32LE(start));
   };
 
-  /** Prepares message number report.messages unless one is waiting for room. */
+  /** Prepares message number report.messages, unless a message is still waiting for free space. */
   const prepare = (): void => {
     if (bodyBytes >= 0) return;
     const seq = report.messages;
@@ -153,7 +153,7 @@ function consume(): void {
     const more = reader.drain(onMessage, limit) === limit;
     for (let block = back.pop(); block !== undefined; block = back.pop()) {
       four.writeInt32LE(block);
-      // the ring back has room for all blocks: a full ring here is a bug of the test
+      // The return ring has capacity for all blocks, so a full ring here is a bug in the test.
       if (!writer.tryWrite(BACK, four, 0, 4)) throw new Error('consumer: the way back is full');
     }
     writer.publish();

@@ -41,7 +41,7 @@ async function run(
   return reports;
 }
 
-test('many short messages through a roomy ring', { timeout: stressTimeout(1) }, async () => {
+test('many short messages through a large ring', { timeout: stressTimeout(1) }, async () => {
   await run(1 << 18, 112, 1, 4096);
 });
 

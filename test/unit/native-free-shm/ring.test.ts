@@ -11,7 +11,7 @@ interface Message {
   bytes: Buffer;
 }
 
-/** Both ends of a ring in one thread, bells that count rings, and the model: what is written and what is published. */
+/** Holds both ends of a ring in one thread, their doorbells, and a model of what is written and published. */
 class Bench {
   readonly memory: SharedArrayBuffer;
   readonly bells = new Int32Array(new SharedArrayBuffer(2 * DOORBELL_WORDS * 4));
@@ -19,10 +19,10 @@ class Bench {
   readonly reader: RingReader;
   readonly writerBell = new Doorbell(this.bells, 0);
   readonly readerBell = new Doorbell(this.bells, DOORBELL_WORDS);
-  /** Fully written, not yet received. */
+  /** Messages that are fully written but not yet received. */
   readonly expected: Message[] = [];
   published = 0;
-  /** Partly written. */
+  /** The message that is partly written. */
   pending: Message | null = null;
   blocked = false;
   seq = 0;
@@ -138,7 +138,7 @@ describe('against a queue', () => {
 });
 
 describe('edge cases', () => {
-  test('publish rings the reader only when something is new', () => {
+  test('publish wakes the reader only when there is new data', () => {
     const bench = new Bench(1024, 0);
     bench.publish();
     expect(bench.readerBell.waitSync(0)).toBe(false);
@@ -160,7 +160,7 @@ describe('edge cases', () => {
     }
   });
 
-  test('a writer is rung as soon as half of the ring is free, not earlier', () => {
+  test('a writer is woken as soon as half of the ring is free, not earlier', () => {
     const bench = new Bench(1024, 0);
     for (let n = 0; n < 100 && !bench.blocked; n++) bench.write(56, 0);
     let drained = 0;

@@ -5,7 +5,7 @@ import { type LogRecord, RECORD_LOG_WORDS, SharedRecordLog } from '../../../nati
 const SET = 1;
 const DELETE = 2;
 
-/** A thread: its map holds what the log says. */
+/** Simulates a thread whose map is built from the log. */
 class Reader {
   readonly values = new Map<string, string>();
   readonly log: SharedRecordLog;
@@ -22,7 +22,7 @@ class Reader {
   }
 }
 
-test('all threads have the map that the changes made, whenever they read, also when the log begins anew', () => {
+test('all threads see the same map whenever they read, even after the log restarts', () => {
   const record = fc.record({
     kind: fc.constantFrom(SET, SET, DELETE),
     name: fc.constantFrom('a', 'bb', 'ccc'),
@@ -49,7 +49,7 @@ test('all threads have the map that the changes made, whenever they read, also w
   );
 });
 
-test('without room nothing changes', () => {
+test('a change that exceeds the capacity fails and changes nothing', () => {
   const reader = new Reader(new Int32Array(new SharedArrayBuffer(RECORD_LOG_WORDS * 4)), new SharedArrayBuffer(64));
   const set = (value: string) => reader.log.change(() => [{ kind: SET, name: 'a', body: Buffer.from(value) }]);
   expect(set('old')).toBe(true);

@@ -6,7 +6,7 @@ import { checkMemory } from '../../../native-free-shm/memory-checker.ts';
 import { UndoLog } from '../../../native-free-shm/undo-log.ts';
 
 const MIB = 2 ** 20;
-// of several size classes, a long block, and one whose old bytes get their own buffer
+// The sizes cover several size classes, a long block, and a block whose old bytes get their own buffer.
 const SIZES = [16, 48, 200, 3000, 9000, 100_000];
 
 /** All live blocks with their bytes. */
@@ -36,7 +36,7 @@ class Blocks {
     this.arena.buf[handle >>> 26].fill(content, start, start + this.arena.blockBytes(handle));
   }
 
-  /** Some bytes of it, perhaps across lines. */
+  /** Changes some bytes of a block, possibly across line boundaries. */
   private changePart(handle: number, where: number, content: number): void {
     const bytes = this.arena.blockBytes(handle);
     const offset = (where * 7919) % bytes;
@@ -91,7 +91,7 @@ test('undo restores the old state, keep leaves the new one, repeatedly', () => {
   );
 });
 
-test('thousands of blocks in one operation', () => {
+test('undoes thousands of blocks in one operation', () => {
   const blocks = new Blocks();
   const log = new UndoLog(blocks.arena);
   for (let i = 0; i < 20_000; i++) blocks.allocate(16, i & 255);

@@ -68,20 +68,20 @@ describe('long doubles', () => {
     '1\0',
     '1x',
     '1'.repeat(5120),
-  ])('there is none in %.40j', (text) => expect(parse(text)).toBeNull());
+  ])('rejects %.40j', (text) => expect(parse(text)).toBeNull());
 
-  it('reaches to the ends of its range', () => {
+  it('handles the limits of its range', () => {
     const greatest = parse('0x1.fffffffffffffffep16383')!;
     expect(greatest.range).toBe('finite');
     expect(formatLongDouble(greatest)).toBe(((2n ** 64n - 1n) << 16320n).toString());
     expect(addLongDoubles(greatest, greatest).range).toBe('infinite');
     expect(parse('0x1p-16445')!.mantissa).toBe(1n);
-    // half of the least one is a tie and goes to zero; a bit more is enough
+    // Half of the smallest value is a tie and rounds to zero. Anything larger rounds up.
     expect(parse('0x1p-16446')).toBeNull();
     expect(parse('0x1.1p-16446')!.mantissa).toBe(1n);
   });
 
-  it('has no sum of infinities of different sign', () => {
+  it('inf + -inf is nan, and other sums with infinity are infinite', () => {
     const [plus, minus, one] = [parse('inf')!, parse('-inf')!, parse('1')!];
     expect(formatLongDouble(addLongDoubles(plus, minus))).toBe('nan');
     expect(formatLongDouble(addLongDoubles(plus, plus))).toBe('inf');
@@ -105,7 +105,7 @@ describe('long doubles', () => {
   });
 
   it('rounds a sum as if it were exact', () => {
-    // at 2^64 neighbours lie 2 apart: 1 is a tie, and any more, however little, decides
+    // At 2^64, adjacent values are 2 apart, so adding 1 is a tie and anything more rounds up.
     const high = '18446744073709551616';
     expect(sum(high, '1')).toBe(high);
     expect(sum(high, '1.0001')).toBe('18446744073709551618');
@@ -126,7 +126,7 @@ describe('long doubles', () => {
     );
   });
 
-  it('keeps its mantissas in form', () => {
+  it('keeps mantissas normalized', () => {
     const decimal = fc
       .tuple(fc.bigInt({ min: 1n, max: 10n ** 25n }), fc.integer({ min: -4990, max: 4930 }))
       .map(([digits, exponent]) => parse(`${digits}e${exponent}`))

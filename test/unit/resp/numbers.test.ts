@@ -11,7 +11,7 @@ import {
   writeInteger,
 } from '../../../src/resp/numbers.ts';
 
-/** Reads a text out of the middle of a buffer whose other bytes would lead astray. */
+/** Parses a text from the middle of a buffer, surrounded by digits that would change the result if they were read. */
 function inside<T>(read: (buf: Buffer, start: number, end: number) => T, text: string): T {
   const buf = Buffer.from(`77${text}77`, 'latin1');
   return read(buf, 2, buf.length - 2);
@@ -33,7 +33,7 @@ function checkInteger(text: string): void {
   expect(integer(text)).toBe(safe ? Number(expected) : Number.NaN);
 }
 
-describe('whole numbers', () => {
+describe('integers', () => {
   it.each([
     '',
     '-',
@@ -54,7 +54,7 @@ describe('whole numbers', () => {
     'a',
     '1\0',
     '٣',
-  ])('there is none in %j', (text) => {
+  ])('rejects %j', (text) => {
     expect(int64(text)).toBeNull();
     expect(integer(text)).toBeNaN();
   });
@@ -93,7 +93,7 @@ describe('whole numbers', () => {
     expect([-(2n ** 63n) - 1n, 2n ** 63n].some(isInt64)).toBe(false);
   });
 
-  it('writes what String writes', () => {
+  it('formats integers as String() does', () => {
     const buf = Buffer.alloc(32);
     const check = (n: number) => {
       buf.fill(120);
@@ -175,7 +175,7 @@ describe('floating point numbers', () => {
     'nan(1)',
     'in',
     'infi',
-  ])('there is none in %j', (text) => expect(float(text)).toBeNaN());
+  ])('rejects %j', (text) => expect(float(text)).toBeNaN());
 
   it.each([
     '0x',
@@ -194,7 +194,7 @@ describe('floating point numbers', () => {
     '0x1p-1076',
     '1\0',
     '\t1',
-  ])('there is none in %j either', (text) => expect(float(text)).toBeNaN());
+  ])('also rejects %j', (text) => expect(float(text)).toBeNaN());
 
   it('reads back what is written', () => {
     const finite = fc.oneof(
@@ -277,7 +277,7 @@ describe('formatG17', () => {
     [1e17, '1e+17'],
     [1.5e300, '1.5000000000000001e+300'],
     [5e-324, '4.9406564584124654e-324'],
-    // ties at the seventeenth digit go to the even one
+    // Ties at the seventeenth digit round to even.
     [562949953421311 + 1 / 8, '562949953421311.12'],
     [562949953421311 + 3 / 8, '562949953421311.38'],
     [Number.NEGATIVE_INFINITY, '-inf'],

@@ -1,5 +1,5 @@
 /**
- * Replies back into values, RESP2 and RESP3, strictly: what a writer must never send throws. Types are kept, so that a
+ * A strict RESP2 and RESP3 reply parser: it throws on anything that a writer must never send. Types are kept, so that a
  * test sees whether it was a set or an array, a null bulk string or a null array.
  */
 
@@ -17,12 +17,12 @@ export type Reply =
   | { type: 'bigNumber'; value: bigint }
   | { type: 'verbatim'; format: string; text: string };
 
-/** What a reply says, without its type: strings are latin1, maps are Maps, integers beyond 2^53 are bigint. */
+/** A reply's value without its RESP type: strings are latin1, maps are Maps, integers beyond 2^53 are bigint. */
 export type Plain = null | boolean | number | bigint | string | Error | Plain[] | Map<Plain, Plain>;
 
 const INCOMPLETE = new Error('incomplete');
 
-/** The reply at `pos` and the position behind it; null while bytes are missing. */
+/** Returns the reply at `pos` and the position after it, or null if it is incomplete. */
 export function parseReply(buf: Buffer, pos = 0): { reply: Reply; end: number } | null {
   const parser = new ReplyParser(buf, pos);
   try {

@@ -70,21 +70,24 @@ describe('ReplyWriter', () => {
     expect(() => written(2, (r) => r.attribute(1))).toThrow();
   });
 
-  it.each([0, 1, 9, 10, 99, 100, 1234])('puts the header of %i elements in front of what is there', (count) => {
-    writer.ok();
-    const replies = (r: ReplyWriter, before: (mark: number) => void) => {
-      const mark = r.mark();
-      for (let i = 0; i < count; i++) r.integer(i % 10);
-      before(mark);
-      r.ok();
-    };
-    const body = `${Array.from({ length: count }, (_, i) => `:${i % 10}\r\n`).join('')}+OK\r\n`;
-    expect(written(2, (r) => replies(r, (mark) => r.arrayBefore(mark, count)))).toBe(`*${count}\r\n${body}`);
-    expect(written(3, (r) => replies(r, (mark) => r.setBefore(mark, count)))).toBe(`~${count}\r\n${body}`);
-    expect(written(2, (r) => replies(r, (mark) => r.setBefore(mark, count)))).toBe(`*${count}\r\n${body}`);
-    expect(written(3, (r) => replies(r, (mark) => r.mapBefore(mark, count)))).toBe(`%${count}\r\n${body}`);
-    expect(written(2, (r) => replies(r, (mark) => r.mapBefore(mark, count)))).toBe(`*${2 * count}\r\n${body}`);
-  });
+  it.each([0, 1, 9, 10, 99, 100, 1234])(
+    'inserts the header for %i elements before elements that are already written',
+    (count) => {
+      writer.ok();
+      const replies = (r: ReplyWriter, before: (mark: number) => void) => {
+        const mark = r.mark();
+        for (let i = 0; i < count; i++) r.integer(i % 10);
+        before(mark);
+        r.ok();
+      };
+      const body = `${Array.from({ length: count }, (_, i) => `:${i % 10}\r\n`).join('')}+OK\r\n`;
+      expect(written(2, (r) => replies(r, (mark) => r.arrayBefore(mark, count)))).toBe(`*${count}\r\n${body}`);
+      expect(written(3, (r) => replies(r, (mark) => r.setBefore(mark, count)))).toBe(`~${count}\r\n${body}`);
+      expect(written(2, (r) => replies(r, (mark) => r.setBefore(mark, count)))).toBe(`*${count}\r\n${body}`);
+      expect(written(3, (r) => replies(r, (mark) => r.mapBefore(mark, count)))).toBe(`%${count}\r\n${body}`);
+      expect(written(2, (r) => replies(r, (mark) => r.mapBefore(mark, count)))).toBe(`*${2 * count}\r\n${body}`);
+    },
+  );
 
   it('copies payloads of every length, from buffers and through views', () => {
     const memory = new SharedArrayBuffer(4096);
@@ -100,7 +103,7 @@ describe('ReplyWriter', () => {
     }
   });
 
-  it('keeps everything in place when it grows at any point', () => {
+  it('keeps its output intact when the buffer grows at any point', () => {
     for (let first = 1; first < 400; first += 7) {
       writer = new ReplyWriter(first);
       let expected = '';
@@ -121,7 +124,7 @@ describe('ReplyWriter', () => {
     expect(writer.buf.toString('latin1', 0, writer.pos)).toBe('+OK\r\n:1\r\n');
   });
 
-  it('never writes again over bytes that were given away', () => {
+  it('never overwrites bytes that were handed out by takeOver', () => {
     const given: { buf: Buffer; start: number; end: number; text: string }[] = [];
     for (let i = 0; i < 300; i++) {
       const start = writer.mark();
@@ -130,7 +133,7 @@ describe('ReplyWriter', () => {
       const end = writer.pos;
       if (i % 3 === 0) writer.rewind(start);
       else given.push({ buf: writer.takeOver(), start, end, text });
-      // whoever empties the buffer must not reach what was given away
+      // Rewinding to 0 must not affect the bytes that were handed out.
       if (i % 5 === 0) writer.rewind(0);
     }
     expect(new Set(given.map(({ buf }) => buf)).size).toBeGreaterThan(1);
@@ -140,7 +143,7 @@ describe('ReplyWriter', () => {
     }
   });
 
-  it('grows behind bytes that were given away', () => {
+  it('grows into a new buffer after takeOver', () => {
     writer.ok();
     const given = writer.takeOver();
     const start = writer.mark();
@@ -150,7 +153,7 @@ describe('ReplyWriter', () => {
     expect(given.toString('latin1', 0, 5)).toBe('+OK\r\n');
   });
 
-  it('gives the memory of a huge reply back', () => {
+  it('frees the memory of a huge reply', () => {
     writer.bulk(Buffer.alloc(10_000_000), 0, 10_000_000);
     writer.rewind(0);
     expect(writer.buf.length).toBeLessThan(1_000_000);
@@ -237,7 +240,7 @@ describe('parseReply', () => {
     ),
   })).node;
 
-  it('ends every reply where it ends, and nowhere before', () => {
+  it('parses each complete reply, and returns null for a prefix', () => {
     fc.assert(
       fc.property(tree, fc.constantFrom<2 | 3>(2, 3), (write, resp) => {
         const w = new ReplyWriter(64);
@@ -265,7 +268,7 @@ describe('parseReply', () => {
   });
 
   it.each([':01\r\n', ':1 \r\n', '$1\r\nabc', '*-2\r\n', '#x\r\n', ',1.\r\n', '-a\nb\r\n', '?\r\n', '_x\r\n'])(
-    'refuses %j',
+    'rejects %j',
     (text) => {
       expect(() => parseReply(Buffer.from(text))).toThrow();
     },

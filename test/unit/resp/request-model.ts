@@ -1,5 +1,5 @@
 /**
- * The request protocol once more, as plainly as can be: one pass over all the bytes as a string, starting at the first
+ * A minimal reference implementation of the request protocol: one pass over all the bytes as a string, starting at the first
  * byte of a frame every time. The reader is compared with it.
  */
 

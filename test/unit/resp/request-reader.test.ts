@@ -17,7 +17,7 @@ function readerWith(limits: ModelLimits): RequestReader {
   return reader;
 }
 
-/** What the reader says: one line per command, at last an error or what is left over. */
+/** The reader's output: one line per command, then an error or the leftover input. */
 type Transcript = string[];
 
 function described(args: Args): string {
@@ -36,7 +36,7 @@ function transcript(input: Buffer, cuts: number[], limits: ModelLimits): Transcr
   let kept = Buffer.alloc(0);
   let from = 0;
   for (const cut of [...cuts, input.length]) {
-    // a new buffer and a new place in it each time: the reader may keep offsets only
+    // Use a new buffer and offset each time, because the reader may only keep relative offsets.
     const shift = (cut * 7) % 5;
     const all = Buffer.concat([Buffer.alloc(shift, '*'), kept, input.subarray(from, cut), Buffer.from('$9\r\n')]);
     const end = all.length - 4;
@@ -117,7 +117,7 @@ const input = fc.tuple(pipeline, fc.option(fc.tuple(fc.nat(), byte)), fc.option(
 });
 
 describe('RequestReader', () => {
-  it('reads as the model does, whole, byte by byte and cut anywhere', () => {
+  it('matches the model for whole input, single bytes and random splits', () => {
     fc.assert(
       fc.property(input, limits, fc.array(fc.nat(), { maxLength: 5 }), (text, allowed, somewhere) => {
         const bytes = Buffer.from(text, 'latin1');
@@ -138,7 +138,7 @@ describe('RequestReader', () => {
     );
   });
 
-  it('reads a pipeline cut once, at every point', () => {
+  it('reads a pipeline that is split at any point', () => {
     const text =
       frame(['SET', 'key', 'a\r\nb']) + frame(['PING']) + 'get "k\\x41"\r\n*0\r\n' + frame(Array(12).fill('x'));
     const bytes = Buffer.from(text, 'latin1');
@@ -161,11 +161,11 @@ describe('RequestReader', () => {
     ['x'.repeat(65537), 'Protocol error: too big inline request'],
     [`\0\n${'x'.repeat(65537)}`, 'Protocol error: too big inline request'],
     [`*\0\r\n${'x'.repeat(65537)}`, 'Protocol error: too big mbulk count string'],
-  ])('refuses %.30j', (text, error) => {
+  ])('rejects %.30j', (text, error) => {
     expect(transcript(Buffer.from(text, 'latin1'), [], ANY_LIMITS)).toEqual([`error ${error}`]);
   });
 
-  it('keeps clients that have not authenticated within narrow limits', () => {
+  it('applies lower limits to unauthenticated clients', () => {
     const allowed = { ...ANY_LIMITS, authenticated: false };
     const refusal = (text: string) => transcript(Buffer.from(text), [], allowed)[0];
     expect(refusal(frame(Array(11).fill('x')))).toBe('error Protocol error: unauthenticated multibulk length');
@@ -176,7 +176,7 @@ describe('RequestReader', () => {
     expect(refusal(frame(['x'.repeat(16384)]))).toMatch(/^frame/);
   });
 
-  it('waits for a line of 64 KiB and for no longer one', () => {
+  it('accepts inline lines up to 64 KiB, and rejects longer ones', () => {
     const line = (bytes: number) => transcript(Buffer.from('x'.repeat(bytes)), [], ANY_LIMITS)[0];
     expect(line(65536)).toMatch(/^left/);
     expect(line(65537)).toMatch(/^error/);
@@ -184,7 +184,7 @@ describe('RequestReader', () => {
     expect(transcript(Buffer.from(whole), [], ANY_LIMITS)[0]).toMatch(/^loose/);
   });
 
-  it('says how many bytes a big argument needs, and does not reserve for arguments that are only announced', () => {
+  it('reports the bytes needed for a big argument, and does not allocate for arguments that are only announced', () => {
     const reader = new RequestReader();
     const args = new Args();
     const cut = Buffer.from('*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1000000\r\nabc');
@@ -197,7 +197,7 @@ describe('RequestReader', () => {
     expect(args.starts.length).toBeLessThan(1000);
   });
 
-  it('does not keep the room of a huge command for ever', () => {
+  it('shrinks the argument arrays after a huge command', () => {
     const args = new Args();
     const reader = new RequestReader();
     const huge = Buffer.from(frame(Array(200_000).fill('')));
@@ -210,7 +210,7 @@ describe('RequestReader', () => {
     expect(args.starts.length).toBeLessThan(100_000);
   });
 
-  it('needs no more bytes once the big frame is there', () => {
+  it('resets needBytes once the big frame is complete', () => {
     const args = new Args();
     const reader = new RequestReader();
     const big = Buffer.from(frame(['SET', 'k', 'x'.repeat(1_000_000)]));
@@ -220,7 +220,7 @@ describe('RequestReader', () => {
     expect(reader.needBytes).toBe(0);
   });
 
-  it('leaves no trace of a cut frame in the arguments of another connection', () => {
+  it('a partial frame survives when another connection uses the same Args', () => {
     const args = new Args();
     const [a, b] = [new RequestReader(), new RequestReader()];
     const whole = Buffer.from(frame(['SET', 'first', 'one']));
@@ -235,7 +235,7 @@ describe('RequestReader', () => {
     ['many arguments', frame(Array(3000).fill('abc'))],
     ['one long argument', frame(['SET', 'k', 'v'.repeat(20_000)])],
     ['a long line', `${'word '.repeat(5000)}\n`],
-  ])('looks at each byte a bounded number of times when a frame of %s comes byte by byte', (_, text) => {
+  ])('reads each byte a bounded number of times when a frame of %s arrives byte by byte', (_, text) => {
     const bytes = Buffer.from(text);
     let looks = 0;
     const counted = new Proxy(bytes, {

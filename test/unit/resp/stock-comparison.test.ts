@@ -1,4 +1,4 @@
-/** What Redis itself reads and writes, asked of a stock redis-server. Skipped where none is installed. */
+/** Compares parsing and formatting with a real redis-server. The tests are skipped if none is installed. */
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Args } from '../../../src/resp/args.ts';
@@ -56,7 +56,7 @@ const oddity = fc.constantFrom(
 const simple = fc.tuple(fc.integer({ min: -99_999, max: 99_999 }), digits(1, 6)).map(([a, b]) => `${a}.${b}`);
 const numberText = fc.oneof({ weight: 4, arbitrary: decimal }, { weight: 4, arbitrary: simple }, hexadecimal, oddity);
 
-describe.skipIf(!stockRedisInstalled())('beside a stock redis-server', () => {
+describe.skipIf(!stockRedisInstalled())('compared with redis-server', () => {
   const redis = new StockRedis();
   beforeAll(() => redis.start());
   afterAll(() => redis.stop());
@@ -99,7 +99,7 @@ describe.skipIf(!stockRedisInstalled())('beside a stock redis-server', () => {
     });
   });
 
-  it('reads whole numbers as INCRBY does', async () => {
+  it('parses integers as INCRBY does', async () => {
     const edges = [0n, 2n ** 63n, 2n ** 63n - 1n, -(2n ** 63n), -(2n ** 63n) - 1n, 10n ** 19n].map(String);
     const texts = [
       ...edges,
@@ -164,7 +164,7 @@ describe.skipIf(!stockRedisInstalled())('beside a stock redis-server', () => {
     'x'.repeat(70_000),
     `a\0\r\n${'x'.repeat(70_000)}`,
     '"a"b\r\n',
-  ])('answers %.40j the same way', async (text) => {
+  ])('replies to %.40j the same way', async (text) => {
     const [reply] = await redis.exchange(text, 1);
     const bytes = Buffer.from(text, 'latin1');
     const reader = new RequestReader();

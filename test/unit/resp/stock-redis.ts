@@ -1,4 +1,4 @@
-/** A stock redis-server as a second opinion, where one is installed. It listens on a Unix socket in a directory of its own. */
+/** Runs an installed redis-server as a reference. It listens on a Unix socket in its own directory. */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -51,7 +51,7 @@ export class StockRedis {
     rmSync(this.directory, { recursive: true, force: true });
   }
 
-  /** Sends bytes on a connection of their own and gives the first `count` replies, or fewer when the server closes. */
+  /** Sends bytes on a new connection and returns the first `count` replies, or fewer if the server closes it. */
   async exchange(bytes: string | Buffer, count: number): Promise<Reply[]> {
     const socket = connect(this.path);
     socket.write(typeof bytes === 'string' ? Buffer.from(bytes, 'latin1') : bytes);

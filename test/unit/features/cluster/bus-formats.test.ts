@@ -17,20 +17,26 @@ const sample = (name: string) => readFileSync(new URL(`bus-samples/${name}`, imp
 const [A, B] = ['a', 'b'].map((digit) => digit.repeat(40));
 const HEADER_BYTES = 2256;
 
-test.each(['redis-7.0', 'redis-7.2', 'redis-8.8', 'valkey-9.1'])('the packet and the file of %s', (name) => {
-  const [bytes, text] = [sample(`${name}.meet`), sample(`${name}.conf`).toString()];
-  const config = parseNodesConf(text, false)!;
-  const slots = union([[0, 100]], [[16383, 16383]]);
-  const address = { ip: '', port: 11000, tlsPort: 0, busPort: 21000 };
-  expect(config).toMatchObject({ currentEpoch: 7, nodes: [{ ...address, hostname: 'one.example', epoch: 7, slots }] });
-  if (name !== 'redis-7.0') expect(formatNodesConf(config, false)).toBe(text);
+test.each(['redis-7.0', 'redis-7.2', 'redis-8.8', 'valkey-9.1'])(
+  'the MEET packet and nodes.conf of %s are parsed and written back',
+  (name) => {
+    const [bytes, text] = [sample(`${name}.meet`), sample(`${name}.conf`).toString()];
+    const config = parseNodesConf(text, false)!;
+    const slots = union([[0, 100]], [[16383, 16383]]);
+    const address = { ip: '', port: 11000, tlsPort: 0, busPort: 21000 };
+    expect(config).toMatchObject({
+      currentEpoch: 7,
+      nodes: [{ ...address, hostname: 'one.example', epoch: 7, slots }],
+    });
+    if (name !== 'redis-7.0') expect(formatNodesConf(config, false)).toBe(text);
 
-  const packet = decodePacket(bytes, false)!;
-  expect(packet).toMatchObject({ type: 'meet', header: { sender: config.nodes[0].id, address, epoch: 7, slots } });
-  expect((packet.header.flags & FLAG.extensions) !== 0).toBe(name !== 'redis-7.0');
-  if (name.startsWith('redis')) packet.header.flags &= ~FLAG.extensions;
-  expect(encodePacket(packet, false).toString('hex')).toBe(bytes.toString('hex'));
-});
+    const packet = decodePacket(bytes, false)!;
+    expect(packet).toMatchObject({ type: 'meet', header: { sender: config.nodes[0].id, address, epoch: 7, slots } });
+    expect((packet.header.flags & FLAG.extensions) !== 0).toBe(name !== 'redis-7.0');
+    if (name.startsWith('redis')) packet.header.flags &= ~FLAG.extensions;
+    expect(encodePacket(packet, false).toString('hex')).toBe(bytes.toString('hex'));
+  },
+);
 
 describe('packets', () => {
   const address = { ip: '::1', port: 1, tlsPort: 2, busPort: 3 };
@@ -87,7 +93,7 @@ describe('packets', () => {
     expect(packetLength(Buffer.from('RCmb\xff\0\0\0', 'latin1'))).toBe(-1);
   });
 
-  test('unknown extensions are skipped, and so are names that would damage nodes.conf', () => {
+  test('unknown extensions and names that would corrupt nodes.conf are skipped', () => {
     const bytes = encodePacket({ ...ping, gossip: [], extensions: { ...ping.extensions, humanName: 'a\nb' } }, false);
     bytes.writeUInt16BE(99, HEADER_BYTES + 4);
     expect(decodePacket(bytes, false)).toMatchObject({ extensions: { hostname: '', humanName: '', groupId: B } });
@@ -99,7 +105,7 @@ describe('nodes.conf', () => {
 ${A} 10.0.0.1:7000@17000,,tcp-port=6000,nodename=n,later=1 myself,master - 0 0 4 connected 5 [5->-${B}] [10-<-${B}]
 vars currentEpoch 6 lastVoteEpoch 5\n\n\n`;
 
-  test('old and new lines, TLS ports and open slots', () => {
+  test('parses old and new line formats, TLS ports and open slots', () => {
     const config = parseNodesConf(text, true)!;
     expect(config).toMatchObject({ lastVoteEpoch: 5, migrating: [[5, B]], importing: [[10, B]] });
     expect(config.nodes).toMatchObject([
@@ -118,7 +124,7 @@ vars currentEpoch 6 lastVoteEpoch 5\n\n\n`;
     ['myself,', '', 'myself'],
     [B, A, 'two lines'],
     [/vars.*/, '', 'is missing'],
-  ])('with %s changed to "%s" it is refused', (good, bad, reason) => {
+  ])('with %s changed to "%s" it is rejected', (good, bad, reason) => {
     expect(() => parseNodesConf(text.replace(good, bad), false)).toThrow(reason);
   });
 });

@@ -1,4 +1,4 @@
-/** The slot gate where threads race: the table changes, or a key leaves, while a request waits. test/e2e/cluster compares its replies with Redis. */
+/** Tests races in the slot gate: the table changes or a key moves while a request waits. test/e2e/cluster compares replies with Redis. */
 import { beforeEach, expect, test } from 'vitest';
 import type { SlotLayout, SlotNode } from '../../../../src/features/cluster/redirects/slot-table.ts';
 import { slotOf } from '../../../../src/storage/keyspace/slot.ts';
@@ -26,7 +26,7 @@ const IMPORTING: SlotLayout = { ...LOST, importing: [[SLOT, '2']] };
 
 const [client, other] = rig.workers.map((worker) => worker.connect());
 
-/** The reply to the last command. Null: it waits. */
+/** Returns the reply to the last command, or null if the command is waiting. */
 function send(who: RigClient, ...lines: string[]): string | null {
   return lines.map((line) => rig.workers[who === client ? 0 : 1].send(who, ...line.split(' '))).at(-1)!;
 }
@@ -48,7 +48,7 @@ const WRITES: [string, string[]][] = [
   ['a script', ["EVAL redis.call('incr',KEYS[1]) 1 a"]],
 ];
 
-test.each(WRITES)('%s that waits for its latch while the slot leaves gets MOVED', (_, lines) => {
+test.each(WRITES)('%s gets MOVED if the slot moves while it waits for its latch', (_, lines) => {
   latch.tryAcquire();
   expect(send(client, ...lines)).toBeNull();
   table.publish(LOST);
@@ -58,17 +58,20 @@ test.each(WRITES)('%s that waits for its latch while the slot leaves gets MOVED'
   expect(send(client, 'GET a')).toBe('$1\r\n1\r\n');
 });
 
-test.each(WRITES)('%s whose key leaves after the gate gets ASK, when the deletion is durable', (_, lines) => {
-  table.publish(MIGRATING);
-  expect(send(client, ...lines)).toBeNull();
-  send(other, 'DEL a');
-  rig.workers[1].dispatcher.poll();
-  expect(settled()).toBe(ASK);
-  expect(client.positions).toEqual([SHARD]);
-  expect(send(client, 'DBSIZE')).toBe(':0\r\n');
-});
+test.each(WRITES)(
+  '%s gets ASK if its key is deleted after the gate check, once the deletion is durable',
+  (_, lines) => {
+    table.publish(MIGRATING);
+    expect(send(client, ...lines)).toBeNull();
+    send(other, 'DEL a');
+    rig.workers[1].dispatcher.poll();
+    expect(settled()).toBe(ASK);
+    expect(client.positions).toEqual([SHARD]);
+    expect(send(client, 'DBSIZE')).toBe(':0\r\n');
+  },
+);
 
-test.each(WRITES)('%s waits until the last hold of its slot has ended', (_, lines) => {
+test.each(WRITES)('%s waits until the last hold on its slot is released', (_, lines) => {
   table.holdWrites(ONLY);
   table.holdWrites(ONLY);
   send(client, ...lines);
@@ -98,7 +101,7 @@ test('a script cannot write to a held slot that it does not declare', () => {
   expect(settled()).toBe(':2\r\n');
 });
 
-test('a script starts again if it needs a busy latch to look into an open slot', () => {
+test('a script restarts if it needs a busy latch to check a migrating slot', () => {
   table.publish(MIGRATING);
   latch.tryAcquire();
   expect(send(client, "EVAL return{redis.call('incr','b'),redis.pcall('incr','a')} 1 b")).toBeNull();
@@ -106,7 +109,7 @@ test('a script starts again if it needs a busy latch to look into an open slot',
   expect(settled()).toBe('*2\r\n:1\r\n:2\r\n');
 });
 
-test('a key that expires while its command waits counts as gone', () => {
+test('a key that expires while its command waits counts as missing', () => {
   send(client, 'PEXPIRE a 10');
   table.publish(MIGRATING);
   send(client, 'INCR a');
@@ -126,14 +129,14 @@ test('a key that expires during its MIGRATE gets ASK only after the copy has arr
   expect(settled()).toBe(ASK);
 });
 
-test('a key that is not loaded yet does not count as gone', () => {
+test('a key that is not loaded yet does not count as missing', () => {
   table.publish(MIGRATING);
   rig.outside.setState(STATE.loading, true);
   expect(send(client, 'GET {a}late')).toMatch(/^-LOADING/);
   rig.outside.setState(STATE.loading, false);
 });
 
-test('ASKING outlasts a pause, but not its command', () => {
+test('ASKING survives a pause, but applies to only one command', () => {
   table.publish(IMPORTING);
   rig.outside.setState(STATE.pausedWrites, true);
   expect(send(client, 'ASKING', 'INCR a')).toBeNull();
@@ -146,7 +149,7 @@ test.each([
   [LOST, MOVED],
   [{ ...OWNED, isUp: false }, '-CLUSTERDOWN The cluster is down\r\n'],
   [{ ...OWNED, nodes: [node('1', [])] }, '-CLUSTERDOWN Hash slot not served\r\n'],
-])('a blocked client waits on in an open slot, until the node stops serving it (%#)', (layout, error) => {
+])('a blocked client keeps waiting in a migrating slot until the node stops serving it (%#)', (layout, error) => {
   send(client, 'BLPOP {a}list 0');
   table.publish(MIGRATING);
   expect(settled()).toBeNull();
@@ -164,7 +167,7 @@ test('the session of CLIENT ONCE counts as a key of the request', () => {
   expect(settled()).toBe(':2\r\n');
 });
 
-test('a snapshot does not show a slot that came later as empty', () => {
+test('a snapshot read of a slot that was acquired later fails instead of finding it empty', () => {
   table.publish(LOST);
   expect(send(client, 'CLIENT SNAPSHOT ON')).toMatch(/^[^-]/);
   table.publish(OWNED);

@@ -4,7 +4,7 @@ import { checkWords, findRefused, readBatch } from '../../../../src/features/htt
 import { readCredentials } from '../../../../src/features/http/credentials.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
 
-test('commands become frames, however long they are', () => {
+test('commands of any length are encoded as RESP frames', () => {
   const frames = new CommandFrames();
   const long = 'é'.repeat(100_000);
   frames.write([['SET', 'é', Buffer.from([0, 255])], ['GET', long], Array(12).fill(7)]);
@@ -18,7 +18,7 @@ test('commands become frames, however long they are', () => {
   expect(frames.buf.toString('latin1', 0, frames.end)).toBe('*1\r\n$4\r\nPING\r\n');
 });
 
-test('words of JSON become arguments', () => {
+test('JSON values are converted to arguments, and invalid ones are rejected', () => {
   const words = ['SET', true, 1.5, { base64: 'AP8=' }];
   expect(checkWords(words)).toBeNull();
   expect(words).toEqual(['SET', 'true', 1.5, Buffer.from([0, 255])]);
@@ -26,7 +26,7 @@ test('words of JSON become arguments', () => {
     expect(checkWords(bad)).toMatch(/^ERR /);
 });
 
-test('commands without exactly one reply are refused, however they are written', () => {
+test('commands without exactly one reply are rejected, in any letter case', () => {
   for (const words of [['subscribe', 'a'], ['SSUBSCRIBE', 'a'], ['Monitor'], ['client', 'REPLY', 'off'], ['hello']])
     expect(findRefused(words, COMMANDS)).toContain('is not available');
   for (const words of [['client', 'list'], ['client'], ['get', 'reply'], ['nonsense'], ['publish', 'a', 'b']])
@@ -42,7 +42,7 @@ test('commands without exactly one reply are refused, however they are written',
   ).toContain('is not available');
 });
 
-test('credentials', () => {
+test('credentials are parsed from Bearer and Basic headers', () => {
   const isUser = (name: string): boolean => name === 'ann';
   const read = (header: string) => readCredentials(header, isUser);
   expect(read('Bearer ann:pass:word')).toEqual({ name: 'ann', password: 'pass:word' });

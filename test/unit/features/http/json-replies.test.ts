@@ -4,7 +4,7 @@ import { JsonReplies } from '../../../../src/features/http/json-replies.ts';
 import { CommandError, type ReplyValue, readReplies } from '../../../../src/features/http/reply-values.ts';
 import { replyEnd } from '../../../../src/resp/reply-end.ts';
 
-/** A reply as a value: strings are bulk strings, errors are errors. */
+/** Encodes a value as a RESP reply. Strings become bulk strings. */
 function resp(value: ReplyValue): Buffer {
   if (value === null) return Buffer.from('$-1\r\n');
   if (typeof value === 'number') return Buffer.from(`:${value}\r\n`);
@@ -19,11 +19,11 @@ const inside = (value: ReplyValue): unknown =>
 const whole = (value: ReplyValue): unknown =>
   value instanceof CommandError ? { error: value.message } : { result: inside(value) };
 
-/** The text for replies that come in the given ranges, made in pieces of `piece` characters. */
+/** Returns the JSON text for replies that arrive in the given ranges, generated in chunks of `piece` characters. */
 function textOf(json: JsonReplies, ranges: readonly Buffer[], piece: number): string {
   let text = '';
   for (const range of ranges) {
-    // the replies do not begin at the start of the buffer
+    // The replies do not begin at the start of the buffer.
     json.give(Buffer.concat([Buffer.from('junk'), range]), 4, range.length + 4);
     do text += json.next(piece);
     while (!json.isDone && !json.isUsedUp);
@@ -45,7 +45,7 @@ const { value: anyReply } = fc.letrec<{ value: ReplyValue; list: ReplyValue[] }>
 }));
 
 describe('replies as JSON', () => {
-  test('a single reply, in pieces of any length', () => {
+  test('a single reply is encoded in chunks of any length', () => {
     fc.assert(
       fc.property(anyReply, fc.integer({ min: 1, max: 50 }), (value, piece) => {
         expect(JSON.parse(textOf(new JsonReplies(0, 0, false), [resp(value)], piece))).toEqual(whole(value));
@@ -53,7 +53,7 @@ describe('replies as JSON', () => {
     );
   });
 
-  test('several replies, in ranges of any number', () => {
+  test('several replies are encoded from any number of buffer ranges', () => {
     const groups = fc.array(fc.array(anyReply, { minLength: 1, maxLength: 4 }), { minLength: 1, maxLength: 4 });
     fc.assert(
       fc.property(groups, fc.integer({ min: 1, max: 50 }), (ranges, piece) => {
@@ -64,13 +64,13 @@ describe('replies as JSON', () => {
     );
   });
 
-  test('the elements of the reply to EXEC', () => {
+  test('each element of an EXEC reply becomes a result or an error', () => {
     const values = [1, 'a', new CommandError('ERR x'), ['b', [new CommandError('ERR y')]], []];
     const text = textOf(new JsonReplies(0, 1, false), [resp(values)], 10);
     expect(JSON.parse(text)).toEqual(values.map(whole));
   });
 
-  test('long strings keep their characters where they are cut', () => {
+  test('multi-byte characters survive the chunk boundaries of long strings', () => {
     for (const shift of ['', 'a', 'ab', 'abc']) {
       const value = shift + 'é✓😀"\n'.repeat(30_000);
       expect(JSON.parse(textOf(new JsonReplies(0, 0, false), [resp([value, 'next'])], 1000))).toEqual({
@@ -87,7 +87,7 @@ describe('replies as JSON', () => {
   });
 });
 
-test('replies as values, and where they end', () => {
+test('readReplies decodes replies, and replyEnd finds their ends', () => {
   fc.assert(
     fc.property(fc.array(anyReply, { maxLength: 5 }), (values) => {
       const bytes = Buffer.concat(values.map(resp));

@@ -6,7 +6,7 @@ import type { HttpWorker } from '../../../../src/features/http/command-connectio
 import { HttpClient } from '../../../../src/features/http/http-client.ts';
 import type { HttpExchange } from '../../../../src/features/http/http-exchange.ts';
 
-test('a user can still pipeline when strangers have filled their budget', () => {
+test('a user can still pipeline when unauthenticated clients have filled their budget', () => {
   const budgets = { anonymous: new HeapBudget(1 << 20), users: new HeapBudget(1 << 20) };
   const users = { isOpen: false };
   const connect = () => new HttpClient(new Socket(), { server: { users } } as HttpWorker, budgets, () => {});

@@ -11,7 +11,7 @@ import { JournalWords } from '../../../../src/storage/journal/journal-memory.ts'
 import { frame } from '../../../support/resp-client.ts';
 import { ALL, DataRig } from './data-rig.ts';
 
-/** Keys of shard 0 and of shard 1. */
+/** A is in shard 0 and B is in shard 1. */
 const [A, B] = ['b', 'a'];
 const NIL = '$-1\r\n';
 
@@ -22,7 +22,7 @@ function pair(): [leader: DataRig, follower: DataRig] {
 }
 
 describe('a log entry', () => {
-  test('does not need the database of the log entry before', () => {
+  test('does not depend on the database selected in the previous entry', () => {
     const [leader, follower] = pair();
     leader.send('SELECT', 1);
     leader.send('SET', A, 'first');
@@ -37,25 +37,28 @@ describe('a log entry', () => {
     expect(follower.send('GET', A)).toBe('$1\r\n1\r\n');
   });
 
-  test.each([1, 2])('has no write without those that it has seen: they come after reading %i of a head', (reading) => {
-    const leader = new DataRig(MODE.leading);
-    const { headLow } = new JournalWords(leader.memory, 0);
-    const load = Atomics.load;
-    let readings = 0;
-    const spy = vi.spyOn(Atomics, 'load').mockImplementation((words, index) => {
-      const value = load(words, index);
-      if (index === headLow && ++readings === reading) {
-        leader.send('SADD', A, 'x');
-        leader.send('SUNIONSTORE', B, A);
-      }
-      return value;
-    });
-    const entry = leader.cut();
-    spy.mockRestore();
-    expect(partsOfEntry(entry!).map(({ shard }) => shard)).toEqual([0, 1]);
-  });
+  test.each([1, 2])(
+    'includes the writes that its writes depend on, if both happen after read %i of a journal head',
+    (reading) => {
+      const leader = new DataRig(MODE.leading);
+      const { headLow } = new JournalWords(leader.memory, 0);
+      const load = Atomics.load;
+      let readings = 0;
+      const spy = vi.spyOn(Atomics, 'load').mockImplementation((words, index) => {
+        const value = load(words, index);
+        if (index === headLow && ++readings === reading) {
+          leader.send('SADD', A, 'x');
+          leader.send('SUNIONSTORE', B, A);
+        }
+        return value;
+      });
+      const entry = leader.cut();
+      spy.mockRestore();
+      expect(partsOfEntry(entry!).map(({ shard }) => shard)).toEqual([0, 1]);
+    },
+  );
 
-  test.each(['applied', 'given up'])('builds a long RESTORE in steps without a key, and is then %s', (end) => {
+  test.each(['applied', 'given up'])('builds a long RESTORE in steps before the key exists, and is then %s', (end) => {
     const [leader, follower] = pair();
     const { applier, worker } = follower;
     for (let i = 0; i < 20; i++) leader.send('SADD', A, ...Array.from({ length: 500 }, (_, n) => `member ${i} ${n}`));
@@ -73,11 +76,11 @@ describe('a log entry', () => {
     worker.server.cleanup.work();
     for (const ks of worker.access.spaces) while (ks.freeDropped(1000));
     expect(follower.send('SCARD', B)).toBe(end === 'applied' ? ':10000\r\n' : ':0\r\n');
-    // The key has taken the value that was built, or that value is free again.
+    // The key now owns the value that was built, or that value was freed.
     expect(worker.access.liveBytes() - (end === 'applied' ? builtBytes : liveBytes)).toBeLessThan(1000);
   });
 
-  test('ends at the moment of a snapshot, and the next one has the rest', () => {
+  test('ends at a snapshot point, and the next entry has the remaining writes', () => {
     const [leader, follower] = pair();
     leader.send('INCR', A);
     leader.cutter.fence(leader.journals.map((journal) => journal.head()));
@@ -100,7 +103,7 @@ describe('a log entry', () => {
     expect(follower.send('MGET', A, B)).toBe(`*2\r\n${NIL}$1\r\n1\r\n`);
   });
 
-  test('is refused if it is cut short, or if a record fails', () => {
+  test('is rejected if it is truncated or if a record fails', () => {
     const [leader, follower] = pair();
     leader.send('SET', A, 'text');
     const entry = leader.cut()!;
@@ -113,7 +116,7 @@ describe('a log entry', () => {
     expect(() => follower.apply(leader.cut())).toThrow(`INCR "${A}" in database 0: ERR value is not an integer`);
   });
 
-  test("brings the leader's time, within a bound", () => {
+  test("advances the follower to the leader's time, up to a limit", () => {
     const [leader, follower] = pair();
     leader.send('SET', A, 1, 'PX', 2 * MAX_AHEAD_MS);
     leader.rig.nowMs += 1e9;
@@ -122,7 +125,7 @@ describe('a log entry', () => {
   });
 });
 
-describe('a node that does not lead', () => {
+describe('a node that is not the leader', () => {
   test('hides an expired key, but keeps it for later log entries', () => {
     const [leader, follower] = pair();
     leader.send('SET', A, 1, 'PX', 10);
@@ -136,7 +139,7 @@ describe('a node that does not lead', () => {
   });
 
   test.each([MODE.paused, MODE.deposed, MODE.following])(
-    'runs no write that has waited for a latch: mode %i',
+    'rejects writes that were waiting for a latch: mode %i',
     (mode) => {
       const node = new DataRig(MODE.leading);
       const { worker, rig } = node;
@@ -153,7 +156,7 @@ describe('a node that does not lead', () => {
     },
   );
 
-  test('hands no element to a blocked client, and breaks watches', () => {
+  test('does not serve blocked clients, and invalidates watches', () => {
     const [leader, node] = [new DataRig(MODE.leading), new DataRig(MODE.leading)];
     const blocked = node.worker.connect();
     node.worker.send(blocked, 'BLPOP', A, 0);
@@ -178,7 +181,7 @@ describe('with two regions', () => {
     return node;
   }
 
-  test('nothing atomic uses both', () => {
+  test('atomic operations across both regions are rejected', () => {
     const node = divided(MODE.leading);
     const script = (call: string) => ['EVAL', `return redis.call(${call})`, 1, A];
     const commands = [
@@ -195,7 +198,7 @@ describe('with two regions', () => {
     expect(node.send('DBSIZE')).toBe(':2\r\n');
   });
 
-  test('commands on the keyspace need both, or use the one that this node leads', () => {
+  test('keyspace-wide commands need both regions, or use the one that this node leads', () => {
     const node = divided(MODE.following);
     expect(node.send('FLUSHALL')).toMatch(/^-CLUSTERDOWN/);
     node.worker.raft!.gate.sharesKeyspace = true;
@@ -234,7 +237,7 @@ describe('the replies of a batch', () => {
     raftClient(node.client.session).readMode = mode;
     region.status[STATUS.leaseUntilMs] = leaseMs;
     run(name, A);
-    // the role under the latch counts
+    // Only the role at the time when the latch was held counts.
     node.setMode(MODE.following);
     expect(waits.areLost(waits.withTickets([]))).toBe(tickets.includes(1));
     expect([region.newestTicket(TICKET.log), region.newestTicket(TICKET.index)]).toEqual(tickets);

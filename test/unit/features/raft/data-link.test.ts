@@ -6,7 +6,7 @@ import { NO_STATUS } from '../../../../src/features/raft/driver/status-publisher
 import { MODE, STATUS } from '../../../../src/features/raft/raft-memory.ts';
 import { ALL, DataRig } from './data-rig.ts';
 
-test('after a split, STALE reads get no newer age until the workers know the new region', async () => {
+test('after a split, the freshness of STALE reads does not advance until the workers know the new region', async () => {
   const data = new DataRig(MODE.following);
   const [acceptor, worker] = [new MessageChannel(), new MessageChannel()];
   const ports = { acceptor: acceptor.port2, worker: worker.port2 };

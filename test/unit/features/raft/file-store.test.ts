@@ -1,4 +1,4 @@
-/** The bytes of a region's files (docs/internals/formats.md), damage to them, and errors of the disk. */
+/** Tests the format of a region's files (docs/internals/formats.md), corruption and disk errors. */
 import { describe, expect, test } from 'vitest';
 import { readWhole, writeSynced } from '../../../../src/env/files.ts';
 import { sealHeader } from '../../../../src/features/raft/store/entry-record.ts';
@@ -10,7 +10,7 @@ import { adopt, append, DIRECTORY, dataEntry, entriesOf, newFiles, openStore, RE
 const RECORD_BYTES = 48;
 const segment = (first: number) => `${REGION}/log-${String(first).padStart(15, '0')}`;
 
-/** Each log entry is a write of its own; a segment has five. */
+/** Each log entry is written separately, and a segment holds five entries. */
 function storeWith(entries: number) {
   const files = newFiles();
   const store = openStore(files);
@@ -24,7 +24,7 @@ function flip(files: ReorderingFiles, path: string, at: number): void {
   writeSynced(files, path, bytes);
 }
 
-test('the files have the bytes of format 1', () => {
+test('the files match format 1 byte for byte', () => {
   const { files, store } = storeWith(0);
   append(store, dataEntry(1, 2, 3), { index: 2, term: 3, kind: 'noop', bytes: Buffer.alloc(0) });
   store.saveVote({ term: 3, votedFor: 7 });
@@ -80,7 +80,7 @@ test('the files have the bytes of format 1', () => {
 });
 
 describe('damage', () => {
-  test('any changed byte of a sealed log stops the start', () => {
+  test('any changed byte in a sealed log fails startup', () => {
     const { files, store } = storeWith(7);
     store.close();
     for (const [first, place] of [
@@ -109,18 +109,21 @@ describe('damage', () => {
     expect(entriesOf(openStore(files))).toEqual([dataEntry(1)]);
   });
 
-  test('a log entry that is damaged later is not given to a follower', () => {
+  test('a log entry that is corrupted after startup fails when it is read', () => {
     const { files, store } = storeWith(7);
     flip(files, segment(1), RECORD_BYTES + 35);
     expect(() => store.read(1, 7, 1000)).toThrow('log entry 2 has a wrong checksum');
   });
 
-  test.each([segment(1), segment(6), `${REGION}/vote`, `${REGION}/snapshot-2.rdb`])('a start misses %s', (path) => {
-    const { files, store } = storeWith(12);
-    adopt(files, store, 2, 1);
-    files.remove(path);
-    expect(() => openStore(files)).toThrow(/is missing.*CLUSTER FORGET/);
-  });
+  test.each([segment(1), segment(6), `${REGION}/vote`, `${REGION}/snapshot-2.rdb`])(
+    'startup fails if %s is missing',
+    (path) => {
+      const { files, store } = storeWith(12);
+      adopt(files, store, 2, 1);
+      files.remove(path);
+      expect(() => openStore(files)).toThrow(/is missing.*CLUSTER FORGET/);
+    },
+  );
 
   test.each([0, 4096])('the vote survives damage to the slot at %d, but not to both', (at) => {
     const { files, store } = storeWith(0);
@@ -141,7 +144,7 @@ describe('damage', () => {
   });
 });
 
-test('compaction keeps the wanted bytes before the snapshot', () => {
+test('compaction keeps the requested number of log bytes before the snapshot', () => {
   const { files, store } = storeWith(22);
   adopt(files, store, 17, 1);
   store.compact(17, 6 * RECORD_BYTES);
@@ -151,7 +154,7 @@ test('compaction keeps the wanted bytes before the snapshot', () => {
   expect(store.firstIndex).toBe(18);
 });
 
-test('a failed sync is final even if the disk is only full, and its log entries do not come back', () => {
+test('a failed sync is fatal even with ENOSPC, and its log entries do not reappear', () => {
   const { files, store } = storeWith(1);
   files.syncData = () => {
     files.syncData = () => {};

@@ -30,7 +30,7 @@ const SAMPLES: Message[] = [
 ];
 const encode = (message: Message) => Buffer.concat(encodeMessage(9, message));
 
-test('messages have the bytes of version 1, and come back from them', () => {
+test('messages match version 1 byte for byte, and round-trip', () => {
   expect(SAMPLES.map(encode).map(decodeMessage)).toEqual(SAMPLES);
   expect(regionOfMessage(encode(SAMPLES[0]))).toBe(9);
   expect(SAMPLES.map((message) => encode(message).toString('base64'))).toMatchInlineSnapshot(`
@@ -45,7 +45,7 @@ test('messages have the bytes of version 1, and come back from them', () => {
   `);
 });
 
-test('an answer names a log entry that cannot be applied in eight further bytes', () => {
+test('a reply reports a log entry that cannot be applied in eight extra bytes', () => {
   const answer: Message = { ...ENVELOPE, kind: 'appended', rejected: 4, index: 5, number: 6, stamp: 7, failedIndex: 2 };
   expect(decodeMessage(encode(answer))).toEqual(answer);
   expect(encode(answer).subarray(0, -8)).toEqual(encode(SAMPLES[3]));

@@ -1,11 +1,11 @@
 /**
- * Files in memory that promise as little as POSIX. At a loss of power, any part of the changes that were not synced survives: single sectors
- * of writes, truncations, and changes of names.
+ * In-memory files that guarantee no more than POSIX. On power loss, any subset of the unsynced changes survives: single sectors
+ * of writes, truncations, and renames.
  */
 import { basename, dirname } from 'node:path';
 import { type Files, OPEN } from '../../../../src/env/files.ts';
 
-/** Small, so that short log entries tear. */
+/** Sectors are small so that even short log entries can be torn. */
 const SECTOR_BYTES = 24;
 
 /** A value, and the changes to it since its last sync. Changes make new values. */
@@ -42,9 +42,9 @@ function systemError(code: string): Error {
 }
 
 export class ReorderingFiles implements Files {
-  /** Calls that may still change something. Below 0 the process is dead, and they throw. */
+  /** The number of modifying calls that may still succeed. Below 0 the process counts as dead, and the calls throw. */
   callsLeft = Number.POSITIVE_INFINITY;
-  /** Writes take this many sectors more, and then fail with ENOSPC. */
+  /** Writes fail with ENOSPC after this many more sectors. */
   sectorsLeft = Number.POSITIVE_INFINITY;
   private readonly root = new Directory({});
   private readonly opened: File[] = [];
@@ -120,7 +120,7 @@ export class ReorderingFiles implements Files {
     this.find(path)!.sync();
   }
 
-  /** Within one directory. */
+  /** Renames a file within one directory. */
   rename(from: string, to: string): void {
     this.name(to, this.find(from), from);
   }

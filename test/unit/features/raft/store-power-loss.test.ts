@@ -1,5 +1,5 @@
 /**
- * A store is killed, or loses power, at a random call of the system. It must open, and show the state before the interrupted step, after it, or
+ * Kills a store, or cuts its power, at a random system call. It must reopen with the state before the interrupted step, after it, or
  * a log between the two. `npm run test:long -- raft-store` runs it for longer.
  */
 import assert from 'node:assert';
@@ -17,7 +17,7 @@ const STEPS = 60;
 interface State {
   readonly term: number;
   readonly snapshot: number;
-  /** Behind the snapshot. */
+  /** The log entries after the snapshot. */
   readonly entries: readonly LogEntry[];
 }
 
@@ -31,7 +31,7 @@ class Run {
   /** Log entries up to here are never dropped. */
   private committed = 0;
   private lastTerm = 0;
-  /** By region, from 1. */
+  /** The states of the forked regions, starting with region 1. */
   private readonly forks: State[] = [];
   private seed: number;
 
@@ -122,14 +122,14 @@ class Run {
     const { files, state } = this;
     files.callsLeft = Number.POSITIVE_INFINITY;
     const odds = this.below(6);
-    // otherwise only the process has died, and the power may go later
+    // Otherwise only the process has died, and the power may fail later.
     if (odds < 5) files.losePower(() => this.below(5) < odds);
     this.store = openStore(files);
     const found = this.stateOf(this.store);
     const [shorter, longer = shorter] = [state, next]
       .filter(({ snapshot }) => snapshot === found.snapshot)
       .sort((a, b) => a.entries.length - b.entries.length);
-    // two torn writes can complete a vote between the two, of which no other node has heard
+    // Two torn writes can combine into a vote between the two terms, which no other node has seen.
     assert(state.term <= found.term && found.term <= next.term, 'the vote is lost');
     assert(shorter !== undefined, 'the snapshot is lost');
     assert.deepEqual(found.entries, longer.entries.slice(0, Math.max(found.entries.length, shorter.entries.length)));
@@ -142,7 +142,7 @@ class Run {
   }
 }
 
-test('a store keeps what it has confirmed, and brings back nothing that it has dropped', () => {
+test('a store keeps acknowledged writes, and never restores dropped entries', () => {
   const property = fc.property(fc.noShrink(fc.noBias(fc.nat())), (seed) => {
     const run = new Run(seed);
     for (let i = 0; i < STEPS; i++) run.step();

@@ -1,4 +1,4 @@
-/** Stores over files in memory, and what tests put into them. */
+/** Creates stores on in-memory files, and sample data for them. */
 import { writeSynced } from '../../../../src/env/files.ts';
 import type { LogEntry } from '../../../../src/features/raft/core/raft-types.ts';
 import { FileStore, prepareNewDirectory } from '../../../../src/features/raft/store/file-store.ts';

@@ -1,4 +1,4 @@
-/** To add a story, write its commands into a file, run this test with `--update`, and check the output by hand. */
+/** To add a scenario, write its commands into a file, run this test with `--update`, and check the output by hand. */
 import { expect, test } from 'vitest';
 import { playTranscript, TRANSCRIPTS, transcriptPath } from '../../../simulation/raft-transcripts/transcript.ts';
 

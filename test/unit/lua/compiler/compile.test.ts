@@ -13,7 +13,7 @@ import { LuaTable } from '../../../../src/lua/runtime/table.ts';
 
 import { PROGRAMS } from './programs.ts';
 
-/** `readonly`: as for scripts of Redis, whose calls of the library are bound when they are compiled. */
+/** With `readonly`, library calls are bound at compile time, as in Redis scripts. */
 function library(readonly: boolean): Library {
   const globals = LuaTable.of({ ...baseFunctions, string: stringLibrary, coroutine: coroutineLibrary });
   const made: Library = { globals, changing: new Set(), results: STANDARD_RESULTS };
@@ -46,7 +46,7 @@ test.each([
   'local function f() return f() end f()',
   "while true do pcall(error, 'x') end",
   'repeat local t = {} until false',
-])('ends from outside: %s', (source) => {
+])('can be killed: %s', (source) => {
   let looks = 0;
   run.mayGoOn = () => ++looks < 10;
   try {

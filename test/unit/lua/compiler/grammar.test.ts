@@ -1,4 +1,4 @@
-/** Limits of Lua's parser, with its messages. The numbers are those of stock Redis. */
+/** Tests the limits of Lua's parser and their error messages. The numbers are those of Redis. */
 import { expect, test } from 'vitest';
 import { messageOf } from './tree-text.ts';
 
@@ -40,7 +40,7 @@ test.each([
   expect(messageOf(source)).toBe(message === 'accepted' ? message : `test:1: ${message}`);
 });
 
-test('variables of a function in all', () => {
+test('a function may declare at most 32,767 local variables in total', () => {
   expect(messageOf(many(32_767, () => 'do local a end'))).toBe('accepted');
   expect(messageOf(many(32_768, () => 'do local a end'))).toBe('too many local variables');
 });

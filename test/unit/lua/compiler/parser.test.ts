@@ -62,7 +62,7 @@ describe('names', () => {
     ['repeat local a until a return a', '{repeat {local a1 =} until a1} {return a}'],
     ['for i = i, 1 do f(i) end return i', '{for i1 = i 1 {(f i1)}} {return i}'],
     ['function f(a, a) return a end', '{set f = (function a1 a2 {return a2})}'],
-    // the table of Lua 5.0, which ... replaces
+    // `arg` is the vararg table of Lua 5.0, which ... replaces.
     ['function f(...) return arg end', '{set f = (function  arg1=... {return arg1})}'],
     ['function f(...) return arg, ... end', '{set f = (function  ... {local arg1 =} {return arg1 ...})}'],
     ['function f(...) end', '{set f = (function  ... )}'],
@@ -70,7 +70,7 @@ describe('names', () => {
     expect(treeOf(source)).toBe(tree);
   });
 
-  test('tell what happens to a variable', () => {
+  test('variables record whether they are assigned or captured', () => {
     const [first] = parse('local a, b, c; a = 1; function f() b = c end', 'test').main.body;
     expect(first).toMatchObject({
       variables: [
@@ -86,8 +86,8 @@ describe('names', () => {
   });
 });
 
-/** Lines as stock Redis names them in run-time errors. */
-describe('lines', () => {
+/** Line numbers must match those that Redis reports in run-time errors. */
+describe('line numbers', () => {
   const returned = (source: string) => {
     const last = parse(source, 'test').main.body.at(-1)!;
     return last.type === 'return' ? last.values[0]! : undefined;
@@ -123,7 +123,7 @@ describe('long chains', () => {
     ['a', '+a', 'left'],
     ['a', '.a', 'object'],
     ['a', '()', 'callee'],
-  ] as const)('%s and %s often', (first, part, side) => {
+  ] as const)('%s followed by 100,000 times %s', (first, part, side) => {
     const statement = parse(`return ${first}${part.repeat(COUNT)}`, 'test').main.body[0]!;
     type Chain = { [side in string]?: Chain };
     let inner = (statement as unknown as { values: Chain[] }).values[0]?.[side];

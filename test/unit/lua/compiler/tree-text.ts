@@ -1,13 +1,13 @@
-/** Trees of the parser as short text: operators and calls in brackets, (+ a 1), and statements in braces. */
+/** Formats parse trees as short text: operators and calls in parentheses, as in (+ a 1), and statements in braces. */
 import type { Expression, FunctionBody, Statement, Variable } from '../../../../src/lua/compiler/ast.ts';
 import { parse } from '../../../../src/lua/compiler/parser.ts';
 
-/** The statements of a chunk. */
+/** Formats the statements of a chunk. */
 export function treeOf(source: string): string {
   return statements(parse(source, 'test').main.body);
 }
 
-/** An expression. */
+/** Formats one expression. */
 export function expressionTree(source: string): string {
   return treeOf(`return ${source}`).slice('{return '.length, -1);
 }

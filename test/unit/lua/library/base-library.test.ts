@@ -57,7 +57,7 @@ test.each(CASES)('%s', (source, expected) => {
   expect(resultsOf(source)).toEqual(expected);
 });
 
-test('each object has an address of its own', () => {
+test('tostring gives each object a distinct address', () => {
   const [table, same, other, f] = resultsOf(
     'local t = {} return tostring(t), tostring(t), tostring({}), tostring(print or type)',
   ) as string[];

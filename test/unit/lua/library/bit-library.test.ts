@@ -30,6 +30,6 @@ test.each(CASES)('%s', (source, expected) => {
   expect(resultsOf(source)).toEqual(expected);
 });
 
-test('CVE-2024-31449: the least number of digits has no absolute value', () => {
+test('CVE-2024-31449: tohex accepts INT_MIN as the number of digits', () => {
   expect(resultsOf('return bit.tohex(65535, -2147483648)')).toEqual(['0000FFFF']);
 });

@@ -35,7 +35,7 @@ const CASES: readonly [source: string, expected: readonly unknown[] | string][] 
   ],
   ['return cjson.encode({[11] = 1})', `${AT}Cannot serialise table: excessively sparse array`],
   ['return cjson.encode({[1e10] = 1})', ['{"10000000000":1}']],
-  // what cannot be encoded
+  // values that cannot be encoded
   ['return cjson.encode(1/0)', `${AT}Cannot serialise number: must not be NaN or Inf`],
   ['return cjson.encode({tostring})', `${AT}Cannot serialise function: type not supported`],
   ['return cjson.encode({[true] = 1})', `${AT}Cannot serialise boolean: table key must be a number or string`],
@@ -56,7 +56,7 @@ const CASES: readonly [source: string, expected: readonly unknown[] | string][] 
     [0.1, 1234567.1234567892, 1e23],
   ],
   ["return cjson.decode('12\\0x')", [12]],
-  // texts that are no JSON
+  // invalid JSON
   ["return cjson.decode('x')", `${AT}Expected value but found invalid token at character 1`],
   ["return cjson.decode('')", `${AT}Expected value but found T_END at character 1`],
   ["return cjson.decode('[1 2]')", `${AT}Expected comma or array end but found T_NUMBER at character 4`],
@@ -106,7 +106,7 @@ describe('settings', () => {
     expect(resultsOf(source)).toEqual(expected);
   });
 
-  test('stay for the next script until they are reset; cjson.new() has its own', () => {
+  test('persist across scripts until they are reset; cjson.new() has its own', () => {
     resultsOf('cjson.encode_max_depth(7)');
     expect(resultsOf('return cjson.encode_max_depth(), cjson.new().encode_max_depth()')).toEqual([7, 1000]);
     resetJsonSettings();
@@ -114,7 +114,7 @@ describe('settings', () => {
   });
 });
 
-test('what was encoded is decoded', () => {
+test('encode and decode round-trip', () => {
   const json = fc.jsonValue();
   fc.assert(
     fc.property(json, (value) => {
@@ -143,7 +143,7 @@ test('strings that are longer than the buffer', () => {
 });
 
 describe('hostile input', () => {
-  /** Data on which a slow method would take minutes. */
+  /** A slow algorithm would take minutes on these inputs. */
   const LARGE: Record<string, () => LuaResults> = {
     'many strings with escapes': () => decode(`[${'"\\n",'.repeat(500_000)}1]`),
     'many strings, and a backslash at the end': () => decode(`[${'"a",'.repeat(500_000)}"\\n"]`),
@@ -154,23 +154,23 @@ describe('hostile input', () => {
     'a long list': () => encode(new LuaTable(new Array(1_000_000).fill(0.1))),
   };
 
-  test.each(Object.entries(LARGE))('%s: takes linear time, and can be ended', (_, work) => {
+  test.each(Object.entries(LARGE))('%s: finishes, and can be killed', (_, work) => {
     try {
       work();
     } catch {
-      // it may be wrong
+      // The input may be invalid.
     }
     run.mayGoOn = () => false;
     expect(work).toThrow(expect.toSatisfy((thrown) => thrown === SCRIPT_ENDED));
   });
 
-  test('CVE-2022-24834: a string that grows beyond the memory when it is escaped', () => {
+  test('CVE-2022-24834: a string that exceeds the memory limit when escaped is an error', () => {
     run.maxHeapBytes = 0;
     const text = '\x01'.repeat(8 * 1024 * 1024);
     expect(() => encode(text)).toThrow(expect.objectContaining({ value: 'not enough memory' }));
   });
 
-  test('CVE-2021-32626: data that is nested more deeply than the stack', () => {
+  test('CVE-2021-32626: nesting deeper than the stack is an error', () => {
     const deep = "cjson.decode_max_depth(1e6) return cjson.decode(string.rep('[', 1e5))";
     expect(resultsOf(deep)).toMatch(/too many nested data structures \(7999\)|stack overflow/);
     const t = 'cjson.encode_max_depth(1e6) local t = {} for i = 1, 1e5 do t = {t} end return cjson.encode(t)';

@@ -24,7 +24,7 @@ const globals = LuaTable.of({ ...baseFunctions, ...libraries });
 for (const table of [globals, ...Object.values(libraries)]) table.isReadonly = true;
 setStringMethods(stringLibrary);
 
-/** What compiled code sees. */
+/** The globals that compiled code sees. */
 export const LIBRARY: Library = { globals, changing: new Set(), results: STANDARD_RESULTS };
 
 /** The results of a chunk, or the text of its error. */

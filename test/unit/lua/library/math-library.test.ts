@@ -29,7 +29,7 @@ test.each(CASES)('%s', (source, expected) => {
 });
 
 describe('random numbers', () => {
-  test('are those of Redis for the same seed', () => {
+  test('match Redis for the same seed', () => {
     const source =
       'return tostring(math.random()), tostring(math.random()), math.random(100), math.random(-2^31, 2^31 - 1), math.random(1, 2^31 - 1)';
     expect(resultsOf(`math.randomseed(5) ${source}`)).toEqual([

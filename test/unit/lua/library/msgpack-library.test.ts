@@ -51,7 +51,7 @@ test.each(CASES)('%s', (source, expected) => {
   expect(resultsOf(source)).toEqual(expected);
 });
 
-test('what was packed is unpacked', () => {
+test('pack and unpack round-trip', () => {
   const text = fc.array(fc.nat(255), { maxLength: 300 }).map((codes) => String.fromCharCode(...codes));
   const value = fc.oneof(text, fc.double({ noNaN: true }), fc.maxSafeInteger(), fc.boolean());
   fc.assert(
@@ -66,7 +66,7 @@ test('what was packed is unpacked', () => {
 });
 
 describe('hostile input', () => {
-  test('a header that promises 2^32 elements or bytes', () => {
+  test('a header that claims 2^32 elements or bytes is rejected', () => {
     for (const type of ['\xdb', '\xdd', '\xdf']) {
       expect(() => unpack(`${type}\xff\xff\xff\xff\x01`)).toThrow(
         expect.objectContaining({ value: 'Missing bytes in input.' }),
@@ -78,13 +78,13 @@ describe('hostile input', () => {
     ['many empty tables', () => unpack(`\xdd\0\x04\x93\xe0${'\x80'.repeat(300_000)}`)],
     ['a list of nil', () => unpack(`\xdd\0\x0f\x42\x40${'\xc0\x01'.repeat(500_000)}`)],
     ['a long list', () => pack(new LuaTable(new Array(1_000_000).fill(0.1)))],
-  ])('%s: takes linear time, and can be ended', (_, work) => {
+  ])('%s: finishes, and can be killed', (_, work) => {
     work();
     run.mayGoOn = () => false;
     expect(work).toThrow(expect.toSatisfy((thrown) => thrown === SCRIPT_ENDED));
   });
 
-  test('CVE-2018-11218 and CVE-2021-32626: more values or deeper tables than the stack has room for', () => {
+  test('CVE-2018-11218 and CVE-2021-32626: too many values or too deep tables give a stack overflow error', () => {
     expect(resultsOf("return cmsgpack.unpack(string.rep('\\1', 8000))")).toBe(`${AT}stack overflow (${MANY_RESULTS})`);
     for (const type of ['\\145', '\\129', '\\129\\1']) {
       expect(resultsOf(`return cmsgpack.unpack(string.rep('${type}', 1e5))`)).toMatch(/stack overflow/);

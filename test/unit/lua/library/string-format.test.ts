@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { format } from '../../../../src/lua/library/string-format.ts';
 import type { LuaError } from '../../../../src/lua/runtime/lua-errors.ts';
 
-/** What Redis gives for the same calls. */
+/** The expected values are what Redis returns for the same calls. */
 test.each([
   ...([
     ['%d:%s', [5, 'a'], '5:a'],

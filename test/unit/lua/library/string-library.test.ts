@@ -107,16 +107,16 @@ test('gsub takes replacements from tables and functions', () => {
   const table = LuaTable.of({ a: 'A', b: false, c: 3 });
   expect(call('gsub', 'abcd', '%w', table)).toEqual(['Ab3d', 4]);
   expect(call('gsub', 'k1 k2', '(%w)(%d)', (a, b) => `${b}${a}`)).toEqual(['1k 2k', 2]);
-  // a function may match by itself
+  // A replacement function may itself use patterns.
   expect(call('gsub', 'ab cd', '(%w)(%w)', (a) => call('gsub', a, '(.)', '<%1>'))).toEqual(['<a> <c>', 2]);
   expect(errorOf('gsub', 'a', 'a', () => table)).toBe('invalid replacement value (a table)');
 });
 
-test('dump gives no code', () => {
+test('dump returns only a header, without bytecode', () => {
   expect(call('dump', () => 1)).toEqual(['\x1bLuaQ']);
 });
 
-test('gmatch goes through all matches, and has no anchor', () => {
+test('gmatch iterates over all matches, and treats ^ as a literal', () => {
   const collect = (...args: LuaValue[]) => {
     const next = call('gmatch', ...args)[0] as LuaFunction;
     const found: (readonly LuaValue[])[] = [];
@@ -153,7 +153,7 @@ test.each([
   expect(errorOf(name, ...args)).toBe(message);
 });
 
-test('results that no string can hold are errors', () => {
+test('results above the max string length are errors', () => {
   const long = 'a'.repeat(1e6);
   expect(errorOf('gsub', long, 'a', long)).toBe('not enough memory');
   expect(errorOf('gsub', 'a', 'a', '%0%0'.repeat(1e5))).toBe('no error');
@@ -166,7 +166,7 @@ test('patterns of a hundred thousand items', () => {
   expect(call('match', `${'('.repeat(count)}${')'.repeat(count)}`, '%b()')[0]).toHaveLength(2 * count);
 });
 
-describe('a script that must end', () => {
+describe('killing a script', () => {
   const { mayGoOn } = run;
   let looks = 0;
   beforeEach(() => {
@@ -185,7 +185,7 @@ describe('a script that must end', () => {
     ['match', ['('.repeat(1e6), '%b()']],
     ['find', ['a'.repeat(3e6), 'a*b']],
     ['gsub', ['a'.repeat(3e6), 'a', (a: LuaValue) => a]],
-  ] as [string, LuaValue[]][])('is ended in %s', (name, args) => {
+  ] as [string, LuaValue[]][])('interrupts %s', (name, args) => {
     expect(() => call(name, ...args)).toThrow(SCRIPT_ENDED as never);
     expect(looks).toBe(50);
   });

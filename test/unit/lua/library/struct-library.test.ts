@@ -42,7 +42,7 @@ test.each(CASES)('%s', (source, expected) => {
   expect(resultsOf(source)).toEqual(expected);
 });
 
-test('integers of every size go round', () => {
+test('integers of every size round-trip', () => {
   const size = fc.integer({ min: 1, max: 8 });
   fc.assert(
     fc.property(size, fc.constantFrom('<', '>'), fc.maxSafeInteger(), (bytes, order, n) => {
@@ -53,7 +53,7 @@ test('integers of every size go round', () => {
   );
 });
 
-describe('published weaknesses', () => {
+describe('published vulnerabilities', () => {
   test('CVE-2018-11219: sizes that do not fit into an integer', () => {
     expect(resultsOf("struct.pack('>I2147483648', '10')")).toBe(`${AT}integral size overflow`);
     expect(resultsOf("struct.unpack('c2147483647', 'abc')")).toBe(
@@ -74,7 +74,7 @@ describe('published weaknesses', () => {
     expect(resultsOf("return struct.size('c2147483647')")).toEqual([2 ** 31 - 1]);
   });
 
-  test('CVE-2021-32626: more results than the stack has room for', () => {
+  test('CVE-2021-32626: too many results give a stack overflow error', () => {
     const source = "return struct.unpack(string.rep('b', 9000), string.rep('a', 9000))";
     expect(resultsOf(source)).toBe(`${AT}stack overflow (too many results)`);
   });

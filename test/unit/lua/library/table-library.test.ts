@@ -48,7 +48,7 @@ describe('sort', () => {
     ['numbers', fc.double({ noNaN: true })],
     ['few different numbers', fc.integer({ min: 0, max: 3 })],
     ['strings', fc.string({ unit: 'binary-ascii' })],
-  ])('puts %s into order', (_, element) => {
+  ])('sorts %s', (_, element) => {
     fc.assert(
       fc.property(fc.array(element, { size: 'large' }), (values) => {
         const table = new LuaTable([...values]);
@@ -59,7 +59,7 @@ describe('sort', () => {
     );
   });
 
-  test('leaves equal elements where Lua 5.1 leaves them', () => {
+  test('orders equal elements as Lua 5.1 does', () => {
     const source = `
       local t = {}
       for i = 1, 12 do t[i] = {i % 3, i} end
@@ -88,7 +88,7 @@ describe('a million elements', () => {
       [1e6, 1],
     ],
     [
-      'make room for one in front',
+      'are shifted by an insert at the front',
       'for i = 1, n do t[i] = i end for i = 1, 20 do table.insert(t, 1, 0) table.remove(t, 1) end return #t',
       [1e6],
     ],

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { grownLength } from '../../../../src/lua/runtime/grown-length.ts';
 
-/** What `#cmsgpack.unpack(…)` is in Redis. 0: nil. */
+/** The expected values are the results of `#cmsgpack.unpack(…)` in Redis. 0 stands for nil. */
 test.each<[list: number[], length: number]>([
   [[1, 0, 3], 1],
   [[1, 2, 0, 4], 4],

@@ -14,7 +14,7 @@ afterEach(() => {
   resetLimits();
 });
 
-test('a script that needs little goes on when others have filled the heap beyond its limit', () => {
+test('a small script keeps running when other data has filled the heap beyond its limit', () => {
   const ofOthers = new Array(16 * 1024 * 1024).fill(0);
   run.maxHeapBytes = heapBytes() * 0.7;
   resetLimits();

@@ -22,7 +22,7 @@ test.each([
     [1e300, '1e+300'],
     [5e-324, '4.9406564584125e-324'],
   ] as const),
-  // ties go to the even digit
+  // Ties round to the even digit.
   ...([
     [12345678901234.5, '12345678901234'],
     [12345678901235.5, '12345678901236'],
@@ -90,7 +90,7 @@ test.each([
   expect(numberOf(text)).toBe(n);
 });
 
-test('a number is itself, and other values are no numbers', () => {
+test('numberOf returns numbers unchanged, and undefined for booleans and nil', () => {
   expect([numberOf(1.5), numberOf(true), numberOf(undefined)]).toEqual([1.5, undefined, undefined]);
 });
 

@@ -14,7 +14,7 @@ const CASES: readonly [source: string, expected: readonly unknown[] | string][] 
   ['return pcall()', [false, 'attempt to call a boolean value']],
   ['return pcall(5)', [false, 'attempt to call a number value']],
   ['return pcall(setmetatable({}, {__call = function(self, a) return a end}), 5)', [true, 5]],
-  // an error that redis.call has thrown becomes its text
+  // An error thrown by redis.call is converted to its text.
   ["return pcall(error, {err = 'ERR text'})", [false, 'ERR text']],
   ["return select('#', pcall(error, {}))", [3]],
   ["return xpcall(function() error({err = 'x'}) end, function(e) return e.err .. 'y', 5 end)", [false, 'xy']],
@@ -29,20 +29,20 @@ test.each(CASES)('%s', (source, expected) => {
   expect(resultsOf(source)).toEqual(expected);
 });
 
-describe('recursion without end', () => {
-  test('is an error that can be caught, and calls go on after it', () => {
+describe('infinite recursion', () => {
+  test('is a catchable error, and later calls still work', () => {
     const source = 'local function f() return 1 + f() end local ok, text = pcall(f) return ok, text, pcall(type, 1)';
     expect(resultsOf(source)).toEqual([false, 'user_script:1: stack overflow', true, 'number']);
   });
 
-  test('through pcall and xpcall ends', () => {
+  test('terminates when it goes through pcall and xpcall', () => {
     expect(resultsOf('local function f() return pcall(f) end f() return 1')).toEqual([1]);
     expect(resultsOf('local function f() return xpcall(f, f) end f() return 1')).toEqual([1]);
   });
 });
 
 describe('errorOf', () => {
-  test('translates what JavaScript throws when a script needs too much', () => {
+  test('converts JavaScript stack and memory errors to Lua errors', () => {
     const overflow = (): number => 1 + overflow();
     const text = 'x'.repeat(2 ** 20);
     const thrownBy = (f: () => unknown): unknown => {
@@ -58,7 +58,7 @@ describe('errorOf', () => {
     expect(thrownBy(() => new Array(2 ** 32))).toBe('not enough memory');
   });
 
-  test('does not catch the end of the script, nor a mistake of ours', () => {
+  test('rethrows script termination and internal errors', () => {
     for (const thrown of [
       SCRIPT_ENDED,
       new TypeError('x is undefined'),
@@ -69,7 +69,7 @@ describe('errorOf', () => {
   });
 });
 
-describe('a script that is ended', () => {
+describe('killing a script', () => {
   beforeEach(() => resetLimits());
   afterEach(() => {
     run.mayGoOn = () => true;
@@ -96,12 +96,12 @@ describe('a script that is ended', () => {
 });
 
 describe('the location of an error', () => {
-  test('is known if nobody has caught it', () => {
+  test('is recorded for an uncaught error', () => {
     const f = compile("local x\n\nerror('text', 0)", 'user_script', LIBRARY);
     expect(() => f()).toThrow(expect.objectContaining({ location: { chunk: 'user_script', line: 3 } }));
   });
 
-  test('is not looked for inside of pcall, but is again after it', () => {
+  test('is not computed inside pcall, and the guard is removed afterwards', () => {
     resetLimits();
     const inside = attempt(() => {
       throw new LuaError(new LuaTable());

@@ -36,7 +36,7 @@ test('keys are the same if Lua calls them equal', () => {
   ]);
 });
 
-test('names of JavaScript are keys like others', () => {
+test('JavaScript property names are ordinary keys', () => {
   const names = ['__proto__', 'constructor', 'length', 'prototype', 'hasOwnProperty', 'toString'];
   const table = new LuaTable();
   for (const name of names) expect(table.get(name)).toBeUndefined();
@@ -44,7 +44,7 @@ test('names of JavaScript are keys like others', () => {
   expect(entries(table)).toEqual(names.map((name) => [name, name]));
 });
 
-test('some keys are refused, and every change of a read-only table', () => {
+test('nil and NaN keys are rejected, as are writes to a read-only table', () => {
   const table = new LuaTable([1, 2]).with('a', 1);
   expect(() => table.set(undefined, 1)).toThrow(expect.objectContaining({ value: 'table index is nil' }));
   expect(() => table.set(Number.NaN, 1)).toThrow(expect.objectContaining({ value: 'table index is NaN' }));
@@ -74,7 +74,7 @@ describe('length', () => {
     );
   });
 
-  test('of what constructors make with gaps is that of Lua', () => {
+  test('matches Lua for constructors with holes', () => {
     expect(new LuaTable([1, undefined, 3, undefined]).length()).toBe(1);
     expect(new LuaTable([undefined, undefined, 3]).length()).toBe(3);
     expect(new LuaTable([1, 2, undefined]).length()).toBe(2);
@@ -91,7 +91,7 @@ describe('length', () => {
   });
 });
 
-describe('as a Map', () => {
+describe('compared with a Map', () => {
   const key = fc.oneof(
     { weight: 6, arbitrary: fc.integer({ min: -1, max: 12 }) },
     fc.constantFrom<LuaValue>('a', 'b', '1', true, false, 0.5, 1e15, 2 ** 53, -(2 ** 31), Number.POSITIVE_INFINITY),
@@ -120,7 +120,7 @@ describe('as a Map', () => {
     );
   });
 
-  test('while next goes through them, they can be changed and removed, and another traversal can begin', () => {
+  test('entries can be changed and removed during a traversal, and another traversal can start', () => {
     const initial = fc.array(key, { maxLength: 60, size: 'max' });
     const actions = fc.array(fc.constantFrom('keep', 'change', 'remove', 'remove all', 'begin'), { minLength: 1 });
     fc.assert(
@@ -148,13 +148,13 @@ describe('as a Map', () => {
   });
 });
 
-test('next refuses keys that the table has never had', () => {
+test('next rejects keys that the table has never had', () => {
   for (const key of [1, 'a', 2.5]) {
     expect(() => new LuaTable().next(key)).toThrow(expect.objectContaining({ value: "invalid key to 'next'" }));
   }
 });
 
-test('a traversal ends, even if each turn adds a field', () => {
+test('a traversal terminates even if each iteration adds a field', () => {
   const table = LuaTable.of({ a: 1, b: 2, c: 3 });
   const cursor = new TableCursor(table, undefined);
   let turns = 0;
@@ -196,7 +196,7 @@ describe('a million elements', () => {
     expect(reversed.array).toHaveLength(MILLION);
   });
 
-  test('as fields, removed one after the other from a new beginning', () => {
+  test('as fields, each removed by a new traversal', () => {
     const table = new LuaTable();
     const size = MILLION / 20;
     for (let i = 0; i < size; i++) table.set(`field${i}`, i);
@@ -205,7 +205,7 @@ describe('a million elements', () => {
     expect(removed).toBe(size);
   });
 
-  test('a script can be ended while it passes them', () => {
+  test('a script can be killed while next skips them', () => {
     const table = new LuaTable(new Array(MILLION).fill(undefined));
     run.mayGoOn = () => false;
     let thrown: unknown;

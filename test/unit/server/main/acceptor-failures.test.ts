@@ -35,7 +35,7 @@ test('each command of a request that fails gets one error line', async () => {
   expect(warnings).toHaveLength(2);
 });
 
-test('a failure under latches, or while the data is replaced, still ends the server', async () => {
+test('a failure under latches or during a reload is still fatal', async () => {
   const { handlers, replies } = failingAcceptor(true);
   await expect(handlers['shuffle-clients']({ kind: 'shuffle-clients', ...ASKER })).rejects.toThrow('bug');
   await expect(failingAcceptor().handlers.reload({ kind: 'reload', loadsAof: false, ...ASKER })).rejects.toThrow('bug');

@@ -31,7 +31,7 @@ function setUp(workers: number, maxclients: number, serving = workers) {
     denyTls: (worker, _socket, text) => sent.push(worker, text),
   });
   const socket = { on() {}, write: (text: string) => sent.push(text) } as unknown as Socket;
-  /** Where the next `count` connections go. */
+  /** Accepts `count` connections and returns where they were sent. */
   const connect = (count: number) => {
     for (let i = 0; i < count; i++) connections.accept(socket, 'tcp');
     return sent.splice(0);
@@ -40,7 +40,7 @@ function setUp(workers: number, maxclients: number, serving = workers) {
   return { connections, connect, close, stuck };
 }
 
-test('connections wait until clients are served', () => {
+test('connections wait until the server is ready for clients', () => {
   const { connections, connect } = setUp(2, 10);
   expect(connect(3)).toEqual([]);
   expect(connections.waiting).toBe(3);
@@ -75,7 +75,7 @@ test('plain connections go to the serving workers, and to another one if those a
   expect(connect(2)).toEqual([1, 1]);
 });
 
-test('a connection that moves counts for its new worker, which is in service and not stuck', () => {
+test('a moved connection counts for its new worker, and does not move to an inactive or stuck one', () => {
   const { connections, connect, stuck } = setUp(2, 10);
   connections.acceptAll();
   connect(2);
@@ -87,7 +87,7 @@ test('a connection that moves counts for its new worker, which is in service and
   expect(connections.open).toBe(4);
 });
 
-test('many connections begin on all workers', () => {
+test('with many connections, new ones are spread over all workers', () => {
   const { connections, connect } = setUp(3, 100, 1);
   connections.acceptAll();
   expect(connect(20).slice(15)).toEqual([0, 1, 2, 1, 2]);

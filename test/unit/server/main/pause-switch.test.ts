@@ -17,7 +17,7 @@ function setUp() {
 }
 
 describe('CLIENT PAUSE on the acceptor', () => {
-  test('the strictest kind and the longest end win', async () => {
+  test('the strictest mode and the latest end time win', async () => {
     const { rig, access, pause, rung } = setUp();
     await pause.request(rig.nowMs + 50_000, true);
     await pause.request(rig.nowMs + 10_000, false);
@@ -31,7 +31,7 @@ describe('CLIENT PAUSE on the acceptor', () => {
     await pause.request(0, false);
   });
 
-  test('holds only when no command runs any more', async () => {
+  test('takes effect only after running commands have finished', async () => {
     const { rig, access, pause } = setUp();
     const [latch] = rig.workers[0].access.latches.slice(1);
     expect(latch.tryAcquire()).toBe(true);
@@ -47,7 +47,7 @@ describe('CLIENT PAUSE on the acceptor', () => {
     await pause.request(0, false);
   });
 
-  test('a failover that ends before its pause has begun leaves none behind, and one that goes on keeps it', async () => {
+  test('a hold that is released before it takes effect leaves no pause, and an active hold survives an unpause', async () => {
     const { rig, access, pause } = setUp();
     const held = pause.hold(pause);
     pause.release(pause);
@@ -61,7 +61,7 @@ describe('CLIENT PAUSE on the acceptor', () => {
     expect(access.stateBits()).toBe(0);
   });
 
-  test('ends by time', async () => {
+  test('ends when its timeout expires', async () => {
     const { rig, access, pause, rung } = setUp();
     const done = pause.request(rig.nowMs + 5, false);
     rig.nowMs += 6;

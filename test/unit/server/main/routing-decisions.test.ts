@@ -35,7 +35,7 @@ const some = (count: number, worker: number, load: number, home = NO_HOME): Clie
   Array.from({ length: count }, () => ({ worker, load, home }));
 
 describe('moves', () => {
-  test('no worker passes its fair share, and a steady load comes to rest on the serving workers', () => {
+  test('no worker exceeds its fair share, and a constant load settles on the serving workers', () => {
     const client = fc.record({
       worker: fc.nat(WORKERS - 1),
       load: fc.integer({ min: 1, max: 20 }).map((n) => n ** 2 / 1000),
@@ -67,19 +67,19 @@ describe('moves', () => {
     expect(countsOf(clients)).toEqual([12, 12, 12, 12]);
   });
 
-  test('a crowded worker gives connections away although all are saturated', () => {
+  test('an overloaded worker gives up connections even if all workers are saturated', () => {
     const clients = [...some(37, 0, 1 / 37), ...[1, 2, 3].flatMap((worker) => some(1, worker, 1))];
     round(clients, 4);
     expect(countsOf(clients)[0]).toBeLessThanOrEqual(16);
   });
 
-  test('two heavy connections part, even if the counts are even', () => {
+  test('two heavy connections are separated, even if the connection counts are equal', () => {
     const clients = [...some(2, 0, 0.45), ...some(2, 1, 0.01)];
     round(clients, 2);
     expect(clients[0].worker).not.toBe(clients[1].worker);
   });
 
-  test('connections go home only when latches are contended', () => {
+  test('connections move to their home worker only when latches are contended', () => {
     const clients = [...some(3, 0, 0.1, 1), ...some(3, 1, 0.1, 0)];
     expect(round(clients, 2, false)).toBe(0);
     round(clients, 2);
@@ -103,12 +103,12 @@ describe('serving workers', () => {
     ]);
   });
 
-  test('leave the cores that clients on this machine use', () => {
+  test('leave cores free for clients on the same machine', () => {
     expect(countsAfter([50, 1, 1.1], [2, 1, 3], [50, 3, 2.5], [10, 3, 1.1])).toEqual([1, 3, 3, 1]);
   });
 });
 
-test('a connection has a home after it has kept to one owner for a while', () => {
+test("a connection gets a home worker after it has mostly used that worker's shards for a while", () => {
   const traffic = new ClientTraffic();
   const estimates = [80, 80, 80, 80, 60, 80].map((share) => {
     traffic.note(0, 100 - share);

@@ -14,11 +14,11 @@ afterEach(() => {
   rmSync(base, { recursive: true });
 });
 
-test('while a large data set is loaded, systemd hears that the server still works', () => {
+test('during a long load, the systemd start timeout is extended', () => {
   const messages = join(base, 'messages');
   vi.useFakeTimers();
   vi.stubEnv('NOTIFY_SOCKET', '/somewhere');
-  // a file takes the messages as the socket would
+  // A file stands in for the socket.
   vi.stubEnv('SKEIN_NOTIFY_FD', String(openSync(messages, 'a')));
   const nothing = Buffer.alloc(0);
   const sources = { readFile: () => nothing, readStdin: () => nothing, listFiles: () => [], cwd: base };

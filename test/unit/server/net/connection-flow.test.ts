@@ -1,4 +1,4 @@
-/** A connection between a socket that does what the test says and a dispatcher that answers by rule. */
+/** Tests a connection between a fake socket and a fake dispatcher. */
 import type { Socket } from 'node:net';
 import { describe, expect, test } from 'vitest';
 import type { ServerContext } from '../../../../src/engine/api/session.ts';
@@ -32,12 +32,12 @@ import { waitUntil } from '../../../support/wait-until.ts';
 
 const MIB = 1 << 20;
 
-/** Takes bytes as fast as the test wants: `taking` false leaves them pending. */
+/** A socket whose writes stay pending while `taking` is false. */
 class FakeSocket {
   taking = true;
   destroyed = false;
   writableLength = 0;
-  /** Its input is taken. */
+  /** True while the connection reads from the socket. */
   isRead = true;
   sent = '';
   readonly _handle = null;
@@ -56,7 +56,7 @@ class FakeSocket {
     done();
   }
 
-  /** The client reads everything that is there. */
+  /** Simulates the client reading all pending output. */
   drain(): void {
     this.writableLength = 0;
     for (const { bytes, done } of this.pending.splice(0)) this.take(bytes, done);
@@ -71,7 +71,7 @@ class FakeSocket {
   }
 }
 
-/** ECHO answers its argument, BIG <n> a bulk string of n bytes, QUIT as ECHO and for the last time, PARK is answered later, by the test. */
+/** ECHO replies with its argument, BIG <n> with n bytes, and QUIT like ECHO before closing. The test replies to PARK later. */
 class World {
   readonly socket = new FakeSocket();
   readonly records = new ClientRecords(createClientRecords(1, 4), 0);
@@ -83,7 +83,7 @@ class World {
   readonly session: Session;
   nowMs = 1_000_000;
   uptimeMs = 0;
-  /** What each command takes. */
+  /** The simulated duration of each command. */
   commandMs = 0;
 
   constructor() {
@@ -113,7 +113,7 @@ class World {
       host: processHost,
       dispatcher: {
         dispatchCommand: (_: Session, __: unknown, args: Args) => this.dispatch(args, reply),
-        // each command by itself
+        // Each command runs separately.
         pipelineBatch: { run: () => 0 },
         publish() {},
       } as unknown as Dispatcher,
@@ -160,7 +160,7 @@ class World {
     return ANSWERED;
   }
 
-  /** Bytes from the client; false: the socket is to be read no further. */
+  /** Delivers commands from the client. Returns false if reading must pause. */
   send(...commands: Command[]): boolean {
     return this.sendBytes(Buffer.concat(commands.map(frame)));
   }
@@ -169,7 +169,7 @@ class World {
     return (this.socket.isRead = this.connection.onBytes(Buffer.from(bytes), 0, bytes.length));
   }
 
-  /** As sendBytes, but into a buffer with so much room in front, whose bytes are others afterwards. */
+  /** Works like sendBytes, but leaves `lead` bytes free in front and overwrites the buffer afterwards. */
   sendWithLead(bytes: Buffer, lead: number): void {
     const buf = Buffer.concat([Buffer.alloc(lead, '?'), bytes]);
     this.connection.onBytes(buf, lead, buf.length);
@@ -187,7 +187,7 @@ const echo = (text: string): Command => ['ECHO', text];
 const bulk = (text: string) => `$${text.length}\r\n${text}\r\n`;
 
 describe('output of one batch', () => {
-  test('ends near 1 MiB; the rest of the pipeline goes on in later turns while the client reads', async () => {
+  test('stops near 1 MiB; the rest of the pipeline runs in later turns while the client reads', async () => {
     const world = new World();
     const big: Command = ['BIG', 300_000];
     expect(world.send(...Array(20).fill(big), echo('last'))).toBe(false);
@@ -198,7 +198,7 @@ describe('output of one batch', () => {
     await waitUntil('reading goes on', () => world.socket.isRead);
   });
 
-  test('is not made for a client that does not read, until it does', async () => {
+  test('pauses until the client reads', async () => {
     const world = new World();
     world.socket.taking = false;
     world.send(...Array(20).fill(['BIG', 300_000]), echo('last'));
@@ -220,7 +220,7 @@ describe('output of one batch', () => {
     expect(world.shown).toMatchObject({ outputBytes: 0, queryBytes: 0, totalBytes: RECORD_BYTES });
   });
 
-  test('is made for a client that sends on and on without reading, but not more of it than the client has sent', () => {
+  test('continues for a client that keeps sending without reading, bounded by the size of its input', () => {
     const world = new World();
     world.socket.taking = false;
     const twice: Command[] = Array(50).fill(['BIG', 40_000, 'x'.repeat(20_000)]);
@@ -234,7 +234,7 @@ describe('output of one batch', () => {
     expect(world.ran.length).toBeLessThan(500);
   });
 
-  test('commands that were behind are served before the connection ends with its input', async () => {
+  test('queued commands run before the connection closes at the end of its input', async () => {
     const world = new World();
     world.send(...Array(10).fill(['BIG', 600_000]), echo('last'));
     world.connection.onEnd();
@@ -245,8 +245,8 @@ describe('output of one batch', () => {
   });
 });
 
-describe('time of one batch', () => {
-  test('ends after some milliseconds; others have their turn before the rest', async () => {
+describe('duration of one batch', () => {
+  test('is limited to a few milliseconds, so that other work runs before the rest of the pipeline', async () => {
     const world = new World();
     world.commandMs = 0.1;
     const texts = Array.from({ length: 500 }, (_, i) => `text ${i}`);
@@ -265,7 +265,7 @@ describe('time of one batch', () => {
     expect(world.shown).toMatchObject({ queryBytes: 0, totalBytes: RECORD_BYTES });
   });
 
-  test('does not end while commands are quick', () => {
+  test('does not split a pipeline of fast commands', () => {
     const world = new World();
     world.commandMs = 0.001;
     expect(world.send(...Array(1000).fill(echo('x')))).toBe(true);
@@ -273,11 +273,11 @@ describe('time of one batch', () => {
   });
 });
 
-describe('frames that are cut', () => {
+describe('frames split across reads', () => {
   const texts = ['one', 'x'.repeat(90), 'three', ''];
   const bytes = Buffer.concat(texts.map((text) => frame(echo(text))));
 
-  test.each([0, 20, 60, 10_000])('with room for %i bytes in front of the next ones', async (lead) => {
+  test.each([0, 20, 60, 10_000])('with %i free bytes in front of the next read', async (lead) => {
     for (let cut = 1; cut < bytes.length; cut++) {
       const world = new World();
       world.sendWithLead(bytes.subarray(0, cut), lead);
@@ -288,7 +288,7 @@ describe('frames that are cut', () => {
     }
   });
 
-  test('many times, as a fast client sends them', async () => {
+  test('split many times, as with a fast client', async () => {
     const world = new World();
     for (let turn = 0; turn < 20; turn++)
       for (let at = 0; at < bytes.length; at += 37) world.sendWithLead(bytes.subarray(at, at + 37), 4096);
@@ -298,7 +298,7 @@ describe('frames that are cut', () => {
   });
 });
 
-describe('pushes that others get as well', () => {
+describe('pushes shared with other connections', () => {
   const shared = { buf: Buffer.from('aabbccdd'), pos: 8, version: 1 };
   const own = Buffer.from('OWN');
 
@@ -319,9 +319,9 @@ describe('pushes that others get as well', () => {
       ],
       'aacc',
     ],
-    ['bytes of its own behind', [[2, 4], null], 'bbOWN'],
-    ['bytes of its own between', [[0, 2], null, [2, 6]], 'aaOWNbbcc'],
-    ['bytes of its own first', [null, [6, 8]], 'OWNdd'],
+    ['its own bytes last', [[2, 4], null], 'bbOWN'],
+    ['its own bytes in between', [[0, 2], null, [2, 6]], 'aaOWNbbcc'],
+    ['its own bytes first', [null, [6, 8]], 'OWNdd'],
   ] as [string, ([number, number] | null)[], string][])('%s', async (_, parts, expected) => {
     const world = new World();
     for (const part of parts) {
@@ -334,7 +334,7 @@ describe('pushes that others get as well', () => {
     expect(world.shown).toMatchObject({ outputBytes: 0 });
   });
 
-  test('wait for the reply that is owed, though the bytes are others by then', async () => {
+  test('wait for the pending reply, even if the shared buffer is overwritten meanwhile', async () => {
     const world = new World();
     const lent = { buf: Buffer.from('message'), pos: 7, version: 1 };
     world.send(['PARK']);
@@ -346,7 +346,7 @@ describe('pushes that others get as well', () => {
     expect(world.socket.sent).toBe('+reply\r\nmessage');
   });
 
-  test('leave when the command that was parked waits in blocking from now on', async () => {
+  test('are sent once the parked command becomes a blocked command', async () => {
     const world = new World();
     const { session, records } = world;
     world.send(['PARK']);
@@ -359,7 +359,7 @@ describe('pushes that others get as well', () => {
     expect(world.socket.sent).toBe('aa');
   });
 
-  test('count for the output limit', () => {
+  test('count toward the output limit', () => {
     const world = new World();
     world.limits.output[0].hardBytes = 7;
     world.connection.pushShared(shared, 0, 4);
@@ -381,7 +381,7 @@ describe('client-output-buffer-limit', () => {
     expect(world.log).toEqual(['Client  closed for overcoming of output buffer limits.']);
   });
 
-  test('hard: output that is still owed counts', () => {
+  test('hard: pending output counts', () => {
     const world = new World();
     world.limits.output[0].hardBytes = 100_000;
     world.socket.taking = false;
@@ -391,7 +391,7 @@ describe('client-output-buffer-limit', () => {
     expect(world.socket.destroyed).toBe(true);
   });
 
-  test('soft: after so many seconds beyond it, and not when the client caught up in between', () => {
+  test('soft: closes after the configured time above the limit, unless the client caught up meanwhile', () => {
     const world = new World();
     Object.assign(world.limits.output[0], { softBytes: 50_000, softMs: 2000 });
     world.socket.taking = false;
@@ -412,7 +412,7 @@ describe('client-output-buffer-limit', () => {
     expect(world.counters[COUNTER.outputLimitDisconnections]).toBe(1);
   });
 
-  test('follows the class of the connection', () => {
+  test('depends on the client class', () => {
     const world = new World();
     world.session.isSubscriber = true;
     world.limits.output[2].hardBytes = 1000;
@@ -422,7 +422,7 @@ describe('client-output-buffer-limit', () => {
 });
 
 describe('a parked command', () => {
-  test('shows its arguments, and they count as input', () => {
+  test('reports its argument bytes, which count toward the input limit', () => {
     const world = new World();
     world.limits.queryBytes = 2 * MIB;
     expect(world.send(['PARK', 'x'.repeat(MIB)], echo('rest'))).toBe(false);
@@ -434,7 +434,7 @@ describe('a parked command', () => {
     expect(world.counters[COUNTER.inputLimitDisconnections]).toBe(1);
   });
 
-  test('runs before what came behind it, whenever that came', async () => {
+  test('completes before later commands run, whenever they arrive', async () => {
     const world = new World();
     world.send(['PARK', '']);
     expect(world.send(echo('one'))).toBe(false);
@@ -448,7 +448,7 @@ describe('a parked command', () => {
     expect(world.ran).toEqual(['PARK', 'ECHO', 'ECHO']);
   });
 
-  test('after a big frame keeps a buffer of its own size', () => {
+  test('keeps only a small buffer after a big frame', () => {
     const world = new World();
     const big = frame(echo('x'.repeat(8 * MIB)));
     world.sendBytes(big.subarray(0, 1000));
@@ -458,7 +458,7 @@ describe('a parked command', () => {
     expect(queryBytes + queryFreeBytes).toBeLessThan(1000);
   });
 
-  test('gives back the big buffer it came in', () => {
+  test('releases the big buffer that it arrived in', () => {
     const world = new World();
     const bytes = Buffer.concat([frame(['PARK', 'x'.repeat(8 * MIB)]), frame(echo('rest'))]);
     world.sendBytes(bytes.subarray(0, 1000));
@@ -468,8 +468,8 @@ describe('a parked command', () => {
   });
 });
 
-describe('the end of a connection', () => {
-  test('comes in the same turn as its last output', async () => {
+describe('closing a connection', () => {
+  test('happens in the same turn as its last output', async () => {
     const world = new World();
     world.send(['QUIT', 'bye'], echo('more'));
     expect(world.socket.destroyed).toBe(false);
@@ -484,7 +484,7 @@ describe('the end of a connection', () => {
     expect(socket.sent).toBe(bulk('bye'));
   });
 
-  test('waits for a client that takes its output slowly', async () => {
+  test('waits for a client that reads its output slowly', async () => {
     const world = new World();
     world.socket.taking = false;
     world.send(['QUIT', 'bye']);
@@ -497,8 +497,8 @@ describe('the end of a connection', () => {
   });
 });
 
-describe('settings in force', () => {
-  test('proto-max-bulk-len is that of the moment', async () => {
+describe('settings', () => {
+  test('a change of proto-max-bulk-len applies to open connections', async () => {
     const world = new World();
     world.limits.bulkBytes = MIB;
     world.send(echo('before'));
@@ -510,7 +510,7 @@ describe('settings in force', () => {
     await waitUntil('the error', () => world.socket.sent.includes('-ERR Protocol error: invalid bulk length'));
   });
 
-  test('timeout: whoever sends or takes bytes is not idle', async () => {
+  test('timeout: a client is not idle while it sends bytes', async () => {
     const world = new World();
     const bytes = frame(echo('x'.repeat(100)));
     for (let at = 0; at < bytes.length; at += 10) {

@@ -18,7 +18,7 @@ const modeOf = (name: string): number | undefined => {
 const ignore = (): void => {};
 afterAll(() => rmSync(directory, { recursive: true }));
 
-test('the Unix socket has its mode before it listens, and goes away when it closes', async () => {
+test('the Unix socket has its mode before it listens, and is removed when it closes', async () => {
   // Every way to listen ends in this method of Node.
   const prototype = net.Server.prototype as unknown as { _listen2(...args: unknown[]): void };
   const listen = prototype._listen2;

@@ -1,4 +1,4 @@
-/** Which journals a batch's output waits for, and what the thread does meanwhile. */
+/** Tests which journals a batch's output waits for, and what the thread does meanwhile. */
 import { describe, expect, test } from 'vitest';
 import { DurabilityRules } from '../../../../src/engine/api/durability-rules.ts';
 import { BatchEffects } from '../../../../src/engine/dispatch/batch-effects.ts';
@@ -42,23 +42,23 @@ class World {
   readonly reply = new ReplyWriter();
   readonly outbox: Outbox;
   readonly effects: BatchEffects;
-  /** The batches change something. */
+  /** Whether the batches write data. */
   wrote = true;
   /** How often the thread was asked to run something in its next turn. */
   turns = 0;
-  /** How often it was asked whether a journal that was not touched has undrained bytes. */
+  /** Counts the checks for undrained bytes in journals that the batch did not touch. */
   strangersAsked = 0;
 
-  /** Stamps of which the journal thread was asked. */
+  /** The positions that the journal thread was asked to sync. */
   readonly asked: number[] = [];
-  /** By shard: the batch touched something that may have to be safe. */
+  /** One flag per shard, set if the batch touched data that may have to be durable. */
   readonly waits: Uint8Array;
 
   /** A sync has failed. */
   syncFailed = false;
   readonly files = new MemoryFiles();
 
-  /** What this thread can make safe by itself. */
+  /** Runs when this thread syncs by itself. */
   syncHere: () => void = () => {};
 
   constructor(shards: number, policy: Policy = POLICY.no, rules: DurabilityRules | null = null) {
@@ -120,7 +120,7 @@ class World {
     this.effects.wrote = this.wrote;
   }
 
-  /** A batch that touched these shards and answers `text`. */
+  /** Ends a batch that touched these shards and replies with `text`. */
   batch(sink: Sink, text: string, ...shards: number[]): void {
     const start = this.reply.pos;
     this.reply.simple(text);
@@ -128,7 +128,7 @@ class World {
     this.outbox.endBatch(sink, start);
   }
 
-  /** As `batch`, the answer of somebody who has waited since an earlier turn. */
+  /** Works like `batch`, for a client that has waited since an earlier turn. */
   lateBatch(sink: Sink, text: string, ...shards: number[]): void {
     const start = this.reply.pos;
     this.reply.simple(text);
@@ -137,7 +137,7 @@ class World {
   }
 }
 
-test('without undrained transactions only the touched journals are looked at', async () => {
+test('without undrained transactions, only the touched journals are checked', async () => {
   const world = new World(4);
   const [one, other] = [new Sink(), new Sink()];
   world.write(1);
@@ -154,7 +154,7 @@ test('without undrained transactions only the touched journals are looked at', a
   expect(world.journals[3].written()).toBe(0);
 });
 
-test('where a transaction is not yet in all files, all journals are written first', async () => {
+test('if a transaction is not yet in all its files, all journals are written first', async () => {
   const world = new World(4);
   const sink = new Sink();
   for (const shard of [0, 2]) world.stage(shard);
@@ -172,7 +172,7 @@ test('where a transaction is not yet in all files, all journals are written firs
   expect(world.strangersAsked).toBe(0);
 });
 
-test('a sync on this thread is put off while turns bring more outputs for it, but not for long', async () => {
+test('a sync on this thread is deferred for a few turns while more outputs arrive', async () => {
   const world = new World(1, POLICY.always);
   const sink = new Sink();
   const words = new JournalWords(world.memory, 0);
@@ -189,18 +189,18 @@ test('a sync on this thread is put off while turns bring more outputs for it, bu
     await new Promise(setImmediate);
   }
   await waitUntil('all have left', () => sink.sent === batches.join(''));
-  // three turns' outputs a sync
+  // Each sync covers the outputs of three turns.
   expect(syncs.length).toBe(2);
   world.write(0);
   world.batch(sink, 'alone', 0);
   const turn = world.turns;
   await waitUntil('it has left', () => sink.sent.endsWith('alone\r\n'));
-  // one turn more, in which nothing came
+  // The sync waited for one more turn, in which nothing arrived.
   expect(syncs[2]).toBe(turn + 1);
   expect(sink.heldOutputs.length).toBe(0);
 });
 
-test('nothing is looked at where nothing is journalled', async () => {
+test('no journal is checked when journaling is off', async () => {
   const world = new World(4, POLICY.none);
   const sink = new Sink();
   world.batch(sink, 'done', 0, 1, 2, 3);
@@ -208,7 +208,7 @@ test('nothing is looked at where nothing is journalled', async () => {
   expect(world.strangersAsked).toBe(0);
 });
 
-test('outputs of one turn leave together, in order, where nothing is to be written first', async () => {
+test('without journaling, the outputs of one turn are sent together and in order', async () => {
   const world = new World(2, POLICY.none);
   const sinks = [new Sink(), new Sink()];
   for (let i = 0; i < 3; i++) for (const sink of sinks) world.batch(sink, `part ${i}`, 0);
@@ -218,7 +218,7 @@ test('outputs of one turn leave together, in order, where nothing is to be writt
   expect(world.turns).toBe(1);
 });
 
-test('who has waited since an earlier turn is answered first, and each connection in its own order', async () => {
+test('clients waiting since an earlier turn get their replies first, and each connection keeps its order', async () => {
   const world = new World(2, POLICY.no);
   const order: string[] = [];
   class Noted extends Sink {
@@ -243,7 +243,7 @@ test('who has waited since an earlier turn is answered first, and each connectio
   expect(world.journals[0].written()).toBe(world.journals[0].head());
 });
 
-test('pushes that a batch has caused leave in front of its output, and behind what was staged before', async () => {
+test('pushes caused by a batch are sent before its output and after earlier outputs', async () => {
   const world = new World(2, POLICY.none);
   const order: string[] = [];
   class Noted extends Sink {
@@ -271,7 +271,7 @@ test('pushes that a batch has caused leave in front of its output, and behind wh
   expect(flushed).toBe(1);
 });
 
-test('long outputs, and more of them than the caches hold, do not wait for the end of the turn', () => {
+test('long outputs, or many bytes in total, are sent before the end of the turn', () => {
   const world = new World(1, POLICY.none);
   const sinks = Array.from({ length: 7 }, () => new Sink());
   world.batch(sinks[0], 'x'.repeat(40_000), 0);
@@ -282,7 +282,7 @@ test('long outputs, and more of them than the caches hold, do not wait for the e
   expect(sinks[6].sent).toBe('');
 });
 
-test('while another thread writes the journal, this one sleeps, and goes on when it has finished', async () => {
+test('this thread sleeps while another one writes the journal, and then continues', async () => {
   const world = new World(1);
   const sink = new Sink();
   const { i32, drain } = new JournalWords(world.memory, 0);
@@ -297,7 +297,7 @@ test('while another thread writes the journal, this one sleeps, and goes on when
   expect(world.turns).toBeLessThan(5);
 });
 
-test('a batch that touched a key with `always` by rule is held until its shard is safe, which is asked for', async () => {
+test('a batch that touched a key with an `always` rule requests a sync and is held until its shard is durable', async () => {
   const world = new World(2, POLICY.no, new DurabilityRules('a always'));
   const [holds, free] = [new Sink(), new Sink()];
   world.write(0);
@@ -316,7 +316,7 @@ test('a batch that touched a key with `always` by rule is held until its shard i
   expect(holds.sent).toBe('+touched a\r\n');
 });
 
-test('after a failed sync who waits for what never becomes safe loses the connection; who waits for a write does not', async () => {
+test('after a failed sync, clients waiting for a sync are disconnected, but not those waiting for a write', async () => {
   const world = new World(2, POLICY.no, new DurabilityRules('a always'));
   const [early, free, late] = [new Sink(), new Sink(), new Sink()];
   world.write(0);
@@ -336,15 +336,15 @@ test('after a failed sync who waits for what never becomes safe loses the connec
   expect([late.sent, free.sent, free.closed]).toEqual(['', '+touched another key\r\n', false]);
 });
 
-describe('a disk that takes no more bytes', () => {
-  /** A batch of one command that answers `text` and changes nothing. */
+describe('a full disk', () => {
+  /** Ends a batch of one read-only command that replies with `text`. */
   function read(world: World, sink: Sink, text: string, shard: number): void {
     world.wrote = false;
     world.batch(sink, text, shard);
     world.wrote = true;
   }
 
-  /** A pipeline of these commands: those whose answer is OK have changed shard 0. */
+  /** Ends a pipeline with these replies. Each OK stands for a write to shard 0. */
   function pipeline(world: World, sink: Sink, ...texts: string[]): void {
     const start = world.reply.pos;
     for (const text of texts) {
@@ -359,7 +359,7 @@ describe('a disk that takes no more bytes', () => {
   }
 
   test.each([['no'], ['always']] as const)(
-    'what it does not take is not acknowledged, what was read is answered: %s',
+    'unsaved writes get an error, and reads get their replies: %s',
     async (policy) => {
       const world = new World(2, POLICY[policy]);
       const [writer, reader] = [new Sink(), new Sink()];
@@ -375,7 +375,7 @@ describe('a disk that takes no more bytes', () => {
     },
   );
 
-  test('when another thread meets the full disk, replies that wait for a sync leave as soon as this thread is rung', async () => {
+  test('when another thread hits the full disk, replies that wait for a sync are sent as soon as this thread wakes', async () => {
     const world = new World(2, POLICY.always);
     const [writer, reader] = [new Sink(), new Sink()];
     pipeline(world, writer, 'a', 'OK');
@@ -388,7 +388,7 @@ describe('a disk that takes no more bytes', () => {
     expect([writer.sent, reader.sent]).toEqual(['+a\r\n-UNSAVED\r\n', '+read\r\n']);
   });
 
-  test('after a failed sync under always writers lose their connections, readers get answers', async () => {
+  test('after a failed sync under `always`, writers are disconnected and readers get replies', async () => {
     const world = new World(1, POLICY.always);
     const [writer, reader] = [new Sink(), new Sink()];
     world.syncFailed = true;
@@ -418,7 +418,7 @@ describe('readers under `always`', () => {
     return { world, sync, answer, write, reader: new Sink(), writer: new Sink() };
   }
 
-  test('a reply waits for the position that it shows, not for the head', async () => {
+  test('a reply waits for the journal position of the data that it read, not for the head', async () => {
     const { world, sync, answer, write, reader, writer } = setUp();
     world.write(0);
     const shown = world.journals[0].head();
@@ -444,7 +444,7 @@ describe('readers under `always`', () => {
     expect(world.journals[0].durable()).toBe(world.journals[0].head());
   });
 
-  test('a worker syncs itself for a client that reads and writes in turn', async () => {
+  test('a worker runs the sync itself for a client that alternates reads and writes', async () => {
     const { world, sync, answer, write, writer } = setUp();
     world.syncHere = () => sync(world.journals[0].head());
     await answer(writer, 0);

@@ -6,7 +6,7 @@ import { UnparsedInput } from '../../../../src/server/net/unparsed-input.ts';
 const READ_BYTES = 100_000;
 const FRAME_BYTES = 50 * READ_BYTES + 7;
 
-/** Input with a frame of ones and the rest of its last read, and the buffers that it has used. */
+/** Returns an input that holds a frame of ones plus the rest of the last read, and the buffers that it used. */
 function withHugeFrame() {
   const input = new UnparsedInput(new InputBuffers());
   const buffers = new Set<Buffer | null>();

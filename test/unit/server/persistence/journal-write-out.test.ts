@@ -30,13 +30,13 @@ function setUp() {
   return { memory, words: new JournalWords(memory, 0) };
 }
 
-test('everything is written', () => {
+test('all journals are written', () => {
   const { memory } = setUp();
   expect(writeOutJournals(memory)).toBe(true);
   for (let shard = 0; shard < 2; shard++) expect(new Journal(memory, shard, systemFiles).undrained()).toBe(false);
 });
 
-test('a thread that is in a write is waited for, but not for ever; the other shards are written at once', () => {
+test('waits a limited time for a thread that is writing, and still writes the other shards', () => {
   const { memory, words } = setUp();
   Atomics.store(words.i32, words.drain, 1);
   const begun = performance.now();

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { LoadDelay } from '../../../../src/server/persistence/load-delay.ts';
 
-/** Pays all that is owed, by a clock that jumps; how long that took, and the longest single wait. */
+/** Simulates all pending delays on a fake clock. Returns the total time and the longest single wait. */
 function pay(delay: LoadDelay, nowMs: number): { tookMs: number; longestMs: number } {
   let now = nowMs;
   let longestMs = 0;
@@ -29,7 +29,7 @@ test.each([
   expect(longestMs).toBeLessThanOrEqual(20);
 });
 
-test('what a timer waits too long is credit for the keys that follow', () => {
+test('time that a timer oversleeps is credited to the following keys', () => {
   const delay = new LoadDelay(() => 1000);
   delay.beginSlice(0);
   delay.loaded(10);
@@ -41,7 +41,7 @@ test('what a timer waits too long is credit for the keys that follow', () => {
   expect(delay.beginWait(113)).toBe(2);
 });
 
-test('a setting that is taken back forgives what is owed', () => {
+test('lowering the setting reduces or cancels the pending delay', () => {
   let setting = 1_000_000;
   const delay = new LoadDelay(() => setting);
   delay.beginSlice(0);

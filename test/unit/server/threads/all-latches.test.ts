@@ -1,4 +1,4 @@
-/** Taking all latches for a change of the whole server, against the objects of another thread. */
+/** Tests taking all latches for a server-wide change while another thread competes for them. */
 import { expect, test } from 'vitest';
 import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/doorbell.ts';
 import { LATCH_WORDS, Latch, MAX_THREAD } from '../../../../native-free-shm/latch.ts';

@@ -18,7 +18,7 @@ test('tasks run in the order of the list, each at its interval, which may change
   for (const one of tasks) one.everyMs = NEVER;
 });
 
-test('while the server rests, tasks run rarely and together; its end counts at once', async () => {
+test('in idle mode tasks run rarely, and waking restores their intervals at once', async () => {
   const ran: string[] = [];
   let isIdle = false;
   const tasks = [
@@ -34,7 +34,7 @@ test('while the server rests, tasks run rarely and together; its end counts at o
   await waitUntil('usual rounds', () => ran.length >= 3);
   isIdle = true;
   await waitUntil('rounds of a server that rests', () => ran.filter((name) => name === 'punctual').length >= 10);
-  // ten rounds took 200 ms or more: as many as fit into that would run without the rest
+  // Ten runs took at least 200 ms. Without idle mode, the frequent task would have run far more often.
   expect(ran.slice(ran.indexOf('punctual')).filter((name) => name === 'often').length).toBeLessThan(5);
   isIdle = false;
   const before = ran.length;

@@ -4,7 +4,7 @@ import { WorkerDurability } from '../../../../src/server/worker/worker-durabilit
 import { createJournalMemory, GLOBAL, SYNC_STATISTIC } from '../../../../src/storage/journal/journal-memory.ts';
 import type { ShardAccess } from '../../../../src/storage/shard/shard-access.ts';
 
-test('a worker that syncs rings itself if it has registered: no later group commit would, and its held replies would stay', () => {
+test('a registered worker that syncs wakes itself, because no later group commit would release its held replies', () => {
   const memory = createJournalMemory(1, { blockBytes: 256, chainBytes: 256 * 64 });
   new Float64Array(memory.control)[GLOBAL.statistics + SYNC_STATISTIC.lastSyncMs] = 0.1;
   let rings = 0;

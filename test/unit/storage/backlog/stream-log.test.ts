@@ -58,7 +58,7 @@ test.each([0, 1, 7, 30])('after %i records, touchPages reaches the pages of the 
   expect(used(bytes).filter((at) => touched[at] === '-'.charCodeAt(0)).length).toBeLessThan(memory.blockBytes / 4096);
 });
 
-test('a snapshot does not move a replica that has taken the place of the one that asked for it', () => {
+test("a snapshot does not move the cursor of a replica that reuses the requester's index", () => {
   const [log] = openLog();
   const index = log.addReplica(1, '', 0, 0);
   log.removeReplica(index);
@@ -77,7 +77,7 @@ test('clients that wait for the same changes share one GETACK', () => {
   expect([head > 10, log.askForAll(), log.headNow()]).toEqual([true, 10, head]);
 });
 
-test('with appendfsync always, the stream is sent as far as the journal is synced, also while writes go on', () => {
+test('with appendfsync always, the stream is sent only up to the synced position, even during writes', () => {
   const [log] = openLog();
   let synced = 0;
   const journal = { enabled: true, shard: 0, head: () => log.headNow() * 2, durable: () => synced };

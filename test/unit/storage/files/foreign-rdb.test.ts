@@ -1,6 +1,6 @@
 /**
- * RDB files of servers that are newer than Redis 7.2: what can be read arrives, in any number of shards, and what cannot is refused
- * with a word about what to do. `skein check` says the same as the load.
+ * Tests RDB files from servers newer than Redis 7.2. Supported data loads into any number of shards, and the rest is rejected
+ * with advice on what to do. `skein check` must agree with the loader.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -49,7 +49,7 @@ const plain: Write = (out) => {
   texts(out, 'after', 'value');
 };
 
-describe('fields with deadlines', () => {
+describe('hash fields with expiry', () => {
   const FORMS: [name: string, signature: string, code: number, write: Write][] = [
     [
       'of release candidates of Redis 7.4',
@@ -133,14 +133,14 @@ describe('fields with deadlines', () => {
   });
 });
 
-describe('what stands between the keys', () => {
-  test('slots of a cluster, what modules have stored, libraries of release candidates', () => {
+describe('metadata between keys', () => {
+  test('cluster slot info, module data and release-candidate function libraries are accepted', () => {
     const { server, loaded } = load(
       fileOf('REDIS0012', (out) => {
         out.byte(RDB_OPCODE.slotInfo);
         for (const n of [7517, 1, 0]) out.length(n);
         out.byte(RDB_OPCODE.moduleAux);
-        // the name in nine times six bits, then ten bits of a version
+        // The module id is a name of nine 6-bit characters, followed by a 10-bit version.
         const letters = [...'scdtype00'].map((c) => BigInt(ALPHABET.indexOf(c)));
         out.bigLength((letters.reduce((all, letter) => (all << 6n) | letter, 0n) << 10n) | 1n);
         for (const n of [2, 1, 1, 5, 2, 6]) out.length(n);
@@ -166,7 +166,7 @@ describe('what stands between the keys', () => {
   const ALPHABET = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
 });
 
-describe('what is not known is refused, with advice', () => {
+describe('unknown data is rejected with advice', () => {
   const value: Write = (out) => texts(out, 'x');
   const MODULE = (out: RdbWriter): void => out.bigLength(0n);
   const keyOf =
@@ -192,13 +192,13 @@ describe('what is not known is refused, with advice', () => {
     expect(() => load(files)).toThrow(message);
   });
 
-  test('damage is another matter', () => {
+  test('corrupt data throws DamageError instead', () => {
     expect(() => load(fileOf('REDIS0012', (out) => eachKey(out, 23, value)))).toThrow(DamageError);
   });
 });
 
-describe('values that stock Redis loads', () => {
-  test('a score of -0 in a ziplist or listpack stays one, in every copy', () => {
+describe('unusual values that Redis loads', () => {
+  test('a score of -0 in a ziplist or listpack is preserved, also by COPY', () => {
     for (const [code, list] of [
       [RDB_TYPE.sortedSetZiplist, ziplistOf(['a', '-0', 'b', 0, 'c', '-0'])],
       [RDB_TYPE.sortedSetListpack, listpackOf(['a', '-0', 'b', 0, 'c', '-0'])],
@@ -214,12 +214,12 @@ describe('values that stock Redis loads', () => {
     }
   });
 
-  test('a stream whose stored length is not that of its entries', () => {
+  test('a stream whose stored length differs from its number of entries', () => {
     const source = new InProcess();
     for (const id of ['1-1', '2-1', '3-1']) source.run('XADD', 's', id, 'f', 'v');
     const reply = Buffer.from(source.run('DUMP', 's'), 'latin1');
     const payload = reply.subarray(reply.indexOf('\r\n') + 2, -12);
-    // number of nodes, id and bytes of the only one, then the length
+    // The payload has the node count, the id and bytes of the only node, and then the length.
     const at = payload.indexOf(Buffer.from([3, 3, 1]), 1);
     expect(at).toBeGreaterThan(0);
     payload[at] = 7;

@@ -15,7 +15,7 @@ import { Journal, publishTransaction } from '../../../../src/storage/journal/jou
 import { createJournalMemory, openJournal, POLICY } from '../../../../src/storage/journal/journal-memory.ts';
 import { MemoryFiles } from '../journal/memory-files.ts';
 
-describe('golden bytes (docs/internals/formats.md; to change one means to raise the format version)', () => {
+describe('golden bytes (docs/internals/formats.md; any change needs a new format version)', () => {
   test('manifest of a data set', () => {
     expect(formatTopManifest({ shards: 4, id: '0123456789abcdef0123456789abcdef' }).toString()).toBe(
       'skein-data 1\nshards 4\nid 0123456789abcdef0123456789abcdef\ncrc32 f6fa8316\n',
@@ -104,7 +104,7 @@ describe('golden bytes (docs/internals/formats.md; to change one means to raise 
 });
 
 describe('lines', () => {
-  test('property: decimals and hexadecimals', () => {
+  test('property: decimal and hexadecimal numbers are formatted correctly', () => {
     const bytes = Buffer.alloc(32);
     const check = (value: number): void => {
       expect(bytes.toString('latin1', 3, writeDecimal(bytes, 3, value))).toBe(String(value));
@@ -134,7 +134,7 @@ describe('lines', () => {
     expect(parseHeader(Buffer.from(text), 0, text.length)).toBe(null);
   });
 
-  test('mark lines: several with the same start, nothing else', () => {
+  test('consecutive mark lines with the same start are parsed, and malformed ones are rejected', () => {
     const parse = (text: string): number[] | null => parseMarks(Buffer.from(text, 'latin1'), 7);
     expect(parse('#SKEIN-TX 7 0:10 3:12\r\n#SKEIN-TX 7 4:1\r\n*1\r\n')).toEqual([0, 10, 3, 12, 4, 1]);
     expect(parse('#SKEIN-TX 8 0:10\r\n')).toBe(null);
@@ -159,7 +159,7 @@ describe('lines', () => {
     ],
     ['file ../a seq 1 type i\n', 'not the name of a file'],
     ['# nothing\n', 'names no increment'],
-  ])('manifest %j is refused: %s', (text, errorText) => {
+  ])('manifest %j is rejected: %s', (text, errorText) => {
     expect(() => parseManifest(Buffer.from(text))).toThrow(errorText);
   });
 });

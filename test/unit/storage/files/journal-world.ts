@@ -1,4 +1,4 @@
-/** A data set in memory with journals on it, as a server would have it: for tests of recovery. */
+/** An in-memory data set with journals, set up as in a server, for recovery tests. */
 import { replaceFile } from '../../../../src/env/files.ts';
 import { formatManifest, incrementFileName, manifestFileName } from '../../../../src/storage/files/aof-manifest.ts';
 import {
@@ -45,7 +45,7 @@ export class JournalWorld {
   /** Replayed records by shard, as texts. */
   readonly replayed: string[][];
   nowMs = 0;
-  /** Under the latches of a rotation: nothing can be appended. */
+  /** True while a rotation holds the latches, so that nothing can be appended. */
   inRotation = false;
   private sequence: number;
 
@@ -96,7 +96,7 @@ export class JournalWorld {
     publishTransaction(shards.map((shard) => this.journals[shard]));
   }
 
-  /** All journals go on in their next increments, as at the cut of a rewrite. */
+  /** Switches all journals to their next increment files, as at the start of a rewrite. */
   rotate(): void {
     const { files, place } = this;
     const shards = this.journals.length;
@@ -124,13 +124,13 @@ export class JournalWorld {
     this.control.endRotation(rotated.heads);
   }
 
-  /** A second passes: the everysec round. */
+  /** Advances the clock by a second and runs the everysec sync. */
   tick(): void {
     this.nowMs += 1000;
     this.committer.tick();
   }
 
-  /** A round as `always` asks for it. */
+  /** Runs a sync as `always` requests it. */
   sync(): void {
     this.control.requestSync();
     this.committer.tick();

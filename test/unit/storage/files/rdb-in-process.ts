@@ -1,4 +1,4 @@
-/** An RDB file in memory, read as a start and `skein check` read it, into a server without sockets. */
+/** Loads an in-memory RDB file into a server without sockets, in the same way as startup and `skein check`. */
 import { OPEN } from '../../../../src/env/files.ts';
 import { type RdbLoaded, rdbLoadSteps } from '../../../../src/storage/files/rdb-load.ts';
 import { surveyRdb } from '../../../../src/storage/files/rdb-survey.ts';
@@ -24,7 +24,7 @@ export function filesWith(content: Buffer): MemoryFiles {
   return files;
 }
 
-/** A look at the file as `skein check` takes one. */
+/** Scans the file as `skein check` does. */
 export function survey(content: Buffer): void {
   run(surveyRdb(filesWith(content), PATH, skipRdbValue));
 }

@@ -1,4 +1,4 @@
-/** RDB files out of the blue: whatever is in them, and however many threads take their shards out of one, all of it arrives, once. */
+/** Tests that every key of a random RDB file is loaded exactly once, however many threads load their shards from it. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { DamageError } from '../../../../src/storage/files/damage.ts';
@@ -28,7 +28,7 @@ interface Entry {
   idle: number;
 }
 
-/** Lengths around those at which the form of a length changes, and whatever fills a read of the file. */
+/** The lengths are near the boundaries of the length encodings, or large enough to fill a file read. */
 const text = fc.oneof(
   { weight: 8, arbitrary: fc.string({ unit: 'binary-ascii', maxLength: 40 }) },
   { weight: 2, arbitrary: fc.integer({ min: -(2 ** 31), max: 2 ** 31 - 1 }).map(String) },
@@ -51,7 +51,7 @@ const entry: fc.Arbitrary<Entry> = fc.record({
   idle: fc.constantFrom(-1, -1, -1, 70),
 });
 
-/** `says`: what the file says about the number of keys in a section, times the truth. A database is a section, or several. */
+/** `says` scales the key count that the file declares for each section. A database has one or more sections. */
 function write(
   entries: readonly Entry[],
   packs: boolean,
@@ -95,7 +95,7 @@ function write(
   return files;
 }
 
-/** Loads as so many threads do, one after the other. */
+/** Loads the file as `threads` threads would, one after the other. */
 function load(server: InProcess, files: MemoryFiles, threads: number, more: Partial<RdbLoadParts> = {}): RdbLoaded[] {
   const { spaces, latches, shardOfSlot } = server.access;
   const loaded: RdbLoaded[] = [];
@@ -129,7 +129,7 @@ function load(server: InProcess, files: MemoryFiles, threads: number, more: Part
 const sum = (loaded: readonly RdbLoaded[], of: (one: RdbLoaded) => number): number =>
   loaded.reduce((all, one) => all + of(one), 0);
 
-/** What the shards hold: `db key` → value, deadline and idle time. */
+/** Returns the contents of the shards: `db key` → value, expiry and idle time. */
 function contents(server: InProcess): Map<string, [string, number, number]> {
   const found = new Map<string, [string, number, number]>();
   for (const ks of server.access.spaces) {
@@ -174,7 +174,7 @@ const filler = (keys: number, from = 0): Entry[] =>
   }));
 
 describe('an RDB file', () => {
-  test('arrives as it is, in any number of shards and threads, whatever it says about its number of keys', () => {
+  test('loads unchanged with any number of shards and threads, whatever key count it declares', () => {
     fc.assert(
       fc.property(
         fc.array(entry, { maxLength: 150 }),
@@ -198,7 +198,7 @@ describe('an RDB file', () => {
     );
   });
 
-  test('tells of each entry and byte once, in small steps', () => {
+  test('reports progress for each entry and byte once, in small steps', () => {
     const files = write(filler(20_000), true);
     const server = new InProcess({ shards: 2 });
     const told: [number, number][] = [];
@@ -211,7 +211,7 @@ describe('an RDB file', () => {
   test.each([
     { order: 'mixed', ready: [2, 2] },
     { order: 'one shard after the other', ready: [1, 2] },
-  ])('makes the tables before the keys come: $order', ({ order, ready }) => {
+  ])('sizes the tables before the keys are loaded: $order', ({ order, ready }) => {
     const server = new InProcess({ shards: 2 });
     const shardOf = ({ key }: Entry): number => shardOfSlot(slotOf(Buffer.from(key, 'latin1'), 0, key.length), 2);
     const isMixed = order === 'mixed';
@@ -232,20 +232,20 @@ describe('an RDB file', () => {
     expect(seen).toEqual(ready);
   });
 
-  test.each([0, 70, 20_000])('with a key that occurs twice, %i keys apart, is refused', (apart) => {
+  test.each([0, 70, 20_000])('with a key that occurs twice, %i keys apart, is rejected', (apart) => {
     const entries = [...filler(1), ...filler(apart, 10), ...filler(1)];
     const files = write(entries, true);
     expect(() => load(new InProcess({ shards: 3 }), files, 2)).toThrow(/a key occurs twice/);
   });
 
-  test('that does not fit into the memory is refused', () => {
+  test('that does not fit into memory is rejected', () => {
     const files = write(filler(60_000), true);
     const server = new InProcess({ arenaBytes: 4 * 2 ** 20 });
     expect(() => load(server, files, 1)).toThrow(/the memory is full at byte \d+/);
   });
 });
 
-/** The whole file, and a writer of another one. */
+/** Returns the bytes of the whole file. */
 function bytesOf(files: MemoryFiles): Buffer {
   const fd = files.open(PATH, 0);
   const bytes = Buffer.alloc(files.size(fd));
@@ -261,14 +261,14 @@ function fileOf(bytes: Buffer): MemoryFiles {
 }
 
 describe('damage', () => {
-  // some blocks of the sum, and several reads
+  // The file spans several checksum blocks and several reads.
   const whole = bytesOf(write(filler(45_000), false));
 
-  test('of a value is found by the sums of all threads together, wherever it is, and by the file and its end', () => {
+  test('anywhere in a value is detected by the combined checksum, and the error names the file and its end offset', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 40 }), fc.integer({ min: 1, max: 3 }), (place, threads) => {
         const bytes = Buffer.from(whole);
-        // the dots that values begin with
+        // Values begin with these dots.
         const at = bytes.indexOf('....', Math.floor((place / 41) * bytes.length));
         bytes[at] ^= 1;
         const error = thrown(() => load(new InProcess({ shards: 3 }), fileOf(bytes), threads));
@@ -281,7 +281,7 @@ describe('damage', () => {
     );
   });
 
-  test('of the sum itself is found; a sum of 0 says that there is none', () => {
+  test('to the checksum is detected; a checksum of 0 means that there is none', () => {
     for (const threads of [1, 2]) {
       const bytes = Buffer.from(whole);
       bytes[bytes.length - 1] ^= 128;
@@ -294,7 +294,7 @@ describe('damage', () => {
     }
   });
 
-  test('a file that ends too early is refused, wherever', () => {
+  test('a file truncated at any point is rejected', () => {
     fc.assert(
       fc.property(fc.integer({ min: 0, max: whole.length - 1 }), (length) => {
         const cut = fileOf(Buffer.from(whole.subarray(0, length)));
@@ -304,7 +304,7 @@ describe('damage', () => {
     );
   });
 
-  test('any bytes are data or damage', () => {
+  test('random bytes either load or throw DamageError', () => {
     const { eof, selectDb, resizeDb, aux, expireTimeMs, idle, freq } = RDB_OPCODE;
     // forms, opcodes, and lengths of every form up to 2^63
     const known = fc.constantFrom(...Object.values(RDB_TYPE), eof, selectDb, resizeDb, aux, expireTimeMs, idle, freq);
@@ -341,7 +341,7 @@ describe('damage', () => {
     );
   });
 
-  test('the shares of a file add up to its sum', () => {
+  test("the partial checksums of all threads combine to the file's checksum", () => {
     const crc = new Crc64();
     crc.update(whole, 0, whole.length - 8);
     const sums: (ShareSum | null)[] = load(new InProcess({ shards: 3 }), fileOf(whole), 3).map((one) => one.shareSum);

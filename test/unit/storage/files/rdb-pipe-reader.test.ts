@@ -10,7 +10,7 @@ import { payloadOf } from '../../../../src/storage/keyspace/rdb-payload.ts';
 import { InProcess } from '../../commands/in-process.ts';
 import { MemoryFiles } from '../journal/memory-files.ts';
 
-/** Version and checksum behind the value of a DUMP. */
+/** The size of the version and checksum after the value in a DUMP payload. */
 const FOOTER_BYTES = 10;
 const LONG = 'x'.repeat(70);
 const COMMANDS = [
@@ -49,7 +49,7 @@ function snapshot(): Buffer {
   return Buffer.concat(pieces);
 }
 
-/** Returns the bytes that stay in use. */
+/** Empties the server and returns the bytes that remain in use. */
 function empty(): number {
   server.run('FLUSHALL');
   for (const ks of spaces) while (ks.freeDropped(1000));
@@ -68,7 +68,7 @@ function load(bytes: Buffer, pieceBytes: number): void {
   }
 }
 
-test('all types arrive in pieces of any length', () => {
+test('all types load from chunks of any length', () => {
   expect(DIGEST).toMatch(/[0-9a-f]{40}/);
   for (let pieceBytes = 1; pieceBytes <= 100; pieceBytes++) {
     empty();
@@ -86,19 +86,19 @@ function expectRefusal(bytes: Buffer): void {
   expect(empty()).toBe(before);
 }
 
-test('a snapshot that ends at any byte is refused, and leaves no latch and no memory behind', () => {
+test('a snapshot truncated at any byte is rejected, and leaks no latch or memory', () => {
   for (let end = 0; end < SNAPSHOT.length; end++) expectRefusal(SNAPSHOT.subarray(0, end));
 });
 
-test('the same after damage', () => {
-  // old versions have no checksum, so the signature stays
+test('a corrupted snapshot is rejected, and leaks no latch or memory', () => {
+  // The signature is left intact, because old versions have no checksum.
   const damage = fc.property(
     fc.integer({ min: 9, max: SNAPSHOT.length - 1 }),
     fc.integer({ min: 1, max: 255 }),
     (at, bits) => {
       const bytes = Buffer.from(SNAPSHOT);
       bytes[at] ^= bits;
-      // an end mark before zeros is a shorter snapshot without a checksum; `endsHere` refuses that
+      // An EOF marker followed by zeros looks like a shorter snapshot without a checksum. `endsHere` rejects that case.
       fc.pre(bytes[at] !== 0xff);
       expectRefusal(bytes);
     },

@@ -30,7 +30,7 @@ function smallWorld(): JournalWorld {
 const ALL = ['0 SET k0 ', '0 SET k1 v', '0 SET k2 vv', '0 SET second x', '0 SET k3 vvv', '0 SET k4 vvvv'];
 
 describe('recovery of one shard', () => {
-  test('an empty place becomes a data set; what was drained is there again; positions go on', () => {
+  test('an empty directory becomes a data set, drained records are recovered, and positions continue', () => {
     const world = smallWorld();
     const again = new JournalWorld(world.files.clone(), 1);
     expect(again.replayed[0]).toEqual(ALL);
@@ -42,7 +42,7 @@ describe('recovery of one shard', () => {
     expect(new JournalWorld(again.files.clone(), 1).replayed[0]).toEqual([...ALL, '0 SET more y']);
   });
 
-  test('torn at every byte: whole batches are kept, the rest is cut with a warning that names file and bytes', () => {
+  test('truncation at any byte keeps whole batches, and drops the rest with a warning that names the file and sizes', () => {
     const world = smallWorld();
     const path = incrementPath(0);
     const content = world.files.content(path);
@@ -70,7 +70,7 @@ describe('recovery of one shard', () => {
     expect(lastKept).toBe(5);
   });
 
-  test('each bit of each byte flipped: refused with the file, or the last batch is cut; never other data', () => {
+  test('any flipped bit is rejected with the file name or drops the last batch, and never changes data', () => {
     const world = smallWorld();
     const path = incrementPath(0);
     const content = world.files.content(path);
@@ -98,7 +98,7 @@ describe('recovery of one shard', () => {
     }
   });
 
-  test('after a clean end every flip is refused', () => {
+  test('after a clean shutdown, a flipped bit in any batch is rejected', () => {
     const world = smallWorld();
     expect(world.committer.finish()).toBe(true);
     const path = incrementPath(0);
@@ -114,7 +114,7 @@ describe('recovery of one shard', () => {
     expect(new JournalWorld(world.files.clone(), 1).replayed[0]).toEqual(ALL);
   });
 
-  test('pages lost behind the last safe position are a torn tail, lost before it they are damage', () => {
+  test('pages lost after the last durable position count as a torn tail, and before it as damage', () => {
     const world = new JournalWorld(new MemoryFiles(), 1);
     const value = 'x'.repeat(3000);
     for (let i = 0; i < 4; i++) {
@@ -136,7 +136,7 @@ describe('recovery of one shard', () => {
     expect(() => new JournalWorld(lose(1), 1)).toThrow(DamageError);
   });
 
-  test('damage in the middle is refused though nothing was ever synced', () => {
+  test('damage in the middle is rejected even if nothing was ever synced', () => {
     const world = new JournalWorld(new MemoryFiles(), 1, POLICY.no);
     for (let i = 0; i < 4; i++) {
       world.unit([0], `k${i}`, 'v');
@@ -149,7 +149,7 @@ describe('recovery of one shard', () => {
     expect(() => new JournalWorld(world.files, 1)).toThrow(/checksum of a batch/);
   });
 
-  test('a torn value that contains a journal file is torn all the same', () => {
+  test('a torn value that contains a journal file is still treated as torn', () => {
     const world = smallWorld();
     world.unit([0], 'file', world.files.content(incrementPath(0)).toString('latin1'));
     world.journals[0].drain();
@@ -159,7 +159,7 @@ describe('recovery of one shard', () => {
     expect(new JournalWorld(world.files, 1).replayed[0]).toEqual(ALL);
   });
 
-  test('aof-load-truncated no: refused, and nothing is changed', () => {
+  test('with aof-load-truncated no, a torn file is rejected and left unchanged', () => {
     const world = smallWorld();
     const path = incrementPath(0);
     const torn = world.files.content(path).subarray(0, -1);
@@ -168,7 +168,7 @@ describe('recovery of one shard', () => {
     expect(world.files.content(path)).toEqual(torn);
   });
 
-  test('what was not synced when the last increment began is torn at every byte; what is behind it goes with it', () => {
+  test('if the unsynced tail of the previous increment is torn at any byte, the next increment is dropped too', () => {
     const world = smallWorld();
     const old = world.files.content(incrementPath(0));
     let atCut: MemoryFiles | null = null;
@@ -192,7 +192,7 @@ describe('recovery of one shard', () => {
       const third = new JournalWorld(files.clone(), 1);
       expect(third.replayed[0]).toEqual([...again.replayed[0], '0 SET more y']);
     }
-    // from the end of the rotation on every position before it is safe
+    // Once the rotation has ended, every earlier position is durable.
     world.unit([0], 'later', 'y');
     world.journals[0].drain();
     const late = world.files.clone();
@@ -202,7 +202,7 @@ describe('recovery of one shard', () => {
     );
   });
 
-  test('a kill before the old increment is synced: the next start syncs it, and a loss of power takes nothing', () => {
+  test('after a kill before the old increment is synced, the next start syncs it, so a power loss loses nothing', () => {
     const world = smallWorld();
     world.files.onSync = () => {
       if (!world.inRotation) throw new Error('killed');
@@ -220,7 +220,7 @@ describe('recovery of one shard', () => {
     expect(third.replayed[0]).toEqual(again.replayed[0]);
   });
 
-  test('a missing manifest, a file of another shard, files of a stock server are refused', () => {
+  test('a missing manifest, a missing increment and a file of another shard are rejected', () => {
     const world = smallWorld();
     const without = (path: string): MemoryFiles => {
       const files = world.files.clone();
@@ -236,7 +236,7 @@ describe('recovery of one shard', () => {
     expect(() => new JournalWorld(swapped, 2)).toThrow(/it belongs to shard 1 of 2, expected shard 0/);
   });
 
-  test('a creation that was interrupted at any write or sync is done again', () => {
+  test('a creation that was interrupted at any sync is redone', () => {
     const source: StateSource = (_shard, writer) => {
       writer.journal.command(0, 3);
       for (const text of ['SET', 'k', 'v']) writer.journal.argText(text);
@@ -305,7 +305,7 @@ describe('recovery of one shard', () => {
     }
   });
 
-  test('a data set made from a state: bases first, then the increments; put aside, another can be made', () => {
+  test('a data set built from a state replays its bases before its increments, and a truncated base is rejected', () => {
     const files = new MemoryFiles();
     const place = placeIn(files);
     const dataSet = replaceDataSet(place, { shards: 2 }, (shard, writer) => {
@@ -340,7 +340,7 @@ interface ModelUnit {
   id: number;
 }
 
-/** All combinations of unit boundaries that no unit straddles; their greatest, by brute force. */
+/** Finds, by brute force, the greatest combination of unit boundaries that splits no unit. */
 function bruteForceCut(shards: ModelUnit[][], available: number[], start: number): number[] {
   const best = available.map(() => start);
   const members = new Map<number, number[]>();
@@ -402,7 +402,7 @@ describe('the cut over several shards', () => {
             expect(records).toEqual(ids[shard].filter((_, i) => model[shard][i].end <= expected[shard]));
           });
           expect(new JournalWorld(files.clone(), 3).warnings).toEqual([]);
-          // A recovery that was interrupted after it had cut some of the files comes to the same cut.
+          // A recovery that was interrupted after truncating some of the files reaches the same cut.
           for (const [shard, isCut] of drains.slice(0, 3).entries())
             if (isCut) truncated.setContent(incrementPath(shard), files.content(incrementPath(shard)));
           const twice = new JournalWorld(truncated, 3);
@@ -413,7 +413,7 @@ describe('the cut over several shards', () => {
     );
   });
 
-  test('property: power loss at any moment, always: nothing safe is lost, transactions whole or absent', () => {
+  test('property: a power loss at any moment loses nothing durable, and transactions stay atomic', () => {
     const policies = fc.constantFrom<Policy>(POLICY.no, POLICY.everysec, POLICY.always);
     const step = fc.oneof(
       { weight: 6, arbitrary: unitArbitrary.map((shards) => ({ shards })) },
@@ -485,7 +485,7 @@ describe('the cut over several shards', () => {
     );
   });
 
-  test('a cut before a recorded safe position is refused, nothing is changed', () => {
+  test('a cut before a recorded durable position is rejected, and no file is changed', () => {
     const world = new JournalWorld(new MemoryFiles(), 2);
     world.unit([0, 1], 'a', '1');
     for (const journal of world.journals) journal.drain();
@@ -500,7 +500,7 @@ describe('the cut over several shards', () => {
     expect(files.content(incrementPath(0))).toEqual(before);
   });
 
-  test('a chain of transactions falls back shard by shard', () => {
+  test('a lost transaction rolls back the transactions that depend on it, shard by shard', () => {
     const scan = (shard: number, end: number, parts: ScanResult['parts']): ScanResult => ({
       shard,
       files: [{ path: `f${shard}`, isBase: false }],
@@ -533,7 +533,7 @@ describe('the cut over several shards', () => {
   });
 });
 
-/** Position behind the last whole batch in the first `length` bytes. */
+/** Returns the position after the last whole batch in the first `length` bytes. */
 function positionAt(content: Buffer, length: number): number {
   let position = 0;
   let at = content.indexOf('\n') + 1;

@@ -1,4 +1,4 @@
-/** Files of a Redis server: which of them count, where they end, and that taking them over never harms them. */
+/** Tests the files of a Redis server: which ones are used, where they end, and that importing them never changes them. */
 import { describe, expect, test } from 'vitest';
 import { DamageError } from '../../../../src/storage/files/damage.ts';
 import {
@@ -61,7 +61,7 @@ const SOURCE: StateSource = (_shard, writer) => {
 };
 
 describe('an append-only file of Redis', () => {
-  test('torn at every byte ends behind its last whole record or transaction', () => {
+  test('truncated at any byte ends after its last whole record or transaction', () => {
     const whole = UNITS.join('');
     for (let cut = 0; cut <= whole.length; cut++) {
       let end = 0;
@@ -73,7 +73,7 @@ describe('an append-only file of Redis', () => {
     }
   });
 
-  test('with something else in it is damaged there', () => {
+  test('with invalid bytes is reported as damaged at that offset', () => {
     const good = UNITS.join('');
     for (const bad of ['!!!', '\0\0\0\0', '*1\r\n#4\r\nPING\r\n', 'SET a b\r\n']) {
       const { damage, wholeTo } = survey(redisDirectory(good + bad + good), INCREMENT);
@@ -82,7 +82,7 @@ describe('an append-only file of Redis', () => {
     }
   });
 
-  test('with MULTI or EXEC where they cannot be is whole: Redis logs these errors, and goes on', () => {
+  test('with a misplaced MULTI or EXEC is not damaged, because Redis logs these errors and continues', () => {
     const open = survey(redisDirectory(record('MULTI') + record('MULTI')), INCREMENT);
     expect([open.wholeTo, open.damage]).toEqual([0, null]);
     const stray = record('EXEC') + record('MULTI') + record('MULTI') + record('EXEC') + record('SET', 'a', '1');
@@ -92,7 +92,7 @@ describe('an append-only file of Redis', () => {
 });
 
 describe('the manifest of Redis', () => {
-  test('names base and increments; history does not count; only the last may be torn', () => {
+  test('lists the base and increments, ignores history files, and allows only the last file to be torn', () => {
     expect(findRedisJournal(placeIn(redisDirectory()))?.files).toEqual([
       { path: BASE, mayBeTorn: false, inJournal: true },
       { path: INCREMENT, mayBeTorn: true, inJournal: true },
@@ -100,7 +100,7 @@ describe('the manifest of Redis', () => {
     expect(findRedisJournal(placeIn(new MemoryFiles()))).toBe(null);
   });
 
-  test('the single file of older servers counts where there is no manifest, or where an upgrade stopped half way', () => {
+  test('the single file of older servers is used if there is no manifest, or after an interrupted upgrade', () => {
     const files = new MemoryFiles();
     files.setContent('/data/appendonly.aof', Buffer.from(record('SET', 'a', '1')));
     expect(findRedisJournal(placeIn(files))?.files[0].path).toBe('/data/appendonly.aof');
@@ -108,7 +108,7 @@ describe('the manifest of Redis', () => {
     expect(findRedisJournal(placeIn(files))?.files[0].path).toBe('/data/appendonly.aof');
   });
 
-  test('each bit of it flipped: refused, or the same files', () => {
+  test('a flipped bit is rejected or yields no wrong file name', () => {
     const found = findRedisJournal(placeIn(redisDirectory()));
     const bytes = redisDirectory().content(MANIFEST);
     for (let bit = 0; bit < bytes.length * 8; bit++) {
@@ -118,7 +118,7 @@ describe('the manifest of Redis', () => {
       files.setContent(MANIFEST, flipped);
       try {
         const paths = findRedisJournal(placeIn(files))?.files.map(({ path }) => path);
-        // a base that became history, or a history that became an increment, cannot be told from the truth
+        // A flip that turns a base into history, or history into an increment, cannot be detected.
         if (paths?.length === found?.files.length) expect(paths).toEqual(found?.files.map(({ path }) => path));
       } catch (error) {
         expect(error).toBeInstanceOf(DamageError);
@@ -127,8 +127,8 @@ describe('the manifest of Redis', () => {
   });
 });
 
-describe('a data set beside files of Redis', () => {
-  test('knows which it has taken over, copied or not, and sees that they have changed', () => {
+describe('a data set next to Redis files', () => {
+  test('recognizes the files that it imported, also in a copy, and detects changes to them', () => {
     const files = redisDirectory();
     replaceDataSet(placeIn(files), { shards: 2 }, SOURCE);
     expect(knowsRedisFiles(placeIn(files.clone()))).toBe(true);
@@ -144,7 +144,7 @@ describe('a data set beside files of Redis', () => {
   });
 
   test.each([0, 1, 3])(
-    'made where %d shards were, interrupted at any sync or rename: the old, the new, or only Redis',
+    'replacing %d shards, interrupted at any sync or rename, leaves the old set, the new set or only the Redis files',
     (old) => {
       const before = redisDirectory();
       if (old > 0) createDataSet(placeIn(before), old);
@@ -170,7 +170,7 @@ describe('a data set beside files of Redis', () => {
         if (dataSet?.shards === 2) {
           expect(knowsRedisFiles(placeIn(after))).toBe(true);
           expect(new JournalWorld(after, 2).replayed).toEqual([['0 SET k v'], ['0 SET k v']]);
-          // a start that is interrupted as well changes nothing
+          // Reading the data set again, as after an interrupted start, gives the same result.
           expect(readDataSet(placeIn(after))).toEqual(dataSet);
         } else expect(dataSet?.shards).toBe(old === 0 ? undefined : old);
         if (!done) continue;
@@ -180,7 +180,7 @@ describe('a data set beside files of Redis', () => {
     },
   );
 
-  test('planted, and found: folders that are never synced', () => {
+  test('a planted fault is detected: directories are never synced', () => {
     const files = redisDirectory();
     files.syncDirectory = () => {};
     replaceDataSet(placeIn(files), { shards: 2 }, SOURCE);

@@ -1,4 +1,4 @@
-/** How keys were used survives a snapshot, if maxmemory-policy needs it. */
+/** The idle time or access frequency of keys survives a snapshot if maxmemory-policy needs it. */
 import { expect, test } from 'vitest';
 import { KeyUsage, USAGE } from '../../../../src/storage/keyspace/key-usage.ts';
 import { InProcess } from '../../commands/in-process.ts';

@@ -15,7 +15,7 @@ class MemorySink implements RdbSink {
   }
 }
 
-/** Writes a snapshot of all shards with a pause behind every key, in which `afterSlice` runs. */
+/** Writes a snapshot of all shards, and runs `afterSlice` after every key. */
 function writeSnapshot(server: InProcess, sink: RdbSink, afterSlice: () => void): void {
   const { latches, spaces, snapshots } = server.access;
   const databases = Array.from({ length: server.shared.databases }, (_, db) => db);
@@ -55,7 +55,7 @@ test('a snapshot in memory is loaded as it was at the cut, whatever changes mean
   expect(stateOf(loaded)).toEqual(before);
 });
 
-test.each(['the sink fails', 'it is stopped'])('a snapshot leaves no memory behind: %s', (reason) => {
+test.each(['the sink fails', 'it is stopped'])('a snapshot leaks no memory: %s', (reason) => {
   const server = new InProcess();
   const { arena } = server.access.spaces[0];
   must(server, 'SET', 'long', '');

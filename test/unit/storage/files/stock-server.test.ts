@@ -1,4 +1,4 @@
-/** What Skein writes, a stock redis-server loads: each shard's directory, from a copy. */
+/** Tests that redis-server can load a copy of each shard directory that Skein writes. */
 import { spawn, spawnSync } from 'node:child_process';
 import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
@@ -24,7 +24,7 @@ afterEach(() => rmSync(parent, { recursive: true, force: true }));
 
 const SHARDS = 60;
 
-/** Opens the journals of the data set, appends with `write`, closes: one life of a server. */
+/** Simulates one server run: opens the journals of the data set, appends with `write`, and closes them. */
 function session(place: DataSetLocation, dataSet: DataSet, write: (journals: Journal[]) => void): void {
   const memory = createJournalMemory(dataSet.shards, { blockBytes: 4096, chainBytes: 4 * 1024 * 1024 });
   const recovered = recoverShards(place, dataSet, { loadTruncated: false, warn: () => {} });
@@ -48,7 +48,7 @@ function set(journals: Journal[], db: number, key: string, value: string): void 
   publishTransaction(journals);
 }
 
-/** Starts a stock server on a copy of the directory, sends commands, returns the raw replies. */
+/** Starts redis-server on a copy of the directory, sends commands, and returns the raw replies. */
 async function askStock(directory: string, shard: number, commands: string[]): Promise<string> {
   const copy = mkdtempSync(join(parent, 'copy-'));
   cpSync(directory, copy, { recursive: true });
@@ -81,7 +81,7 @@ async function askStock(directory: string, shard: number, commands: string[]): P
 }
 
 withStock(
-  'bases, batches of all sizes, transactions over many shards, several lives: loaded and passed by redis-check-aof',
+  'Redis loads, and redis-check-aof accepts, bases, batches and multi-shard transactions from several runs',
   async () => {
     const place: DataSetLocation = {
       files: systemFiles,

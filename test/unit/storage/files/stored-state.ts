@@ -1,4 +1,4 @@
-/** Everything that can be told of the keys of an in-process server, and the ways in which they are stored and come back. */
+/** Captures the observable state of an in-process server's keys, and saves and restores it in each supported way. */
 
 import { DurabilityRules } from '../../../../src/engine/api/durability-rules.ts';
 import { createSaveState } from '../../../../src/engine/stats/save-state.ts';
@@ -16,9 +16,9 @@ const DIRECTORY = 'folder';
 const FILE = 'dump.rdb';
 /** Where `save` leaves its file. */
 export const SAVED = `${DIRECTORY}/${FILE}`;
-/** How a stream's nodes are cut is no part of its state, and files in the form of 7.0 do not say when a consumer got something. */
+/** The node layout of a stream is not part of its state, and the 7.0 file format does not store a consumer's active time. */
 export const LEFT_OUT: ReadonlySet<Reply> = new Set(['radix-tree-keys', 'radix-tree-nodes', 'active-time']);
-/** Nor do journals, as those of Redis, say when a consumer asked. */
+/** Journals, like those of Redis, do not store a consumer's seen time either. */
 export const LEFT_OUT_OF_JOURNALS: ReadonlySet<Reply> = new Set([...LEFT_OUT, 'seen-time']);
 const WHOLE_KEYSPACE: ReadonlySet<string> = new Set(['swapdb', 'flushdb', 'flushall']);
 
@@ -26,7 +26,7 @@ export function call(server: InProcess, ...words: (string | number | Buffer)[]):
   return decodeReply(Buffer.from(server.run(...words), 'latin1'));
 }
 
-/** As `call`, where an error is none of the answers that may come. */
+/** Works like `call`, but throws on an error reply. */
 export function must(server: InProcess, ...words: (string | number | Buffer)[]): Reply {
   const reply = call(server, ...words);
   if (reply instanceof ReplyError) throw new Error(`${words.join(' ').slice(0, 200)}: ${reply.message}`);
@@ -41,7 +41,7 @@ function withoutFields(reply: Reply, names: ReadonlySet<Reply>): Reply {
     .map((item) => withoutFields(item, names));
 }
 
-/** What is asked about a key, of Redis as well. The last one fails for all but streams. */
+/** Returns the commands that inspect a key, in Redis too. The last one fails for all types but streams. */
 export function questionsAbout(key: string): string[][] {
   return [
     ['TYPE', key],
@@ -51,18 +51,18 @@ export function questionsAbout(key: string): string[][] {
   ];
 }
 
-/** The answers as text, without the fields `leftOut`. */
+/** Returns the replies as text, without the fields in `leftOut`. */
 export function stateFrom(answers: readonly Reply[], leftOut: ReadonlySet<Reply>): string {
   const facts = answers.map((answer) => (answer instanceof ReplyError ? null : withoutFields(answer, leftOut)));
   return JSON.stringify(facts, (_, value) => (typeof value === 'bigint' ? String(value) : value));
 }
 
-/** What a key of the selected database is, in every detail that commands can see but those `leftOut`. */
+/** Returns everything that commands can see of a key in the selected database, except the fields in `leftOut`. */
 export function stateOfKey(server: InProcess, key: string, leftOut = LEFT_OUT): string {
   const facts = questionsAbout(key).map((words) => call(server, ...words));
   if (facts[0] === 'hash') {
     const fields = (must(server, 'HKEYS', key) as string[]).sort();
-    // the last ones may have lapsed, and nobody came by since
+    // The last fields may have expired without being removed yet.
     facts.push(fields, fields.length > 0 ? must(server, 'HPEXPIRETIME', key, 'FIELDS', fields.length, ...fields) : 0);
   }
   return stateFrom(facts, leftOut);
@@ -105,7 +105,7 @@ export function save(server: InProcess, usage: SavedUsage | null = null): Memory
   return files;
 }
 
-/** Loads a file into an empty server, as two threads do: each takes its shards and steps over the rest. Throws DamageError where it is refused. */
+/** Loads a file into an empty server as two threads would, each skipping the other's shards. Throws DamageError if it is rejected. */
 export function load(server: InProcess, files: Files, path = SAVED): void {
   const { spaces, latches, shardOfSlot } = server.access;
   for (const part of [0, 1]) {
@@ -125,7 +125,7 @@ export function load(server: InProcess, files: Files, path = SAVED): void {
   }
 }
 
-/** The records that make what is there, as CONFIG SET appendonly yes writes them. */
+/** Returns the records that rebuild the current data, as CONFIG SET appendonly yes writes them. */
 export function recordsOf(server: InProcess): JournalRecord[] {
   const records: JournalRecord[] = [];
   server.access.spaces.forEach((space, shard) => {
@@ -141,13 +141,13 @@ export function recordsOf(server: InProcess): JournalRecord[] {
   return records;
 }
 
-/** Runs records as a start does, for which no time passes; none may fail. */
+/** Replays records as at startup, with the clock stopped. No record may fail. */
 export function replay(server: InProcess, records: readonly JournalRecord[]): void {
   const { nowMs } = server;
   server.nowMs = 0;
   for (const { f64 } of server.access.headers) f64[SHARD_F64.newestMs] = 0;
   for (const { shard, db, words } of records) {
-    // stands in the journals of all shards
+    // Such a command is in the journals of all shards, so it runs only once.
     if (shard > 0 && WHOLE_KEYSPACE.has(words[0].toLowerCase())) continue;
     must(server, 'SELECT', db);
     must(server, ...words);

@@ -30,7 +30,7 @@ const DATABASES = 3;
 
 const servers = new Map<string, InProcess>();
 
-/** An empty server, as late as the others; it is used again under the same name. */
+/** Returns an empty server whose clock matches the others. Servers are reused by name. */
 function empty(name: string, shards: number, limits: Limits): InProcess {
   let server = servers.get(name);
   if (server === undefined) {
@@ -76,7 +76,7 @@ function expectCopied(server: InProcess, other: InProcess): void {
 }
 
 const limits = fc.constantFrom(...LIMITS);
-/** Commands, the limits under which they run, and those under which it is read what they have left. */
+/** Generates commands, the size limits under which they run, and the limits under which their result is loaded. */
 const run = fc.tuple(stateCommands(MAX_COMMANDS, { newerCommands: true, newerStates: true }), limits, limits);
 
 test('every state that commands can reach survives saving, journalling and copying', {
@@ -103,7 +103,7 @@ test('every state that commands can reach survives saving, journalling and copyi
     }
 
     expectCopied(server, empty('restored', OTHER_SHARDS, after));
-    // and it can be worked with like what was saved
+    // The loaded data must also behave like the original under further commands.
     must(server, 'CONFIG', 'SET', ...after);
     for (const one of [server, loaded]) play(one, commands);
     expect(stateOf(loaded), 'a snapshot, after more commands').toEqual(stateOf(server));
@@ -112,7 +112,7 @@ test('every state that commands can reach survives saving, journalling and copyi
   fc.assert(property, { numRuns: RUNS, examples: LIMITS.map((some) => [[EMPTIED_NODE, some, some]]) });
 });
 
-test('what records use was used when they were loaded', () => {
+test('idle times of replayed keys and consumers count from the time of loading', () => {
   const server = empty('first', SHARDS, LIMITS[0]);
   play(server, EMPTIED_NODE);
   must(server, 'XGROUP', 'CREATE', 'x:1', 'g', 0);

@@ -1,4 +1,4 @@
-/** A thread of journal-threads.test.ts: appends units under latches, drains at the end of each batch, and waits until they are safe. */
+/** A thread of journal-threads.test.ts. It appends units under latches, drains after each batch, and waits until they are durable. */
 import { parentPort, workerData } from 'node:worker_threads';
 import { Doorbell } from '../../../../native-free-shm/doorbell.ts';
 import { LATCH_WORDS, Latch } from '../../../../native-free-shm/latch.ts';
@@ -13,7 +13,7 @@ export interface AppendThreadData {
   latches: SharedArrayBuffer;
   thread: number;
   batches: number;
-  /** Wait for safe positions after every so many batches. */
+  /** The thread waits for durability once per this many batches. */
   waitEvery: number;
 }
 
@@ -44,7 +44,7 @@ function acquire(shard: number): void {
 
 const values = ['', 'x', 'y'.repeat(50), 'z'.repeat(700)].map((text) => Buffer.from(text));
 
-/** The unit number `sequence` of this thread, in these shards. */
+/** Appends this thread's unit number `sequence` to these shards. */
 function unit(shards: number[], sequence: number): void {
   for (const shard of shards) acquire(shard);
   const parts = shards.map((shard) => journals[shard]);

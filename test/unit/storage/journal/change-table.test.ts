@@ -13,7 +13,7 @@ const operation = fc.record({
   keys: fc.subarray(HASHES),
 });
 
-test('a position is never too early, and exact for a key that has its place alone, also beyond 32 bits', () => {
+test('a position is never too early, and is exact for a key without collisions, even beyond 32 bits', () => {
   fc.assert(
     fc.property(
       fc.constantFrom(0, 2 ** 32 - 1, 2 ** 52),

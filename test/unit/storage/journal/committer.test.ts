@@ -67,10 +67,10 @@ const later = (ms: number): void => {
   committer.tick();
 };
 
-describe('which files a round syncs', () => {
+describe('which files a group commit syncs', () => {
   beforeEach(() => start(POLICY.always, POLICY.everysec, POLICY.no, POLICY.everysec));
 
-  test('always when asked, everysec when the second is over, no never', () => {
+  test('`always` syncs on request, `everysec` after a second, and `no` never', () => {
     append(0);
     append(1);
     append(2);
@@ -86,7 +86,7 @@ describe('which files a round syncs', () => {
     expect(journals[2].durable()).toBe(0);
   });
 
-  test('a multi-shard transaction takes every shard that it touched into the next round', () => {
+  test('a multi-shard transaction adds every shard that it touched to the next sync', () => {
     append(1, 2);
     append(0);
     control.requestSync();
@@ -97,7 +97,7 @@ describe('which files a round syncs', () => {
     expect(syncsOf(() => later(1))).toEqual(['0']);
   });
 
-  test('nothing is synced while nothing is promised', () => {
+  test('nothing is synced while all shards have the policy `no`', () => {
     start(POLICY.no, POLICY.no);
     append(0, 1);
     expect(syncsOf(() => later(1000))).toEqual([]);
@@ -105,14 +105,14 @@ describe('which files a round syncs', () => {
     expect(syncsOf(() => later(1000))).toEqual(['0', '1']);
   });
 
-  test('the end syncs everything', () => {
+  test('finish syncs everything', () => {
     append(2);
     expect(syncsOf(() => expect(committer.finish()).toBe(true))).toEqual(['2', '2']);
     expect(journals[2].durable()).toBe(journals[2].head());
   });
 });
 
-test('who waits is rung once, after the position has moved', () => {
+test('waiting threads are woken once, after the durable position has advanced', () => {
   start(POLICY.always);
   append(0);
   for (const thread of [3, 40, 63]) control.register(thread);
@@ -125,7 +125,7 @@ test('who waits is rung once, after the position has moved', () => {
   expect(rung.length).toBe(3);
 });
 
-test('a turn tells how long to sleep: to the next tick, however long the last round took', () => {
+test('tick returns the time until the next tick, however long the last sync took', () => {
   start(POLICY.everysec);
   nowMs += 400;
   expect(committer.tick()).toBe(600);
@@ -146,13 +146,13 @@ test('a turn tells how long to sleep: to the next tick, however long the last ro
   expect(committer.tick()).toBe(1000);
 });
 
-test('writes wait while the oldest unsynced record is too old, and go on after the sync', () => {
+test('writes wait while the oldest unsynced record is too old, and continue after the sync', () => {
   start(POLICY.everysec);
   append(0);
   expect(journals[0].syncLate(nowMs + MAX_UNSYNCED_MS)).toBe(false);
   expect(journals[0].syncLate(nowMs + MAX_UNSYNCED_MS + 1)).toBe(true);
   files.onSync = () => {
-    // The disk takes its time. What comes meanwhile does not make the oldest record younger.
+    // The disk is slow. Records that arrive meanwhile do not reset the age of the oldest one.
     nowMs += 1500;
     append(0);
     expect(journals[0].syncLate(nowMs)).toBe(true);
@@ -168,7 +168,7 @@ test('writes wait while the oldest unsynced record is too old, and go on after t
   expect(journals[0].syncLate(nowMs + 1e6)).toBe(false);
 });
 
-test('a failed sync is never tried again, and nothing becomes safe any more', () => {
+test('a failed sync is never retried, and nothing becomes durable afterwards', () => {
   start(POLICY.everysec, POLICY.everysec);
   append(0);
   append(1);
@@ -185,7 +185,7 @@ test('a failed sync is never tried again, and nothing becomes safe any more', ()
   expect(journals[1].durable()).toBe(0);
 });
 
-test('a full disk: writes are refused, tried again, and accepted when there is room', () => {
+test('on a full disk, writes fail and are retried until there is space', () => {
   start(POLICY.everysec, POLICY.always);
   files.capacity = 20;
   append(0);
@@ -209,7 +209,7 @@ test('a full disk: writes are refused, tried again, and accepted when there is r
   expect(rung).toEqual([7]);
 });
 
-test('closed: all is in the files and safe; opened again at later positions, with all threads following', () => {
+test('closing makes everything durable, and the journals can be reopened at later positions', () => {
   start(POLICY.always, POLICY.no);
   append(0);
   append(0, 1);
@@ -233,7 +233,7 @@ test('closed: all is in the files and safe; opened again at later positions, wit
   expect(files.content('again 0').toString()).toContain('SELECT');
 });
 
-test('closing fails, and changes nothing, while the disk refuses', () => {
+test('closing fails if the disk is full or the sync fails', () => {
   start(POLICY.everysec);
   files.capacity = 10;
   append(0);
@@ -246,8 +246,8 @@ test('closing fails, and changes nothing, while the disk refuses', () => {
   expect(control.state).toBe(JOURNAL_STATE.syncFailed);
 });
 
-describe('what durability rules ask for', () => {
-  test('a shard that somebody asks for is synced once, and what its transactions reach with it', () => {
+describe('syncs requested by durability rules', () => {
+  test('a requested shard is synced once, together with the shards of pending transactions', () => {
     start(POLICY.no, POLICY.no, POLICY.no);
     append(0);
     append(1, 2);
@@ -264,7 +264,7 @@ describe('what durability rules ask for', () => {
     expect(syncsOf(() => committer.tick())).toEqual([]);
   });
 
-  test('while they promise something every shard is synced once a second', () => {
+  test('while rules promise durability, every shard is synced once a second', () => {
     start(POLICY.no, POLICY.always);
     append(0);
     nowMs += 1000;

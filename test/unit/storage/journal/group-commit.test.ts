@@ -1,4 +1,4 @@
-/** A round on a worker's own thread: when it is run at all, and who is rung. */
+/** Tests group commits on a worker's own thread: when they run, and which threads they wake. */
 import { beforeEach, expect, test } from 'vitest';
 import { OPEN } from '../../../../src/env/files.ts';
 import { GroupCommit } from '../../../../src/storage/journal/group-commit.ts';
@@ -21,13 +21,13 @@ let files: MemoryFiles;
 let journals: Journal[];
 let control: JournalControl;
 let words: Int32Array;
-/** What rang, and whether the round word was free then. */
+/** Records each woken thread, and whether the group commit had ended by then. */
 let rung: [number, boolean][];
 let nowMs: number;
 let syncMs: number;
 let syncs: number;
 
-/** A thread's rounds over the same journals. */
+/** One thread's group commit over these journals. */
 let round: GroupCommit;
 
 beforeEach(() => {
@@ -66,7 +66,7 @@ function append(): void {
 
 const areSafe = (): boolean => journals.every((journal) => journal.durable() === journal.head());
 
-/** A round that says how long syncs take. */
+/** Runs one group commit so that the sync duration is known. */
 function measured(): void {
   append();
   expect(round.run(false, false)).toBe(true);
@@ -74,21 +74,21 @@ function measured(): void {
   syncs = 0;
 }
 
-test('as long as nobody knows how long a sync takes, none is run here', () => {
+test('a worker does not sync while the sync duration is unknown', () => {
   append();
   round.runIfFast();
   expect(syncs).toBe(0);
   expect(areSafe()).toBe(false);
 });
 
-test('fast syncs are run here: everything published is safe', () => {
+test('a worker runs fast syncs itself, which makes all published records durable', () => {
   measured();
   round.runIfFast();
   expect(syncs).toBe(SHARDS);
   expect(areSafe()).toBe(true);
 });
 
-test('slow ones are not, until another thread has found them fast again', () => {
+test('a worker does not run slow syncs until another thread measures them as fast again', () => {
   syncMs = 5;
   measured();
   round.runIfFast();
@@ -101,7 +101,7 @@ test('slow ones are not, until another thread has found them fast again', () => 
   expect(syncs).toBe(SHARDS);
 });
 
-test('nobody is waited for: while another thread is in a round this one goes on', () => {
+test('a worker does not wait while another thread runs a group commit', () => {
   measured();
   Atomics.store(words, GLOBAL.round, 1);
   round.runIfFast();
@@ -112,7 +112,7 @@ test('nobody is waited for: while another thread is in a round this one goes on'
   expect(areSafe()).toBe(true);
 });
 
-test('who waits is rung when the next round may begin', () => {
+test('waiting threads are woken once the next group commit can begin', () => {
   measured();
   control.register(3);
   control.register(40);
@@ -123,7 +123,7 @@ test('who waits is rung when the next round may begin', () => {
   ]);
 });
 
-test('a sync that fails here is the end of syncs, as on the journal thread; that one is told', () => {
+test('a failed sync on a worker stops all syncs, and wakes the journal thread', () => {
   measured();
   files.failSyncs = 1;
   Atomics.store(words, GLOBAL.bell, 0);

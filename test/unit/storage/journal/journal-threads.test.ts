@@ -29,7 +29,7 @@ function finished(worker: Worker): Promise<{ units: number; rings: number }> {
   });
 }
 
-test('two threads append, drain and wait under always while the journal thread syncs: every unit once, in order, transactions whole', async () => {
+test('with two appending threads under `always`, every unit is stored once and in order, and transactions are whole', async () => {
   const place: DataSetLocation = { files: systemFiles, parent, directory: `${parent}/aof`, prefix: 'appendonly.aof' };
   const dataSet = createDataSet(place, 2);
   const warnings: string[] = [];
@@ -50,7 +50,7 @@ test('two threads append, drain and wait under always while the journal thread s
     const data: AppendThreadData = { journal: memory, doorbells, latches, thread, batches: 1500, waitEvery: 10 };
     return finished(new Worker(new URL('append-thread.ts', import.meta.url), { workerData: data }));
   });
-  // as the acceptor does
+  // Start the sync lane on request, as the acceptor does.
   await waitUntil('two files to be synced at once', () => takeLaneRequest(memory));
   const laneData: SyncLaneData = { journal: memory, lane: 0 };
   const lane = new Worker(new URL('../../../../workers/sync-lane.ts', import.meta.url), { workerData: laneData });

@@ -81,7 +81,7 @@ describe('Journal', () => {
     expect(journal.head()).toBe(expected.length);
   });
 
-  test('a unit that is not published leaves nothing behind, even over several blocks', () => {
+  test('an unpublished unit leaves no bytes, even if it spans several blocks', () => {
     const { files, memory, journals } = world(1);
     const other = attach(memory, files)[0];
     const big = Buffer.from(frame('SET', 'a', 'b'.repeat(2000)));
@@ -97,7 +97,7 @@ describe('Journal', () => {
     expect(records(files.content('shard-0'))).toBe(frame('SELECT', '0') + small.toString().repeat(3));
   });
 
-  test('a record that lacks arguments is a bug and not published', () => {
+  test('publishing a record with missing arguments throws', () => {
     const { journals } = world(1);
     journals[0].begin(1);
     journals[0].command(0, 2);
@@ -105,7 +105,7 @@ describe('Journal', () => {
     expect(() => journals[0].publish()).toThrow(/lacks 1/);
   });
 
-  test('the gate is closed by a backlog, opened by a drain; what was begun may overrun', () => {
+  test('the backlog is full until it is drained, and a started unit may exceed the limit', () => {
     const { journals } = world(1);
     const [journal] = journals;
     const set = Buffer.from(frame('SET', 'k', 'v'.repeat(5000)));
@@ -121,7 +121,7 @@ describe('Journal', () => {
     expect(journal.reserve(10_000)).toBe(true);
   });
 
-  test('a unit of several commands leaves a quarter of the chain to what its last command journals', () => {
+  test('a unit of several commands leaves a quarter of the chain free for the records of its last command', () => {
     const [journal] = world(1).journals;
     const capacity = 256 * 64 - 2 * 256;
     expect([journal.reserve(capacity), journal.reserve(capacity + 1)]).toEqual([true, false]);
@@ -181,7 +181,7 @@ describe('Journal', () => {
     for (const line of lines) expect(line.length).toBeLessThan(1022);
   });
 
-  test('a full disk: the file is cut back to whole batches, the bytes stay, the state says so, a retry writes them', () => {
+  test('on a full disk, the file is truncated to whole batches, the failure is flagged, and a retry writes the rest', () => {
     const { files, memory, journals } = world(1);
     const [journal] = journals;
     const state = new Int32Array(memory.control);
@@ -221,7 +221,7 @@ describe('Journal', () => {
     expect(records(files.content('shard-0'))).toBe(frame('SELECT', '0') + set.toString().repeat(3));
   });
 
-  test('property: any mix of units over two threads objects, blocks of 64 bytes: the file is the model', () => {
+  test('property: the file matches the model for any mix of units from two threads, with 64-byte blocks', () => {
     const unit = fc.record({
       who: fc.integer({ min: 0, max: 1 }),
       db: fc.integer({ min: 0, max: 12 }),

@@ -1,6 +1,6 @@
 /**
- * Files in memory that can lose what was never synced, run out of room, and fail: the world's faults as values a test sets.
- * `crash(choose)` is a loss of power: per file, of what was written since its last sync a part chosen by the test survives.
+ * In-memory files with faults that a test can inject: loss of unsynced data, a full disk, and I/O errors.
+ * `afterPowerLoss` simulates a power loss. The test chooses how much of each file's unsynced data survives.
  */
 import { type Files, OPEN } from '../../../../src/env/files.ts';
 
@@ -26,7 +26,7 @@ export class MemoryFiles implements Files {
   capacity = Number.POSITIVE_INFINITY;
   /** The next syncs fail with EIO. */
   failSyncs = 0;
-  /** At most so many bytes per write. */
+  /** The max number of bytes per write. */
   shortWrites = Number.POSITIVE_INFINITY;
   syncs = 0;
   writes = 0;
@@ -169,7 +169,7 @@ export class MemoryFiles implements Files {
     return [...this.files.keys()];
   }
 
-  /** All files as they are, independent of this object. */
+  /** Returns an independent copy of all files. */
   clone(): MemoryFiles {
     const copy = new MemoryFiles();
     for (const path of this.paths()) copy.setContent(path, this.content(path));
@@ -177,7 +177,7 @@ export class MemoryFiles implements Files {
     return copy;
   }
 
-  /** Power loss: every file keeps what was synced and, of the bytes behind that, as many as `survive(path, unsynced)` says. */
+  /** Simulates a power loss. Every file keeps its synced bytes and `survive(path, unsynced)` of the bytes after them. */
   afterPowerLoss(survive: (path: string, unsynced: number) => number): MemoryFiles {
     const copy = new MemoryFiles();
     copy.directories = new Set(this.directories);

@@ -1,11 +1,11 @@
-/** Lanes are asked for where files could be synced at the same time, and not before; until they are there nobody waits for them. */
+/** Sync lanes are requested only when several files could be synced in parallel. Syncs do not wait for the lanes to start. */
 import { expect, test } from 'vitest';
 import { OPEN } from '../../../../src/env/files.ts';
 import { createJournalMemory } from '../../../../src/storage/journal/journal-memory.ts';
 import { SyncLanes, takeLaneRequest } from '../../../../src/storage/journal/sync-lanes.ts';
 import { MemoryFiles } from './memory-files.ts';
 
-test('lanes are wanted once, by two files at a time', () => {
+test('lanes are requested once, when several files are synced together', () => {
   const files = new MemoryFiles();
   files.makeDirectory('/');
   const fds = ['/a', '/b', '/c'].map((path) => files.open(path, OPEN.create));
@@ -19,7 +19,7 @@ test('lanes are wanted once, by two files at a time', () => {
   expect(takeLaneRequest(memory)).toBe(false);
 });
 
-test('a sync that fails is told, and none behind it is begun', () => {
+test('a failed sync is reported with its file index and errno', () => {
   const files = new MemoryFiles();
   files.makeDirectory('/');
   const fds = ['/a', '/b', '/c'].map((path) => files.open(path, OPEN.create));

@@ -1,4 +1,4 @@
-/** Long patterns are shortened and fit the same texts. */
+/** Long patterns are shortened and must still match the same texts. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { globMatch } from '../../../../src/storage/keyspace/glob.ts';
@@ -6,7 +6,7 @@ import { GlobPattern } from '../../../../src/storage/keyspace/glob-pattern.ts';
 
 const bytes = (text: string) => Buffer.from(text, 'latin1');
 
-test('a long pattern fits what its bytes say', () => {
+test('a long pattern matches the same texts as globMatch', () => {
   const part = fc.constantFrom('a', 'b', '?', '*', '**', '[^', '[', ']', '-', '\\', 'c', '\xe0');
   const filler = fc.constantFrom('a', 'ab', '*', 'a-c', '\\]', '\xff-\x01', '-');
   const pattern = fc
@@ -29,8 +29,8 @@ test('a long pattern fits what its bytes say', () => {
   );
 });
 
-// each of these texts would take milliseconds otherwise
-test('3 MB of stars, or in brackets, cost as much as a few bytes', { timeout: 10_000 }, () => {
+// Without shortening, each of these texts would take milliseconds.
+test('patterns with 3 MB of stars or bracket contents match quickly', { timeout: 10_000 }, () => {
   const glob = new GlobPattern();
   for (const pattern of [`${'*'.repeat(3e6)}x`, `*[${'ab'.repeat(1.5e6)}]x`]) {
     glob.set(bytes(pattern), 0, pattern.length);

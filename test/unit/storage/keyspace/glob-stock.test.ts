@@ -1,4 +1,4 @@
-/** The matcher against KEYS of a stock redis-server: random patterns over keys that are made of the same few bytes. */
+/** Compares the matcher with KEYS in redis-server, using random patterns and keys made of the same few bytes. */
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { globMatch } from '../../../../src/storage/keyspace/glob.ts';
@@ -7,7 +7,7 @@ import type { RespClient } from '../../../support/resp-client.ts';
 import { STOCK } from '../../../support/server-command.ts';
 import { ServerGroup } from '../../../support/server-process.ts';
 
-describeWith([STOCK.program], 'globMatch against stock', () => {
+describeWith([STOCK.program], 'globMatch against Redis', () => {
   const servers = new ServerGroup();
   let client: RespClient;
   const keys = fc.sample(
@@ -24,7 +24,7 @@ describeWith([STOCK.program], 'globMatch against stock', () => {
   });
   afterAll(() => servers.removeAll());
 
-  test('KEYS finds what the matcher matches', async () => {
+  test('KEYS returns the same keys as the matcher', async () => {
     const letters = ['*', '*', '?', '[', '[', ']', '^', '-', '\\', 'a', 'b', 'B', 'c', '\x01', '\x80', '\xff'];
     const pattern = fc
       .array(fc.constantFrom(...letters), { maxLength: 9 })

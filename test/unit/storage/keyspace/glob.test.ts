@@ -118,7 +118,7 @@ describe('globMatch', () => {
     );
   });
 
-  test('a hostile pattern ends, although backtracking would take 2^200 steps', () => {
+  test('a hostile pattern terminates, although backtracking would take 2^200 steps', () => {
     const pattern = 'a*'.repeat(200) + 'b';
     const text = 'a'.repeat(20_000);
     expect(matches(pattern, text)).toBe(false);

@@ -5,7 +5,7 @@ import { keyInShard, peek, put } from '../../commands/seed-keys.ts';
 const HIDDEN = 2;
 const OUT_OF_RANGE = '-ERR DB index is out of range\r\n';
 
-/** A server that has a key in each shard, and room for one hidden database. */
+/** Returns a server with a key in each shard and capacity for one hidden database. */
 function newServer(): { server: InProcess; keys: string[] } {
   const settings = { 'enable-debug-command': 'yes' };
   const server = new InProcess({ shards: 2, databases: HIDDEN, rootCount: HIDDEN + 1, settings });
@@ -19,7 +19,7 @@ function fillHidden(server: InProcess, keys: string[]): void {
   for (let i = 0; i < 1000; i++) put(server, `${i}`, 'x'.repeat(100), server.nowMs + i, HIDDEN);
 }
 
-/** A figure in a reply of INFO or MEMORY STATS. */
+/** Returns a numeric field from a reply of INFO or MEMORY STATS. */
 function figure(reply: string, name: string): number {
   return Number(new RegExp(`${name}(?:\r\n)?:(\\d+)`).exec(reply)?.[1]);
 }
@@ -39,7 +39,7 @@ it('commands do not see keys of a hidden database', () => {
   expect(keys.map((key) => peek(server, key, HIDDEN))).toEqual(keys.map(() => ['hidden', server.nowMs + 5]));
 });
 
-it('their memory is counted and freed', () => {
+it('the memory of a hidden database is counted and freed', () => {
   const { server, keys } = newServer();
   const { access } = server;
   const overheads = () => [
@@ -58,7 +58,7 @@ it('their memory is counted and freed', () => {
   expect(overheads()).toEqual(before);
 });
 
-it('a swap makes them visible, with their deadlines', () => {
+it('a swap makes hidden keys visible, with their expiries', () => {
   const { server, keys } = newServer();
   fillHidden(server, keys);
   for (const ks of server.access.spaces) ks.swap(0, HIDDEN);

@@ -1,4 +1,4 @@
-/** Hashes in the forms of RDB files: what is written is read again, foreign forms are understood, damage leaves nothing behind. */
+/** Tests the RDB encodings of hashes: values round-trip, other servers' encodings load, and corrupt data leaks no memory. */
 import { describe, expect, it } from 'vitest';
 import { readRdbHash } from '../../../../src/storage/keyspace/rdb-hash-reader.ts';
 import { RDB_TYPE } from '../../../../src/storage/keyspace/rdb-types.ts';
@@ -8,7 +8,7 @@ import { InProcess } from '../../commands/in-process.ts';
 
 const ignore = (): void => {};
 
-/** Reads a value; its fields as `field=value@deadline`, and its encoding. The memory it took is given back. */
+/** Reads a value and frees it again. Returns its fields as `field=value@expiry`, and its encoding. */
 function read(server: InProcess, rdbType: number, out: RdbWriter): [fields: string[], encoding: number] {
   const ks = server.access.spaces[0];
   const { hashes } = ks.values;
@@ -55,7 +55,7 @@ function expectDamaged(server: InProcess, rdbType: number, out: RdbWriter): void
   expect(ks.arena.liveBytes()).toBe(before);
 }
 
-describe('forms that others write', () => {
+describe('encodings written by other servers', () => {
   it('pairs, a zipmap, a ziplist, a listpack', () => {
     const server = new InProcess();
     const pairs = written((out) => {
@@ -74,7 +74,7 @@ describe('forms that others write', () => {
     expect(read(server, RDB_TYPE.hashListpack, packed)).toEqual([['700=-5@-1', 'a=1@-1', 'b=two@-1'], 0]);
   });
 
-  it('deadlines, one by one and in a listpack', () => {
+  it('field expiries are read from pairs and from a listpack', () => {
     const server = new InProcess();
     const pairs = written((out) => {
       out.millis(5000);
@@ -105,7 +105,7 @@ describe('forms that others write', () => {
     expect(read(server, RDB_TYPE.hashListpackWithExpiries, integers)).toEqual([['1=2@7000', '3=4@8000'], 2]);
   });
 
-  it('damage', () => {
+  it('corrupt data is rejected without leaking memory', () => {
     const server = new InProcess();
     const list = (...elements: string[]): RdbWriter => {
       const bytes = listpack(server, ...elements);
@@ -138,7 +138,7 @@ describe('forms that others write', () => {
   });
 });
 
-it('DUMP and RESTORE bring back every form, with deadlines and large values', () => {
+it('DUMP and RESTORE round-trip every encoding, with expiries and large values', () => {
   for (const fields of [3, 300, 3000]) {
     for (const valueBytes of [3, 5000]) {
       const server = new InProcess({ settings: { 'enable-debug-command': 'yes' } });

@@ -1,4 +1,4 @@
-/** Members and names that Redis takes and that are too long for the entries here: refused, in place of being cut. */
+/** Members and names that Redis accepts but that are too long for Skein's entries are rejected instead of truncated. */
 import { expect, test } from 'vitest';
 import { RDB_TYPE, RDB_VERSION } from '../../../../src/storage/keyspace/rdb-types.ts';
 import { RdbWriter } from '../../../../src/storage/types/rdb-writer.ts';

@@ -1,4 +1,4 @@
-/** Streams in the forms of RDB files that others write. */
+/** Tests streams in the RDB encodings that other servers write. */
 import { expect, it } from 'vitest';
 import { RDB_TYPE } from '../../../../src/storage/keyspace/rdb-types.ts';
 import { RdbReader } from '../../../../src/storage/types/rdb-reader.ts';
@@ -19,7 +19,7 @@ function nodesOf(payload: Buffer): Buffer {
   return payload.subarray(1, from.pos);
 }
 
-it('groups of streams that Redis 5 saved have read what their last id says', () => {
+it('entries-read of a group saved by Redis 5 is derived from its last id', () => {
   const server = new InProcess();
   server.run('XADD', 'x', '5-0', 'data', 'e');
   server.run('XADD', 'x', '6-0', 'data', 'f');
@@ -49,7 +49,7 @@ it('groups of streams that Redis 5 saved have read what their last id says', () 
   ]);
 });
 
-it('a copy knows when each consumer got something last', () => {
+it("COPY preserves each consumer's active time", () => {
   const server = new InProcess({ shards: 2 });
   const [from, same, other] = [keyInShard(server, 0, 'x'), keyInShard(server, 0, 'y'), keyInShard(server, 1, 'z')];
   server.run('XADD', from, '1-0', 'f', 'v');
@@ -66,7 +66,7 @@ it('a copy knows when each consumer got something last', () => {
   expect(whole).toContain(`:${server.nowMs - 1000}\r\n`);
 });
 
-it('a value that is found damaged when it is copied gives an error, and changes nothing', () => {
+it('copying a corrupt value gives an error and changes nothing', () => {
   const server = new InProcess({ shards: 2 });
   const [from, same, other] = [keyInShard(server, 0, 'x'), keyInShard(server, 0, 'y'), keyInShard(server, 1, 'z')];
   server.run('XADD', from, '1-0', 'f', 'v');
@@ -75,7 +75,7 @@ it('a value that is found damaged when it is copied gives an error, and changes 
   const { streams } = space.values;
   space.forEach(0, (h) => streams.tree.first(streams.nodesOf(space.structure(h))));
   streams.nodes.openEntries(streams.tree.entry());
-  // flags of the first entry that no server writes
+  // Set the first entry's flags to a value that no server writes.
   space.arena.u8[0][streams.nodes.reader.p] = 7;
   for (const words of [
     ['COPY', from, same],
@@ -88,7 +88,7 @@ it('a value that is found damaged when it is copied gives an error, and changes 
   expect(server.run('GET', other)).toBe('$3\r\nold\r\n');
 });
 
-it('entries in front of the id with which their node begins are found from both sides', () => {
+it("entries with ids below their node's first id are found by XRANGE and XREVRANGE", () => {
   // Redis 7.0.15: XADD 5-0 and 6-0, XDEL 6-0, XTRIM MINID 6-0, XSETID 1-0, XADD 2-0 and 3-0
   const dump =
     'EwEQAAAAAAAAAAUAAAAAAAAAAMM0QEATQAAAABkAAgECAQEBgWYCAAEDAQAgAQOBdgIEIAoAAcAKAwIB3/0gHGAWIAsA/qALAQH/AgMAAgAGAAQACgCH7cSeH06Qsg==';
@@ -100,7 +100,7 @@ it('entries in front of the id with which their node begins are found from both 
   expect(call(server, 'XREVRANGE', 's', '1-0', '-')).toEqual([]);
 });
 
-it('entries behind an id that XSETID has set back stand in their order, and can be copied and trimmed', () => {
+it('entries added after XSETID lowered the last id stay in order, and can be copied and trimmed', () => {
   // Redis 7.0.15: XADD 10-0 and 20-0, XDEL 20-0, XTRIM MINID 20-0, XSETID 5-0, XADD 6-0
   const dump =
     'EwEQAAAAAAAAAAoAAAAAAAAAAMMuNBM0AAAAFAABAQIBAQGBZgIAAQMBACABA4F2AgQgCgAKwAoDAgHf/CAcQBYBAf8BBgAGAAEAAwAKAB9R6Alhpud4';

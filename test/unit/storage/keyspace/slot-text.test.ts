@@ -16,12 +16,12 @@ test('slots are written as in CLUSTER NODES', () => {
   expect(slotsText(normalize([0, 1, 2, 7, 16383].map((slot) => [slot, slot])))).toBe('0-2 7 16383');
 });
 
-test('each list of a series arrives unchanged', () => {
+test('a series of node lists round-trips through one codec', () => {
   const codec = new NodeListCodec();
   fc.assert(fc.property(list, (value) => void expect(codec.decode(structuredClone(packNodes(value)))).toEqual(value)));
 });
 
-test('a set that has not changed is not parsed again', () => {
+test('an unchanged slot set is not parsed again', () => {
   const codec = new NodeListCodec();
   const first = codec.decode({ nodes: [{ slots: '0-9' }, { slots: '10' }] });
   const second = codec.decode({ nodes: [{ slots: '11' }, { slots: '0-9' }] });

@@ -18,11 +18,11 @@ const inTurn = (shards: number, workers: number) => Array.from({ length: shards 
 const counts = (owners: number[], workers: number) =>
   Array.from({ length: workers }, (_, worker) => owners.filter((owner) => owner === worker).length);
 
-test('a hot shard stays, and the others leave its worker', () => {
+test('a hot shard stays on its worker, and the other shards move away', () => {
   expect(decisions(inTurn(4, 2), 2, 50, () => [0.8, 0.02, 0.01, 0])).toEqual([[0, 1, 1, 1]]);
 });
 
-test('two busy shards of one worker are parted', () => {
+test('two busy shards on one worker are separated', () => {
   expect(decisions(inTurn(4, 2), 2, 50, () => [0.3, 0, 0.3, 0])).toEqual([[1, 1, 0, 1]]);
 });
 
@@ -38,7 +38,7 @@ test('bursts, noise and a small load move nothing', () => {
   expect(decisions(inTurn(4, 2), 2, 50, () => [0.004, 0, 0.004, 0])).toEqual([]);
 });
 
-test('under any steady load the shards come to rest', () => {
+test('under any constant load, shards stop moving', () => {
   const loads = fc.array(
     fc.nat(100).map((n) => (n / 100) ** 4),
     { minLength: 1, maxLength: 24 },

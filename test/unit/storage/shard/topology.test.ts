@@ -30,7 +30,7 @@ test('with any owners, each slot leads to its worker and the map names the nodes
   }
 });
 
-test('ids stay, and epochs rise only for nodes whose slots change', () => {
+test('node ids are stable, and epochs rise only for nodes whose slots change', () => {
   const nodes = workerNodes(Uint8Array.of(0, 1, 2, 3), [0, 1, 2, 0]);
   const epochs = (owners: number[]) =>
     nodes.update(owners, addresses(3), 3).nodes.map(({ id, epoch }) => `${id}:${epoch}`);

@@ -35,7 +35,7 @@ function placed(bytes: Uint8Array): Buffer {
   return Buffer.concat([Buffer.alloc(START, 0xaa), bytes, Buffer.alloc(9, 0xaa)]);
 }
 
-/** The field by the text of its bits; what lies behind the text is zeros. */
+/** Reads the field from a string of bits. Bits past the end are zero. */
 function modelRead(bytes: Uint8Array, bitOffset: number, bits: number, signed: boolean): bigint {
   const text = bitText(bytes)
     .slice(bitOffset, bitOffset + bits)
@@ -49,7 +49,7 @@ function rangeOf(bits: number, signed: boolean): [min: bigint, max: bigint] {
 }
 
 describe('bit fields', () => {
-  it('are read as their bits say, zeros behind the end', () => {
+  it('are read correctly, with zeros past the end', () => {
     fc.assert(
       fc.property(content, field, fc.nat(BYTES), (bytes, { bits, signed, bitOffset }, shown) => {
         const value = bytes.subarray(0, shown);
@@ -84,7 +84,7 @@ describe('bit fields', () => {
     );
   });
 
-  it('bend a value that does not fit as asked', () => {
+  it('wrap, saturate or fail on overflow, as requested', () => {
     fc.assert(
       fc.property(field, int64, int64, overflow, ({ bits, signed }, a, b, how) => {
         const sum = a + b;

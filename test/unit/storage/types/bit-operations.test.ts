@@ -31,7 +31,7 @@ function union(bytes: readonly number[]): number {
   return bytes.reduce((a, b) => a | b, 0);
 }
 
-/** The result by the model, and by the code under test with each source at its own place in a buffer. */
+/** Compares the model with the code under test, with each source at a different buffer offset. */
 function check(name: Name, values: readonly Uint8Array[], before: number): void {
   const length = Math.max(...values.map((value) => value.length));
   const expected = Buffer.alloc(length);
@@ -64,13 +64,13 @@ describe('bit operations over byte ranges', () => {
     );
   });
 
-  it('also where the ranges have several pieces of different number', () => {
+  it('agree for long sources of different lengths', () => {
     const made = (bytes: number, factor: number) => Uint8Array.from({ length: bytes }, (_, i) => (i * factor) >> 3);
     const values = [made(8192 * 2 + 5, 7), made(8191, 31), made(20_001, 3), made(0, 1)];
     for (const name of NAMES) check(name, name === 'not' ? values.slice(0, 1) : values, 3);
   });
 
-  it('forget cleared ranges', () => {
+  it('clear removes all ranges', () => {
     const sources = new ByteRanges();
     sources.add(Buffer.from('long one'), 0, 8);
     sources.clear();

@@ -7,7 +7,7 @@ function bitText(bytes: Uint8Array): string {
   return Array.from(bytes, (byte) => byte.toString(2).padStart(8, '0')).join('');
 }
 
-/** Bytes with long rows of equal ones, at an odd place inside a buffer. */
+/** Generates long runs of equal bytes, at an unaligned offset in a buffer. */
 const value = fc
   .array(
     fc.tuple(fc.oneof(fc.constantFrom(0, 255), fc.integer({ min: 0, max: 255 })), fc.constantFrom(1, 2, 7, 50, 300)),
@@ -37,7 +37,7 @@ describe('bits in byte ranges', () => {
     );
   });
 
-  it('hold over pieces of any number', () => {
+  it('are counted and found across chunk boundaries', () => {
     for (const bytes of [16384, 16385, 16384 + 48, 65536, 100_003]) {
       const ones = Buffer.alloc(bytes, 0xff);
       const zeros = Buffer.alloc(bytes);
@@ -59,7 +59,7 @@ describe('bits in byte ranges', () => {
     }
   });
 
-  it('an empty range has none', () => {
+  it('an empty range has no bits', () => {
     const buf = Buffer.from([0xff]);
     expect(countBits(buf, 0, 3, 2)).toBe(0);
     expect(findBit(buf, 0, 3, 2, 1)).toBe(-1);

@@ -13,7 +13,7 @@ function lengths(a: string, b: string): number[][] {
   return table;
 }
 
-/** Places of the matching bytes, from the end of the table: where both neighbours are as long, the one to the left counts. */
+/** Returns the positions of matching bytes, tracing back from the end of the table. On a tie, it moves left. */
 function matches(a: string, b: string, table: number[][]): [number, number][] {
   const found: [number, number][] = [];
   let [i, j] = [a.length, b.length];
@@ -58,7 +58,7 @@ describe('the longest common subsequence', () => {
     );
   });
 
-  it('is empty where one side is', () => {
+  it('is empty if either input is empty', () => {
     expect(commonLength(placed('', 0), placed('abc', 1))).toBe(0);
     expect(commonRuns(placed('abc', 0), placed('', 1))).toEqual({ length: 0, runs: [] });
   });

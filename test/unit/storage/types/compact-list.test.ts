@@ -114,7 +114,7 @@ function apply(
 }
 
 describe('a compact list', () => {
-  test('is what an array is, in every form of its elements', () => {
+  test('behaves like an array for every element encoding', () => {
     fc.assert(
       fc.property(fc.constantFrom(...KINDS), fc.array(step, { maxLength: 40 }), (make, steps) => {
         const memory = createArenaMemory(1 << 24);
@@ -140,7 +140,7 @@ describe('a compact list', () => {
     );
   });
 
-  test('of more than 65535 elements counts them', () => {
+  test('counts more than 65535 elements', () => {
     const list = new CompactList(new Arena(createArenaMemory(1 << 24)));
     let h = list.create(1 << 18);
     const text = Buffer.from('7');
@@ -151,7 +151,7 @@ describe('a compact list', () => {
     list.check(h);
   });
 
-  test('is the bytes that stock Redis writes', () => {
+  test('has the same bytes as a Redis listpack', () => {
     const list = new CompactList(new Arena(createArenaMemory(1 << 20)));
     let h = list.create();
     for (const text of ['a', '1', '4095', '-70000']) h = list.append(h, Buffer.from(text), 0, text.length);
@@ -160,7 +160,7 @@ describe('a compact list', () => {
     expect(bytes.toString('hex')).toBe(['14000000', '0400', '816102', '0101', 'cfff02', 'f290eefe04', 'ff'].join(''));
   });
 
-  test('from outside is looked at before it is believed', () => {
+  test('is validated when it comes from untrusted input', () => {
     const list = new CompactList(new Arena(createArenaMemory(1 << 20)));
     let h = list.create();
     for (const text of ['abc', '12', 'x'.repeat(200), '123456789012'])
@@ -171,7 +171,7 @@ describe('a compact list', () => {
       fc.property(fc.nat(bytes.length - 1), fc.integer({ min: 1, max: 255 }), (at, flip) => {
         const damaged = Buffer.from(bytes);
         damaged[at] ^= flip;
-        // either it is refused, or it can be walked within its bounds
+        // The list is either rejected or can be traversed within its bounds.
         if (!isSoundCompactList(damaged, 0, damaged.length)) return;
         const other = list.createFrom(damaged, 0, damaged.length);
         list.check(other);
@@ -184,7 +184,7 @@ describe('a compact list', () => {
 });
 
 describe('a node of a list', () => {
-  /** Where the last element stands in the segment. */
+  /** Returns the offset of the last element in the segment. */
   const placeOfLast = (list: ListNodes, h: number): number => list.base(h) + list.last(h);
 
   test('moves no other element when one is pushed or popped at the front', () => {
@@ -198,7 +198,7 @@ describe('a node of a list', () => {
       h = list.prepend(h, text, 0, text.length);
       if (h !== before || placeOfLast(list, h) !== place) moves++;
     }
-    // once for each longer block, of which there are some sixty up to 8 KiB
+    // Elements move once per larger block size, and there are about sixty sizes up to 8 KiB.
     expect(moves).toBeLessThan(80);
     const place = placeOfLast(list, h);
     for (let i = 0; i < 300; i++) expect((h = list.remove(h, list.first(h)))).not.toBe(0);
@@ -207,7 +207,7 @@ describe('a node of a list', () => {
     list.check(h);
   });
 
-  test('shares what is free where both ends grow', () => {
+  test('splits its free space between both ends when both grow', () => {
     const list = new ListNodes(new Arena(createArenaMemory(1 << 20)));
     const text = Buffer.from('element');
     let h = list.create(7000);
@@ -222,7 +222,7 @@ describe('a node of a list', () => {
     list.check(h);
   });
 
-  test('keeps its neighbours when it comes to another block', () => {
+  test('keeps its links when it moves to another block', () => {
     const arena = new Arena(createArenaMemory(1 << 20));
     const list = new ListNodes(arena);
     const text = Buffer.from('element');

@@ -37,7 +37,7 @@ describe('geo hash', () => {
     expect(interleave(2 ** 26, 0)).toBe(2 ** 52);
   });
 
-  it('decodes what is no score of a place as Redis on x86 does', () => {
+  it('decodes out-of-range scores as Redis on x86 does', () => {
     const placeOf = (score: number): number[] => {
       const place = new GeoPoint();
       place.decode(score);
@@ -64,7 +64,7 @@ describe('geo hash', () => {
     );
   });
 
-  it('knows places and distances of the documentation', () => {
+  it('matches the positions and distances in the Redis documentation', () => {
     expect(scoreOf(13.361389, 38.115556)).toBe(3479099956230698);
     expect(scoreOf(15.087269, 37.502669)).toBe(3479447370796909);
     const place = new GeoPoint();
@@ -84,7 +84,7 @@ describe('geo hash', () => {
     expect(coordinateText(180)).toBe('180');
     expect(coordinateText(-100)).toBe('-100');
     expect(coordinateText(0.5)).toBe('0.5');
-    // 18 decimals that end in 5: to even
+    // These have 18 decimals that end in 5, so they round to even.
     expect(coordinateText(2 ** -18)).toBe('0.00000381469726562');
     expect(coordinateText(3 * 2 ** -18)).toBe('0.00001144409179688');
   });
@@ -101,7 +101,7 @@ describe('geo hash', () => {
 });
 
 describe('geo search', () => {
-  it('covers every place of a polygon', () => {
+  it('covers every point of a polygon', () => {
     const size = fc.constantFrom(0.001, 0.1, 5, 100);
     const point = fc.tuple(fc.double({ min: -1, max: 1, noNaN: true }), fc.double({ min: -1, max: 1, noNaN: true }));
     const clamped = (value: number, greatest: number) => Math.max(-greatest, Math.min(greatest, value));
@@ -131,7 +131,7 @@ describe('geo search', () => {
     );
   });
 
-  it('covers every place of the shape, each score by at most one range', () => {
+  it('covers every point of the shape, each score by at most one range', () => {
     const near = fc.tuple(fc.double({ min: -3, max: 3, noNaN: true }), fc.double({ min: -3, max: 3, noNaN: true }));
     const shape = new GeoShape();
     fc.assert(

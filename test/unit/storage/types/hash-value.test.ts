@@ -12,7 +12,7 @@ const START_MS = 1000;
 
 interface Slot {
   value: string;
-  /** -1: none. */
+  /** The expiry time, or -1 for none. */
   expiry: number;
 }
 
@@ -66,7 +66,7 @@ class Pair {
     return [...this.model].filter(([, slot]) => this.isLive(slot));
   }
 
-  /** The place of a field that is not lapsed. */
+  /** Returns the location of a field that has not expired. */
   find(name: string): number {
     const bytes = Buffer.from(name, 'latin1');
     return this.hashes.find(bytes, 0, bytes.length);
@@ -162,7 +162,7 @@ class Pair {
     expect(hashes.memoryBytes(hashes.root, hashes.encoding, 0)).toBe(this.arena.liveBytes());
   }
 
-  /** Frees the hash in steps: nothing is left. */
+  /** Frees the hash in steps and checks that no memory is left. */
   free(): void {
     const { hashes } = this;
     while (hashes.releaseStep(hashes.root, hashes.encoding, 4));
@@ -171,7 +171,7 @@ class Pair {
 }
 
 describe('hashes against a map', () => {
-  test('any steps', () => {
+  test('match after a random sequence of steps', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
         const pair = new Pair();
@@ -183,7 +183,7 @@ describe('hashes against a map', () => {
     );
   });
 
-  test('after every step', () => {
+  test('match after every step', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 25, size: 'max' }), (steps) => {
         const pair = new Pair();
@@ -198,11 +198,11 @@ describe('hashes against a map', () => {
   });
 });
 
-describe('forms', () => {
+describe('encodings', () => {
   const add = (pair: Pair, name: string, text: string) =>
     pair.apply({ op: 'set', field: name, value: text, keeps: false });
 
-  test('a list up to its limits, a table beyond, never back', () => {
+  test('a hash is a list up to its limits, then becomes a table and stays one', () => {
     const pair = new Pair();
     for (let i = 0; i < ENTRIES; i++) add(pair, `f${i}`, 'v'.repeat(VALUE_BYTES));
     expect(pair.hashes.encoding).toBe(HASH_ENCODING.list);
@@ -222,7 +222,7 @@ describe('forms', () => {
     }
   });
 
-  test('growth reserves what it takes', () => {
+  test('an insert allocates at most growthBytes', () => {
     const pair = new Pair();
     for (let i = 0; i < 3000; i++) {
       const promised = pair.hashes.growthBytes(1, 20);
@@ -234,7 +234,7 @@ describe('forms', () => {
     pair.free();
   });
 
-  test('a large value changes without being copied, and its deadline too', () => {
+  test('setting or removing an expiry does not copy a large value', () => {
     const pair = new Pair();
     add(pair, 'big', 'x'.repeat(500_000));
     const { hashes } = pair;
@@ -251,7 +251,7 @@ describe('forms', () => {
     pair.free();
   });
 
-  test('random fields: each with the same chance', () => {
+  test('random fields are chosen uniformly', () => {
     for (const fields of [8, 40]) {
       const pair = new Pair();
       for (let i = 0; i < fields; i++) add(pair, `f${i}`, String(i));

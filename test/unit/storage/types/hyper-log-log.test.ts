@@ -40,7 +40,7 @@ function murmurModel(bytes: Buffer): bigint {
   return hash ^ (hash >> 47n);
 }
 
-test('MurmurHash64A in halves is the same number', () => {
+test('MurmurHash64A in 32-bit halves matches the 64-bit reference', () => {
   const murmur = new MurmurHash64(SEED);
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), fc.nat(5), (array, lead) => {
@@ -53,7 +53,7 @@ test('MurmurHash64A in halves is the same number', () => {
   );
 });
 
-test('the place of an element: 14 bits of the hash, then 1 + the zero bits that follow', () => {
+test("an element's register is 14 bits of its hash, and its height is 1 + the zero bits that follow", () => {
   const place = new ElementRegister();
   for (let i = 0; i < 3000; i++) {
     const bytes = Buffer.from(`element ${i}`);
@@ -73,7 +73,7 @@ function heightsOf(scratch: HyperLogLogScratch): Uint8Array {
 }
 
 describe('registers', () => {
-  // neighbours, so that runs divide and join
+  // Adjacent indexes make runs split and merge.
   const index = fc.oneof(
     fc.integer({ min: 100, max: 130 }),
     fc.integer({ min: 0, max: REGISTERS - 1 }),
@@ -85,7 +85,7 @@ describe('registers', () => {
     { weight: 1, arbitrary: fc.integer({ min: 33, max: 51 }) },
   );
 
-  test('sparse, dense and on the way from one to the other, are an array of heights', () => {
+  test('behave like an array of heights when sparse, dense or converting', () => {
     const scratch = new HyperLogLogScratch();
     fc.assert(
       fc.property(
@@ -132,14 +132,14 @@ describe('registers', () => {
     expect(walk.isWhole()).toBe(true);
   });
 
-  test('the last dense register ends with the value', () => {
+  test('the last dense register stays within the value', () => {
     const bytes = Buffer.alloc(16 + 12288 + 1, 0xaa);
     setDenseRegister(bytes, 0, REGISTERS - 1, 63);
     expect(bytes[16 + 12288]).toBe(0xaa);
     expect(denseRegister(bytes.subarray(0, 16 + 12288), 0, REGISTERS - 1)).toBe(63);
   });
 
-  test('damaged runs are noticed', () => {
+  test('corrupt runs are detected', () => {
     const scratch = new HyperLogLogScratch();
     const heights = new Uint8Array(REGISTERS);
     const damaged = (change: () => void) => {
@@ -160,7 +160,7 @@ describe('registers', () => {
   });
 });
 
-test('estimates are near the truth and remembered', () => {
+test('estimates are within 3%, and can be cached', () => {
   const scratch = new HyperLogLogScratch();
   const place = new ElementRegister();
   const histogram = new HeightHistogram();

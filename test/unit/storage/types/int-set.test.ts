@@ -27,7 +27,7 @@ function contents(set: IntSet, h: number): string[] {
 const sortedTexts = (model: ReadonlySet<bigint>) => [...model].sort((a, b) => (a < b ? -1 : 1)).map(String);
 
 describe('a set of integers', () => {
-  test('is a sorted set of bigints, whatever is added and removed', () => {
+  test('behaves like a sorted set of bigints under random adds and removes', () => {
     const memory = createArenaMemory(1 << 24);
     const arena = new Arena(memory);
     const set = new IntSet(arena);
@@ -55,7 +55,7 @@ describe('a set of integers', () => {
     );
   });
 
-  test("widens with the first integer that needs it, to Redis's bytes", () => {
+  test('widens when an integer needs it, with the same bytes as Redis', () => {
     const arena = new Arena(createArenaMemory(1 << 22));
     const set = new IntSet(arena);
     const bytesOf = (...texts: string[]) => {
@@ -81,7 +81,7 @@ describe('a set of integers', () => {
   });
 });
 
-test('bytes from outside are looked at', () => {
+test('untrusted bytes are validated', () => {
   const sound = (hex: string) => isSoundIntSet(Buffer.from(hex, 'hex'), 0, hex.length / 2);
   expect(sound('020000000200000001000200')).toBe(true);
   expect(sound('020000000200000002000100')).toBe(false);

@@ -59,7 +59,7 @@ function push(lists: Lists, texts: readonly string[], atFront = false): void {
   for (const bytes of all) lists.push(atFront, bytes, 0, bytes.length);
 }
 
-/** Does a step to list and model. */
+/** Applies a step to the list and the model. */
 function play(lists: Lists, model: string[], { op, at, count, flag, element: text }: Step): void {
   const bytes = Buffer.from(text, 'latin1');
   const index = model.length === 0 ? 0 : at % model.length;
@@ -109,7 +109,7 @@ function removeAndLook(lists: Lists, model: string[], index: number, isBackwards
 }
 
 describe('lists', () => {
-  test.each([-2, -1, -5, 1, 3, 8, 0])('are sequences in both forms, list-max-listpack-size %i', (limit) => {
+  test.each([-2, -1, -5, 1, 3, 8, 0])('behave like arrays in both encodings, list-max-listpack-size %i', (limit) => {
     const { memory, arena, lists } = fixture(limit);
     fc.assert(
       fc.property(fc.array(step, { minLength: 1, maxLength: 60 }), (steps) => {
@@ -137,7 +137,7 @@ describe('lists', () => {
     );
   });
 
-  test('are found from the cursor on', () => {
+  test('find searches from the cursor onward', () => {
     const { lists } = fixture(4);
     lists.create(0, 0, 0);
     const texts = Array.from({ length: 40 }, (_, i) => (i % 9 === 5 ? 'wanted' : String(i)));
@@ -155,7 +155,7 @@ describe('lists', () => {
     expect(found).toEqual([5, 14, 23, 32]);
   });
 
-  test('turn to chains by what is expected, and back at half the limit', () => {
+  test('convert to a quicklist above the entry limit, and back at half the limit', () => {
     const { lists } = fixture(10);
     lists.create(1, 1, 3);
     push(
@@ -177,7 +177,7 @@ describe('lists', () => {
     expect([lists.encoding, contents(lists)]).toEqual([LIST_ENCODING.compact, ['5', '6', '7', '8', '9']]);
   });
 
-  test('by the bytes that are about to come, before they come', () => {
+  test('convert in advance when the expected bytes exceed the limit', () => {
     const { lists } = fixture(-2);
     lists.create(1, 7000, 7004);
     push(lists, ['x'.repeat(7000)]);
@@ -187,7 +187,7 @@ describe('lists', () => {
     expect(lists.encoding).toBe(LIST_ENCODING.quick);
   });
 
-  test('by bytes: 8 KiB and 4 KiB', () => {
+  test('convert to a quicklist at 8 KiB, and back at 4 KiB', () => {
     const { lists } = fixture(-2);
     lists.create(0, 0, 0);
     push(lists, ['x'.repeat(8185)]);

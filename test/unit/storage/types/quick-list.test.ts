@@ -42,7 +42,7 @@ describe('quick lists', () => {
     quick.check(root);
   });
 
-  test('divide a full node where something is inserted, and join what fits together again', () => {
+  test('split a full node on insert, and merge nodes that fit together', () => {
     const { quick, root, push, insertAt } = fixture(4);
     push('a', 'b', 'c', 'd', 'e');
     insertAt(1, true, 'x');
@@ -56,7 +56,7 @@ describe('quick lists', () => {
     quick.check(root);
   });
 
-  test('at the edge of a full node the neighbour takes it, or a new node', () => {
+  test('an insert at the edge of a full node goes to the neighbour or to a new node', () => {
     const { quick, root, push, insertAt } = fixture(2);
     push('a', 'b', 'c');
     insertAt(1, true, 'x');
@@ -69,7 +69,7 @@ describe('quick lists', () => {
     quick.check(root);
   });
 
-  test('a long element stands alone, and gives its block back when it is replaced', () => {
+  test('a long element gets its own node, whose block is freed when it is replaced', () => {
     const { arena, quick, root, push, insertAt } = fixture(-1);
     push('a', 'b');
     const before = arena.liveBytes();
@@ -82,7 +82,7 @@ describe('quick lists', () => {
     quick.check(root);
   });
 
-  test('the length of a node counts its lead: blocks of 8 KiB are not passed', () => {
+  test('the node size includes its header, so blocks do not exceed 8 KiB', () => {
     const { arena, quick, root, push } = fixture(-2);
     push(...Array.from({ length: 5000 }, (_, i) => `element-${i}`));
     for (let node = quick.first(root); node !== 0; node = quick.next(node))

@@ -12,7 +12,7 @@ function crcOf(bytes: Buffer): string {
   return out.reverse().toString('hex');
 }
 
-/** Bit by bit over the definition. */
+/** Computes the CRC bit by bit, following the definition. */
 function plainCrc(bytes: Buffer): string {
   let crc = 0n;
   for (const byte of bytes) {
@@ -23,7 +23,7 @@ function plainCrc(bytes: Buffer): string {
 }
 
 describe('the CRC-64', () => {
-  test('of blocks that several sum up, each with zeros for the others, is that of the whole', () => {
+  test('of a buffer equals the XOR of partial CRCs that treat the other blocks as zeros', () => {
     fc.assert(
       fc.property(
         fc.uint8Array({ maxLength: 400 }),
@@ -50,7 +50,7 @@ describe('the CRC-64', () => {
     );
   });
 
-  test('skips as far as the largest files are long', () => {
+  test('skips more than 2^40 bytes correctly', () => {
     const [near, far] = [new Crc64(), new Crc64()];
     near.low = far.low = 0x1234567;
     far.skip(2 ** 40 + 12_345);
@@ -59,11 +59,11 @@ describe('the CRC-64', () => {
     expect([near.low, near.high]).toEqual([far.low, far.high]);
   });
 
-  test('has its known value', () => {
+  test('matches the standard check value', () => {
     expect(crcOf(Buffer.from('123456789'))).toBe('e9c6d914c4b8d9ca');
   });
 
-  test('is that of the definition, also in pieces', () => {
+  test('matches the bitwise definition, also when computed in pieces', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 80 }), fc.nat(80), (array, cut) => {
         const bytes = Buffer.from(array);
@@ -87,7 +87,7 @@ describe('LZF', () => {
     fc.tuple(fc.nat(20000), fc.nat(255)).map(([n, byte]) => new Uint8Array(n).fill(byte)),
   );
 
-  test('gives back what it took', () => {
+  test('round-trips', () => {
     let shorter = 0;
     fc.assert(
       fc.property(texts, (array) => {

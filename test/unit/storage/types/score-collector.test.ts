@@ -5,8 +5,8 @@ import { ScoreCollector } from '../../../../src/storage/types/score-collector.ts
 const hasher = new HalfSipHash(1, 2);
 const name = (i: number) => Buffer.from(`member:${i}`);
 
-describe('members that a command gathers', () => {
-  it('are found again, whether they were looked up before they were added or not', () => {
+describe('members in a ScoreCollector', () => {
+  it('are found, whether or not they were looked up before being added', () => {
     const collector = new ScoreCollector();
     const find = (i: number) => collector.find(hasher, name(i), 0, name(i).length);
     for (let round = 0; round < 2; round++) {

@@ -56,7 +56,7 @@ function free(sets: Sets, root: number, encoding: number): void {
 const isInteger = (text: string) => /^(0|-?[1-9]\d*)$/.test(text);
 
 describe('sets', () => {
-  test('are sets of strings in every form, and turn only forwards', () => {
+  test('behave like sets of strings in every encoding, and never convert back', () => {
     const { memory, arena, sets, random32 } = fixture();
     fc.assert(
       fc.property(fc.array(step, { minLength: 1, maxLength: 80, size: 'max' }), (steps) => {
@@ -98,7 +98,7 @@ describe('sets', () => {
     );
   });
 
-  test('a change of form takes what growthBytes says at most', () => {
+  test('a change of encoding allocates at most growthBytes', () => {
     const { arena, sets } = fixture();
     const texts = Array.from({ length: 12 }, (_, i) => String(1000 + i));
     addAll(sets, texts);
@@ -112,7 +112,7 @@ describe('sets', () => {
     expect(sets.memoryBytes(sets.root, sets.encoding, 0)).toBe(arena.liveBytes());
   });
 
-  test('a cursor may ask other sets for its member, whatever their form', () => {
+  test("a cursor's member can be looked up in sets of any encoding", () => {
     const { sets } = fixture();
     const cursor = new SetCursor();
     const forms = [
@@ -134,7 +134,7 @@ describe('sets', () => {
     }
   });
 
-  test('a stored set of integers prefers their form where they are few', () => {
+  test('preferIntegers converts only a small set of integers to an intset', () => {
     const { sets } = fixture();
     addAll(sets, ['a', '1', '2']);
     const a = Buffer.from('a');

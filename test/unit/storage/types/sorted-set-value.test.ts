@@ -16,7 +16,7 @@ function inOrder(model: Map<string, number>): Element[] {
   return [...model].sort(([a, x], [b, y]) => (x === y ? Buffer.compare(bytesOf(a), bytesOf(b)) : x < y ? -1 : 1));
 }
 
-/** One set beside a Map that should hold the same. */
+/** A sorted set and a Map that should have the same contents. */
 class Pair {
   readonly memory = createArenaMemory(64 * 2 ** 20);
   readonly arena = new Arena(this.memory);
@@ -102,7 +102,7 @@ class Pair {
   }
 }
 
-/** What add should answer, and the model after it. */
+/** Returns the expected result of add, and updates the model. */
 function expectedResult(model: Map<string, number>, member: string, score: number, flags: number): number {
   const present = model.get(member);
   if (present === undefined) {
@@ -142,7 +142,7 @@ describe.each([
   ['turning large', 8, 30],
   ['small mostly', 1000, 1000],
 ])('sorted set, %s', (_name, entries, valueBytes) => {
-  it('does what a map with an order does', () => {
+  it('behaves like an ordered map', () => {
     fc.assert(
       fc.property(fc.array(action, { maxLength: 12 }), (actions) => {
         const pair = new Pair(entries, valueBytes);
@@ -212,7 +212,7 @@ describe.each([
 });
 
 describe('sorted set', () => {
-  it('turns large at its limits and stays so', () => {
+  it('converts to a skiplist above its limits, and never converts back', () => {
     const pair = new Pair(3, 5);
     const { sets } = pair;
     const name = (): string => sets.encodingName(pair.encoding);
@@ -247,7 +247,7 @@ describe('sorted set', () => {
     ]);
   });
 
-  it('holds many members in 0.9 of what Redis takes', () => {
+  it('needs less than 90% of the memory of Redis for many members', () => {
     const pair = new Pair(128, 64);
     for (let i = 0; i < 30_000; i++) pair.add(`member:${i * 7919}`, (i * 2_654_435_761) % 1_000_003, 0);
     pair.sets.check(pair.root, pair.encoding);

@@ -48,7 +48,7 @@ describe('ids of stream entries', () => {
     );
   });
 
-  it('are ordered, and follow each other', () => {
+  it('compare, increment and decrement correctly', () => {
     fc.assert(
       fc.property(pair, pair, (a, b) => {
         const order = numberOf(a) < numberOf(b) ? -1 : numberOf(a) > numberOf(b) ? 1 : 0;
@@ -90,7 +90,7 @@ describe('ids of stream entries', () => {
     ['1'.repeat(128), 'none'],
   ])('reads %j as Redis does', (text, id) => expect(parsed(text)).toBe(id));
 
-  it('stand for the last id of their millisecond where an interval ends', () => {
+  it('without a sequence number mean the last id of the millisecond at the end of an interval', () => {
     expect(parsed('5', true)).toBe('5-18446744073709551615');
     const end = (text: string, isStart: boolean): [number, string] => {
       const id = new StreamId();

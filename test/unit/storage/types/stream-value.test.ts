@@ -31,7 +31,7 @@ function textOf(element: ElementReader): string {
   return element.isInteger ? element.integerText() : element.buf.toString('latin1', element.vStart, element.vEnd);
 }
 
-/** A stream beside a list that should hold the same. */
+/** A stream and a list that should have the same contents. */
 class Pair {
   readonly memory = createArenaMemory(64 * 2 ** 20);
   readonly arena = new Arena(this.memory);
@@ -77,7 +77,7 @@ class Pair {
     expect(deleted).toBe(before - this.model.length);
   }
 
-  /** Approximate: no more may go than an exact one would take, and only from the front. */
+  /** An approximate trim removes entries only from the front, and no more than an exact trim would. */
   trimAbout(maxLength: number, limit: number): void {
     const before = this.model.length;
     const deleted = this.streams.trim(this.root, TRIM.maxLength, maxLength, new StreamId(), true, limit);
@@ -92,7 +92,7 @@ class Pair {
     cursor.begin(this.streams.nodesOf(this.root), idOf(from), idOf(to), reverse);
     while (cursor.next()) {
       const words: string[] = [];
-      // one entry in three is left half read
+      // Every third entry is only partly read.
       const fields = found.length % 3 === 2 ? 0 : cursor.fields;
       for (let i = 0; i < fields; i++) words.push(textOf(cursor.readName()), textOf(cursor.readValue()));
       found.push([numberOf(cursor.id), words]);
@@ -135,7 +135,7 @@ const words = names.chain((some) =>
     .array(word, { minLength: some.length, maxLength: some.length })
     .map((values) => some.flatMap((name, i) => [name, values[i]])),
 );
-/** How far behind the last id: sequence, milliseconds, or much; 0: the next millisecond with sequence 0. */
+/** Generates the distance from the last id: a few sequence numbers, milliseconds, or a large jump. 0 means the next millisecond. */
 const distance = fc.oneof(
   fc.constant(0n),
   fc.constantFrom(2n ** 31n, 2n ** 95n),
@@ -159,7 +159,7 @@ function someId(pair: Pair, at: number): bigint {
 }
 
 describe('streams', () => {
-  it('hold what a list of entries holds', () => {
+  it('behave like a list of entries', () => {
     const shape = fc.constantFrom([4096, 100], [4096, 3], [0, 0], [200, 0], [1, 1], [4096, 400]);
     fc.assert(
       fc.property(shape, fc.array(step, { maxLength: 40 }), ([nodeBytes, nodeEntries], steps) => {
@@ -189,7 +189,7 @@ describe('streams', () => {
     );
   });
 
-  it('keep their nodes in the form that Redis keeps', () => {
+  it('encode their nodes as Redis does', () => {
     const pair = new Pair(4096, 100);
     pair.add((5n << 64n) + 3n, ['f', 'v', 'n', '12']);
     pair.add((5n << 64n) + 4n, ['f', 'w', 'n', '300']);
@@ -208,7 +208,7 @@ describe('streams', () => {
     pair.free();
   });
 
-  it('load nodes as they were written, even with wrong counts, and refuse damaged ones', () => {
+  it('load nodes as they were written, even with wrong counts, and reject corrupt ones', () => {
     const pair = new Pair(4096, 3);
     for (let i = 1n; i <= 8n; i++) pair.add(i << 64n, i % 2n === 0n ? ['f', `v${i}`] : ['g', `${i}`, 'h', 'x']);
     pair.remove(2n << 64n);
@@ -229,7 +229,7 @@ describe('streams', () => {
         damaged[at] = 7;
         expect(entries.count(damaged, 0)).toBe(false);
       }
-      // how many are there and how many are deleted
+      // Change the counts of live and deleted entries.
       bytes[6] = 9;
       bytes[8] = 3;
       expect(entries.count(bytes, 0)).toBe(true);
@@ -247,13 +247,13 @@ describe('streams', () => {
     pair.free();
   });
 
-  it('count as many nodes of a radix tree as Redis has', () => {
+  it('report the same number of radix tree nodes as Redis', () => {
     const nodesFor = (...ids: bigint[]): number => {
       const pair = new Pair(4096, 1);
       for (const id of ids) pair.add(id, ['f', 'v']);
       return radixNodes(pair.streams.tree, pair.streams.nodesOf(pair.root), pair.streams.nodes, new StreamId());
     };
-    // asked of a stock server with stream-node-max-entries 1
+    // These numbers come from Redis with stream-node-max-entries 1.
     expect(nodesFor()).toBe(1);
     expect(nodesFor(1n)).toBe(2);
     expect(nodesFor(1n, 2n)).toBe(4);

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { digestText } from '../../../../src/storage/types/xxh3.ts';
 
-/** What DIGEST of Redis 8.8 answers for the first bytes of `input`, by their number. */
+/** The replies of DIGEST in Redis 8.8 for prefixes of `input`, keyed by length. */
 const DIGESTS: Readonly<Record<number, string>> = {
   0: '2d06800538d394c2',
   1: 'c44bdff4074eecdb',
@@ -39,7 +39,7 @@ const DIGESTS: Readonly<Record<number, string>> = {
 
 const input = Buffer.from(Array.from({ length: 5000 }, (_, i) => (i * 131 + (i >> 3) * 17) & 255));
 
-it('gives the digests of Redis, for each way in which lengths are computed', () => {
+it('matches the digests of Redis for each input length class', () => {
   const found = Object.keys(DIGESTS).map((length) => [length, digestText(input, 0, Number(length))]);
   expect(Object.fromEntries(found)).toEqual(DIGESTS);
 });

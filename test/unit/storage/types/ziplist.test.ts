@@ -1,4 +1,4 @@
-/** The compact forms of servers before Redis 7: what is sound is read, every lie about lengths, end or number is found. */
+/** Tests the compact encodings from before Redis 7: valid data is read, and any wrong length, end marker or count is detected. */
 import { describe, expect, test } from 'vitest';
 import { DamagedRdbError } from '../../../../src/storage/types/rdb-reader.ts';
 import { ZipWalk } from '../../../../src/storage/types/ziplist.ts';
@@ -33,7 +33,7 @@ function elementsOf(bytes: Buffer, isMap: boolean): string[] {
 }
 
 describe('a ziplist', () => {
-  test('elements of every form', () => {
+  test('is read with elements of every encoding', () => {
     expect(elementsOf(ziplistOf(ELEMENTS), false)).toEqual(ELEMENTS.map(String));
     expect(elementsOf(ziplistOf([]), false)).toEqual([]);
   });
@@ -43,7 +43,7 @@ describe('a ziplist', () => {
     expect(elementsOf(ziplistOf(many), false)).toHaveLength(70_000);
   });
 
-  test('length, last element and number of the header are looked at', () => {
+  test('is rejected if its header has a wrong length, tail offset or count', () => {
     for (const at of [0, 1, 4, 5, 8, 9]) {
       const bytes = ziplistOf(['a', 'b', 5]);
       bytes[at] ^= 1;
@@ -51,7 +51,7 @@ describe('a ziplist', () => {
     }
   });
 
-  test('the length of the element before is looked at, in both forms', () => {
+  test('is rejected if a previous-entry length is wrong, in both encodings', () => {
     const short = ziplistOf(['a', 'b', 'c']);
     for (const at of [10, 13, 16]) {
       const bytes = Buffer.from(short);
@@ -65,7 +65,7 @@ describe('a ziplist', () => {
     expect(() => elementsOf(long, false)).toThrow(DamagedRdbError);
   });
 
-  test('cut anywhere', () => {
+  test('is rejected if it is truncated at any byte', () => {
     const whole = ziplistOf(['abc', 700, 'de']);
     for (let end = 0; end < whole.length; end++) {
       expect(() => elementsOf(whole.subarray(0, end), false), `${end} bytes`).toThrow(DamagedRdbError);
@@ -74,12 +74,12 @@ describe('a ziplist', () => {
 });
 
 describe('a zipmap', () => {
-  test('short and long fields and values, spare bytes behind a value', () => {
+  test('is read with short and long fields and values, and with spare bytes after a value', () => {
     expect(elementsOf(zipmapOf(['f', 'v', LONG, LONG, '', '']), true)).toEqual(['f', 'v', LONG, LONG, '', '']);
     expect(elementsOf(zipmapOf(['f', 'v', 'g', 'w'], 3), true)).toEqual(['f', 'v', 'g', 'w']);
   });
 
-  test('cut anywhere, or without its last value', () => {
+  test('is rejected if it is truncated or lacks its last value', () => {
     const whole = zipmapOf(['field', 'value', 'f', 'v']);
     for (let end = 0; end < whole.length; end++) {
       expect(() => elementsOf(whole.subarray(0, end), true), `${end} bytes`).toThrow(DamagedRdbError);

@@ -12,15 +12,15 @@ import { wordsOf } from '../../../../../src/features/http/dashboard/page/command
 
 const bytes = fc.uint8Array().map((array) => String.fromCharCode(...array));
 
-describe('bytes on the screen', () => {
-  test('text is shown as it is, and what cannot be seen as an escape', () => {
+describe('displaying bytes', () => {
+  test('text is shown unchanged, and invisible characters are escaped', () => {
     expect(shownBytes(bytesOfText('Grüße 🦊 <b>'))).toBe('Grüße 🦊 <b>');
     expect(shownBytes(bytesOfText('a\n\t\0'))).toBe('a\\n\\t\\x00');
     expect(shownBytes('\xff\n')).toBe('\\xff\\n');
     expect(shownBytes(bytesOfText('user\u202egnp.exe'))).toBe('user\\xe2\\x80\\xaegnp.exe');
   });
 
-  test('the console reads what it has written', () => {
+  test('the console parses quoted bytes back to the same value', () => {
     fc.assert(
       fc.property(bytes, (value) => {
         expect(wordsOf(`GET ${quotedBytes(value)}`)).toEqual(['GET', value]);
@@ -39,12 +39,12 @@ describe('bytes on the screen', () => {
     );
   });
 
-  test('input fields only get what they give back unchanged', () => {
+  test('a value is editable only if an input field preserves it', () => {
     expect(['a\nb', 'a\r\nb', '\0', '\xff', ''].map(isEditable)).toEqual([true, false, false, false, true]);
   });
 });
 
-describe('lines of the console', () => {
+describe('parsing console lines', () => {
   test.each([
     ['set  a\tb ', ['set', 'a', 'b']],
     [`set "a b" 'c "d"'`, ['set', 'a b', 'c "d"']],

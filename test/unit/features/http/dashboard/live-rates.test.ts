@@ -17,19 +17,19 @@ function snapshot(seconds: number, info: string[], stats: Partial<Stats> = {}): 
   return { timeMs: seconds * 1000, ...empty, ...stats, info: new InfoFields(info.join('\r\n')) };
 }
 
-describe('what happened between two snapshots', () => {
+describe('rates between two snapshots', () => {
   test('rates are per second, also if more time has passed', () => {
     const before = snapshot(10, ['total_commands_processed:100', 'keyspace_hits:10', 'keyspace_misses:10']);
     const now = snapshot(14, ['total_commands_processed:500', 'keyspace_hits:19', 'keyspace_misses:11']);
     expect(sampleBetween(before, now)).toMatchObject({ commands: 100, hitRatio: 0.9, median: null });
   });
 
-  test('after CONFIG RESETSTAT counters begin at 0 again', () => {
+  test('counters restart at 0 after CONFIG RESETSTAT', () => {
     const before = snapshot(1, ['total_commands_processed:100000']);
     expect(sampleBetween(before, snapshot(2, ['total_commands_processed:30'])).commands).toBe(30);
   });
 
-  test('percentiles are those of the calls since the first snapshot', () => {
+  test('percentiles cover only the calls since the first snapshot', () => {
     const before = snapshot(1, [], { latency: [[1000, 500]] });
     const latency: [number, number][] = [
       [1000, 501],
@@ -52,7 +52,7 @@ describe('what happened between two snapshots', () => {
     ]);
   });
 
-  test('a shard shows what its journal has not on stable storage', () => {
+  test('shard stats include the journal bytes that are not synced yet', () => {
     const shard = {
       keys: 1,
       bytes: 2,
@@ -69,14 +69,14 @@ describe('what happened between two snapshots', () => {
 });
 
 describe('the history', () => {
-  test('keeps the newest samples of each range, with a gap where the server did not answer', () => {
+  test('keeps the newest samples of each range, with a gap where the server did not reply', () => {
     const history = new SampleHistory();
     const [minutes, hour] = RANGES;
     for (let second = 0; second <= 1000; second++)
       history.add(snapshot(second, [`total_commands_processed:${second * 7}`]));
     expect(history.samples(minutes).length).toBe(301);
     expect(history.samples(minutes).at(-1)).toMatchObject({ timeMs: 1_000_000, commands: 7 });
-    // one for each 12 seconds, then those of the last seconds
+    // There is one sample per 12 seconds, followed by the samples of the last seconds.
     const times = history.samples(hour).map(({ timeMs }) => timeMs / 1000);
     expect([times.length, times[0], times[82], times[83], times.at(-1)]).toEqual([87, 12, 996, 997, 1000]);
     history.interrupt();
@@ -91,7 +91,7 @@ describe('the history', () => {
     ).toEqual([7, null, 3]);
   });
 
-  test('begins anew when the clock of the server is set back', () => {
+  test('restarts when the server clock is set back', () => {
     const history = new SampleHistory();
     for (const second of [100, 101, 102, 50, 51]) history.add(snapshot(second, []));
     expect(history.samples(RANGES[0]).map(({ timeMs }) => timeMs)).toEqual([51_000]);

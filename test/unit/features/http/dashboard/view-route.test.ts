@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { addressOf, type Route, routeOf, VIEWS } from '../../../../../src/features/http/dashboard/page/view-route.ts';
 
-test('an address leads back to its view, database and key, also if the name is no text', () => {
+test('a URL round-trips its view, database and key, even a binary key', () => {
   const route: fc.Arbitrary<Route> = fc.record({
     view: fc.constantFrom(...VIEWS),
     db: fc.nat(15),
@@ -15,7 +15,7 @@ test('an address leads back to its view, database and key, also if the name is n
   );
 });
 
-test('unknown addresses lead to the overview', () => {
+test('unknown URLs lead to the overview', () => {
   for (const address of ['', '#', '#/nothing', '#/nothing?db=x&bytes=%%']) {
     expect(routeOf(address)).toEqual({ view: 'overview', db: 0, key: null });
   }
