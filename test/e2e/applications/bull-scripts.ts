@@ -1,7 +1,7 @@
-/** Bull's client calls each of its scripts. Jobs are taken one by one, so that each run sends the same commands. */
+/** Makes Bull's client call each of its scripts. Jobs are fetched one by one, so that each run sends the same commands. */
 import Bull, { type Job, type Queue } from 'bull';
 
-/** What the package's own types leave out. */
+/** These methods are missing from the package's own types. */
 interface Hidden {
   takeLock(): Promise<unknown>;
   extendLock(duration: number): Promise<unknown>;

@@ -12,7 +12,7 @@ import {
 
 const NAME = 'jobs';
 
-/** Takes jobs one by one instead of with a worker, so that each run sends the same commands. */
+/** Fetches jobs one by one instead of running a worker, so that each run sends the same commands. */
 class Hands {
   private readonly worker: WorkerClass;
   private taken = 0;
@@ -105,7 +105,7 @@ async function upkeep(queue: Queue, hands: Hands): Promise<void> {
 
 type Calls = Record<string, (...args: unknown[]) => Promise<unknown>>;
 
-/** What only workers call now and then, or only with old servers. */
+/** Calls the scripts that workers run only occasionally, or only against old servers. */
 async function seldom(queue: Queue, hands: Hands): Promise<void> {
   const backend = queue.backend as unknown as Calls;
   const { job, token } = await hands.next();
@@ -134,7 +134,7 @@ async function seldom(queue: Queue, hands: Hands): Promise<void> {
 async function family(connection: ConnectionOptions, queue: Queue, hands: Hands): Promise<void> {
   const flows = new FlowProducer({ connection });
   const child = (n: number) => ({ name: 'child', queueName: NAME, data: { n }, opts: { jobId: `child-${n}` } });
-  const children = [1, 2, 3].map(child); // one is left at the end: several would go in any order
+  const children = [1, 2, 3].map(child); // Only one child is left at the end, because several would be removed in any order.
   const { job: parent } = await flows.add({ name: 'parent', queueName: NAME, data: {}, children });
   const { job, token } = await hands.next();
   await job.moveToCompleted({ n: 1 }, token, false);

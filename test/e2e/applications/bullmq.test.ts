@@ -1,4 +1,4 @@
-/** BullMQ as applications use it: each job is worked on exactly once, in whatever way it came into the queue. */
+/** Tests BullMQ as applications use it: each job is processed exactly once, however it entered the queue. */
 import { FlowProducer, type Job, type Processor, Queue, QueueEvents, Worker, type WorkerOptions } from 'bullmq';
 import { createClient } from 'redis';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
@@ -13,7 +13,7 @@ beforeAll(async () => {
   server = await startShape(servers, SHAPES[0]);
 });
 afterEach(async () => {
-  // workers first: a queue that is gone would trouble them
+  // Workers are closed first, because they report errors if their queue is already closed.
   for (const close of closers.splice(0).reverse()) await close();
 });
 afterAll(() => servers.removeAll());
@@ -22,13 +22,13 @@ const connection = () => ({ host: '127.0.0.1', port: server.port, maxRetriesPerR
 
 function queue(name: string): Queue {
   const made = new Queue(name, { connection: connection() });
-  made.setMaxListeners(0); // calls that are under way listen for its end
+  made.setMaxListeners(0); // Every pending call adds a close listener.
   made.on('error', () => {}); // the calls' own promises say what went wrong
   closers.push(() => made.close());
   return made;
 }
 
-/** A worker whose own errors (not those of jobs) fail the test when it ends. */
+/** Creates a worker whose own errors (not those of jobs) fail the test when it is closed. */
 function worker(name: string, work: Processor, options: Partial<WorkerOptions> = {}): Worker {
   const made = new Worker(name, work, { connection: connection(), drainDelay: 1, ...options });
   const errors: Error[] = [];
@@ -54,7 +54,7 @@ const upTo = (count: number) => Array.from({ length: count }, (_, i) => i);
 const ascending = (numbers: readonly number[]) => [...numbers].sort((a, b) => a - b);
 
 describe('jobs', () => {
-  test('a thousand by three workers with ten at once each: each exactly once, with its result', async () => {
+  test('three workers with concurrency 10 process 1000 jobs exactly once and store the results', async () => {
     const jobs = queue('many');
     const done: number[] = [];
     let atOnce = 0;
@@ -90,7 +90,7 @@ describe('jobs', () => {
     expect(newest.map((job) => job.finishedOn! > 0)).toEqual(upTo(10).map(() => true));
   });
 
-  test('added while workers wait: a job wakes one of them, and one job wakes only one', async () => {
+  test('a job that is added while workers are idle is processed by exactly one of them', async () => {
     const jobs = queue('waiting');
     const done: string[] = [];
     const idle = upTo(4).map(() =>
@@ -106,7 +106,7 @@ describe('jobs', () => {
     expect(done).toEqual(upTo(40).map((n) => `job ${n}`));
   });
 
-  test('an own id keeps a job from being added twice; so does deduplication', async () => {
+  test('a custom job id or a deduplication id prevents duplicate jobs', async () => {
     const jobs = queue('same');
     await Promise.all(upTo(20).map((n) => jobs.add('x', { n }, { jobId: 'only-one' })));
     await Promise.all(upTo(20).map((n) => jobs.add('y', { n }, { deduplication: { id: 'key' } })));
@@ -131,7 +131,7 @@ describe('jobs', () => {
     expect(done).toEqual([104, 103, 102, 101, 100, ...upTo(10)]);
   });
 
-  test('priorities: the smaller the number the sooner, equals in their order, those without one first', async () => {
+  test('jobs without a priority run first, then by ascending priority, with ties in insertion order', async () => {
     const jobs = queue('priorities');
     const priorities = [5, 1, 3, 0, 5, 2, 1, 0, 1000, 3];
     for (const [n, priority] of priorities.entries()) await jobs.add('p', { n }, { priority });
@@ -148,7 +148,7 @@ describe('jobs', () => {
 });
 
 describe('time', () => {
-  test('delayed jobs: none before its time, in the order of their times, each once', async () => {
+  test('delayed jobs run once each and never early, and can be rescheduled or promoted', async () => {
     const jobs = queue('delayed');
     const done: { n: number; early: number }[] = [];
     for (const _ of upTo(2)) {
@@ -174,7 +174,7 @@ describe('time', () => {
     await waitUntil('the promoted one', () => done.length === count + 1);
   });
 
-  test('a rate limit: never more than its number in its time', async () => {
+  test('a rate limit spreads jobs over several windows', async () => {
     const jobs = queue('limited');
     const [max, duration] = [5, 300];
     const starts: number[] = [];
@@ -192,11 +192,11 @@ describe('time', () => {
     await waitUntil('all', async () => (await jobs.getCompletedCount()) === 20);
     expect(starts.length).toBe(20);
     starts.sort((a, b) => a - b);
-    // the window is the server's: what begins in it may be seen here a little later, so only four of them are compared whole
+    // The server defines the windows and this process may see a start late, so only the total span is checked.
     expect(starts[19] - starts[0]).toBeGreaterThanOrEqual(2 * duration);
   });
 
-  test('a worker that meets a limit of another service puts its job back', async () => {
+  test('a worker that is rate-limited manually puts its job back', async () => {
     const jobs = queue('manual');
     let refused = 0;
     const done: number[] = [];
@@ -218,7 +218,7 @@ describe('time', () => {
     expect((await jobs.getCompleted()).map((job) => job.attemptsMade)).toEqual([1, 1, 1]);
   });
 
-  test('a scheduler makes job after job, can be changed and removed, and has one job per time', async () => {
+  test('a scheduler creates repeated jobs without duplicates, and can be changed and removed', async () => {
     const jobs = queue('scheduled');
     const done: { id: string; name: string; n: number }[] = [];
     for (const _ of upTo(2)) {
@@ -242,7 +242,7 @@ describe('time', () => {
 });
 
 describe('failure', () => {
-  test('retries with fixed and growing pauses, the reason kept, then failed; retried by hand', async () => {
+  test('jobs retry with fixed or exponential backoff, keep the failure reason, and can be retried manually', async () => {
     const jobs = queue('retries');
     const tries: Record<string, number[]> = { fixed: [], growing: [], hopeless: [] };
     let mend = false;
@@ -268,13 +268,13 @@ describe('failure', () => {
     expect(await jobs.getFailedCount()).toBe(0);
   });
 
-  test('a job whose worker has died is found stalled and done by another one', async () => {
+  test('a job whose worker has died is detected as stalled and processed by another worker', async () => {
     const jobs = queue('stalled');
     const sink = new Worker('stalled', null, { connection: connection(), lockDuration: 300 });
     closers.push(() => sink.close(true));
     sink.on('error', () => {});
     await jobs.addBulk(upTo(3).map((n) => ({ name: 's', data: { n } })));
-    // taken and never finished, and nobody renews the locks
+    // These jobs are fetched but never finished, and their locks are not renewed.
     const taken = [await sink.getNextJob('gone-1'), await sink.getNextJob('gone-2')];
     expect(taken.map((job) => job?.data.n)).toEqual([0, 1]);
     const done: number[] = [];
@@ -290,11 +290,11 @@ describe('failure', () => {
     await waitUntil('all', async () => (await jobs.getCompletedCount()) === 3);
     expect(ascending(done)).toEqual([0, 1, 2]);
     expect(stalled.sort()).toEqual(taken.map((job) => job!.id).sort());
-    // whoever lost the lock cannot finish the job any more
+    // A worker that has lost the lock can no longer finish the job.
     await expect(taken[0]!.moveToCompleted('late', 'gone-1')).rejects.toThrow(/lock|not in the active state/i);
   });
 
-  test('a server that goes away and comes back: the jobs that it has on disk are done', async () => {
+  test('persisted jobs are processed after the server is killed and restarted', async () => {
     const lasting = await startShape(servers, SHAPES[0], { options: { appendonly: 'yes', appendfsync: 'always' } });
     const reconnecting = { ...connection(), port: lasting.port, retryStrategy: () => 50 };
     const jobs = new Queue('lasting', { connection: reconnecting });
@@ -320,7 +320,7 @@ describe('failure', () => {
 });
 
 describe('flows', () => {
-  test('a parent waits for all its children, over queues, and sees their values', async () => {
+  test('a parent waits for all its children across queues and sees their values', async () => {
     const flows = new FlowProducer({ connection: connection() });
     closers.push(() => flows.close());
     const [parents, leaves] = [queue('parents'), queue('leaves')];
@@ -366,7 +366,7 @@ describe('flows', () => {
     expect(flow.children?.length).toBe(3);
   });
 
-  test('a child that fails fails its parent, or is left out, as it was told', async () => {
+  test('a failed child fails its parent or is ignored, depending on its options', async () => {
     const flows = new FlowProducer({ connection: connection() });
     closers.push(() => flows.close());
     const parents = queue('strict');
@@ -397,7 +397,7 @@ describe('flows', () => {
 });
 
 describe('the whole queue', () => {
-  test('events come in order, one of each kind for each job, and waitUntilFinished answers', async () => {
+  test('each job emits its events once and in order, and waitUntilFinished settles', async () => {
     const jobs = queue('events');
     const events = await queueEvents('events');
     const seen = new Map<string, string[]>();
@@ -430,7 +430,7 @@ describe('the whole queue', () => {
     await jobs.trimEvents(10);
   });
 
-  test('paused for all, resumed, drained, cleaned, obliterated', async () => {
+  test('a queue can be paused, resumed, cleaned, drained and obliterated', async () => {
     const jobs = queue('whole');
     const done: number[] = [];
     const made = worker('whole', async (job) => {
@@ -440,7 +440,7 @@ describe('the whole queue', () => {
     await jobs.pause();
     await jobs.addBulk(upTo(20).map((n) => ({ name: 'w', data: { n } })));
     expect(await jobs.isPaused()).toBe(true);
-    await waitForClock(Date.now() + 100); // nothing is to happen in this time
+    await waitForClock(Date.now() + 100); // No job may run during this time.
     expect(done).toEqual([]);
     await jobs.resume();
     await waitUntil('all', async () => (await jobs.getCompletedCount()) === 20);

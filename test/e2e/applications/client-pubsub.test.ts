@@ -1,4 +1,4 @@
-/** What ioredis and node-redis do with subscriptions by themselves: subscribe again after a break, RESP3, caching. */
+/** Tests what ioredis and node-redis do on their own: resubscribing after a disconnect, RESP3 and client-side caching. */
 import { setImmediate as turn } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { createClient, type RespVersions } from 'redis';
@@ -29,7 +29,7 @@ async function nodeRedis(RESP: RespVersions, clientSideCache = false) {
   return client;
 }
 
-/** Tells every subscriber on every kind of channel until each has heard it: whoever lost its connection comes back by itself. */
+/** Publishes on every kind of channel until all subscribers have the message. Disconnected ones reconnect on their own. */
 async function tellUntilHeard(what: string, heard: readonly string[][], expected: readonly string[]): Promise<number> {
   const teller = ioredis();
   let told = 0;
@@ -42,7 +42,7 @@ async function tellUntilHeard(what: string, heard: readonly string[][], expected
 }
 
 describe('ioredis', () => {
-  test('subscriptions of each kind come back after the connection was killed', async () => {
+  test('subscriptions of each kind are restored after the connection is killed', async () => {
     const subscribers = Array.from({ length: 4 }, ioredis);
     const heard = subscribers.map((subscriber) => {
       const mine: string[] = [];
@@ -71,7 +71,7 @@ describe('ioredis', () => {
     expect(await admin.pubsub('NUMPAT')).toBe(1);
   });
 
-  test('a subscriber may do nothing else; once it has left all channels it may again', async () => {
+  test('a subscriber cannot run other commands until it has unsubscribed from everything', async () => {
     const redis = ioredis();
     await redis.subscribe('a', 'b');
     await redis.psubscribe('c*');
@@ -82,7 +82,7 @@ describe('ioredis', () => {
     expect(await redis.get('k')).toBe('v');
   });
 
-  test('bytes of a message are those of the publisher', async () => {
+  test('binary messages arrive unchanged', async () => {
     const [subscriber, publisher] = [ioredis(), ioredis()];
     const seen: Buffer[] = [];
     subscriber.on('messageBuffer', (_channel, message) => seen.push(message));
@@ -100,7 +100,7 @@ describe('ioredis', () => {
 });
 
 describe.each([2, 3] as const)('node-redis, RESP%i', (resp) => {
-  test('subscriptions of each kind come back after the connection was killed', async () => {
+  test('subscriptions of each kind are restored after the connection is killed', async () => {
     const subscribers = await Promise.all(Array.from({ length: 4 }, () => nodeRedis(resp)));
     const heard: string[][] = [];
     for (const subscriber of subscribers) {
@@ -127,7 +127,7 @@ describe.each([2, 3] as const)('node-redis, RESP%i', (resp) => {
     expect(String(await subscribers[0].ping())).toBe('PONG');
   });
 
-  test('commands between messages keep their replies', async () => {
+  test('commands that are interleaved with messages get the right replies', async () => {
     const client = await nodeRedis(resp);
     const subscriber = resp === 3 ? client : await nodeRedis(resp); // with RESP3 one connection does both
     const seen: string[] = [];
@@ -143,7 +143,7 @@ describe.each([2, 3] as const)('node-redis, RESP%i', (resp) => {
     expect(seen).toEqual(Array.from({ length: 300 }, (_, n) => String(n)));
   });
 
-  test('key events: of a command, of a script, of time, and only of what was asked for', async () => {
+  test('keyspace events are sent for commands, scripts and expiry, but only for the configured classes', async () => {
     const [subscriber, client] = await Promise.all([nodeRedis(resp), nodeRedis(resp)]);
     await client.configSet('notify-keyspace-events', 'Exg$l');
     const seen: string[] = [];
@@ -175,7 +175,7 @@ describe.each([2, 3] as const)('node-redis, RESP%i', (resp) => {
 });
 
 describe('node-redis with its cache', () => {
-  test('reads come from the cache until somebody writes, by whatever command', async () => {
+  test('reads are served from the cache until any command changes the key', async () => {
     const [reader, writer] = [await nodeRedis(3, true), ioredis()];
     const stats = () => reader.clientSideCache!.stats();
     const gets = async () => Number(/cmdstat_get:calls=(\d+)/.exec(await writer.info('commandstats'))?.[1] ?? 0);
@@ -200,7 +200,7 @@ describe('node-redis with its cache', () => {
     }
   });
 
-  test('a cache that lost its connection forgets what it had', async () => {
+  test('the cache is cleared when its connection is lost', async () => {
     const [reader, writer] = [await nodeRedis(3, true), ioredis()];
     await writer.mset('c:a', '1', 'c:b', '2');
     expect(await reader.mGet(['c:a', 'c:b'])).toEqual(['1', '2']);
@@ -214,7 +214,7 @@ describe('node-redis with its cache', () => {
     expect(await reader.mGet(['c:a', 'c:b'])).toEqual(['new', '2']);
   });
 
-  test('many readers and writers: in the end everybody reads what was written last', async () => {
+  test('with many readers and writers, every reader eventually sees the last write', async () => {
     const readers = await Promise.all(Array.from({ length: 4 }, () => nodeRedis(3, true)));
     const writers = [ioredis(), ioredis()];
     const keys = Array.from({ length: 20 }, (_, k) => `c:race:${k}`);
@@ -222,7 +222,7 @@ describe('node-redis with its cache', () => {
     const reading = readers.map(async (reader) => {
       while (writing) {
         await Promise.all(keys.map((key) => reader.get(key)));
-        await turn(); // answers out of the cache take no turn of the event loop
+        await turn(); // Cache hits do not yield to the event loop.
       }
     });
     for (let n = 0; n < 200; n++) {

@@ -1,4 +1,4 @@
-/** Stands between clients and a server, and writes down each command. */
+/** A proxy between clients and a server that records every command. */
 import net from 'node:net';
 import type { Command } from '../../support/resp-client.ts';
 
@@ -7,7 +7,7 @@ export interface RecordedCommand {
   readonly command: Command;
 }
 
-/** The commands in the bytes, and what is left: the beginning of one that is not complete. */
+/** Returns the complete commands in the bytes, and the start of an incomplete one as `rest`. */
 export function completeCommands(bytes: Buffer): { commands: Buffer[][]; rest: Buffer } {
   const commands: Buffer[][] = [];
   let start = 0;

@@ -5,29 +5,29 @@ import { RespClient } from '../../support/resp-client.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import type { RecordedCommand } from './command-recorder.ts';
 
-/** About the connection or the server. */
+/** These commands concern the connection or the server, so they are not replayed. */
 const NOT_DATA = /^(info|hello|client|auth|quit|ping|config|command|p?subscribe|p?unsubscribe|xread|cluster|debug)$/i;
-/** They do not wait here: what another client did then is done already. */
+/** Blocking commands are replayed without blocking, because the write that they waited for has already run. */
 const WITHOUT_WAITING: Readonly<Record<string, (words: Command) => Command>> = {
   BZPOPMIN: ([, key]) => ['ZPOPMIN', key],
   BRPOPLPUSH: ([, from, to]) => ['RPOPLPUSH', from, to],
   BRPOP: ([, key]) => ['RPOP', key],
 };
-/** Remaining times differ by as much: the servers get a command one after the other, on a busy machine. */
+/** TTLs may differ by this much, because the two servers get a command at different times on a busy machine. */
 const TOLERANCE_MS = 3000;
 
 type Pair = readonly [stock: RespClient, tested: RespClient];
 
-/** Of the replies, larger integers are remaining times. */
+/** Integer replies above this value are treated as TTLs. */
 const MIN_TIME_MS = 5000;
 
-/** The lines of a reply without lengths, and without the numbers and stream ids that a time may have made. */
+/** Returns the lines of a reply without lengths, and masks the numbers and stream ids that may be timestamps. */
 function withoutTimes(reply: string): string[] {
   const lines = reply.split('\r\n').filter((line) => !line.startsWith('$'));
   return lines.map((line) => withSortedKeys(line).replace(/\d{13,}(-\d+)?/g, 'time'));
 }
 
-/** Scripts make JSON of tables, whose keys have no order. */
+/** Sorts the keys of JSON objects, because scripts encode Lua tables, whose keys have no order. */
 function withSortedKeys(line: string): string {
   if (!line.startsWith('{')) return line;
   const sorted = (_: string, value: unknown) =>
@@ -50,7 +50,7 @@ function sameTime(...lines: [string, string]): boolean {
   return left > MIN_TIME_MS && Math.abs(left - right) < TOLERANCE_MS;
 }
 
-/** Sets and hashes have no order; of other values it must be the same. */
+/** Compares two replies. Order is ignored only for sets and hashes. */
 function agree(stock: string, tested: string, hasOrder: boolean): boolean {
   if (stock === tested) return true;
   const [left, right] = [stock, tested].map(withoutTimes);
@@ -65,7 +65,7 @@ async function compared([stock, tested]: Pair, command: Command, hasOrder = fals
   return [`${words.join(' ')}\nstock:  ${JSON.stringify(expected)}\ntested: ${JSON.stringify(actual)}`];
 }
 
-/** What differs; nothing if all is the same. */
+/** Returns the differences between the two servers, or an empty list. */
 export async function replay(
   recorded: readonly RecordedCommand[],
   stock: ServerProcess,

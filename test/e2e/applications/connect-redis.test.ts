@@ -1,4 +1,4 @@
-/** express-session with connect-redis, over real HTTP: two web servers share the sessions of their visitors. */
+/** Tests express-session with connect-redis over real HTTP: two web servers share their visitors' sessions. */
 import http from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { RedisStore } from 'connect-redis';
@@ -50,7 +50,7 @@ class WebServer {
     return web;
   }
 
-  /** What the page says, and the cookie to come back with. */
+  /** Returns the text of the page and the cookie for the next request. */
   async visit(path: string, cookie = ''): Promise<{ text: string; cookie: string }> {
     const { port } = this.http.address() as AddressInfo;
     const response = await fetch(`http://127.0.0.1:${port}${path}`, { headers: { cookie } });
@@ -59,7 +59,7 @@ class WebServer {
   }
 
   private serve(request: http.IncomingMessage, response: http.ServerResponse): void {
-    // what express adds to its requests and the middleware asks for
+    // The middleware needs this field, which express adds to its requests.
     const withUrl = Object.assign(request, { originalUrl: request.url });
     this.middleware(withUrl, response, (error) => {
       if (error) return void response.writeHead(500).end(error.message);
@@ -74,7 +74,7 @@ class WebServer {
 }
 
 describe('sessions', () => {
-  test('log in here, go on there, log out: gone everywhere', async () => {
+  test('a login on one web server is valid on the other, and a logout deletes the session for both', async () => {
     const [here, there] = await Promise.all([WebServer.start({}), WebServer.start({})]);
     const { text, cookie } = await here.visit('/login/änne');
     expect(text).toBe('%C3%A4nne 1');
@@ -91,7 +91,7 @@ describe('sessions', () => {
     expect((await there.visit('/logout', cookie)).text).toBe('bye');
     expect(await redis.exists(keys)).toBe(0);
     expect((await here.visit('/look', cookie)).text).toBe('nobody 0');
-    // whoever only looks leaves nothing behind
+    // A visitor who only reads creates no session.
     expect(await redis.keys('sess:*')).toEqual([]);
   });
 
@@ -114,7 +114,7 @@ describe('sessions', () => {
     expect(await webs[1].store.length()).toBe(0);
   });
 
-  test('a session that nobody visits ends, one that is visited lasts', async () => {
+  test('an idle session expires and a visited one stays alive', async () => {
     const web = await WebServer.start({ prefix: 'short:' }, 1500);
     const [kept, left] = [await web.visit('/login/kept'), await web.visit('/login/left')];
     const began = performance.now();

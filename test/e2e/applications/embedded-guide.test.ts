@@ -25,7 +25,7 @@ const examples = [...guide.matchAll(/^```js (\S+)\n([\s\S]*?)^```$/gm)].map(([, 
 const home = realpathSync(mkdtempSync(join(tmpdir(), 'skein-guide-')));
 const modules = join(home, 'node_modules');
 
-/** What the examples print that print something. */
+/** The expected output of the examples that print something. */
 const OUTPUT: Record<string, string> = {
   'start.mjs': 'hello\n',
   'options.mjs': 'redis://:secret@127.0.0.1:17001\n',
@@ -49,7 +49,7 @@ function run(...args: string[]) {
   const { status, stdout, stderr } = spawnSync(process.execPath, args, {
     cwd: home,
     encoding: 'utf8',
-    // the test's own limit cannot end a synchronous call
+    // The test timeout cannot interrupt a synchronous call.
     timeout: 180_000,
     killSignal: 'SIGKILL',
     env: { ...process.env, CI: 'yes' },
@@ -98,7 +98,7 @@ test('the types of the package are complete', () => {
   expect(status).toBe(0);
 });
 
-test('a failure names its place in the sources', () => {
+test('a stack trace points to the TypeScript sources', () => {
   writeFileSync(
     join(home, 'failing.mjs'),
     `import { createServer } from 'skein';

@@ -1,16 +1,16 @@
-/** The server of a file of application tests. */
+/** The server that the tests of one file share. */
 import { afterAll, afterEach, beforeAll } from 'vitest';
 import { ServerGroup } from '../../support/server-process.ts';
 import { SHAPES, startShape } from '../clients/client-shapes.ts';
 
 export interface OneServer {
-  /** Known once the tests run. */
+  /** The port is set once the tests run. */
   readonly port: number;
-  /** Called after each test, the last one first. */
+  /** These functions run after each test, in reverse order. */
   readonly closers: (() => unknown)[];
 }
 
-/** Starts a server before the tests of the file that calls this, and ends it behind them. */
+/** Starts a server before the tests of the calling file and stops it after them. */
 export function oneServer(): OneServer {
   const servers = new ServerGroup();
   const closers: (() => unknown)[] = [];

@@ -1,6 +1,6 @@
 /**
- * The Lua scripts of packages from npm: their clients call all of them once on stock, and what they sent then goes to stock and to the server under
- * test. All replies and the data sets are the same.
+ * Tests the Lua scripts of npm packages. Each client calls all its scripts once on Redis while the commands are recorded. The recording is
+ * then replayed on Redis and on the server under test, and all replies and data must match.
  */
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -50,7 +50,7 @@ const PACKAGES: readonly Package[] = [
 
 const shaOf = (script: string | Buffer) => createHash('sha1').update(script).digest('hex');
 
-/** Scripts that ran, by SHA. */
+/** Returns the SHAs of the scripts that ran. */
 function called(recorded: readonly RecordedCommand[]): Set<string> {
   const [known, wanted] = [new Set<string>(), new Set<string>()];
   for (const { command } of recorded) {

@@ -1,4 +1,4 @@
-/** The command patterns of job queues in other languages, word for word on Skein and on stock; and ioredis' own shortcuts. */
+/** Runs the command patterns of job queues from other languages on Skein and on Redis, and tests ioredis's own shortcuts. */
 import { Redis, type RedisOptions } from 'ioredis';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
@@ -27,18 +27,18 @@ function connect(to: ServerProcess = server, options: RedisOptions = {}): Redis 
 
 type Words = readonly (string | number)[];
 
-/** One client's commands one after the other; `later` runs them when another client waits. */
+/** One command of a client. A second client runs the `later` commands while the first is blocked. */
 interface Step {
   readonly command: Words;
   readonly later?: readonly Words[];
 }
 const steps = (...commands: Words[]): Step[] => commands.map((command) => ({ command }));
 
-// the schedule of Sidekiq: whatever is due is taken out by a script, one by one
+// Sidekiq's scheduler pops due jobs one by one with a script.
 const POP_DUE = `local due = redis.call('ZRANGEBYSCORE', KEYS[1], '-inf', ARGV[1], 'LIMIT', 0, 1)
 if due[1] then redis.call('ZREM', KEYS[1], due[1]) end
 return due[1]`;
-// Laravel: a job goes from its list into the reserved ones, with one more attempt counted in its JSON
+// Laravel moves a job from its list to the reserved set and increments the attempts in its JSON.
 const RESERVE = `local job = redis.call('LPOP', KEYS[1])
 if not job then return {false, false} end
 local reserved = cjson.decode(job)
@@ -223,7 +223,7 @@ const PATTERNS: Record<string, Step[]> = {
   ],
 };
 
-/** The reply, or the error's text in its place. */
+/** Returns the reply, or the text of the error. */
 const answer = (client: Redis, [name, ...args]: Words): Promise<unknown> =>
   client.call(String(name), ...args).catch((error: Error) => `error: ${error.message}`);
 
@@ -243,7 +243,7 @@ async function replies(to: ServerProcess, pattern: readonly Step[]): Promise<unk
   return all;
 }
 
-describeWith(['redis-server'], 'beside stock', () => {
+describeWith(['redis-server'], 'compared with Redis', () => {
   let stock: ServerProcess;
   beforeAll(async () => {
     stock = await servers.start({ command: STOCK });
@@ -256,7 +256,7 @@ describeWith(['redis-server'], 'beside stock', () => {
   });
 });
 
-test('ioredis by itself: commands of one turn as one pipeline, own commands as scripts, also in MULTI', async () => {
+test('ioredis auto-pipelining and custom script commands work, also in MULTI', async () => {
   const redis = connect(server, { enableAutoPipelining: true });
   redis.defineCommand('take', {
     numberOfKeys: 2,
@@ -268,7 +268,7 @@ test('ioredis by itself: commands of one turn as one pipeline, own commands as s
   type Take = (from: string, to: string, count: number) => Promise<number>;
   const take = (redis as unknown as { take: Take }).take.bind(redis);
   await redis.set('t:from', 1000);
-  // twice: at first the server does not know the script, then it does
+  // This runs twice: first the server does not know the script, then it does.
   for (const round of [1, 2]) {
     const taken = await Promise.all(Array.from({ length: 150 }, (_, n) => take('t:from', `t:to:${n % 7}`, 3)));
     expect(taken).toEqual(Array.from({ length: 150 }, () => 3));

@@ -1,4 +1,4 @@
-/** rate-limiter-flexible over ioredis and node-redis: limits hold exactly, however many ask at once. */
+/** Tests rate-limiter-flexible over ioredis and node-redis: limits hold exactly under concurrent requests. */
 import { Redis } from 'ioredis';
 import { BurstyRateLimiter, RateLimiterQueue, RateLimiterRedis, RateLimiterRes } from 'rate-limiter-flexible';
 import { createClient } from 'redis';
@@ -9,7 +9,7 @@ import { oneServer } from './one-server.ts';
 const server = oneServer();
 const { closers } = server;
 
-/** What the limiter is built on: the client and how it has to be told of it. */
+/** The client that the limiter uses, and the flag that tells the limiter which library it is. */
 type Store = { storeClient: unknown; useRedisPackage: boolean };
 
 async function overIoredis(): Promise<Store> {
@@ -27,7 +27,7 @@ async function overNodeRedis(): Promise<Store> {
   return { storeClient: client, useRedisPackage: true };
 }
 
-/** How many were let through, and what the others were told. */
+/** Returns how many requests were allowed, and the results of the rejected ones. */
 async function outcome(tries: readonly Promise<RateLimiterRes>[]) {
   const ends = await Promise.allSettled(tries);
   const refused = ends.filter((end) => end.status === 'rejected').map((end) => end.reason);
@@ -41,7 +41,7 @@ const CLIENTS = [
 ];
 
 describe.each(CLIENTS)('over $name', ({ name, open }) => {
-  test('points of many clients at once: not one too many, not one too few', async () => {
+  test('concurrent clients consume exactly the allowed points', async () => {
     const stores = await Promise.all(Array.from({ length: 5 }, open));
     const limiters = stores.map(
       (store) => new RateLimiterRedis({ ...store, keyPrefix: `${name}:many`, points: 40, duration: 100 }),
@@ -58,7 +58,7 @@ describe.each(CLIENTS)('over $name', ({ name, open }) => {
     expect(await limiters[1].get('nobody')).toBe(null);
   });
 
-  test('a window that ends gives all points back', async () => {
+  test('all points are restored when the window ends', async () => {
     const limiter = new RateLimiterRedis({ ...(await open()), keyPrefix: `${name}:window`, points: 2, duration: 1 });
     const began = Date.now();
     const first = await limiter.consume('k');
@@ -104,7 +104,7 @@ describe.each(CLIENTS)('over $name', ({ name, open }) => {
     const queue = new RateLimiterQueue(short, { maxQueueSize: 3 });
     const began = performance.now();
     const ends = await Promise.allSettled(Array.from({ length: 6 }, () => queue.removeTokens(1)));
-    // two at once, three that wait for their turn, one that the queue has no room for
+    // Two requests pass at once, three wait in the queue, and one exceeds its capacity.
     expect(ends.map((end) => end.status).filter((status) => status === 'rejected').length).toBe(1);
     expect(performance.now() - began).toBeGreaterThan(900);
   });

@@ -1,4 +1,4 @@
-/** redlock over one server and over three: one holder at a time, whoever wants it. */
+/** Tests redlock over one server and over three: a lock has one holder at a time. */
 import { createRequire } from 'node:module';
 import { Redis } from 'ioredis';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
@@ -53,7 +53,7 @@ function locks(of: readonly ServerProcess[], options: LockOptions): LockMaker {
 }
 
 describe.each([1, 3])('over %i servers', (count) => {
-  test('one holder; given back, taken again; a resource of several names', async () => {
+  test('a lock has one holder, can be acquired again after release, and can cover several keys', async () => {
     const [one, other] = [locks(group.slice(0, count), IMPATIENT), locks(group.slice(0, count), IMPATIENT)];
     const lock = await one.lock('r', 30_000);
     await expect(other.lock('r', 30_000)).rejects.toThrow(/attempts to lock/);
@@ -65,14 +65,14 @@ describe.each([1, 3])('over %i servers', (count) => {
     await several.unlock();
     await lock.unlock();
     await (await other.lock('r', 30_000)).unlock();
-    // a majority has answered; the last server may still be at it
+    // A majority has replied, but the last server may still be working.
     for (const server of group.slice(0, count)) {
       const asker = redis(server);
       await waitUntil('all given back', async () => (await asker.dbsize()) === 0);
     }
   });
 
-  test('extended it lasts, left alone it ends by itself, and a late holder is told so', async () => {
+  test('an extended lock lasts until it expires, and its former holder then gets errors', async () => {
     const [one, other] = [locks(group.slice(0, count), IMPATIENT), locks(group.slice(0, count), PATIENT)];
     const began = performance.now();
     let lock = await one.lock('time', 200);
@@ -84,7 +84,7 @@ describe.each([1, 3])('over %i servers', (count) => {
     await next.unlock();
   });
 
-  test('eight that want the same: never two at once, and nothing is lost', async () => {
+  test('eight competing clients never hold the lock together and lose no update', async () => {
     const makers = Array.from({ length: 8 }, () => locks(group.slice(0, count), PATIENT));
     let inside = 0;
     let total = 0;
@@ -108,12 +108,12 @@ describe.each([1, 3])('over %i servers', (count) => {
   });
 });
 
-/** Something that lets the other holders-to-be run. */
+/** Makes a round trip, so that the other contenders can run. */
 async function redisTurn(): Promise<void> {
   await clients[0].ping();
 }
 
-test('a majority is enough: with one of three servers dead locks go on, with two dead they do not', async () => {
+test('locking works with one of three servers down, but not with two', async () => {
   const maker = locks(group, IMPATIENT);
   await Promise.all(clients.map((client) => client.ping()));
   await group[2].kill();

@@ -1,6 +1,6 @@
 /**
- * Scripts as schedulers, locks and limiters in other languages send them, written anew after what these projects publish: the same replies and data
- * as on stock.
+ * Tests scripts like those of schedulers, locks and rate limiters in other languages, rewritten from what these projects publish. Replies
+ * and data must match those of Redis.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
@@ -17,7 +17,7 @@ if jobs[1] then
   return jobs[1]
 end`;
 
-/** resque-scheduler, lib/resque/scheduler/lock/resilient.rb: one scheduler is the master, and stays it. */
+/** resque-scheduler, lib/resque/scheduler/lock/resilient.rb: one scheduler becomes the master and keeps that role. */
 const RESQUE_ACQUIRE = `if redis.call('SETNX', KEYS[1], ARGV[1]) == 1
 then
   redis.call('EXPIRE', KEYS[1], ARGV[2])
@@ -31,7 +31,7 @@ if holder == ARGV[1] then
 end
 return holder == ARGV[1] and 1 or 0`;
 
-/** sidekiq-unique-jobs: a job gets a lock, or waits in a queue for it. Functions, JSON, and errors that are caught. */
+/** sidekiq-unique-jobs: a job gets a lock, or waits in a queue for it. It uses functions, JSON and caught errors. */
 const UNIQUE_LOCK = `local digest, queued, locked, info = KEYS[1], KEYS[2], KEYS[3], KEYS[4]
 local job_id, limit, now = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
 local function log(...)
@@ -56,7 +56,7 @@ redis.call("HSET", locked, job_id, cjson.encode({limit, now}))
 redis.call("SET", digest, job_id)
 return redis.status_reply(job_id)`;
 
-/** redis-py, redis/lock.py: more time for a lock that is still one's own. */
+/** redis-py, redis/lock.py: extends a lock that the caller still owns. */
 const PY_EXTEND = `local token = redis.call('get', KEYS[1])
 if not token or token ~= ARGV[1] then return 0 end
 local expiration = redis.call('pttl', KEYS[1])
@@ -67,7 +67,7 @@ if ARGV[3] == "0" then newttl = ARGV[2] + expiration end
 redis.call('pexpire', KEYS[1], newttl)
 return 1`;
 
-/** Spring Cloud Gateway, request_rate_limiter.lua: a bucket that fills with time. */
+/** Spring Cloud Gateway, request_rate_limiter.lua: a token bucket. */
 const SPRING_LIMIT = `local rate, capacity = tonumber(ARGV[1]), tonumber(ARGV[2])
 local now, requested = tonumber(ARGV[3]), tonumber(ARGV[4])
 local fill_time = capacity / rate

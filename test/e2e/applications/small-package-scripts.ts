@@ -68,7 +68,7 @@ export async function useRateLimiter(port: number): Promise<void> {
   await storeClient.quit();
 }
 
-/** Its client talks HTTP to Upstash. Redis does not know the flag in the first line of its scripts. */
+/** Adapts ioredis for Upstash's client, which normally uses HTTP. It strips a script flag that Redis does not know. */
 function asUpstash(client: Redis) {
   type Values = readonly unknown[];
   const words = (keys: Values, args: Values = []) => [keys.length, ...keys, ...args].map(String);

@@ -1,4 +1,4 @@
-/** socket.io over several of its servers, which know of each other only through the adapter. */
+/** Tests several socket.io servers that are connected only through the Redis adapter. */
 import http from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { createAdapter, createShardedAdapter } from '@socket.io/redis-adapter';
@@ -25,7 +25,7 @@ async function nodeRedis(RESP: 2 | 3 = 2) {
   const client = createClient({ url: `redis://127.0.0.1:${server.port}`, RESP });
   client.on('error', () => {});
   await client.connect();
-  closers.push(() => client.close()); // what a server said at its end is still under way
+  closers.push(() => client.close()); // A server's shutdown messages may still be in flight.
   return client;
 }
 
@@ -34,7 +34,7 @@ type Adapter =
   | ReturnType<typeof createShardedAdapter>
   | ReturnType<typeof createStreamsAdapter>;
 
-/** Every way to be one cluster. */
+/** These are all the ways to join the servers into one cluster. */
 const ADAPTERS: { name: string; make: () => Promise<Adapter> }[] = [
   { name: 'PUBLISH over ioredis', make: async () => createAdapter(ioredis(), ioredis()) },
   { name: 'PUBLISH over node-redis', make: async () => createAdapter(await nodeRedis(), await nodeRedis()) },
@@ -58,10 +58,10 @@ const COUNT = 3;
 describe.each(ADAPTERS)('$name', ({ make }) => {
   let nodes: Server[];
   let clients: Socket[];
-  /** What each client has heard. */
+  /** The messages that each client has received. */
   let heard: string[][];
 
-  /** Three servers with two clients each, who all know of each other. */
+  /** Starts three servers with two clients each, and waits until the servers have found each other. */
   async function startNodes(): Promise<void> {
     nodes = [];
     clients = [];
@@ -90,10 +90,10 @@ describe.each(ADAPTERS)('$name', ({ make }) => {
     closers.push(() => client.disconnect());
   }
 
-  /** The server's end of a client, on whichever node it is. */
+  /** Returns the server-side socket of a client, from the node that has it. */
   const ownEnd = (i: number) => nodes[Math.floor(i / 2)].of('/').sockets.get(clients[i].id!)!;
 
-  test('broadcasts, rooms, bytes: each hears what is for it, once and in order', async () => {
+  test('broadcasts, room messages and binary data reach the right clients once and in order', async () => {
     await startNodes();
     for (const i of [0, 3, 4]) await ownEnd(i).join('room');
     // a server may join the room's channel a little later than the client joined the room
@@ -120,13 +120,13 @@ describe.each(ADAPTERS)('$name', ({ make }) => {
     const complete = () => heard.every((mine, i) => mine.length >= 50 + expected[i].length);
     await waitUntil('all words', complete);
     for (const [i, mine] of heard.entries()) {
-      // two servers that speak have no order between them
+      // Messages from two different servers have no defined order.
       expect(mine.filter((what) => what.startsWith('all '))).toEqual(all);
       expect(mine.filter((what) => !what.startsWith('all '))).toEqual(expected[i]);
     }
   });
 
-  test('servers ask each other: sockets, rooms from afar, words with an answer', async () => {
+  test('servers fetch sockets, change rooms and collect acknowledgements across nodes', async () => {
     await startNodes();
     for (const [i, client] of clients.entries()) client.on('ask', (answer: (value: number) => void) => answer(i));
     const ids = clients.map((client) => client.id!);
@@ -149,7 +149,7 @@ describe.each(ADAPTERS)('$name', ({ make }) => {
     expect((await nodes[0].fetchSockets()).length).toBe(5);
   });
 
-  test('serverSideEmit: to all other servers, with their answers', async () => {
+  test('serverSideEmit reaches all other servers and returns their acknowledgements', async () => {
     await startNodes();
     const told: string[] = [];
     for (const [n, node] of nodes.entries()) {

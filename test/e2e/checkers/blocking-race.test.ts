@@ -1,4 +1,4 @@
-/** Each element to exactly one of many waiting clients, over several workers; and the same state after a restart. */
+/** Checks that each element reaches exactly one of many blocked clients across workers, and that a reload keeps the state. */
 import { afterEach, expect, test } from 'vitest';
 import { serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
@@ -12,7 +12,7 @@ test.each([
   [2, 'auto'],
   [4, 'auto'],
   [2, 'ring'],
-])('%i workers, %s: nothing is lost, nothing comes twice, and the journal says the same', async (workers, mode) => {
+])('%i workers, %s: no element is lost or delivered twice, and a reload keeps the data', async (workers, mode) => {
   const server = await servers.start({
     command: serverUnderTest(),
     options: { appendonly: 'yes', 'enable-debug-command': 'yes' },
@@ -24,14 +24,14 @@ test.each([
   await client.call('RPUSH', 'rest', 'a', 'b');
   await client.call('BLMOVE', 'rest', 'elsewhere', 'LEFT', 'RIGHT', 0);
   const before = await client.call('DEBUG', 'DIGEST');
-  // who was served on one shard has its name taken from the lists of others when their latches are free
+  // A client that was served on one shard is removed from the wait lists of other shards only when their latches are free.
   const nobody = /blocked_clients:0\r\ntotal_blocking_keys:0/;
   await waitUntil('nobody waits for any key', async () => nobody.test(String(await client.call('INFO', 'clients'))));
   expect(await client.call('DEBUG', 'RELOAD')).toBe('OK');
   expect(await client.call('DEBUG', 'DIGEST')).toBe(before);
 });
 
-test('who waits is served before anybody else can take the element', async () => {
+test('a blocked client is served before another client can pop the element', async () => {
   const server = await servers.start({ command: serverUnderTest(), skeinOptions: { workers: 2, shards: 2 } });
   expect(await stealingRace(server, 'list', 200)).toBe(0);
 });

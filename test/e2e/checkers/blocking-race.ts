@@ -1,6 +1,6 @@
 /**
- * Many producers and waiting consumers over all workers: each element must come to exactly one consumer, and nothing may be lost.
- * Some elements go a way: BLMOVE from one list to another, perhaps in another shard, before somebody takes them there.
+ * Runs many producers and blocked consumers across all workers. Each element must reach exactly one consumer. Some elements first pass
+ * through BLMOVE to another list, which may be in another shard.
  */
 import { ReplyError } from '../../support/reply-reader.ts';
 import type { RespClient } from '../../support/resp-client.ts';
@@ -8,17 +8,17 @@ import type { ServerProcess } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 
 export interface BlockingRace {
-  /** Lists from which consumers take; the first half is fed through movers. */
+  /** The number of lists that consumers pop from. The first half is filled through BLMOVE. */
   readonly keys: number;
   readonly producers: number;
   readonly consumers: number;
-  /** By each producer. */
+  /** The number of elements that each producer pushes. */
   readonly elements: number;
   readonly prefix: string;
 }
 
 export interface RaceOutcome {
-  /** Elements that came to nobody, and those that came to several. */
+  /** The elements that reached no consumer, and those that reached several. */
   readonly lost: string[];
   readonly doubled: string[];
 }
@@ -43,7 +43,7 @@ export async function blockingRace(server: ServerProcess, race: BlockingRace): P
   };
   const clients = await Promise.all(Array.from({ length: consumers }, () => server.connect()));
   const sinks = clients.map(take);
-  // whoever waits for them hears of their failures; until then these are no news
+  // Failures are reported when these promises are awaited below, so they must not count as unhandled.
   for (const sink of sinks) sink.catch(() => {});
   const movers = await Promise.all(fed.flatMap((from, n) => (from === lists[n] ? [] : [move(server, from, lists[n])])));
   const pushed: string[] = [];
@@ -72,7 +72,7 @@ export async function blockingRace(server: ServerProcess, race: BlockingRace): P
   };
 }
 
-/** One in four comes in a transaction, as in applications that count what they push. */
+/** Pushes one element in four inside a transaction, like applications that count what they push. */
 async function push(client: RespClient, key: string, element: string, i: number): Promise<void> {
   if (i % 4 !== 0) {
     await client.call('RPUSH', key, element);
@@ -104,8 +104,8 @@ async function allTaken(client: RespClient, lists: readonly string[]): Promise<v
 }
 
 /**
- * Pushes to a key that one client waits for, while thieves pop from it with LPOP: whoever waited first gets the element, always. Returns
- * how many elements the thieves got.
+ * Pushes to a key that one client is blocked on, while other clients try LPOP on it. The blocked client must always get the element.
+ * Returns how many elements the other clients got.
  */
 export async function stealingRace(server: ServerProcess, key: string, rounds: number): Promise<number> {
   const [waiter, pusher, ...thieves] = await Promise.all(Array.from({ length: 5 }, () => server.connect()));

@@ -1,5 +1,5 @@
 /**
- * The races of this directory while shards change their owners and worker threads start and end.
+ * Runs the races of this directory while shards change owners and worker threads start and exit.
  * CHURN_THREADS=200 makes it longer; RACE_SEED repeats a run's commands.
  */
 import { afterEach, expect, test } from 'vitest';
@@ -36,7 +36,7 @@ async function raceOnce(server: ServerProcess, round: number): Promise<void> {
   expect(blocking).toEqual({ lost: [], doubled: [] });
 }
 
-test.each(['auto', 'ring'])(`cross-shard %s: every history has one order (seed ${SEED})`, async (mode) => {
+test.each(['auto', 'ring'])(`cross-shard %s: every history is linearizable (seed ${SEED})`, async (mode) => {
   const server = await servers.start({
     command: SKEIN,
     options: { appendonly: 'yes', 'enable-debug-command': 'yes' },

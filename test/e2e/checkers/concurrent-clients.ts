@@ -1,4 +1,4 @@
-/** Clients that race on a few keys of one server, and what they saw. */
+/** Runs clients that race on a few keys of one server, and records what they saw. */
 import type { Command, RespClient } from '../../support/resp-client.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { History } from './history.ts';
@@ -92,7 +92,7 @@ export function longValueCommand(keys: readonly string[], valueBytes: number): R
   };
 }
 
-/** Counters: every lost or doubled change shows in the numbers, however deep the pipelines are. */
+/** Generates counter commands. Every lost or duplicated increment shows in the values, however deep the pipelines are. */
 export function counterCommand(keys: readonly string[]): Race['command'] {
   return (roll) => {
     const key = keys[roll(keys.length)];

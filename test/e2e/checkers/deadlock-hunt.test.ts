@@ -1,5 +1,5 @@
 /**
- * Under everything at once progress is always made, each request has its reply, money and tokens are kept, and the journal says the same.
+ * Checks that under a mixed load every request gets a reply, money and tokens are conserved, and a reload keeps the data.
  * HUNT_SECONDS=300 makes each hunt longer; HUNT_SEED repeats its commands.
  */
 import { afterEach, expect, test } from 'vitest';
@@ -30,7 +30,7 @@ const shapes: [number, string][] = [
 ];
 
 test.each(shapes)(
-  `%i workers, %s: nobody waits for ever, nothing is lost (seed ${SEED})`,
+  `%i workers, %s: no client hangs and nothing is lost (seed ${SEED})`,
   async (workers, mode) => {
     const server = await servers.start({
       command: serverUnderTest(),
@@ -49,7 +49,7 @@ test.each(shapes)(
     if (LONG) console.log(`${workers} workers, ${mode}:`, { ...result, sums: [...result.sums] });
 
     const client = await server.connect();
-    // what has a deadline may go at any moment
+    // A key with an expiry may be deleted at any moment, which would change the digest.
     await waitUntil(
       'the end of all keys with a deadline',
       async () => !/expires=[1-9]/.test(String(await client.must('INFO', 'keyspace'))),

@@ -1,7 +1,6 @@
 /**
- * Clients that keep a server's latches as busy and as entangled as they can: scripts that reach for keys they do not declare, transactions,
- * commands over several shards, elements handed over to clients that wait, whole-keyspace commands, snapshots. Nobody may wait for ever,
- * each request has its reply, and what must not change does not.
+ * These clients create as much latch contention as they can, with scripts that access undeclared keys, transactions, cross-shard commands,
+ * blocking pops, whole-keyspace commands and snapshots. No client may hang, every request must get a reply, and the invariants must hold.
  *
  *   money     database 0: transfers and sums                tokens    database 0: BLPOP one of few tokens, push it elsewhere, BLMOVE
  *   noise     database 1: anything, also errors, FLUSHDB    janitor   snapshots and rewrites, one after the other
@@ -27,7 +26,7 @@ export interface Hunt {
 export interface HuntResult {
   requests: number;
   replies: number;
-  /** What each reader of all accounts saw. */
+  /** The totals that readers of all accounts saw. */
   readonly sums: Set<number>;
   /** Tokens that are in the lists at the end. */
   tokens: string[];
@@ -43,7 +42,7 @@ export const TOKENS = ['red', 'green', 'blue'];
 const CLIENTS = { money: 4, tokens: 6, noise: 6 } as const;
 const END = 'end';
 const MOVE_SECONDS = 0.02;
-/** Errors that random commands may earn. */
+/** Random commands may legitimately get these errors. */
 const DESERVED =
   /^(WRONGTYPE|ERR (no such key|index out of range|value is not|hash value is not|The DB index|source and destination|Background|.*on purpose)|EXECABORT)/;
 
@@ -66,7 +65,7 @@ export class DeadlockHunt {
     for (const [i, token] of TOKENS.entries()) await this.ask(control, ['RPUSH', LISTS[i], token]);
     this.endsAt = performance.now() + this.plan.seconds * 1000;
     const sinks = this.start(CLIENTS.tokens, (client, roll) => this.passTokens(client, roll));
-    // their failures end the others, and are heard of below
+    // A failure stops the other clients and is reported below.
     for (const sink of sinks) sink.catch(() => {});
     await Promise.all([
       ...this.start(CLIENTS.money, (client, roll) => this.moveMoney(client, roll)),
@@ -106,7 +105,7 @@ export class DeadlockHunt {
     });
   }
 
-  /** All replies of a pipeline, in time. */
+  /** Returns all replies of a pipeline, or throws on a timeout. */
   private async askAll(client: RespClient, commands: readonly Command[]): Promise<Reply[]> {
     this.result.requests += commands.length;
     const what = commands.map((command) => command.join(' ').slice(0, 300)).join(' | ');
@@ -122,7 +121,7 @@ export class DeadlockHunt {
     }
   }
 
-  /** One reply, which is no error. */
+  /** Returns one reply, and throws if it is an error. */
   private async ask(client: RespClient, command: Command): Promise<Reply> {
     const [reply] = await this.askAll(client, [command]);
     if (reply instanceof ReplyError) throw new Error(`${command.join(' ')}: ${reply.message}`);
@@ -217,7 +216,7 @@ export class DeadlockHunt {
     }
   }
 
-  /** Everybody is answered in step, nobody waits, and the tokens are where they belong. */
+  /** Checks that every connection is still in sync and that no client is blocked, and collects the tokens. */
   private async lookAround(control: RespClient): Promise<void> {
     this.result.sums.add(await this.sum(control, () => 0));
     for (const list of LISTS) {
@@ -234,7 +233,7 @@ export class DeadlockHunt {
   }
 }
 
-/** What the server's threads do, what it says of itself, and its log. */
+/** Describes the server's thread states, its INFO and CLIENT LIST output, and its log. */
 async function describeStall(server: ServerProcess): Promise<string> {
   const parts = [`threads:\n${threadStates(server.pid).join('\n')}`];
   for (const command of [

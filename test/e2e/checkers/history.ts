@@ -1,4 +1,4 @@
-/** Records what clients did and saw, on one clock, and says where a history cannot be explained. */
+/** Records the operations of clients on one clock, and reports where a history is not linearizable. */
 import { decodeReply } from '../../support/reply-reader.ts';
 import type { Command, RespClient } from '../../support/resp-client.ts';
 import { checkLinearizable } from './linearizability.ts';
@@ -8,7 +8,7 @@ export class History {
   readonly operations: StringOperation[] = [];
   private clients = 0;
 
-  /** A new logical client; who lost a connection goes on as another one. */
+  /** Returns a new logical client id. A client that has lost its connection continues under a new id. */
   newClient(): number {
     return this.clients++;
   }
@@ -31,7 +31,7 @@ export class History {
   }
 }
 
-/** Splits a history by `groupOf` the commands and throws at the first group without an explanation. */
+/** Splits a history into groups with `groupOf`, and throws at the first group that is not linearizable. */
 export function expectLinearizable(
   operations: readonly StringOperation[],
   groupOf: (command: Command) => string = (command) => String(command[1]),

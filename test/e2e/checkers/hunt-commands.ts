@@ -1,11 +1,11 @@
-/** What the clients of the deadlock hunt send. */
+/** The commands that the clients of the deadlock hunt send. */
 import type { Command } from '../../support/resp-client.ts';
 import type { Roll } from './list-append-clients.ts';
 
 const NOISE_KEYS = 12;
 const key = (roll: Roll) => `noise:${roll(NOISE_KEYS)}`;
 
-/** One command of many kinds over one or several keys of any type; may be an error. */
+/** Returns a random command over one or several keys of any type. It may fail. */
 export function noiseCommand(roll: Roll): Command {
   const [a, b, c] = [key(roll), key(roll), key(roll)];
   const value = String(roll(1000));
@@ -46,7 +46,7 @@ export function noiseCommand(roll: Roll): Command {
   return choices[roll(choices.length)];
 }
 
-/** ARGV: words with what to do, as JSON; what is guarded may fail, what is not ends the script. Its reply is its last word. */
+/** ARGV holds the steps as JSON. A guarded step may fail, while an unguarded failure ends the script. It returns its last argument. */
 const RUN = `
 for i = 1, #ARGV - 1 do
   local step = cjson.decode(ARGV[i])
@@ -55,7 +55,7 @@ for i = 1, #ARGV - 1 do
 end
 return ARGV[#ARGV]`;
 
-/** A script of random commands: most over keys that it does not declare, some that fail, some that are new to the server. */
+/** Returns a script of random commands, mostly over undeclared keys. Some scripts fail, and some are new to the server. */
 export function noiseScript(roll: Roll): Command {
   const steps = Array.from({ length: 1 + roll(6) }, () => {
     if (roll(20) === 0) return { raise: true };
@@ -73,7 +73,7 @@ export function noiseScript(roll: Roll): Command {
   ];
 }
 
-/** What keeps the sum of all accounts: each is a pipeline whose replies are no errors. */
+/** Each of these pipelines preserves the sum of all accounts and gets no error reply. */
 export const TRANSFERS: readonly ((roll: Roll, from: string, to: string) => Command[])[] = [
   (roll, from, to) => {
     const sum = 1 + roll(50);

@@ -24,7 +24,7 @@ describe('violations', () => {
       ],
     ],
     [
-      'a read that goes back',
+      'a read that goes back in time',
       [
         [0, 0, 10, ['SET', 'k', 'a'], 'OK'],
         [1, 1, 2, ['GET', 'k'], 'a'],
@@ -77,7 +77,7 @@ describe('violations', () => {
       ],
     ],
     [
-      'a pipeline that overtakes itself',
+      'a pipeline that runs out of order',
       [
         [0, 0, 9, ['SET', 'k', 'a'], 'OK'],
         [0, 0, 9, ['SET', 'k', 'b'], 'OK'],
@@ -85,7 +85,7 @@ describe('violations', () => {
       ],
     ],
     [
-      'an answer before the command ran',
+      'a reply before the command ran',
       [
         [0, 0, 1, ['SET', 'k', 'a'], 'OK'],
         [1, 2, 3, ['GET', 'k'], null],
@@ -101,7 +101,7 @@ describe('violations', () => {
       ],
     ],
     [
-      'a RENAME seen in between',
+      'a half-applied RENAME',
       [
         [0, 0, 1, ['SET', 'a', 'x'], 'OK'],
         [0, 2, 9, ['RENAME', 'a', 'b'], 'OK'],
@@ -109,7 +109,7 @@ describe('violations', () => {
       ],
     ],
     [
-      'a RENAME that leaves both',
+      'a RENAME that leaves both keys',
       [
         [0, 0, 1, ['SET', 'a', 'x'], 'OK'],
         [0, 2, 9, ['RENAME', 'a', 'b'], 'OK'],
@@ -128,8 +128,8 @@ describe('violations', () => {
   });
 });
 
-describe('histories that have an explanation', () => {
-  test('an unanswered write may be seen, or never', () => {
+describe('linearizable histories', () => {
+  test('a write without a reply may or may not take effect', () => {
     const write: Row = [0, 0, LOST, ['SET', 'k', 'a']];
     expect(verdict([write, [1, 5, 6, ['GET', 'k'], 'a']])).toBe('linearizable');
     expect(verdict([write, [1, 5, 6, ['GET', 'k'], null]])).toBe('linearizable');
@@ -137,7 +137,7 @@ describe('histories that have an explanation', () => {
     expect(verdict([write, [1, 5, 6, ['GET', 'k'], 'a'], [1, 7, 8, ['GET', 'k'], null]])).toBe('violation');
   });
 
-  test('errors are outputs like others', () => {
+  test('error replies are checked like other outputs', () => {
     const failed = new ReplyError('ERR value is not an integer or out of range');
     expect(
       verdict([
@@ -148,7 +148,7 @@ describe('histories that have an explanation', () => {
     expect(verdict([[0, 2, 3, ['INCR', 'k'], failed]])).toBe('violation');
   });
 
-  test('a budget that runs out is not green', () => {
+  test('an exhausted step budget gives the verdict undecided', () => {
     const rows: Row[] = Array.from({ length: 12 }, (_, i) => [i, 0, 9, ['SET', 'k', `v${i}`], 'OK']);
     const all = history([...rows, [99, 10, 11, ['GET', 'k'], 'other']]);
     expect(checkLinearizable(STRING_MODEL, all, 100).kind).toBe('undecided');
@@ -161,7 +161,7 @@ const commandArb: fc.Arbitrary<Command> = fc.oneof(
   ...['SET', 'SETNX', 'GETSET', 'APPEND'].map((name) => fc.nat(9).map((n) => [name, 'k', String(n)])),
 );
 
-/** A serial run of the model, each operation stretched over its neighbours: it took effect at its own moment `i`. */
+/** Runs the model serially and stretches each operation over its neighbours. Operation `i` takes effect at time `i`. */
 function stretchedRun(steps: readonly { command: Command; early: number; late: number }[]): StringOperation[] {
   let state = STRING_MODEL.initial;
   return steps.map(({ command, early, late }, i) => {
@@ -172,7 +172,7 @@ function stretchedRun(steps: readonly { command: Command; early: number; late: n
 }
 const steps = fc.array(fc.record({ command: commandArb, early: fc.nat(4), late: fc.nat(4) }), { maxLength: 60 });
 
-test('property: whatever overlap hides, a real run is always explained', () => {
+test('property: a serial run is linearizable however its operations overlap', () => {
   fc.assert(
     fc.property(steps, (run) => {
       expect(checkLinearizable(STRING_MODEL, stretchedRun(run)).kind).toBe('linearizable');
@@ -194,7 +194,7 @@ test('property: a counter that skips or repeats a number is always found', () =>
   );
 });
 
-test('thousands of operations of ten clients are decided quickly', () => {
+test('5000 operations of ten clients are decided within the default step budget', () => {
   const run: StringOperation[] = [];
   let now = 0;
   for (let i = 0; i < 5000; i++) {
@@ -204,7 +204,7 @@ test('thousands of operations of ten clients are decided quickly', () => {
   expect(checkLinearizable(STRING_MODEL, run).kind).toBe('linearizable');
 });
 
-test('torn and lost tokens', () => {
+test('tornReads and lostTokens find inconsistent reads', () => {
   const keys = ['a', 'b'];
   expect(
     tornReads([

@@ -8,10 +8,10 @@ export interface Operation<Input, Output> {
   /** Who sent it. A client's operations take effect in the order of its calls, also when it pipelines them. */
   readonly client: number;
   readonly callMs: number;
-  /** Infinity where no answer came: the operation may have taken effect at any later time, or never. */
+  /** This is Infinity if no reply came: the operation may have taken effect at any later time, or never. */
   readonly returnMs: number;
   readonly input: Input;
-  /** Undefined where no answer came. */
+  /** This is undefined if no reply came. */
   readonly output: Output | undefined;
 }
 
@@ -33,7 +33,7 @@ export type Verdict<Op> =
 
 const DEFAULT_STEPS = 20_000_000;
 
-/** Checks one history of one object. Gives up (undecided, which is not green) after `maxSteps`. */
+/** Checks one history of one object. After `maxSteps` it returns `undecided`, which does not count as a pass. */
 export function checkLinearizable<State, Input, Output>(
   model: Model<State, Input, Output>,
   history: readonly Operation<Input, Output>[],
@@ -184,7 +184,7 @@ class Search<State, Input, Output> {
   }
 }
 
-/** Words that only have to differ; always the same ones, so that a run can be repeated. */
+/** Returns pseudo-random words. The seed is fixed so that a run can be repeated. */
 function randomWords(count: number): Int32Array {
   const words = new Int32Array(count);
   let x = 0x2545f491;

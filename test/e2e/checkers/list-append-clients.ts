@@ -70,7 +70,7 @@ async function alone(connection: RespClient, client: number, op: Append | Read):
   return { client, callMs, returnMs: performance.now(), outcome: 'ok', operations: [withReply(op, reply)] };
 }
 
-/** What is read between WATCH and MULTI belongs to the transaction: it holds until EXEC, or EXEC does nothing. */
+/** Reads between WATCH and MULTI count as part of the transaction, because EXEC aborts if they have become stale. */
 export async function watchedTransaction(
   connection: RespClient,
   client: number,

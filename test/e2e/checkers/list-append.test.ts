@@ -1,4 +1,4 @@
-/** The checker itself: each kind of anomaly in a history made by hand, and orders shuffled in time that must pass. */
+/** Tests the checker itself: it must find each anomaly in a handmade history, and accept serial histories that overlap in time. */
 import { expect, test } from 'vitest';
 import { dice } from './concurrent-clients.ts';
 import { type Append, checkListAppend, type ListTransaction, type Outcome, type Read } from './list-append.ts';
@@ -6,7 +6,7 @@ import { type Append, checkListAppend, type ListTransaction, type Outcome, type 
 const a = (key: string, value: string): Append => ({ kind: 'append', key, value });
 const r = (key: string, ...values: string[]): Read => ({ kind: 'read', key, values });
 let clock = 0;
-/** A transaction that is under way together with all others of its history. */
+/** Creates a transaction that is concurrent with all others in its history. */
 const t = (...operations: (Append | Read)[]): ListTransaction => ({
   client: clock++,
   callMs: 0,
@@ -15,7 +15,7 @@ const t = (...operations: (Append | Read)[]): ListTransaction => ({
   operations,
 });
 const as = (outcome: Outcome, transaction: ListTransaction): ListTransaction => ({ ...transaction, outcome });
-/** One after the other. */
+/** Gives the transactions consecutive times that do not overlap. */
 const inTime = (...list: ListTransaction[]) => list.map((one, i) => ({ ...one, callMs: i * 10, returnMs: i * 10 + 5 }));
 
 test.each<[string, ListTransaction[]]>([
@@ -37,7 +37,7 @@ test.each<[string, ListTransaction[]]>([
   expect(checkListAppend(history).map((anomaly) => anomaly.kind)).toContain(kind);
 });
 
-test('what nobody knows may have happened or not', () => {
+test('a transaction with an unknown outcome may or may not have taken effect', () => {
   const unknown = { ...as('info', t(a('x', '1'))), returnMs: Infinity };
   expect(checkListAppend([unknown, ...inTime(t(r('x')), t(r('x', '1')))])).toEqual([]);
   expect(checkListAppend([unknown, ...inTime(t(r('x')))])).toEqual([]);
@@ -55,12 +55,12 @@ function serial(seed: number, count: number): ListTransaction[] {
       lists.set(key, [...list, `${i}.${n}`]);
       return a(key, `${i}.${n}`);
     });
-    // the moment of its effect is i
+    // The transaction takes effect at time i.
     return { client: i, callMs: i - roll(30) / 3, returnMs: i + roll(30) / 3, outcome: 'ok', operations };
   });
 }
 
-test('orders that overlap in time pass, however they are listed', () => {
+test('serial histories with overlapping times pass in any listing order', () => {
   for (let seed = 1; seed <= 20; seed++) {
     const roll = dice(seed);
     const history = serial(seed, 300).sort(() => roll(3) - 1);
@@ -74,7 +74,7 @@ test('one read that misses its last value is found among thousands of transactio
     const read = history[i].operations.find((op) => op.kind === 'read' && op.values.length > 0) as Read | undefined;
     const alone = history[i].operations.every((op) => op.kind === 'read' && op.key === read?.key);
     if (read === undefined || !alone) continue;
-    // answered at once, so that the value before it was already acknowledged
+    // The read is moved later, so that the append it misses was already acknowledged.
     const late = {
       ...history[i],
       callMs: i + 20,

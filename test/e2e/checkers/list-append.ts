@@ -3,12 +3,12 @@
  * method of Elle's list-append checker.
  *
  * Each appended value is unique, so a read of a list tells the order of all appends to it (the *version order* of the key is its
- * longest read), and every transaction's place among the others of that key:
+ * longest read), and every transaction's position among the others of that key:
  *
  *   wr   it appended the last value of what the other read        ww   it appended the value before one of the other's
- *   rw   it read the list as it was before the other appended     rt   it was answered before the other was sent
+ *   rw   it read the list as it was before the other appended     rt   it got its reply before the other was sent
  *
- * Transactions that have an order have no cycle. `fail`: known to have had no effect; `info`: nobody knows.
+ * Serializable transactions form no cycle. `fail` means that a transaction had no effect, and `info` that its outcome is unknown.
  */
 export type Outcome = 'ok' | 'fail' | 'info';
 
@@ -44,7 +44,7 @@ interface Edge {
   readonly kind: EdgeKind;
 }
 
-/** All anomalies of a history; empty: it is strictly serializable as far as its reads tell. */
+/** Returns all anomalies of a history. An empty list means that it is strictly serializable as far as its reads show. */
 export function checkListAppend(history: readonly ListTransaction[]): Anomaly[] {
   const checker = new ListAppendChecker(history);
   return checker.check();
@@ -53,9 +53,9 @@ export function checkListAppend(history: readonly ListTransaction[]): Anomaly[] 
 class ListAppendChecker {
   private readonly history: readonly ListTransaction[];
   private readonly anomalies: Anomaly[] = [];
-  /** By key and value: who appended it. */
+  /** Maps a key and a value to the transaction that appended it. */
   private readonly writers = new Map<string, number>();
-  /** By key: the longest read. */
+  /** Maps each key to its longest read. */
   private readonly orders = new Map<string, readonly string[]>();
   private readonly edges: Edge[][];
 
@@ -68,7 +68,7 @@ class ListAppendChecker {
     this.indexWriters();
     for (const [t, transaction] of this.history.entries()) this.checkAlone(transaction, t);
     this.findOrders();
-    // edges out of an order that does not exist would say nothing
+    // Dependency edges are meaningless without a consistent version order.
     if (this.anomalies.length > 0) return this.anomalies;
     this.addDependencies();
     this.addRealTime();
@@ -106,7 +106,7 @@ class ListAppendChecker {
     });
   }
 
-  /** What one transaction shows by itself. */
+  /** Checks for anomalies that are visible within a single transaction. */
   private checkAlone(transaction: ListTransaction, t: number): void {
     if (transaction.outcome !== 'ok') return;
     const known = new Map<string, { whole: boolean; values: string[] }>();
@@ -179,7 +179,7 @@ class ListAppendChecker {
       const order = this.orders.get(key) ?? [];
       if (values.length > 0) this.link(this.writer(key, values[values.length - 1]), reader, 'wr');
       if (values.length < order.length) this.link(reader, this.writer(key, order[values.length]), 'rw');
-      // an acknowledged append that nobody saw comes behind all that was seen
+      // An acknowledged append that no read saw is ordered after all reads.
       else for (const writer of unseen.get(key) ?? []) this.link(reader, writer, 'rw');
     }
   }
@@ -188,7 +188,7 @@ class ListAppendChecker {
     return this.writers.get(nameOf(key, value))!;
   }
 
-  /** Real-time order, transitively reduced: who is called next comes behind the latest of those that were answered. */
+  /** Adds the transitively reduced real-time order: each new call follows the latest transactions that have returned. */
   private addRealTime(): void {
     const events = this.history.flatMap(({ callMs, returnMs, outcome }, t) =>
       outcome === 'ok'
@@ -215,7 +215,7 @@ class ListAppendChecker {
   }
 }
 
-/** Is `read` what must be there after one's own `values`? `whole`: they are the whole list, else only its end. */
+/** Checks a read against the transaction's own `values`, which are the whole list if `whole` is set and its tail otherwise. */
 function agrees(read: readonly string[], values: readonly string[], whole: boolean): boolean {
   const skipped = read.length - values.length;
   return (whole ? skipped === 0 : skipped >= 0) && values.every((value, i) => read[skipped + i] === value);
@@ -283,7 +283,7 @@ function classify(edges: readonly (readonly Edge[])[], component: readonly numbe
   throw new Error('a component without a cycle');
 }
 
-/** A cycle with exactly one rw edge: from its end back to its begin by edges of the other kinds. */
+/** Looks for a cycle with exactly one rw edge, closed by edges of the other kinds. */
 function hasSingleReadCycle(
   edges: readonly (readonly Edge[])[],
   component: readonly number[],

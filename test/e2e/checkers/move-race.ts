@@ -38,7 +38,7 @@ function stepwise(server: ServerProcess, key: string, before: Command[], after: 
   );
 }
 
-/** The libraries do not connect again, or they would hide a lost connection. */
+/** The libraries must not reconnect, because that would hide a lost connection. */
 const CLIENTS: Record<string, (server: ServerProcess, key: string) => Promise<CountingClient>> = {
   async ioredis({ port }, key) {
     const client = new Redis({ port, db: DATABASE, retryStrategy: null, lazyConnect: true }).on('error', () => {});
@@ -67,7 +67,7 @@ const CLIENTS: Record<string, (server: ServerProcess, key: string) => Promise<Co
   blocking: (server, key) => stepwise(server, key, [['BLPOP', 'nothing', 0.001]], []),
 };
 
-/** The libraries throw outside of any promise at a reply too many, so servers with planted faults get only these clients. */
+/** The libraries throw outside any promise on an extra reply, so servers with planted faults get only these clients. */
 export const RAW_CLIENTS = ['split frames', 'transactions', 'blocking'];
 
 async function movesOf(client: RespClient): Promise<number> {

@@ -12,7 +12,7 @@ import { type GroupRead, lostTokens, tornReads } from './torn-reads.ts';
 
 const ROUNDS = Number(process.env['RACE_ROUNDS'] ?? 1);
 const SEED = seedOf('RACE_SEED');
-/** Without two operations at once nothing was tested. */
+/** A run without concurrent operations would test nothing. */
 const MIN_OVERLAPS = 50;
 const LONG_VALUE_BYTES = 200_000;
 
@@ -58,7 +58,7 @@ describe.each(shapes)(`$workers workers, cross-shard $crossShard (seed ${SEED})`
     }
   });
 
-  test('commands over several keys happen at one moment', async () => {
+  test('multi-key commands are atomic', async () => {
     for (let round = 0; round < ROUNDS; round++) {
       const keys = [1, 2, 3, 4].map((n) => `group:${round}:${n}`);
       const plan = { clients: 5, pipelines: 40, depth: 3, seed: SEED + round, command: groupCommand(keys) };
@@ -68,7 +68,7 @@ describe.each(shapes)(`$workers workers, cross-shard $crossShard (seed ${SEED})`
     }
   });
 
-  test('MGET never sees half an MSET, nor RENAME between its two sides', async () => {
+  test('MGET never sees a half-applied MSET or RENAME', async () => {
     const whole = ['w1', 'w2', 'w3', 'w4', 'w5'];
     const wandering = ['r1', 'r2', 'r3'];
     const setup = await server.connect();

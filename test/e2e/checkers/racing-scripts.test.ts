@@ -1,6 +1,6 @@
 /**
- * Scripts over keys of all shards, declared or not, are strictly serializable together with transactions; money neither appears nor
- * vanishes, and the journal says the same. RACE_TRANSACTIONS=100000 makes each run longer; RACE_SEED repeats a run's commands.
+ * Checks that scripts over declared and undeclared keys of all shards are strictly serializable together with transactions, that money is
+ * conserved, and that a reload keeps the data. RACE_TRANSACTIONS=100000 makes each run longer; RACE_SEED repeats a run's commands.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { seedOf } from '../../support/property-seed.ts';
@@ -14,7 +14,7 @@ const TRANSACTIONS = Number(process.env['RACE_TRANSACTIONS'] ?? 600);
 const SEED = seedOf('RACE_SEED');
 const ACCOUNTS = 8;
 const EACH = 1000;
-/** Scripts that reached for a busy shard are rare where the machine is idle: more rounds, until there were some. */
+/** On an idle machine a script rarely needs a busy shard, so rounds repeat until one was rolled back. */
 const MAX_ROUNDS = 50;
 
 const servers = new ServerGroup();
@@ -27,7 +27,7 @@ async function takenBack(server: ServerProcess): Promise<number> {
   return Number(/scripts_taken_back:(\d+)/.exec(info)![1]);
 }
 
-// a short run does without the other halves
+// A short run tests only half of the combinations.
 const shapes = [2, 4, 8]
   .flatMap((workers) => ['auto', 'ring'].map((crossShard) => ({ workers, crossShard })))
   .filter(({ workers, crossShard }) => LONG || (crossShard === 'auto') === (workers !== 4));
@@ -43,7 +43,7 @@ describe.each(shapes)(`$workers workers, cross-shard $crossShard (seed ${SEED})`
   });
   afterAll(() => server.remove());
 
-  test('scripts and transactions have one order that agrees with time', async () => {
+  test('scripts and transactions are strictly serializable', async () => {
     for (let round = 0; round === 0 || (await takenBack(server)) === 0; round++) {
       expect(round, 'rounds without a script that was taken back').toBeLessThan(MAX_ROUNDS);
       const plan = { clients: 8, transactions: TRANSACTIONS, lists: 6, prefix: `list:${round}`, seed: SEED + round };
@@ -54,7 +54,7 @@ describe.each(shapes)(`$workers workers, cross-shard $crossShard (seed ${SEED})`
     }
   });
 
-  test('the money of all accounts together is always the same, and none is overdrawn', async () => {
+  test('the total of all accounts stays constant, and none is overdrawn', async () => {
     const accounts = Array.from({ length: ACCOUNTS }, (_, n) => `account:${n}`);
     const bank = await server.connect();
     await bank.must('MSET', ...accounts.flatMap((account) => [account, EACH]));
@@ -65,7 +65,7 @@ describe.each(shapes)(`$workers workers, cross-shard $crossShard (seed ${SEED})`
     expect(statements.reduce((min, one) => Math.min(min, one.min), EACH)).toBeGreaterThanOrEqual(0);
   });
 
-  test('what the journal says is what was there', async () => {
+  test('a reload keeps the data', async () => {
     const client = await server.connect();
     const before = await client.must('DEBUG', 'DIGEST');
     await client.must('DEBUG', 'RELOAD');

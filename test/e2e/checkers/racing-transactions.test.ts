@@ -30,18 +30,18 @@ describe.each(shapes)(`$workers workers, cross-shard $crossShard (seed ${SEED})`
   });
   afterAll(() => server.remove());
 
-  test('transactions of appends and reads have one order that agrees with time', async () => {
+  test('transactions of appends and reads are strictly serializable', async () => {
     for (let round = 0; round < ROUNDS; round++) {
       const keys = Array.from({ length: 6 }, (_, n) => `list:${round}:${n}`);
       const history = await listRace(server, { clients: 8, transactions: 60, keys, seed: SEED + round });
       expect(checkListAppend(history)).toEqual([]);
-      // a history without conflicts would say nothing
+      // A history without conflicts would prove nothing.
       expect(history.filter(({ outcome }) => outcome === 'fail').length).toBeGreaterThan(10);
       expect(history.filter(({ outcome }) => outcome === 'ok').length).toBeGreaterThan(100);
     }
   });
 
-  test('the money of all accounts together is always the same', async () => {
+  test('the total of all accounts stays constant', async () => {
     for (let round = 0; round < ROUNDS; round++) {
       const keys = Array.from({ length: ACCOUNTS }, (_, n) => `account:${round}:${n}`);
       const bank = await server.connect();

@@ -1,4 +1,4 @@
-/** Takes rights away from a user whose clients are in the middle of their pipelines. */
+/** Revokes a user's permissions while its clients are in the middle of their pipelines. */
 import type { Command, RespClient } from '../../support/resp-client.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 
@@ -6,7 +6,7 @@ const KEYS = ['r:1', 'r:2', 'r:3', 'r:4'];
 const DEPTH = 40;
 const ADD = "return redis.call('incr', KEYS[1])";
 
-/** Increments in all ways in which a command can come. */
+/** Returns increments as plain commands, in transactions and in scripts. */
 function burst(): Command[] {
   return Array.from({ length: DEPTH }, (_, i): Command[] => {
     const key = KEYS[i % KEYS.length];
@@ -17,8 +17,8 @@ function burst(): Command[] {
 }
 
 /**
- * Returns how often the keys changed after ACL SETUSER had been answered, which must be 0, and how many increments came before. `clients`: number
- * of clients that write.
+ * Returns how many increments ran before the reply to ACL SETUSER, and how many after it, which must be 0. `clients` is the number of
+ * writers.
  */
 export async function revocationRace(
   server: ServerProcess,
@@ -31,11 +31,11 @@ export async function revocationRace(
   for (const writer of writers) await writer.must('AUTH', 'writer', 'x');
   let isOver = false;
   const writing = writers.map((writer) => writeUntil(writer, () => isOver));
-  // some of the pipelines are under way
+  // This waits until some pipelines are in flight.
   for (let sum = 0; sum < clients * DEPTH; ) sum = await total(admin);
   await admin.must('ACL', 'SETUSER', 'writer', '-incr', '-eval');
   const before = await total(admin);
-  // what is sent from now on is refused, too
+  // Commands that are sent from now on are rejected too.
   await Promise.all(writers.map((writer) => writer.call('INCR', KEYS[0])));
   isOver = true;
   await Promise.all(writing);

@@ -1,4 +1,4 @@
-/** When ACL SETUSER has been answered, the user's commands have the new rights, also those that were sent before. RACE_ROUNDS=200: longer. */
+/** After the reply to ACL SETUSER, the new permissions also apply to commands sent earlier. RACE_ROUNDS=200 runs longer. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
@@ -16,7 +16,7 @@ describe.each(['auto', 'ring'])('cross-shard %s', (crossShard) => {
     server = await servers.start({ command: serverUnderTest(), skeinOptions });
   });
 
-  test('nothing is written after the answer', async () => {
+  test('nothing is written after the reply to ACL SETUSER', async () => {
     for (let round = 0; round < ROUNDS; round++) {
       const { before, after } = await revocationRace(server, 4);
       expect(before).toBeGreaterThan(0);

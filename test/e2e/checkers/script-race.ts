@@ -1,8 +1,8 @@
 /**
- * Clients that run transactions of list appends and reads as scripts: with declared keys, with keys that the script reaches for while it
- * runs, as functions, inside MULTI, with errors in their middle; and plain transactions beside them.
+ * These clients run transactions of list appends and reads as scripts: with declared or undeclared keys, as functions, inside MULTI, and
+ * with errors halfway. Plain transactions run alongside them.
  *
- * Keys give way to new ones after some appends, so that one history may be long and its lists stay short.
+ * Keys are replaced after some appends, so that a history can be long while its lists stay short.
  */
 import { createHash } from 'node:crypto';
 import { decodeReply, type Reply, ReplyError } from '../../support/reply-reader.ts';
@@ -14,7 +14,7 @@ import { commandOf, plannedOperations, type Roll, watchedTransaction, withReply 
 
 export interface ScriptRace {
   readonly clients: number;
-  /** Of all clients together. */
+  /** The total for all clients. */
   readonly transactions: number;
   /** Lists that are in use at a time. */
   readonly lists: number;
@@ -22,11 +22,11 @@ export interface ScriptRace {
   readonly seed: number;
 }
 
-/** So many appends are planned for a list before another one takes its place. */
+/** A list is replaced after this many planned appends. */
 const APPENDS_PER_LIST = 40;
 
 /**
- * ARGV: operation, key, value; three words for each. An `end` ends the script with an error: what it did before stays. A `stumble` is an
+ * ARGV holds triples of operation, key and value. `end` aborts the script with an error and keeps its earlier writes. `stumble` causes an
  * error that the script catches.
  */
 const BODY = `
@@ -49,10 +49,10 @@ const DECLARES = `${BODY} -- declares\nreturn run(ARGV)`;
 const DECLARES_SHA = createHash('sha1').update(DECLARES).digest('hex');
 const REACHES = `${BODY} -- reaches\nreturn run(ARGV)`;
 let scripts = 0;
-/** A script that no worker knows yet: it has to find out by itself that it reaches for what it does not declare. */
+/** Returns a script that no worker has seen, so the worker discovers its undeclared keys only while running it. */
 const fresh = () => `${BODY} -- ${scripts++}\nreturn run(ARGV)`;
 
-/** The lists in use; those that have got their appends give way. */
+/** Tracks the lists in use, and replaces those that have had enough appends. */
 class Lists {
   readonly keys: string[];
   private readonly prefix: string;
@@ -159,7 +159,7 @@ async function scripted(
   }
 }
 
-/** The connection was lost: it may have happened or not. */
+/** Records an unknown outcome after a lost connection. */
 function unknown(error: unknown, client: number, callMs: number, planned: readonly (Append | Read)[]): ListTransaction {
   if (!(error instanceof ConnectionLost)) throw error;
   return { client, callMs, returnMs: Infinity, outcome: 'info', operations: planned };
@@ -172,7 +172,7 @@ function withReads(planned: readonly (Append | Read)[], reply: Reply): (Append |
   return planned.map((op) => (op.kind === 'append' ? op : withReply(op, reply[reads++])));
 }
 
-/** What a script did before its error stays, but nobody heard what it read. */
+/** Keeps only the appends: a script's writes before an error persist, but the client never sees its reads. */
 function beforeTheEnd(planned: readonly (Append | Read)[], reply: Reply): Append[] {
   if (!(reply instanceof ReplyError) || !reply.message.includes('on purpose')) {
     throw new Error(`a script that fails on purpose answered ${String(reply)}`);
@@ -211,7 +211,7 @@ async function inMulti(
 
 // ---- the bank
 
-/** Takes from one account and gives to another, with something that fails in between; not more than is there. */
+/** Moves money between two accounts without overdrawing, with a caught error in between. */
 const TRANSFER = `
 local from, to, sum = ARGV[1], ARGV[2], tonumber(ARGV[3])
 if tonumber(redis.call('GET', from)) < sum then return redis.error_reply('POOR there is not enough') end
@@ -229,19 +229,19 @@ return {sum, least}`;
 
 export interface Statement {
   readonly sum: number;
-  /** What the poorest account had. */
+  /** The lowest balance of any account. */
   readonly min: number;
 }
 
 export interface Bank {
   readonly clients: number;
-  /** Of all clients together. */
+  /** The total for all clients. */
   readonly transactions: number;
   readonly accounts: readonly string[];
   readonly seed: number;
 }
 
-/** Clients that move money between the accounts by scripts and ask for the sum; what every reader saw. */
+/** Runs clients that transfer money with scripts and read the total. Returns what each reader saw. */
 export async function scriptBank(server: ServerProcess, plan: Bank): Promise<Statement[]> {
   const statements: Statement[] = [];
   let left = plan.transactions;

@@ -1,4 +1,4 @@
-/** What a few string keys do under Redis commands: the object whose histories are checked. */
+/** Models a few string keys under Redis commands. Histories are checked against this model. */
 import { type Reply, ReplyError } from '../../support/reply-reader.ts';
 import type { Command } from '../../support/resp-client.ts';
 import type { Model, Operation } from './linearizability.ts';

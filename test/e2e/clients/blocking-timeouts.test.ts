@@ -1,4 +1,4 @@
-/** When blocking commands give up. */
+/** Tests the timeouts of blocking commands. */
 import { afterEach, expect, test } from 'vitest';
 import { ServerGroup } from '../../support/server-process.ts';
 import { SHAPES, startShape } from './client-shapes.ts';
@@ -6,7 +6,7 @@ import { SHAPES, startShape } from './client-shapes.ts';
 const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 
-test.each(SHAPES)('$reader reader: a timeout never comes early', async (shape) => {
+test.each(SHAPES)('$reader reader: a timeout never fires early', async (shape) => {
   const server = await startShape(servers, shape, { skeinOptions: { workers: 3, shards: 4 } });
   const client = await server.connect();
   for (const seconds of [0.05, 0.12, 0.2]) {

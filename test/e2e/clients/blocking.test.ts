@@ -49,7 +49,7 @@ describe.each(SHAPES)('$reader reader', (shape) => {
     expect(await writer.lrange('target', 0, -1)).toEqual(['y']);
   });
 
-  test('node-redis: groups of a stream wait for entries, in RESP3', async () => {
+  test('node-redis: a consumer group blocks for stream entries in RESP3', async () => {
     const connect = async () => {
       const client = createClient({ socket: { port: server.port, host: '127.0.0.1' }, RESP: 3 });
       client.on('error', () => {}); // the commands' own promises say what went wrong
@@ -66,7 +66,7 @@ describe.each(SHAPES)('$reader reader', (shape) => {
     expect(await reader.blPop('none', 0.01)).toBe(null);
   });
 
-  test('during a pause of writes timeouts and UNBLOCK end waitings; what was pushed serves afterwards', async () => {
+  test('during a write pause, timeouts and UNBLOCK still unblock clients, and pushes are served afterwards', async () => {
     const [first, brief, freed, late] = await Promise.all([connected(), connected(), connected(), connected()]);
     const pusher = await connected();
     const freedId = Number(await freed.must('CLIENT', 'ID'));
@@ -91,10 +91,10 @@ describe.each(SHAPES)('$reader reader', (shape) => {
     expect(await postponed).toEqual(['key', 'b']);
   });
 
-  test.skipIf(isStock)('a call that waits counts once, and its waiting is no part of its time', async () => {
+  test.skipIf(isStock)('a blocking call counts once, and its blocked time is not part of its duration', async () => {
     const [waiter, other] = await Promise.all([connected(), connected()]);
     const waitedMs = 500;
-    // a busy machine takes its time over a command, too
+    // The thresholds are high because any command can be slow on a busy machine.
     await admin.must(
       'CONFIG',
       'SET',
@@ -122,7 +122,7 @@ describe.each(SHAPES)('$reader reader', (shape) => {
     await admin.must('CONFIG', 'SET', 'latency-monitor-threshold', 0);
   });
 
-  test('CLIENT UNBLOCK, CLIENT KILL and a connection that ends leave nobody waiting', async () => {
+  test('CLIENT UNBLOCK, CLIENT KILL and a disconnect leave no client blocked', async () => {
     const clients = await Promise.all(Array.from({ length: 4 }, connected));
     const ids = await Promise.all(clients.map(async (client) => Number(await client.must('CLIENT', 'ID'))));
     const replies = clients.map((client) => client.call('BLPOP', 'key', 'other', 0));
@@ -143,7 +143,7 @@ describe.each(SHAPES)('$reader reader', (shape) => {
     expect(await admin.call('CLIENT', 'UNBLOCK', ids[0])).toBe(0);
   });
 
-  test('the rest of a pipeline waits with its client', async () => {
+  test('the rest of a pipeline waits while its client is blocked', async () => {
     const client = await connected();
     const pipeline = Promise.all([
       ...[client.call('BLPOP', 'key', 0), client.call('SET', 'after', '1'), client.call('BLPOP', 'key', 0)],
@@ -158,11 +158,11 @@ describe.each(SHAPES)('$reader reader', (shape) => {
     expect(await pipeline).toEqual([['key', 'a'], 'OK', ['key', 'b'], '1']);
   });
 
-  test('pushes reach a client that waits', async () => {
+  test('push messages reach a blocked client', async () => {
     const client = await server.connect(3);
     closers.push(() => client.close());
     await client.call('CLIENT', 'TRACKING', 'ON', 'BCAST');
-    // its answer is a push
+    // The reply to SUBSCRIBE is a push message.
     client.send(frame(['SUBSCRIBE', 'news']));
     const reply = client.call('BLPOP', 'key', 0);
     await blocked(1);
@@ -173,7 +173,7 @@ describe.each(SHAPES)('$reader reader', (shape) => {
     expect(await reply).toEqual(['key', 'x']);
   });
 
-  test('who waits to push into a watched key spoils no transaction before it pushes, and does after', async () => {
+  test('a blocked BRPOPLPUSH invalidates a WATCH on its target only when it pushes', async () => {
     const [waiting, watching] = [await connected(), await connected()];
     const transaction = async (): Promise<unknown> => {
       await watching.must('MULTI');

@@ -1,6 +1,6 @@
 /**
- * A client that keeps copies writes, and reads its copy as soon as the write is answered: what the write took back must have come with the
- * reply. The clients send everything at once: an invalidation that is late is behind the next reply.
+ * A caching client may read its cache as soon as its write gets a reply, so the invalidation must arrive with that reply. The clients
+ * pipeline everything, so a late invalidation arrives after the next reply.
  */
 import { setImmediate as turn } from 'node:timers/promises';
 import { createClient } from 'redis';
@@ -14,7 +14,7 @@ const servers = new ServerGroup();
 afterAll(() => servers.removeAll());
 
 const isStock = serverUnderTest().kind === 'stock';
-/** More keys than shards, so that they lie everywhere. */
+/** There are more keys than shards, so that every shard has some. */
 const keyOf = (round: number) => `key${round % 13}`;
 
 /** Ways to write; the last command of each changes the key. */
@@ -23,12 +23,12 @@ const WAYS: Record<string, (key: string, round: number) => Command[]> = {
   'MSET over several shards': (key, round) => [['MSET', key, round, 'other', round, 'third', round]],
   EXEC: (key, round) => [['MULTI'], ['SET', key, round], ['GET', 'other'], ['EXEC']],
   EVAL: (key, round) => [['EVAL', "return redis.call('SET', KEYS[1], ARGV[1])", 1, key, round]],
-  'a deadline that has passed': (key, round) => [
+  'an expiry time in the past': (key, round) => [
     ['SET', key, round],
     ['PEXPIREAT', key, 1],
   ],
 };
-/** These wait until earlier ones have been tidied up. */
+/** These commands wait until earlier flushes have been cleaned up. */
 const SLOW_WAYS: typeof WAYS = { FLUSHDB: () => [['FLUSHDB']], FLUSHALL: () => [['FLUSHALL']] };
 
 const SHAPES: [name: string, rounds: number, options: Partial<StartOptions>][] = [
@@ -43,7 +43,7 @@ describe.each(isStock ? SHAPES.slice(0, 1) : SHAPES)('%s', (_, rounds, options) 
     server = await servers.start({ command: serverUnderTest(), skeinOptions: { workers: 2, shards: 4 }, ...options });
   });
 
-  /** Reads a key and writes it, again and again; how often the copy was still there when the reply behind the write came. */
+  /** Reads and writes a key repeatedly. Returns how often it was still cached when the reply after the write arrived. */
   async function staleCopies(way: (typeof WAYS)[string], times: number, ...tracking: Command): Promise<number> {
     const client = new CachingClient(server.port, ...tracking);
     let stale = 0;
@@ -69,12 +69,12 @@ describe.each(isStock ? SHAPES.slice(0, 1) : SHAPES)('%s', (_, rounds, options) 
     expect(await staleCopies(way, 20)).toBe(0);
   });
 
-  // Redis tells them at the end of the batch
-  test.skipIf(isStock)('SET, by a client that hears of all keys', async () => {
+  // Redis sends broadcast invalidations at the end of the batch.
+  test.skipIf(isStock)('SET, by a client in BCAST mode', async () => {
     expect(await staleCopies(WAYS.SET, 500, 'BCAST')).toBe(0);
   });
 
-  test('a pop that was waited for', async () => {
+  test('a blocking pop', async () => {
     const client = new CachingClient(server.port);
     const other = await server.connect();
     let stale = 0;
@@ -121,7 +121,7 @@ describe.each(isStock ? SHAPES.slice(0, 1) : SHAPES)('%s', (_, rounds, options) 
   });
 });
 
-// Redis promises the second to nobody
+// Redis does not guarantee the second case.
 test.each(['a client that it redirects to', ...(isStock ? [] : ['another client with copies'])])(
   '%s gets the invalidation before the writer gets its reply, on the same worker',
   async (who) => {
@@ -135,7 +135,7 @@ test.each(['a client that it redirects to', ...(isStock ? [] : ['another client 
       await (redirects ? writer : listener).call('GET', 'key');
       const told = listener.invalidations;
       await writer.call('SET', 'key', round);
-      // in which order this process reads two sockets is the system's choice
+      // The operating system decides in which order this process reads two sockets.
       await turn();
       if (listener.invalidations === told) late++;
     }

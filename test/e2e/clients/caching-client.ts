@@ -1,4 +1,4 @@
-/** A RESP3 client that keeps copies of what it reads, and drops them when the server says so. */
+/** A RESP3 client that caches what it reads and drops entries when the server invalidates them. */
 import net from 'node:net';
 import { decodeReply, type Reply, ReplyPush, replyEnd } from '../../support/reply-reader.ts';
 import { type Command, ConnectionLost, frame } from '../../support/resp-client.ts';
@@ -14,7 +14,7 @@ export class CachingClient {
   private readonly socket: net.Socket;
   private readonly lost: Promise<never>;
 
-  /** `tracking`: options behind CLIENT TRACKING ON. */
+  /** `tracking` holds the options that follow CLIENT TRACKING ON. */
   constructor(port: number, ...tracking: Command) {
     this.socket = net.connect(port, '127.0.0.1');
     this.socket.setNoDelay(true);
@@ -28,19 +28,19 @@ export class CachingClient {
     this.send(['CLIENT', 'TRACKING', 'ON', ...tracking]);
   }
 
-  /** Commands that are not answered yet. */
+  /** The number of commands that have no reply yet. */
   get owed(): number {
     return this.waiting.length - this.answers;
   }
 
-  /** Sends a command; `answered` runs when its reply is met in the stream, before the bytes behind it. */
+  /** Sends a command. `answered` runs when its reply is parsed, before any later bytes. */
   send(command: Command, answered: (reply: Reply) => void = () => {}): void {
     this.waiting.push(answered);
     if (this.output.push(frame(command)) > 1) return;
     queueMicrotask(() => this.socket.write(Buffer.concat(this.output.splice(0))));
   }
 
-  /** Its reply; rejected where the connection ends first. */
+  /** Returns the reply, or rejects if the connection closes first. */
   call(...command: Command): Promise<Reply> {
     return Promise.race([new Promise<Reply>((resolve) => this.send(command, resolve)), this.lost]);
   }

@@ -1,4 +1,4 @@
-/** `skein cli` and redis-cli write the same bytes and end with the same status, for the same commands on the same server. */
+/** `skein cli` and redis-cli print the same bytes and exit with the same status for the same commands on the same server. */
 import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
@@ -116,7 +116,7 @@ subscribe c1
 const FORMATS = ['--raw', '--no-raw', '--csv', '--json', '--quoted-json'];
 
 describeWith(['redis-cli'], 'skein cli and redis-cli agree about', () => {
-  test.each(FORMATS)('words, transactions and preferences with %s', (format) =>
+  test.each(FORMATS)('quoting, transactions and preferences with %s', (format) =>
     expectAgreement([format], WORDS_AND_STATES),
   );
 

@@ -51,13 +51,13 @@ describeWith(['python3'], 'skein cli on a terminal', () => {
     expect(await program.exit).toBe(0);
   });
 
-  test('hints show what is missing, and Tab completes', async () => {
+  test('hints show the missing arguments, and Tab completes', async () => {
     const program = await open();
     await program.type('copy ', 'source destination [DB destination-db] [REPLACE]');
     expect(await program.type('a b replace ', '[DB destination-db]')).not.toContain('[REPLACE]');
     // no hint stays in the finished line
     expect(await program.type('\r', '(integer) 0\n')).not.toContain('DB');
-    // a line that ends while the cursor is inside stays whole
+    // Pressing Enter with the cursor inside a line submits the whole line.
     await program.type('echo wordsx', 'wordsx');
     await program.type(`${LEFT}\x7f`, 'x');
     await program.type('\r', '"wordx"\n');
@@ -69,7 +69,7 @@ describeWith(['python3'], 'skein cli on a terminal', () => {
     expect(await program.type(' k\r', '(nil)\n')).not.toContain('key');
   });
 
-  test('Ctrl-C ends a command that waits, then the program', async () => {
+  test('Ctrl-C interrupts a blocked command, then exits the program', async () => {
     const program = await open();
     await program.type('blpop none 0\r', '\n');
     const client = await server.connect();
@@ -82,12 +82,12 @@ describeWith(['python3'], 'skein cli on a terminal', () => {
     expect(await program.exit).toBe(0);
   });
 
-  test('the history outlives the session, and has no passwords', async () => {
+  test('the history is saved across sessions, without passwords', async () => {
     const first = await open();
     await first.type('echo remembered\r', '"remembered"\n');
     await first.type('config set requirepass ""\r', 'OK\n');
     await first.type('auth default secret\r', '> ');
-    // the session itself knows it
+    // The current session still has the line in its history.
     await first.type(UP, 'auth default secret');
     first.kill();
     const second = await open();

@@ -1,4 +1,4 @@
-/** What a client may cost the server, and what the server shows of it, over real sockets. */
+/** Tests the resource limits of clients, and what the server reports about them, over real sockets. */
 import { afterAll, describe, expect, test } from 'vitest';
 import { decodeReply, ReplyError } from '../../support/reply-reader.ts';
 import { frame, type RespClient } from '../../support/resp-client.ts';
@@ -14,7 +14,7 @@ afterAll(() => servers.removeAll());
 
 const isStock = serverUnderTest().kind === 'stock';
 
-/** Fields of a client's line of CLIENT LIST, by the client's name; null where it is not there. */
+/** Returns the CLIENT LIST fields of the client with this name, or null if there is none. */
 async function shown(asked: RespClient, name: string): Promise<Map<string, string> | null> {
   const lines = String(await asked.must('CLIENT', 'LIST')).split('\n');
   const line = lines.find((text) => text.includes(` name=${name} `));
@@ -77,7 +77,7 @@ describe.skipIf(isStock).each(SHAPES)('a pipeline of big replies, reader $reader
 });
 
 describe('client-output-buffer-limit', () => {
-  test('hard: a client over it is closed, others are not, and it follows CONFIG SET', async () => {
+  test('hard limit: applies after CONFIG SET and disconnects only the client that exceeds it', async () => {
     const server = await startShape(servers, SHAPES[0]);
     const other = await server.connect();
     const client = await named(server, 'greedy');
@@ -94,7 +94,7 @@ describe('client-output-buffer-limit', () => {
     }
   });
 
-  test('hard, for subscribers: who does not take what is published is closed', async () => {
+  test('hard limit: a subscriber that does not read is disconnected', async () => {
     const options = { 'client-output-buffer-limit': ['pubsub', 100_000, 0, 0] };
     const server = await startShape(servers, SHAPES[0], { options });
     const other = await server.connect();
@@ -108,7 +108,7 @@ describe('client-output-buffer-limit', () => {
     expect(await other.must('PUBLISH', 'news', 'x')).toBe(0);
   });
 
-  test('soft: a client that stays over it is closed', async () => {
+  test('soft limit: a client that stays above it is disconnected', async () => {
     const options = { 'client-output-buffer-limit': ['normal', 0, 100_000, 1] };
     const server = await startShape(servers, SHAPES[0], { options });
     const other = await server.connect();
@@ -152,7 +152,7 @@ describe('identity and state', () => {
     await waitUntil('the buffer is free', async () => (await bufferBytes()) === 0);
   });
 
-  test('without a password nobody needs one, also who connected while there was one', async () => {
+  test('removing requirepass also admits clients that connected while it was set', async () => {
     const server = await startShape(servers, SHAPES[0], { options: { requirepass: 'secret' } });
     const admin = await server.connect();
     await admin.must('AUTH', 'secret');
@@ -168,13 +168,13 @@ describe('identity and state', () => {
     expect(await late.call('GET', 'none')).toBeNull();
   });
 
-  test('maxmemory-clients in percent of maxmemory: the largest connection is closed, of any worker', async () => {
+  test('maxmemory-clients as a percentage evicts the largest client across all workers', async () => {
     const server = await startShape(servers, SHAPES[0], {
       options: { maxmemory: 100 * MIB, 'maxmemory-clients': '5%' },
     });
     const admin = await server.connect();
     const clients = await Promise.all(['a', 'b', 'c', 'd'].map((name) => named(server, name)));
-    // room for the announced length is reserved at once, and counts
+    // The announced length is reserved at once and counts toward the limit.
     const unfinished = (announced: number): Buffer => Buffer.from(`*2\r\n$${announced}\r\n${'x'.repeat(100_000)}`);
     for (const client of clients.slice(1)) client.send(unfinished(1_000_000));
     const buffered = async (name: string) => Number((await shown(admin, name))?.get('qbuf') ?? 0) >= 100_000;
@@ -192,7 +192,7 @@ describe('identity and state', () => {
     const bytes = frame(['ECHO', 'x'.repeat(40)]);
     let at = 0;
     const gone = idle.closed.then(() => true);
-    // longer than the timeout, a byte at a time; the idle client shows that it passes
+    // The client sends one byte at a time until the idle client's disconnect shows that the timeout has passed.
     await waitUntil(
       'the idle client is closed',
       async () => {

@@ -1,4 +1,4 @@
-/** The ways a server is started for tests with real clients: once per reader of connections, and stock only once. */
+/** The server configurations for tests with real clients: one per socket reader, and a single one for Redis. */
 import { serverUnderTest } from '../../support/server-command.ts';
 import type { ServerGroup, ServerProcess, StartOptions } from '../../support/server-process.ts';
 
@@ -6,7 +6,7 @@ export interface Shape {
   readonly reader: 'static' | 'data';
 }
 
-/** With plain `data` events as well: Node versions whose sockets cannot be wrapped use them. */
+/** Plain `data` events are tested too, because Node versions whose sockets cannot be wrapped use them. */
 export const SHAPES: readonly Shape[] =
   serverUnderTest().kind === 'stock' ? [{ reader: 'static' }] : [{ reader: 'static' }, { reader: 'data' }];
 

@@ -1,4 +1,4 @@
-/** CLIENT TRACKING and CACHING inside transactions, where the client's wishes change between the commands of one unit. */
+/** Tests CLIENT TRACKING and CACHING inside transactions, where the settings change between the commands of one unit. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { RespClient } from '../../support/resp-client.ts';
 import { serverUnderTest } from '../../support/server-command.ts';
@@ -11,12 +11,12 @@ beforeAll(async () => {
 });
 afterAll(() => servers.removeAll());
 
-/** A client that speaks RESP3, and says which keys it is told to forget. */
+/** Returns a RESP3 client and a function that lists the keys invalidated for it. */
 async function cachingClient(): Promise<{ client: RespClient; told: () => Promise<string[]> }> {
   const client = await server.connect();
   await client.must('HELLO', 3);
   const told = async (): Promise<string[]> => {
-    // invalidations of writes that have been answered leave before the next reply
+    // Invalidations for acknowledged writes are sent before the next reply.
     await client.must('PING');
     return client.pushes.splice(0).flatMap(({ items }) => items[1] as string[]);
   };
@@ -32,22 +32,19 @@ async function writeBoth(): Promise<void> {
 test.each([
   ['OPTIN', ['CLIENT', 'CACHING', 'YES'], ['behind']],
   ['OPTOUT', ['CLIENT', 'CACHING', 'NO'], ['before']],
-])(
-  'CLIENT CACHING in a transaction of a client with %s holds for what comes behind it',
-  async (mode, caching, keys) => {
-    const { client, told } = await cachingClient();
-    await client.must('CLIENT', 'TRACKING', 'ON', mode);
-    await client.pipeline([['MULTI'], ['GET', 'before'], caching, ['GET', 'behind'], ['EXEC']]);
-    await writeBoth();
-    expect(await told()).toEqual(keys);
-    // it was said for that transaction alone
-    await client.must('GET', 'before');
-    await writeBoth();
-    expect(await told()).toEqual(mode === 'OPTIN' ? [] : ['before']);
-  },
-);
+])('with %s, CLIENT CACHING in a transaction applies to the commands after it', async (mode, caching, keys) => {
+  const { client, told } = await cachingClient();
+  await client.must('CLIENT', 'TRACKING', 'ON', mode);
+  await client.pipeline([['MULTI'], ['GET', 'before'], caching, ['GET', 'behind'], ['EXEC']]);
+  await writeBoth();
+  expect(await told()).toEqual(keys);
+  // The setting applied to that transaction only.
+  await client.must('GET', 'before');
+  await writeBoth();
+  expect(await told()).toEqual(mode === 'OPTIN' ? [] : ['before']);
+});
 
-test('CLIENT TRACKING begins and ends in the midst of a transaction', async () => {
+test('CLIENT TRACKING ON in a transaction tracks only the reads after it', async () => {
   const { client, told } = await cachingClient();
   await client.pipeline([['MULTI'], ['GET', 'before'], ['CLIENT', 'TRACKING', 'ON'], ['GET', 'behind'], ['EXEC']]);
   await writeBoth();

@@ -29,7 +29,7 @@ async function entries(type: string): Promise<[string, number][]> {
   return found.map(([, , bytes, args]): [string, number] => [args.slice(0, 2).join(' '), bytes]).reverse();
 }
 
-test('finds them within pipelines', async () => {
+test('large requests and replies are found within pipelines', async () => {
   const sent: Promise<unknown>[] = [];
   for (let i = 0; i < 50; i++) {
     sent.push(client.must('SET', `k${i}`, i % 25 === 7 ? long : 'short'));
@@ -46,13 +46,13 @@ test('finds them within pipelines', async () => {
   ]);
 });
 
-test('many small replies are no large one', async () => {
+test('many small replies do not count as a large one', async () => {
   await client.must('SET', 'small', 'x'.repeat(LIMIT / 2));
   await Promise.all(Array.from({ length: 100 }, () => client.must('GET', 'small')));
   expect(await entries('large-reply')).toEqual([]);
 });
 
-test('a value that is copied behind the latch counts whole', async () => {
+test('a value that is copied outside the latch counts as a large reply', async () => {
   await client.must('SET', 'huge', 'x'.repeat(300_000));
   await client.must('GET', 'huge');
   expect((await entries('large-reply')).map(([name]) => name)).toEqual(['GET huge']);

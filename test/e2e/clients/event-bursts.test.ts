@@ -1,4 +1,4 @@
-/** One script makes more events than the event log holds. Only a client that has asked for them may be closed. */
+/** One script emits more events than the event log holds. Only a client that subscribed to them may be disconnected. */
 import { afterAll, expect, test } from 'vitest';
 import type { Command, RespClient } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';

@@ -1,4 +1,4 @@
-/** With a small heap, whatever a client makes grow ends in an error for that client, and the others are still served. */
+/** With a small heap, a client that makes any structure grow gets an error, and other clients are still served. */
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { ReplyError } from '../../support/reply-reader.ts';
 import { type Command, frame, type RespClient } from '../../support/resp-client.ts';
@@ -61,7 +61,7 @@ test.each<[string, () => Command]>([
   await first.must('RESET');
 });
 
-test('a transaction that has no more room is aborted', async () => {
+test('a transaction that exceeds its memory limit gets an OOM error', async () => {
   const client = await connect();
   client.send(`MULTI\r\n${'PING\r\n'.repeat(330_000)}`);
   let reply = '+';
@@ -69,7 +69,7 @@ test('a transaction that has no more room is aborted', async () => {
   expect(reply).toMatch(/^-OOM there is no room for another queued command/);
 });
 
-test('a client whose tracked keys have no more room is told to empty its cache, and is tracked again', async () => {
+test('a client that exceeds the tracking limit is told to flush its cache, and is tracked again', async () => {
   const [client, writer] = [await connect(3), await connect()];
   await client.must('CLIENT', 'TRACKING', 'ON');
   await client.must('EXISTS', ...names(40_000, 8));
@@ -120,7 +120,7 @@ test('a command with too many arguments is a protocol error', async () => {
   expect(String(await client.nextReply())).toBe('-ERR Protocol error: too many arguments\r\n');
 });
 
-test('users have a limit, and deleting one makes room', async () => {
+test('the memory for users is limited, and deleting one frees capacity', async () => {
   const client = await connect();
   const setUser = (name: string) => client.call('ACL', 'SETUSER', name, ...names(40, 10_000).map((key) => `~${key}`));
   let users = 0;

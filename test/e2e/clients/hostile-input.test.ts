@@ -1,4 +1,4 @@
-/** Input as it really arrives: cut anywhere, too long, malformed, and from clients that never read. */
+/** Tests input that is split anywhere, too long or malformed, and clients that never read. */
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { decodeReply, ReplyError } from '../../support/reply-reader.ts';
@@ -25,7 +25,7 @@ describe.each(SHAPES)('reader $reader', (shape) => {
     other = await server.connect();
   });
 
-  /** Waits until the server has taken what was sent so far: another client's command runs on every worker's loop later. */
+  /** Sends bytes and waits until the server has read them, by making a round trip with another client. */
   async function taken(client: RespClient, bytes: Buffer): Promise<void> {
     client.send(bytes);
     await other.must('PING');
@@ -100,16 +100,19 @@ describe.each(SHAPES)('reader $reader', (shape) => {
     start: JSON.stringify(bytes.slice(0, 16)),
     message,
   }));
-  test.each(malformed)('$start…: its error comes last, only this connection ends', async ({ bytes, message }) => {
-    const client = await server.connect();
-    client.send(Buffer.concat([frame(['SET', 'ok', '1']), Buffer.from(bytes)]));
-    expect(await text(client.nextReply())).toBe('OK');
-    expect(await text(client.nextReply())).toBe(`-ERR ${message}`);
-    await client.closed;
-    expect(await other.must('PING')).toBe('PONG');
-  });
+  test.each(malformed)(
+    '$start…: the error is the last reply, and only this connection is closed',
+    async ({ bytes, message }) => {
+      const client = await server.connect();
+      client.send(Buffer.concat([frame(['SET', 'ok', '1']), Buffer.from(bytes)]));
+      expect(await text(client.nextReply())).toBe('OK');
+      expect(await text(client.nextReply())).toBe(`-ERR ${message}`);
+      await client.closed;
+      expect(await other.must('PING')).toBe('PONG');
+    },
+  );
 
-  test('a client that leaves amid a frame, or amid its replies, disturbs nobody', async () => {
+  test('a disconnect in the middle of a frame or its replies does not affect other clients', async () => {
     for (let i = 0; i < 20; i++) {
       const client = await server.connect();
       client.send(frame(['SET', `left:${i}`, 'x'.repeat(1000)]).subarray(0, 40 * i + 1));
@@ -153,7 +156,7 @@ describe('limits', () => {
     expect(await client.call('DEL', ...Array.from({ length: 20 }, String))).toBe(0);
   });
 
-  test('client-query-buffer-limit ends the connection that exceeds it, and no other', async () => {
+  test('client-query-buffer-limit closes only the connection that exceeds it', async () => {
     const server = await startShape(servers, SHAPES[0], { options: { 'client-query-buffer-limit': 2 * MIB } });
     const other = await server.connect();
     const client = await server.connect();
@@ -184,7 +187,7 @@ describe.skipIf(serverUnderTest().kind === 'stock')('back-pressure', () => {
     const before = residentBytes(server.pid);
     const client = await server.connect();
     client.pause();
-    // 150 MiB of replies if all were made
+    // These commands would produce 150 MiB of replies.
     client.send(Buffer.concat(Array.from({ length: 150 }, () => frame(['GET', 'big']))));
     let latest = -1;
     await waitUntil(

@@ -1,4 +1,4 @@
-/** HOTKEYS: which commands of which connections it counts. Its errors and its form were compared with Redis 8.8. */
+/** Tests which commands HOTKEYS counts. Its errors and reply format were compared with Redis 8.8. */
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
 import type { RespClient } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';
@@ -32,7 +32,7 @@ async function hotKeys(list: string): Promise<[string, number][]> {
 
 test('counts the traffic of each key, on all connections and in pipelines', async () => {
   await clients[0].must('HOTKEYS', 'START', 'METRICS', '2', 'CPU', 'NET', 'COUNT', '2');
-  // the other thread takes part from its next turn on
+  // The other thread starts counting on its next event loop turn.
   const first = '*3\r\n$3\r\nSET\r\n$5\r\nfirst\r\n$1\r\n1\r\n+OK\r\n'.length;
   let before = 0;
   await vi.waitFor(async () => {
@@ -65,7 +65,7 @@ test('counts the commands of a transaction', async () => {
   expect([name, bytes > 5000 && bytes < 5100]).toEqual(['large', true]);
 });
 
-test('keeps the results after its end, until they are reset', async () => {
+test('keeps the results after tracking ends, until they are reset', async () => {
   const [client] = clients;
   await client.must('HOTKEYS', 'START', 'METRICS', '1', 'CPU', 'DURATION', '1');
   await client.must('SET', 'key', '1');

@@ -1,4 +1,4 @@
-/** HTTP requests to the server's port, which a web page can have a browser send: no command in them runs. */
+/** A web page can make a browser send HTTP requests to the server's port. No command in them may run. */
 import { request } from 'node:http';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type Command, frame, type RespClient } from '../../support/resp-client.ts';
@@ -45,13 +45,13 @@ describe('an HTTP request', () => {
     expect(await other.call('EXISTS', 'pwned')).toBe(0);
   });
 
-  test('however it is cut', async () => {
+  test('is not served wherever it is split', async () => {
     const bytes = `PUT / HTTP/1.1\r\nHost: x\r\n\r\n${BODY}`;
     const open: RespClient[] = [];
     for (let cut = 1; cut < bytes.length; cut++) {
       const client = await server.connect();
       client.send(bytes.slice(0, cut));
-      // the server has read it when it has answered somebody who came later
+      // The server has read these bytes once it has replied to a later client.
       await other.must('PING');
       client.send(bytes.slice(cut));
       open.push(client);
@@ -60,7 +60,7 @@ describe('an HTTP request', () => {
     expect(await other.call('EXISTS', 'pwned')).toBe(0);
   });
 
-  test('as a real client sends it, is not answered', async () => {
+  test('from a real HTTP client gets no response', async () => {
     const failed = new Promise<string>((resolve) => {
       const post = request({ port: server.port, host: '127.0.0.1', method: 'POST' }, () => resolve('answered'));
       post.on('error', (error: NodeJS.ErrnoException) => resolve(error.code ?? ''));
@@ -71,7 +71,7 @@ describe('an HTTP request', () => {
     if (serverUnderTest().kind === 'skein') expect(server.log()).toContain('Possible SECURITY ATTACK detected');
   });
 
-  test('words like these are ordinary arguments and keys', async () => {
+  test('keyword such as POST or Host: is still a valid key or argument', async () => {
     expect(await other.call('SET', 'Host:', 'POST')).toBe('OK');
     expect(await other.call('GET', 'Host:')).toBe('POST');
   });

@@ -9,7 +9,7 @@ import { SHAPES, startShape } from './client-shapes.ts';
 const servers = new ServerGroup();
 afterAll(() => servers.removeAll());
 
-/** The sixth generation speaks RESP3. Its types are those of the fifth, where these tests use them. */
+/** ioredis 6 uses RESP3. The types that these tests use are the same as in version 5. */
 const GENERATIONS = [
   { generation: 5, Client: Redis },
   { generation: 6, Client: Redis6 as unknown as typeof Redis },
@@ -48,7 +48,7 @@ describe.each(shapes)('ioredis $generation, reader $reader', ({ Client, ...shape
     await expect(redis.call('NOSUCH', 'x')).rejects.toThrow(/unknown command/i);
   });
 
-  test('pipelines keep order and single errors', async () => {
+  test('pipelines keep their order and report errors per command', async () => {
     const redis = connect();
     const pipeline = redis.pipeline().set('p', 'text').incr('p').get('p');
     for (let i = 0; i < 2000; i++) pipeline.set(`p:${i}`, i);
@@ -116,7 +116,7 @@ describe.each(shapes)('ioredis $generation, reader $reader', ({ Client, ...shape
     expect(seen.size).toBe(300);
   });
 
-  test('reconnects by itself after CLIENT KILL and takes its database along', async () => {
+  test('reconnects after CLIENT KILL and selects its database again', async () => {
     const redis = connect({ db: 1, retryStrategy: () => 10 });
     await redis.set('here', 'one');
     const id = Number(await redis.client('ID'));

@@ -8,7 +8,7 @@ import { SHAPES, startShape } from './client-shapes.ts';
 
 const servers = new ServerGroup();
 afterAll(() => servers.removeAll());
-/** The types of the sixth generation are those of the fifth, where these tests use them. */
+/** The types that these tests use are the same in versions 5 and 6. */
 const GENERATIONS = [
   { generation: 5, createClient: createClient5 },
   { generation: 6, createClient: createClient6 as unknown as typeof createClient5 },
@@ -84,7 +84,7 @@ describe.each(shapes)('node-redis $generation, RESP$resp, reader $reader', ({ re
     expect(await redis.hello(resp as RespVersions)).toMatchObject({ proto: resp, role: 'master' });
   });
 
-  test('many commands at once are answered in order', async () => {
+  test('concurrent commands get their replies in order', async () => {
     const redis = await connect();
     const names = Array.from({ length: 3000 }, (_, i) => `many:${i}`);
     await Promise.all(names.map((name) => redis.set(name, name)));
@@ -109,7 +109,7 @@ describe.each(shapes)('node-redis $generation, RESP$resp, reader $reader', ({ re
     expect(await redis.get('here')).toBe('three');
   });
 
-  test('a wrong password is refused', async () => {
+  test('a wrong password is rejected', async () => {
     const client = createClient({
       RESP: resp as RespVersions,
       password: 'wrong',

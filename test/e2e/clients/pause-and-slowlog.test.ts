@@ -1,4 +1,4 @@
-/** CLIENT PAUSE, SLOWLOG and LATENCY over several workers, as clients of theirs see them. */
+/** Tests CLIENT PAUSE, SLOWLOG and LATENCY across several workers. */
 import { Redis } from 'ioredis';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { serverUnderTest } from '../../support/server-command.ts';
@@ -35,7 +35,7 @@ describe.each(SHAPES)('pauses and slow commands, reader $reader', (shape) => {
   const blocked = (count: number) =>
     waitUntil(`${count} clients wait`, async () => (await infoField('blocked_clients')) === String(count));
 
-  test('writes of all workers wait for UNPAUSE, reads do not, a killed one never runs', async () => {
+  test('writes on all workers wait for UNPAUSE, reads do not, and the write of a killed client never runs', async () => {
     admin = connect();
     await admin.flushall();
     expect(await admin.call('CLIENT', 'PAUSE', '100000', 'WRITE')).toBe('OK');
@@ -47,7 +47,7 @@ describe.each(SHAPES)('pauses and slow commands, reader $reader', (shape) => {
     const lost = expect(doomed.set('doomed', 'v')).rejects.toThrow();
     await blocked(CLIENTS + 1);
     expect(await Promise.all(writers.map((_, i) => admin.get(`k${i}`)))).toEqual(writers.map(() => null));
-    // stock 7.0.15 dies of that
+    // Redis 7.0.15 crashes on this command.
     if (!isStock) expect(await admin.call('CLIENT', 'UNBLOCK', id).catch(() => 0)).toBe(0);
     expect(await admin.call('CLIENT', 'KILL', 'ID', id)).toBe(1);
     await lost;
@@ -59,7 +59,7 @@ describe.each(SHAPES)('pauses and slow commands, reader $reader', (shape) => {
     expect(await admin.get('doomed')).toBeNull();
   });
 
-  test('a pause of everything ends by itself', async () => {
+  test('a pause of all commands ends after its timeout', async () => {
     admin = connect();
     const others = Array.from({ length: CLIENTS }, connect);
     await Promise.all(others.map((other) => other.ping()));
@@ -69,7 +69,7 @@ describe.each(SHAPES)('pauses and slow commands, reader $reader', (shape) => {
     expect(performance.now() - began).toBeGreaterThan(190);
   });
 
-  test('keys do not expire away during a pause', async () => {
+  test('expired keys are not deleted during a pause', async () => {
     admin = connect();
     await admin.flushall();
     const before = Number(await infoField('expired_keys'));
@@ -104,7 +104,7 @@ describe.each(SHAPES)('pauses and slow commands, reader $reader', (shape) => {
     for (const entry of gets) expect(entry[4]).toMatch(/^127\.0\.0\.1:\d+$/);
   });
 
-  test.skipIf(isStock)('LATENCY notes slow commands and shows how long each takes', async () => {
+  test.skipIf(isStock)('LATENCY records slow commands, and INFO shows the time per command', async () => {
     admin = connect();
     await admin.call('CONFIG', 'SET', 'latency-monitor-threshold', '20');
     await admin.call('DEBUG', 'SLEEP', '0.03');

@@ -1,4 +1,4 @@
-/** The process as its operator sees it: how it starts, listens, rests, ends. */
+/** Tests the process as an operator sees it: startup, listening and shutdown. */
 import { existsSync, mkdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
@@ -20,7 +20,7 @@ const AOF = { appendonly: 'yes', appendfsync: 'everysec' };
 const start = (options: Options = {}) =>
   startShape(servers, SHAPES[0], { options: { 'enable-debug-command': 'yes', ...options } });
 
-describe('ways in', () => {
+describe('startup and listening', () => {
   test('a Unix socket beside the port', async () => {
     const server = await startShape(servers, SHAPES[0], {
       options: { unixsocket: 'server.sock', unixsocketperm: 700 },
@@ -54,7 +54,7 @@ describe('ways in', () => {
     expect(await late.call('HELLO', 3, 'AUTH', 'default', 'neu')).toBeInstanceOf(Map);
   });
 
-  test('a port that is taken ends the start with a line that says so', async () => {
+  test('startup fails with a log message if the port is in use', async () => {
     const first = await start({ pidfile: 'server.pid' });
     const pidfile = join(first.directory, 'server.pid');
     const second = await ServerProcess.spawn({ command, port: first.port, options: { pidfile } });
@@ -67,8 +67,8 @@ describe('ways in', () => {
   });
 });
 
-describe('ways out', () => {
-  test.each(['SIGTERM', 'SIGINT'] as const)('%s ends it in order, with nothing lost', async (signal) => {
+describe('shutdown', () => {
+  test.each(['SIGTERM', 'SIGINT'] as const)('%s shuts down cleanly and loses nothing', async (signal) => {
     const server = await start(AOF);
     const client = await server.connect();
     await client.pipeline(Array.from({ length: 500 }, (_, i) => ['SET', `k:${i}`, i]));
@@ -79,7 +79,7 @@ describe('ways out', () => {
     expect(await (await again.connect()).call('DBSIZE')).toBe(500);
   });
 
-  test('replies that are owed leave before a shutdown', async () => {
+  test('writes that were acknowledged before a shutdown survive it', async () => {
     const server = await start(AOF);
     const client = await server.connect();
     const other = await server.connect();
@@ -87,7 +87,7 @@ describe('ways out', () => {
     await owed[0];
     other.send(frame(['SHUTDOWN']));
     const settled = await Promise.allSettled(owed);
-    // what comes too late may be refused, but not answered with OK and lost
+    // A late write may be rejected, but it must not get OK and then be lost.
     const answered = settled.filter((one) => one.status === 'fulfilled' && one.value[0] === OK[0]).length;
     expect(await server.exit()).toEqual(CLEAN);
     await expect(other.nextReply()).rejects.toThrow(ConnectionLost);
@@ -96,7 +96,7 @@ describe('ways out', () => {
     expect(present).toBeGreaterThanOrEqual(answered);
   });
 
-  test('under npm start Ctrl-C comes twice, from the terminal and from npm, and is one wish', async () => {
+  test('under npm start, the two signals from the terminal and from npm cause one clean shutdown', async () => {
     const env = { npm_lifecycle_event: 'start' };
     const server = await startShape(servers, SHAPES[0], { options: { save: '3600 1' }, env });
     const client = await server.connect();
@@ -108,11 +108,11 @@ describe('ways out', () => {
     expect(await (await again.connect()).call('GET', 'kept')).toBe('yes');
   });
 
-  test('a signal whose snapshot fails is refused, and the next one tries again', async () => {
+  test('a shutdown signal is ignored if its snapshot fails, and the next one tries again', async () => {
     const server = await start({ save: '3600 1' });
     const client = await server.connect();
     await client.must('SET', 'kept', 'yes');
-    // no file can take the place of a directory that is not empty
+    // A file cannot replace a non-empty directory.
     const place = join(server.directory, 'dump.rdb');
     mkdirSync(join(place, 'in-the-way'), { recursive: true });
     server.signal('SIGTERM');
@@ -133,7 +133,7 @@ describe('ways out', () => {
     await client.closed;
   });
 
-  test('SHUTDOWN with a wrong option is an error, and nothing ends', async () => {
+  test('SHUTDOWN with a wrong option is an error, and the server keeps running', async () => {
     const server = await start();
     const client = await server.connect();
     expect(await client.call('SHUTDOWN', 'LATER')).toEqual(new ReplyError('ERR syntax error'));

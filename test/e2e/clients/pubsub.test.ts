@@ -18,7 +18,7 @@ afterEach(() => {
 afterAll(() => servers.removeAll());
 
 function io(): Redis {
-  // the check is an INFO, which can come behind the client's own SUBSCRIBE and is refused then: ioredis connects again, without it
+  // The ready check is an INFO, which is rejected if it arrives after SUBSCRIBE. ioredis would then reconnect unsubscribed.
   const client = new Redis({ port: server.port, host: '127.0.0.1', enableReadyCheck: false });
   client.on('error', () => {}); // the commands' own promises say what went wrong
   closers.push(() => client.disconnect());
@@ -55,7 +55,7 @@ describe('ioredis', () => {
     expect(await publisher.pubsub('CHANNELS')).toEqual([]);
   });
 
-  test('two publishers on several workers are seen in one order by all', async () => {
+  test('all subscribers see messages from publishers on several workers in the same order', async () => {
     const subscribers = Array.from({ length: 4 }, io);
     const seen: string[][] = subscribers.map(() => []);
     await Promise.all(
@@ -74,7 +74,7 @@ describe('ioredis', () => {
     for (const one of seen) expect(one).toEqual(seen[0]);
   });
 
-  test('key events, of commands and of time', async () => {
+  test('keyspace events are sent for commands and for expiry', async () => {
     const [subscriber, redis] = [io(), io()];
     await redis.config('SET', 'notify-keyspace-events', 'KEA');
     const seen: string[] = [];
@@ -107,7 +107,7 @@ describe('ioredis', () => {
     await redis.config('SET', 'notify-keyspace-events', '');
   });
 
-  test('key events of keys that are new, also where another one gives way; deadlines tell of themselves', async () => {
+  test('new keys emit a new event, also when they replace a key, and setting an expiry emits expire', async () => {
     const [subscriber, redis] = [io(), io()];
     await redis.config('SET', 'notify-keyspace-events', 'EAn');
     const seen: string[] = [];
@@ -138,7 +138,7 @@ describe('ioredis', () => {
 
   test('MONITOR shows what all connections do, without secrets', async () => {
     const [one, two] = [io(), io()];
-    // ioredis takes a line for a reply that comes in one piece with the answer to MONITOR: nobody else is at it at that moment
+    // ioredis mistakes a line that arrives together with the reply to MONITOR for a reply, so no other client may be active then.
     await Promise.all([one.ping(), two.ping()]);
     const monitor = await one.monitor();
     closers.push(() => monitor.disconnect());

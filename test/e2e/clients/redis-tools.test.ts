@@ -58,7 +58,7 @@ describeWith(['redis-cli', 'redis-benchmark'], 'the tools of Redis', () => {
       expect(await says('GET', 'pipe:4999')).toBe('value 4999');
     });
 
-    test('redis-cli --scan finds every key once it is there', async () => {
+    test('redis-cli --scan finds every key', async () => {
       await cli(['--pipe'], Buffer.concat(Array.from({ length: 500 }, (_, i) => frame(['SET', `scan:${i}`, '']))));
       const found = (await says('--scan', '--pattern', 'scan:*')).split('\n');
       expect(new Set(found).size).toBe(500);

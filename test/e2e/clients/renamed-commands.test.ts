@@ -1,4 +1,4 @@
-/** rename-command: clients call the commands by their new names, files have the old ones. */
+/** Tests rename-command: clients use the new names, while files keep the original ones. */
 import { afterAll, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
 import { type Reply, ReplyError } from '../../support/reply-reader.ts';
@@ -73,7 +73,7 @@ describeWith([STOCK.program], 'rename-command', () => {
     return Promise.all(keys.map(async (key) => [key, String(await client.callRaw(['DUMP', key]))]));
   };
 
-  test('answers as stock does; the files load with the names and without them', async () => {
+  test('replies match those of Redis, and the files load with or without the renames', async () => {
     const sides = await Promise.all(
       [SKEIN, STOCK].map((command) =>
         servers.start({ command, config: CONFIG, options, skeinOptions: { workers: 2, shards: 2 } }),
@@ -84,7 +84,7 @@ describeWith([STOCK.program], 'rename-command', () => {
         const client = await server.connect();
         const replies: unknown[] = [];
         for (const command of COMMANDS) replies.push([command.join(' '), shown(await client.call(...command))]);
-        // a pipeline, whose commands go together where they can
+        // In a pipeline, commands are batched where possible.
         replies.push((await client.pipeline(Array.from({ length: 50 }, (_, i) => ['myset', `p${i}`, i]))).map(shown));
         return replies;
       }),
@@ -100,7 +100,7 @@ describeWith([STOCK.program], 'rename-command', () => {
     expect(await dumpOf(servers.add(await again.restart({ config: 'hz 10' })))).toEqual(before);
   });
 
-  test('what Redis wrote has the new names, and is taken over where the file gives them, too', async () => {
+  test('files that Redis wrote with the new names load if the config has the same renames', async () => {
     const redis = await servers.start({ command: STOCK, config: CONFIG, options });
     const client = await redis.connect();
     for (const command of COMMANDS) await client.call(...command);
@@ -114,7 +114,7 @@ describeWith([STOCK.program], 'rename-command', () => {
     ['rename-command FLUSHAL ""', "there is no command 'FLUSHAL'"],
     ['rename-command KEYS get', "there is a command 'get' already"],
     ['rename-command CONFIG Host:', "'Host:' is how HTTP requests begin"],
-  ])('%s stops the start with one line', async (line, errorText) => {
+  ])('%s fails the startup with a one-line error', async (line, errorText) => {
     const config = `rename-command keys kk\nrename-command kk KEYS\n${line}\n`;
     const server = servers.add(await ServerProcess.spawn({ command: SKEIN, config }));
     expect((await server.exit()).code).toBe(1);

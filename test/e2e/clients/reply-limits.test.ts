@@ -12,7 +12,7 @@ const MIB = 1 << 20;
 const servers = new ServerGroup();
 afterAll(() => servers.removeAll());
 
-/** The most memory that the process has had so far. */
+/** Returns the peak resident memory of the process. */
 function peakBytes(server: ServerProcess): number {
   return Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${server.pid}/status`, 'latin1'))![1]) * 1024;
 }
@@ -77,7 +77,7 @@ describe.skipIf(process.platform !== 'linux').each(['auto', 'ring'])('replies of
     expect(String(await admin.callRaw(['SORT_RO', 'list', 'BY', '*', 'ALPHA']))).toMatch(/^-OOM/);
   });
 
-  test('a long value keeps its place in the reply of EXEC', async () => {
+  test('a long value keeps its position in the reply of EXEC', async () => {
     const script = ['EVAL', "return #redis.call('get', 'long')", 0];
     const replies = await admin.pipeline([['MULTI'], ['GET', 'long'], script, ['BGSAVE'], ['EXEC']]);
     const [value, ...others] = replies.at(-1) as unknown[];
@@ -128,13 +128,16 @@ describe('with a password and a full cache', () => {
     expect(await admin.must('DBSIZE')).toBe(KEYS);
   }
 
-  test.each(['TCP', 'Unix'])('a stranger who sends and never reads is closed: %s', async (kind) => {
-    const stranger = await RespClient.connect(kind === 'TCP' ? server.port : join(server.directory, 'socket'));
-    stranger.pause();
-    stranger.send('PING\r\n'.repeat(2 * MIB));
-    await stranger.closed;
-    await expectAllKeys();
-  });
+  test.each(['TCP', 'Unix'])(
+    'an unauthenticated client that sends and never reads is disconnected: %s',
+    async (kind) => {
+      const stranger = await RespClient.connect(kind === 'TCP' ? server.port : join(server.directory, 'socket'));
+      stranger.pause();
+      stranger.send('PING\r\n'.repeat(2 * MIB));
+      await stranger.closed;
+      await expectAllKeys();
+    },
+  );
 
   test('a login lifts the limits for the rest of its pipeline', async () => {
     const client = await server.connect();
@@ -151,13 +154,13 @@ describe('with a password and a full cache', () => {
     client.close();
   });
 
-  test('a stranger who pipelines HTTP requests is closed', async () => {
+  test('an unauthenticated client that pipelines HTTP requests is disconnected', async () => {
     const socket = net.connect(httpPort, '127.0.0.1').on('error', () => {});
     socket.resume().write('GET /ping HTTP/1.1\r\nHost: localhost\r\n\r\n'.repeat(200));
     await waitUntil('it is closed', () => socket.destroyed);
   });
 
-  test('CONFIG SET maxclients admits more clients than the start did, and strangers among them evict no key', async () => {
+  test('CONFIG SET maxclients admits more clients, and unauthenticated ones evict no key', async () => {
     await admin.must('CONFIG', 'SET', 'maxclients', 400);
     const before = await infoNumber(admin, 'mem_clients_normal');
     const unfinished = frame(times(10, 'x'.repeat(16_000))).subarray(0, -1);

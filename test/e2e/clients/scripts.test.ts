@@ -42,7 +42,7 @@ local total = 0
 for i = 0, ${ACCOUNTS - 1} do total = total + tonumber(redis.call('GET', 'acc' .. i)) end
 return total`;
 
-test('scripts with undeclared keys over all shards lose no money, and everybody gets an answer', async () => {
+test('scripts with undeclared keys over all shards lose no money, and every client gets a reply', async () => {
   const server = await start();
   const redis = connect(server);
   for (let i = 0; i < ACCOUNTS; i++) await redis.set(`acc${i}`, DEPOSIT);
@@ -67,7 +67,7 @@ test('scripts with undeclared keys over all shards lose no money, and everybody 
   expect(await redis.eval(TOTAL, 0)).toBe(ACCOUNTS * DEPOSIT);
 });
 
-test('a script is known to all workers as soon as SCRIPT LOAD is answered', async () => {
+test('a script is known to all workers as soon as SCRIPT LOAD replies', async () => {
   const server = await start({ appendonly: 'no' });
   const many = Array.from({ length: 12 }, () => connect(server));
   for (let i = 0; i < 5; i++) {
@@ -89,7 +89,7 @@ test('a script is known to all workers as soon as SCRIPT LOAD is answered', asyn
   await expect(client.call('SCRIPT', 'SHOW', 'none')).rejects.toThrow('NOSCRIPT');
 });
 
-test('SCRIPT KILL ends a loop, also inside pcall; others are told BUSY meanwhile', async () => {
+test('SCRIPT KILL stops a loop, also inside pcall, and other clients get BUSY meanwhile', async () => {
   const server = await start({ appendonly: 'no', 'busy-reply-threshold': '50' });
   const others = Array.from({ length: 8 }, () => connect(server));
   await Promise.all(others.map((client) => client.ping()));
@@ -100,7 +100,7 @@ test('SCRIPT KILL ends a loop, also inside pcall; others are told BUSY meanwhile
     'k',
   );
   ended.catch(() => {});
-  // those of the worker that runs the script get no answer before its end
+  // Clients of the worker that runs the script get no reply until it ends.
   const asked = new Set<Redis>();
   let isBusy = false;
   const ask = (client: Redis): void => {

@@ -13,7 +13,7 @@ afterAll(() => servers.removeAll());
 
 let client: RespClient;
 beforeAll(async () => {
-  // with SLOWLOG, a pause of the thread would have all calls timed
+  // With SLOWLOG on, a thread stall would cause every call to be timed.
   const options = { ...ENABLED, 'enable-debug-command': 'yes', 'slowlog-log-slower-than': -1 };
   client = await (await servers.start({ command: SKEIN, options, skeinOptions: { workers: 2, shards: 2 } })).connect(3);
 });

@@ -1,6 +1,6 @@
 /**
- * Clients that keep copies of what they read, as CLIENT TRACKING allows, on several workers, while others write: once all is quiet,
- * no copy may differ from the truth (rule "durable before visible"). Reads go through the ring, too, where invalidations could overtake their replies.
+ * Caching clients on several workers read while others write. Once writes stop, no cached value may be stale (rule "durable before
+ * visible"). Reads also go through the ring, where invalidations could overtake their replies.
  */
 import { afterAll, describe, expect, test } from 'vitest';
 import type { Reply } from '../../support/reply-reader.ts';
@@ -21,7 +21,7 @@ const WRITES_AT_ONCE = 16;
 /** The readers go on until this many of their copies were invalidated. */
 const INVALIDATIONS = 5000;
 
-/** Reads what it has no copy of, as an application would: so a copy that is not true stays for good. */
+/** Reads only uncached keys, as an application would, so a stale entry stays forever. */
 class Reader extends CachingClient {
   private readonly asked = new Set<string>();
 
@@ -36,7 +36,7 @@ class Reader extends CachingClient {
 }
 
 describe.each(['auto', 'ring'])('client-side caching, cross-shard %s', (crossShard) => {
-  test('no copy stays that is not true', async () => {
+  test('no stale value stays in a cache', async () => {
     const server = await servers.start({
       command: serverUnderTest(),
       options: { appendonly: 'yes', appendfsync: 'everysec' },

@@ -72,7 +72,7 @@ describe.each(SHAPES)('TLS, reader $reader', (shape) => {
   });
 
   // Redis closes the connection at once
-  test.skipIf(serverUnderTest().kind === 'stock')('a client that has ended its side gets its replies', async () => {
+  test.skipIf(serverUnderTest().kind === 'stock')('a half-closed client gets its replies', async () => {
     const socket = await connectTls(port);
     const received: Buffer[] = [];
     socket.on('data', (chunk: Buffer) => received.push(chunk));
@@ -127,14 +127,14 @@ describe.each(SHAPES)('TLS, reader $reader', (shape) => {
   });
 });
 
-test('TLS clients of a thread that runs a slow script can end it', async () => {
+test('a TLS client on the thread that runs a slow script can kill it', async () => {
   const options = { ...(await tlsOptions()), 'busy-reply-threshold': 100 };
   const server = await servers.start({ command: serverUnderTest(), options, skeinOptions: { workers: 1 } });
   const plain = await server.connect();
   const [slow, killer] = await Promise.all([1, 2].map(() => tlsClient(options['tls-port'])));
   // the first reply of a thread goes through Node's streams, which need the event loop
   await plain.must('PING');
-  // its handshake has ended for the server, too
+  // This makes sure that the server has finished the handshake too.
   await killer.must('PING');
   const ended = slow.call('EVAL', 'while true do end', 0);
   await waitUntil('the server is busy', async () => String((await plain.call('GET', 'x')) ?? '') !== '');

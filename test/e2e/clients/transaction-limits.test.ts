@@ -11,7 +11,7 @@ beforeAll(async () => {
 });
 afterAll(() => servers.removeAll());
 
-test('what is queued counts as input: beyond client-query-buffer-limit the connection is closed', async () => {
+test('queued commands count toward client-query-buffer-limit, and exceeding it closes the connection', async () => {
   const [client, other] = [await server.connect(), await server.connect()];
   await other.must('CONFIG', 'SET', 'client-query-buffer-limit', '1mb');
   await client.must('MULTI');
@@ -48,7 +48,7 @@ test('OOM while commands are queued, and at EXEC', async () => {
   other.close();
 });
 
-test('a client that goes while it watches and queues leaves nothing', async () => {
+test('a disconnect inside MULTI drops the queue and the watches', async () => {
   const [client, other] = [await server.connect(), await server.connect()];
   await client.must('WATCH', 'a', 'b', 'c', 'd');
   await client.must('MULTI');

@@ -74,7 +74,7 @@ function against(command: ServerCommand): void {
     },
   );
 
-  test('sends every imitation without an error, by its weight', async () => {
+  test('sends every imitated command without an error, according to its weight', async () => {
     const mix = { ...Object.fromEntries([...IMITATIONS.keys()].map((name) => [name, 1])), get: IMITATIONS.size - 1 };
     const workload = { ...SMALL, mix, pipeline: 2000 };
     await prepare(workload);
@@ -85,7 +85,7 @@ function against(command: ServerCommand): void {
     expect(seen['get'] / 10_000).toBeCloseTo(0.5, 1);
   });
 
-  test('sends pipelines that are larger than a socket takes', async () => {
+  test('sends pipelines that are larger than the socket buffer', async () => {
     await prepare(SMALL);
     await generator.measure(target, { ...SMALL, mix: { set: 1 }, valueBytes: 1 << 20, clients: 3 }, 0);
     expect((await calls())['set']).toBe(24);
@@ -101,7 +101,7 @@ function against(command: ServerCommand): void {
     expect(String(await failure)).toMatch(/closed|ECONNRESET|EPIPE/);
   });
 
-  test('a recording has the shape of the load, and asks for statistics only', async () => {
+  test('a recording describes the workload, and the recorder only reads stats', async () => {
     await prepare({ ...SMALL, valueBytes: 500 });
     const other = await server.connect();
     await waitUntil('earlier clients are gone', async () => (await info()).includes('connected_clients:2\r'));

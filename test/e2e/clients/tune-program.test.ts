@@ -36,7 +36,7 @@ function expectUntouched(): void {
   expect(readFileSync(join(directory, 'dump.rdb'), 'utf8')).toBe('mine');
 }
 
-test('measures a saved workload, and a server starts with the lines', async () => {
+test('measures a saved workload, and a server starts with the suggested config', async () => {
   expect(await tune('--mix lpush=3,rpop --keys 50 --clients 9 --fsync always --save load.json')).toMatchObject({
     status: 0,
   });
@@ -76,7 +76,7 @@ test.each([
   ['--dir missing', 2, 'Cannot create a folder in missing'],
   ['--record ./no.sock', 1, 'cannot record ./no.sock: No such file'],
   ['--machine', 0, 'cores'],
-])('%s ends with %i', async (line, status, text) => {
+])('%s exits with %i', async (line, status, text) => {
   expect(await tune(line)).toEqual({ status, text: expect.stringContaining(text) });
   expectUntouched();
 });

@@ -28,7 +28,7 @@ describe('with two workers', () => {
     await within('their end', Promise.all(clients.map(({ closed }) => closed)), 5000);
   });
 
-  test('subscribers who lose their channels are closed before the answer, the others are not', async () => {
+  test('only subscribers that lose access to their channels are disconnected, before ACL SETUSER replies', async () => {
     const server = await servers.start({ command: SKEIN, skeinOptions: { workers: 2 } });
     const admin = await server.connect();
     await admin.must('ACL', 'SETUSER', 'u', 'on', 'nopass', '+@all', 'resetchannels', '&a', '&b', '&p*');
@@ -41,7 +41,7 @@ describe('with two workers', () => {
     await waitUntil('the message', () => clients[1].pushes.length === 2 && clients[3].pushes.length === 2);
   });
 
-  test('a client that waits in BLPOP gets an error instead of an element that it may not have any more', async () => {
+  test('a client blocked in BLPOP gets an error if it has lost access to the key', async () => {
     const server = await servers.start({ command: SKEIN, skeinOptions: { workers: 2, shards: 4 } });
     const admin = await server.connect();
     await admin.must('ACL', 'SETUSER', 'u', 'on', 'nopass', '+@all', '~*');
@@ -79,7 +79,7 @@ describe('users in files', () => {
     expect(await client.must('ACL', 'LIST')).toEqual(users);
   });
 
-  test('ACL SAVE and LOAD; a file with errors changes nothing, and stops a start', async () => {
+  test('ACL SAVE and LOAD work; a file with errors changes nothing and fails the startup', async () => {
     const directory = await servers.start({ command: SKEIN }).then(({ directory }) => directory);
     const path = join(directory, 'users.acl');
     writeFileSync(path, 'user default on nopass ~* &* +@all\nuser u on >x ~* +@all\n');
@@ -91,7 +91,7 @@ describe('users in files', () => {
     expect(readFileSync(path, 'latin1')).toMatch(/^user default on nopass .*\nuser u on .* \+@all -get\n$/);
     writeFileSync(path, 'user u on >x ~* +@all\n');
     await admin.must('ACL', 'LOAD');
-    // the user exists still, so its clients stay
+    // The user still exists, so its clients stay connected.
     expect(await client.call('GET', 'a')).toBeNull();
     writeFileSync(path, 'user u on\nuser u off\nuser v +nope\nnonsense\n');
     const error = ((await admin.call('ACL', 'LOAD')) as ReplyError).message;

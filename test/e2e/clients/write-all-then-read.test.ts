@@ -1,6 +1,6 @@
 /**
- * Clients that send a whole pipeline before they read the first reply, as redis-py, Jedis and go-redis do. Requests and replies are each more
- * than the system's buffers hold, so a server that waits for the client to read would wait for ever.
+ * These clients send a whole pipeline before they read the first reply, as redis-py, Jedis and go-redis do. Requests and replies each
+ * exceed the socket buffers, so a server that waits for the client to read would deadlock.
  */
 import net from 'node:net';
 import { afterAll, describe, expect, test } from 'vitest';
@@ -16,12 +16,12 @@ afterAll(() => servers.removeAll());
 const isStock = serverUnderTest().kind === 'stock';
 const VALUE = 'v'.repeat(1000);
 const bulk = `$${VALUE.length}\r\n${VALUE}\r\n`;
-/** What a client repeats, and the replies. */
+/** The commands that a client repeats, and their replies. */
 const COMMANDS: Command[] = [['ECHO', VALUE], ['MULTI'], ['GET', 'k1'], ['EXEC']];
 const REPLIES = `${bulk}+OK\r\n+QUEUED\r\n*1\r\n${bulk}`;
 const TIMES = 12_000;
 
-/** Sends everything, and reads only when the system has taken all of it. */
+/** Sends everything, and reads only after the kernel has accepted all of it. */
 async function writeThenRead(server: ServerProcess): Promise<string> {
   const socket = net.connect({ port: server.port, host: '127.0.0.1' });
   socket.pause();
@@ -61,13 +61,13 @@ const WAYS: [name: string, options: Partial<StartOptions>][] = [
 ];
 
 describe.each(isStock ? WAYS.slice(0, 1) : WAYS)('%s', (_, options) => {
-  test('all replies come', async () => {
+  test('all replies arrive', async () => {
     const server = await start(options);
     expect((await writeThenRead(server)) === `${REPLIES.repeat(TIMES)}$3\r\nend\r\n`).toBe(true);
   });
 });
 
-test('a command in the midst waits for what another connection does when everything is sent', async () => {
+test('the server keeps reading a long pipeline while its first command is blocked', async () => {
   const server = await start();
   const other = await server.connect();
   const socket = net.connect({ port: server.port, host: '127.0.0.1' });

@@ -1,4 +1,4 @@
-/** A single server whose journal has a record that cannot be applied: its start names the record, and `skein check` gets past it. */
+/** If a journal record cannot be applied, the startup error names it and `skein check` can skip it. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
 import { type Plant, planted } from '../../support/planted-server.ts';
@@ -38,7 +38,7 @@ async function runAll(server: ServerProcess, commands: Command[]): Promise<void>
   client.close();
 }
 
-test('a start names the record, --replay finds it, and --fix skips only that', async () => {
+test('the startup error names the record, --replay finds it, and --fix skips only that record', async () => {
   const server = await servers.start({ ...SETTINGS, ...planted([LPUSH_NOT_RECORDED]) });
   const { directory } = server;
   await runAll(server, [['MSET', 'a', 1, 'b', 2], ['XADD', 'stream', '*', 'f', 'v'], ['BGREWRITEAOF']]);
@@ -66,7 +66,7 @@ test('a start names the record, --replay finds it, and --fix skips only that', a
   const oldFile = readFileSync(path);
   expect(oldFile.toString('latin1', Number(offset), Number(offset) + 14)).toBe('*4\r\n$4\r\nLSET\r\n');
 
-  // The records of database 19 are sound, so a forgotten setting must not cost them.
+  // The records of database 19 are valid, so a forgotten setting must not cause them to be dropped.
   const guessed = await skeinCheck(['--replay', '--fix', '--yes', directory]);
   expect(guessed).toMatchObject({ status: 1, text: expect.stringContaining('with --databases') });
   const args = ['--replay', '--databases', '20', directory];

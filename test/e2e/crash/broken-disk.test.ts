@@ -1,4 +1,4 @@
-/** A disk that takes no more bytes, and one that fails to sync: writes are refused, reads are served, nothing acknowledged is lost. */
+/** When the disk is full or fails to sync, writes are rejected, reads are served, and nothing acknowledged is lost. */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readdirSync, rmdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,7 +23,7 @@ const VALUE = 'v'.repeat(2000);
 const OPTIONS = { options: { appendonly: 'yes' }, skeinOptions: { workers: 2, shards: SHARDS } };
 
 /**
- * One client writes until the disk fails; another one then gets the error. Acknowledged keys are noted as their answers arrive.
+ * Writes until the disk fails, and checks that another client then gets the error. Records each acknowledged key.
  */
 async function writeUntilRefused(server: ServerProcess) {
   noteFaults('disks that take or sync no more');
@@ -33,12 +33,12 @@ async function writeUntilRefused(server: ServerProcess) {
   await writer.must('SET', 'first', '1');
   const owed: Promise<void>[] = [];
   const write = async (key: string): Promise<void> => {
-    // the connection ends where nobody will ever know what became of it
+    // The server closes the connection if the outcome of the write is unknown.
     const reply = await writer.callRaw(['SET', key, VALUE]).catch(() => null);
     if (reply?.[0] === PLUS) acknowledged.push(key);
   };
   const failed = () => server.log().includes('cannot be written');
-  // in bursts, each of which is synced by itself where the policy says so
+  // Writes are sent in bursts, so that each burst gets its own sync under `always`.
   for (let n = 0; n < KEYS && !failed(); n += BURST) {
     owed.push(...keys.slice(n, n + BURST).map(write));
     await waitUntil('the burst is answered, or the disk fails', () => acknowledged.length === owed.length || failed());
@@ -56,7 +56,7 @@ async function expectAll(server: ServerProcess, keys: readonly string[]): Promis
   noteChecked(keys.length);
 }
 
-/** No file of the process may grow beyond so many bytes; the system then answers as with a full disk. */
+/** Limits the file size of the process, so that larger writes fail as on a full disk. */
 function limitFiles(server: ServerProcess, bytes: number | 'unlimited'): void {
   execFileSync('prlimit', ['--pid', String(server.pid), `--fsize=${bytes}:unlimited`]);
 }
@@ -103,7 +103,7 @@ describeSkein('a disk that', () => {
         /aof_enabled:0[\s\S]*aof_last_write_status:ok|aof_last_write_status:ok[\s\S]*aof_enabled:0/,
       );
       limitFiles(server, 'unlimited');
-      // and on again: everything is in files from then on
+      // After the journal is switched on again, all data is persisted.
       expect(await client.call('CONFIG', 'SET', 'appendonly', 'yes')).toBe('OK');
       await client.must('SET', 'last', '3');
       await server.kill();
@@ -119,7 +119,7 @@ describeSkein('a disk that', () => {
     });
   });
 
-  test('cannot give what a reload writes its place: nothing of it is left', async () => {
+  test('fails the final rename of a reload: no files are left behind', async () => {
     const plant = {
       file: 'src/storage/files/data-set.ts',
       text: 'files.rename(making, directory);',
@@ -134,13 +134,13 @@ describeSkein('a disk that', () => {
     expect(readdirSync(server.directory).filter((name) => name.startsWith('appendonlydir'))).toEqual([]);
   });
 
-  test('fails to take a snapshot: writes are refused until one succeeds, unless the settings say otherwise', async () => {
+  test('fails a snapshot: writes are rejected until one succeeds, unless stop-writes-on-bgsave-error is off', async () => {
     const server = await servers.start({ command: serverUnderTest(), options: { save: [900, 1000] } });
     const client = await server.connect();
     await client.must('SET', 'k', '1');
     const status = async () =>
       /rdb_last_bgsave_status:(\w+)/.exec(String(await client.call('INFO', 'persistence')))?.[1];
-    // no file can take the place of a directory
+    // A file cannot replace a directory.
     mkdirSync(join(server.directory, 'dump.rdb'));
     noteFaults('snapshots that cannot be written', 3);
     expect(((await client.call('SAVE')) as ReplyError).message).toBe('ERR');
@@ -159,7 +159,7 @@ describeSkein('a disk that', () => {
     await client.must('SET', 'k', '3');
     await client.must('CONFIG', 'SET', 'stop-writes-on-bgsave-error', 'yes');
     expect(((await client.call('SET', 'k', '4')) as ReplyError).message).toMatch(refusal);
-    // nor does it end, if the snapshot at the end fails; it goes on as before
+    // SHUTDOWN fails too if its final snapshot fails, and the server keeps running.
     expect(((await client.call('SHUTDOWN')) as ReplyError).message).toBe('ERR Errors trying to SHUTDOWN. Check logs.');
     expect(server.log()).toMatch(/Error trying to save the DB, can't exit\./);
     expect(await (await server.connect()).call('GET', 'k')).toBe('3');
@@ -172,11 +172,11 @@ describeSkein('a disk that', () => {
   test.each([
     ['always', 2],
     ['everysec', 0],
-  ])('fails to sync, and goes on to: no write is ever taken again, appendfsync %s', async (appendfsync, good) => {
+  ])('keeps failing to sync: writes stay rejected, appendfsync %s', async (appendfsync, good) => {
     const failing: Plant = {
       file: 'src/env/files.ts',
       text: 'fs.fdatasyncSync(fd);',
-      // the main thread's syncs prepare the files; of each other thread the first ones go well
+      // The main thread's syncs prepare the files. On every other thread only the first `good` syncs succeed.
       replacement: `globalThis.syncs = (globalThis.syncs ?? 0) + 1;
         if (!process.getBuiltinModule('worker_threads').isMainThread && globalThis.syncs > ${good})
           throw Object.assign(new Error('planted'), { errno: -5, code: 'EIO' });
@@ -197,11 +197,11 @@ describeSkein('a disk that', () => {
     await expectAll(servers.add(await server.restart(planted([]))), acknowledged);
   });
 
-  test('fails to sync once, under everysec: everything is written anew, then writes are taken again', async () => {
+  test('fails to sync once under everysec: the files are rewritten, then writes are accepted again', async () => {
     const once: Plant = {
       file: 'src/env/files.ts',
       text: 'fs.fdatasyncSync(fd);',
-      // the first one of the journal thread, and none of the threads that write the new files
+      // Only the journal thread's first sync fails, so the threads that write the new files succeed.
       replacement: `globalThis.syncs = (globalThis.syncs ?? 0) + 1;
         if (process.getBuiltinModule('worker_threads').threadName === 'skein-journal' && globalThis.syncs === 1)
           throw Object.assign(new Error('planted'), { errno: -5, code: 'EIO', syscall: 'fdatasync' });
@@ -214,7 +214,7 @@ describeSkein('a disk that', () => {
     const inode = () => statSync(join(server.directory, 'appendonlydir/skein.manifest')).ino;
     const before = inode();
     await waitUntil('writes are taken again', async () => (await client.call('SET', 'later', '2')) === 'OK');
-    // that line comes by another thread
+    // Another thread writes that log line.
     await waitUntil('the log says so', () => server.log().includes('take writes again'));
     expect(inode()).not.toBe(before);
     await owed;

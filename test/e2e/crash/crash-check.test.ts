@@ -4,7 +4,7 @@ import { STRING_MODEL } from '../checkers/string-model.ts';
 import { ACKNOWLEDGED, checkRecovered, NOTHING } from './crash-check.ts';
 import type { ClientHistory, KeyValues } from './crash-load.ts';
 
-// with two shards: a and b lie in different ones
+// With two shards, a and b are in different ones.
 const KEYS = ['a', 'b'];
 
 function history(commands: readonly Command[], acknowledged: number): ClientHistory {
@@ -26,18 +26,18 @@ describe('single commands', () => {
     ],
     2,
   );
-  test('any prefix of a shard is allowed where nothing was promised', () => {
+  test('any prefix of a shard is allowed if nothing must be durable', () => {
     const allowed: Record<string, string>[] = [{}, { a: '1' }, { b: '1' }, { a: '2' }, { a: '2', b: '1' }];
     for (const found of allowed) {
       expect(check(run, found)).not.toThrow();
     }
   });
-  test('what was acknowledged must be there, what was not may be', () => {
+  test('acknowledged writes must be present, and unacknowledged ones may be', () => {
     expect(check(run, { a: '1', b: '1' }, () => ACKNOWLEDGED(run))).not.toThrow();
     expect(check(run, { a: '2', b: '1' }, () => ACKNOWLEDGED(run))).not.toThrow();
     expect(check(run, { a: '1' }, () => ACKNOWLEDGED(run))).toThrow(/must be there; lost: SET b 1/);
   });
-  test('states that never were', () => {
+  test('a state that never existed is rejected', () => {
     expect(check(run, { a: '3' })).toThrow(/never was/);
   });
 });
@@ -58,7 +58,7 @@ describe('commands over both shards', () => {
     expect(check(run, { b: '1' })).not.toThrow(); // RENAME puts the same value there: both commands are there
     expect(check(run, { a: '3', b: '1' })).not.toThrow();
   });
-  test('a later command of one shard needs the earlier ones of that shard, and so the other half of these', () => {
+  test('a later command implies the earlier ones of its shard, including their parts on other shards', () => {
     const moved = history(
       [
         ['SET', 'a', '1'],

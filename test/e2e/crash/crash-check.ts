@@ -1,6 +1,6 @@
 /**
- * Is what came back after a crash allowed? Per client: the keys of each shard must be as after some number of the client's
- * commands (a prefix), no fewer than were promised; and a command that changed several shards is there in all or in none.
+ * Checks the data recovered after a crash. For each client, the keys of each shard must match some prefix of its commands that includes all
+ * durable ones. A command that changed several shards must be present in all of them or in none.
  */
 import { shardOfSlot, slotOf } from '../../../src/storage/keyspace/slot.ts';
 import type { ClientHistory, KeyValues } from './crash-load.ts';
@@ -100,9 +100,9 @@ function torn(history: ClientHistory, shards: readonly number[], runs: readonly 
 
 /** Everything that was acknowledged. */
 export const ACKNOWLEDGED = (history: ClientHistory): number => history.ackedAtMs.length;
-/** Nothing in particular: any prefix. */
+/** Requires nothing to be durable, so any prefix is allowed. */
 export const NOTHING = (): number => 0;
-/** What was acknowledged so long before `momentMs`. */
+/** Requires the commands that were acknowledged by `momentMs`. */
 export function acknowledgedBefore(momentMs: number): (history: ClientHistory) => number {
   return (history) => history.ackedAtMs.filter((ms) => ms <= momentMs).length;
 }

@@ -18,7 +18,7 @@ export interface ClientHistory {
   readonly commands: Command[];
   /** states[i]: the client's keys after the first i commands. */
   readonly states: KeyValues[];
-  /** When the answer of command i came, by this process's clock; answers come in order. */
+  /** The time at which the reply to command i arrived, on this process's clock. Replies arrive in order. */
   readonly ackedAtMs: number[];
 }
 
@@ -28,7 +28,7 @@ export interface Load {
   /** Pipelines of each client; it stops earlier when the server dies. */
   readonly pipelines: number;
   readonly maxDepth: number;
-  /** Called after every answer with the number of answers so far. */
+  /** This is called after every reply with the number of replies so far. */
   readonly onAnswer?: (answers: number) => void;
 }
 
@@ -120,7 +120,7 @@ async function sendPipeline(
   }
 }
 
-/** What the server holds of each client's keys. */
+/** Returns the server's values for each client's keys. */
 export async function readBack(server: ServerProcess, clients: number): Promise<KeyValues[]> {
   const connection = await server.connect();
   const found: KeyValues[] = [];

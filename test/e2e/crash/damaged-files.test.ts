@@ -1,4 +1,4 @@
-/** Files that a crash or a disk left damaged: a torn tail is cut with a warning, damage in the middle is refused by file and offset. */
+/** A torn tail is truncated with a warning. Damage in the middle of a file fails the startup, which names the file and offset. */
 import { cpSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -23,7 +23,7 @@ describeSkein(`damaged files (seed ${SEED})`, () => {
   let loaded: ServerProcess;
   let histories: ClientHistory[];
 
-  /** A data set that was written and killed; policy `no`, so that nothing in it was promised. */
+  /** Writes a data set and kills the server. The policy is `no`, so no write has to be durable. */
   beforeAll(async () => {
     const options = { appendonly: 'yes', appendfsync: 'no' };
     const skeinOptions = { workers: 2, shards: SHARDS };
@@ -33,7 +33,7 @@ describeSkein(`damaged files (seed ${SEED})`, () => {
   });
   afterAll(() => servers.removeAll());
 
-  /** A server on a copy of that data set, not started yet when `damage` gets its directory. */
+  /** Copies that data set, applies `damage` to the copy, and starts a server on it. */
   async function withDamage(name: string, damage: (directory: string) => void, options = {}): Promise<ServerProcess> {
     const directory = join(loaded.directory, name);
     cpSync(join(loaded.directory, 'appendonlydir'), join(directory, 'appendonlydir'), { recursive: true });
@@ -43,7 +43,7 @@ describeSkein(`damaged files (seed ${SEED})`, () => {
     return servers.add(await ServerProcess.spawn(start));
   }
 
-  test('a torn tail is cut with a warning; each shard comes back as it was at some moment, transactions as a whole', async () => {
+  test('a torn tail is truncated with a warning; each shard recovers a prefix, and transactions stay atomic', async () => {
     for (let i = 0; i < CUTS; i++) {
       let cut = 0;
       const server = await withDamage(`torn-${i}`, (directory) => {
@@ -60,7 +60,7 @@ describeSkein(`damaged files (seed ${SEED})`, () => {
         checkRecovered(history, contents[history.client], { shards: SHARDS, durable: NOTHING });
       }
       expect(server.log()).toMatch(new RegExp(`shard-${i % SHARDS}/.*: cut from ${cut} to \\d+ bytes`));
-      // and it is whole again: a second start has nothing to warn of
+      // The file is repaired, so a second start gives no warning.
       await server.stop();
       const again = servers.add(await server.restart());
       expect(again.log()).not.toMatch(/cut from/);
@@ -69,7 +69,7 @@ describeSkein(`damaged files (seed ${SEED})`, () => {
     }
   });
 
-  test('a file that ends between two batches has no torn write, and the shards come back at a consistent cut', async () => {
+  test('a file that ends between two batches is not a torn write, and the shards recover a consistent cut', async () => {
     const server = await withDamage('whole', (directory) => {
       const starts = batchStarts(lastIncrement(directory, 0));
       cutFile(lastIncrement(directory, 0), starts[roll(starts.length)]);
@@ -82,7 +82,7 @@ describeSkein(`damaged files (seed ${SEED})`, () => {
     }
   });
 
-  test('aof-load-truncated no: a torn tail is refused', async () => {
+  test('aof-load-truncated no: a torn tail is rejected', async () => {
     const tear = (directory: string) =>
       cutFile(lastIncrement(directory, 0), fileBytes(lastIncrement(directory, 0)) - 3);
     const server = await withDamage('refused', tear, { 'aof-load-truncated': 'no' });
@@ -90,7 +90,7 @@ describeSkein(`damaged files (seed ${SEED})`, () => {
     expect(server.log()).toMatch(/shard-0\/.*aof-load-truncated/);
   });
 
-  test('a flipped bit in the middle is refused by file and offset, and nothing is changed', async () => {
+  test('a flipped bit in the middle is rejected with file and offset, and the file is not changed', async () => {
     for (let i = 0; i < CUTS; i++) {
       let flipped = 0;
       let path = '';
@@ -104,13 +104,13 @@ describeSkein(`damaged files (seed ${SEED})`, () => {
       expect((await server.exit()).code).toBe(1);
       const [, offset] = /damaged at byte (\d+)/.exec(server.log()) ?? [];
       expect(server.log()).toContain(path);
-      // named is the batch that does not check, or the first line
+      // The error names the batch whose checksum fails, or the first line.
       expect(Number(offset)).toBeLessThanOrEqual(flipped);
       expect(readFileSync(path).equals(damaged)).toBe(true);
     }
   });
 
-  test('a file that is missing or empty is refused', async () => {
+  test('a missing or empty file is rejected', async () => {
     const missing = await withDamage('missing', (directory) => rmSync(lastIncrement(directory, 1)));
     expect((await missing.exit()).code).toBe(1);
     expect(missing.log()).toMatch(/shard-1\/.*missing/);

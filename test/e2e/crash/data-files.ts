@@ -46,7 +46,7 @@ export function zeroBytes(path: string, from: number, to: number): void {
   writeFileSync(path, bytes);
 }
 
-/** May this process mount? Where not, the tests that need it are left out, and somebody should know. */
+/** Returns whether this process may mount. If not, it warns that the tests that need it are skipped. */
 export function canMount(): boolean {
   if (serverUnderTest().kind === 'stock') return false;
   const directory = mkdtempSync(join(tmpdir(), 'skein-mount-'));

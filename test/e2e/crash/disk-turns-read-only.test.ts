@@ -1,6 +1,6 @@
 /**
- * A file system that the kernel makes read-only under a running server, as it does after an error of the disk: writes are refused and
- * reads served, nothing that works on the files is stuck, and when the disk is mounted anew everything acknowledged is there.
+ * The kernel makes the file system read-only under a running server, as it does after a disk error. Writes must be rejected, reads served,
+ * and no file operation may hang. After a remount, everything acknowledged must be present.
  */
 import { afterEach, describe, expect, test } from 'vitest';
 import { seedOf } from '../../support/property-seed.ts';
@@ -41,8 +41,8 @@ describe.skipIf(!can)(`a disk that turns read-only (seed ${SEED})`, () => {
     const load = new WriteLoad(WRITERS, SEED);
     await load.begin(server);
     await waitUntil('writes', () => load.acknowledged >= ENOUGH_WRITES);
-    // No sync is under way at that moment: ext4 (Linux 6.18) answers now and then that such a one went well, and has lost the bytes. Seen
-    // with a program of ten lines that writes, syncs and notes: 1 of 75 files ended short of what was synced.
+    // No sync may be in flight at that moment, because ext4 (Linux 6.18) sometimes reports success for it and loses the bytes. A ten-line
+    // program that writes and syncs showed this: 1 of 75 files was shorter than what had been synced.
     await load.end();
     disk.becomeReadOnly();
     await load.begin(server);
@@ -61,7 +61,7 @@ describe.skipIf(!can)(`a disk that turns read-only (seed ${SEED})`, () => {
       ),
     );
     expect(String(await client.call('INFO', 'persistence'))).toMatch(/aof_last_write_status:err/);
-    // who was promised stable storage is owed an answer; else the server may go on without a journal
+    // Under `always`, clients still wait for durability. Otherwise the server may continue without a journal.
     await client.must('CONFIG', 'SET', 'stop-writes-on-bgsave-error', 'no');
     const off = await client.call('CONFIG', 'SET', 'appendonly', 'no');
     const then = await client.call('SET', 'other', '1');

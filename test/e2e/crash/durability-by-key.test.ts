@@ -1,6 +1,6 @@
 /**
- * Durability by key (rule "durability by key"): after a kill keys with `none` are gone and all others are as they were, whatever commands mixed them; after
- * a loss of power what was acknowledged under `always` is there though its shard is `everysec`; rules may change at any time.
+ * Tests the rule "durability by key". After a kill, keys with `none` are gone and all others are unchanged, whichever commands mixed them.
+ * After a power loss, acknowledged writes to `always` keys survive even if their shard is `everysec`. Rules may change at any time.
  *
  *   CRASH_ROUNDS=20 npx vitest run test/e2e/crash/durability-by-key     longer
  *   CRASH_SEED=7 npx vitest run test/e2e/crash/durability-by-key
@@ -40,7 +40,7 @@ function newDirectory(): string {
   return directory;
 }
 
-/** A command of any sort over keys of any rule; wrong types are part of it. */
+/** Returns a random command over keys of any rule. It may hit a key of the wrong type. */
 function anyCommand(roll: (limit: number) => number): Command {
   const key = () => KEYS[roll(KEYS.length)];
   const value = () => `v${roll(1000)}`;
@@ -126,7 +126,7 @@ describeSkein(`durability rules (seed ${SEED})`, () => {
     await killAndCompare(shards, { command: serverUnderTest() });
   });
 
-  test('planted, and found: a record that reads a key which is not journalled', async () => {
+  test('a planted fault is detected: a record reads a key that is not journalled', async () => {
     const plant = {
       file: 'src/engine/api/durability-filter.ts',
       text: 'if (kept === KEPT.some) this.recordLater(ks, db, args, count);',
@@ -162,7 +162,7 @@ describeSkein(`durability rules (seed ${SEED})`, () => {
     expect(await reader.call('GET', 'x:20')).toBe('new');
     expect(await reader.call('EXISTS', 'x:1', 'x:17', 'x:199', 'y')).toBe(0);
     expect(await reader.call('DBSIZE')).toBe(500 - 111 + 1);
-    // a start with rules that the journal does not know yet: keys of no journal do not come back from an old one
+    // After a start with new rules, keys that are no longer journalled must not come back from the old journal.
     await again.kill();
     const other = { ...start, skeinOptions: { ...start.skeinOptions, 'durability-rule': ['x:*', 'none'] } };
     const third = servers.add(await ServerProcess.start(other));
@@ -172,7 +172,7 @@ describeSkein(`durability rules (seed ${SEED})`, () => {
     expect(await (await fourth.connect()).call('DBSIZE')).toBe(1);
   });
 
-  test('loss of power: `always` by rule in shards that sync once a second', async () => {
+  test('power loss: keys with an `always` rule survive under appendfsync no', async () => {
     const roll = dice(SEED);
     const directory = newDirectory();
     const skeinOptions = { workers: 2, shards: SHARDS, 'durability-rule': ['lock:*', 'always', 'n:*', 'none'] };
@@ -188,7 +188,7 @@ describeSkein(`durability rules (seed ${SEED})`, () => {
         void other.call('RPUSH', 'queue', lock).catch(() => {});
         void other.call('MSET', 'a', lock, 'b', lock, 'n:1', lock).catch(() => {});
         await client.must('SET', 'lock:1', lock);
-        // what shows it must not leave before it is safe either
+        // A reply that shows the write must also wait until it is durable.
         if (i % 50 === 0) expect(await other.call('GET', 'lock:1')).toBe(String(lock));
       }
       const settled = client.closed;
@@ -205,7 +205,7 @@ describeSkein(`durability rules (seed ${SEED})`, () => {
     }
   });
 
-  test('planted, and found: an output that does not wait for its rule', async () => {
+  test('a planted fault is detected: a reply does not wait for the sync that its rule requires', async () => {
     const directory = newDirectory();
     const noWait = planted([
       {

@@ -1,6 +1,6 @@
 /**
- * Loss of power on a real file system: ext4 on a loop device, shut down without its journal being written. What `always` acknowledged is
- * there afterwards, also where the journal was being rewritten; servers that sync too late, or not at all, are found out.
+ * Tests power loss on a real file system: ext4 on a loop device, shut down without flushing its journal. Writes acknowledged under `always`
+ * must survive, also during a journal rewrite. Servers that sync too late or never must be detected.
  *
  *   POWER_ROUNDS=50 npx vitest run test/e2e/crash/ext4-power-loss      longer
  */
@@ -45,7 +45,7 @@ async function keepRewriting(server: ServerProcess): Promise<void> {
   }
 }
 
-/** Returns when all threads stand still. The main thread takes the signal: while it waits for the disk, the others run on. */
+/** Returns when all threads have stopped. The main thread handles the signal, so the others keep running while it waits for the disk. */
 function freeze(server: ServerProcess): void {
   server.signal('SIGSTOP');
   const threads = `/proc/${server.pid}/task`;
@@ -56,7 +56,7 @@ function freeze(server: ServerProcess): void {
   }
 }
 
-/** Load, loss of power, restart, check; again and again on one disk. Returns how many acknowledged commands were checked. */
+/** Repeats load, power loss, restart and check on one disk. Returns how many acknowledged commands were checked. */
 async function losePowerAgainAndAgain(rounds: number, rewriting: boolean, plants: readonly Plant[]): Promise<number> {
   const roll = dice(SEED);
   disk = new LoopDisk(DISK_MEGABYTES);
@@ -75,7 +75,7 @@ async function losePowerAgainAndAgain(rounds: number, rewriting: boolean, plants
     const cutAfter = 51 + roll(500);
     const onAnswer = (answers: number): void => {
       if (answers !== cutAfter) return;
-      // or it might still tell a client that its disk is gone
+      // Otherwise the server could still report the disk failure to a client.
       freeze(victim);
       power.cutPower();
       noteFaults('losses of power on ext4');
@@ -97,19 +97,20 @@ async function losePowerAgainAndAgain(rounds: number, rewriting: boolean, plants
   return checked;
 }
 
-describe.skipIf(!disks || serverUnderTest().kind === 'stock')(`loss of power on ext4 (seed ${SEED})`, () => {
+describe.skipIf(!disks || serverUnderTest().kind === 'stock')(`power loss on ext4 (seed ${SEED})`, () => {
   test.each([
     ['always', false],
     ['always, while the journal is rewritten', true],
-  ])('%s: every acknowledged write is there', async (_, rewriting) => {
+  ])('%s: every acknowledged write survives', async (_, rewriting) => {
     const checked = await losePowerAgainAndAgain(ROUNDS, rewriting, []);
     expect(checked).toBeGreaterThan(50 * ROUNDS);
   });
 
-  // that a directory is not synced cannot be found here: any sync of ext4 takes all names along (test/unit/storage/files/redis-files.test.ts)
+  // A missing directory sync cannot be detected here, because any ext4 sync persists all names (see
+  // test/unit/storage/files/redis-files.test.ts).
   test.each<[string, Plant]>([
     [
-      'a reply that leaves before the sync',
+      'a reply that is sent before the sync',
       {
         file: 'src/server/net/commit-wait.ts',
         text: 'for (let i = 0; i < positions.length; i += 2) {',
@@ -117,7 +118,7 @@ describe.skipIf(!disks || serverUnderTest().kind === 'stock')(`loss of power on 
       },
     ],
     ['syncs that do nothing', { file: 'src/env/files.ts', text: 'fs.fdatasyncSync(fd);', replacement: '' }],
-  ])('planted, and found: %s', async (_, plant) => {
+  ])('a planted fault is detected: %s', async (_, plant) => {
     await expect(losePowerAgainAndAgain(30, false, [plant])).rejects.toThrow();
   });
 });

@@ -1,10 +1,10 @@
-/** A server whose calls of the file system fail now and then, as long as a switch is on: what a disk that is full or ill does. */
+/** Makes a server's file system calls fail at random while a switch is on, like a full or faulty disk. */
 import { existsSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Plant } from '../../support/planted-server.ts';
 
-/** Calls that change something. Those that sync file content (SYNCS) are apart: one that fails is for good. */
+/** These calls modify the file system. Data syncs (SYNCS) are listed separately, because a failed sync is permanent. */
 export const CHANGING = [
   'open',
   'writeAt',
@@ -64,7 +64,7 @@ export class FailingCalls {
     rmSync(this.path, { force: true });
   }
 
-  /** Calls that have failed since this was asked last. */
+  /** Returns how many calls have failed since the last call of this method. */
   takeCount(): number {
     const path = `${this.path}.count`;
     if (!existsSync(path)) return 0;

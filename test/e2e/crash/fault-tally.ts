@@ -1,6 +1,6 @@
 /**
- * What the crash tests have done: faults injected, by kind, and acknowledged writes that had to be there and were looked at. Each note
- * is added to a list that tally-total.ts sums up and prints when all files are done: a harness that looks at nothing is green too.
+ * Counts the injected faults by kind, and the acknowledged writes that were verified. tally-total.ts prints the totals at the end of the
+ * run, because a harness that checks nothing would pass too.
  */
 import { appendFileSync } from 'node:fs';
 
@@ -14,7 +14,7 @@ export function noteFaults(kind: string, count = 1): void {
   if (path !== undefined) appendFileSync(path, `${count} ${kind}\n`);
 }
 
-/** So many acknowledged writes were looked for after a fault, and found. */
+/** Records that this many acknowledged writes were found after a fault. */
 export function noteChecked(count: number): void {
   noteFaults(CHECKED, count);
 }

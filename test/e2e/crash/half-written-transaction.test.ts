@@ -1,6 +1,6 @@
 /**
- * A transaction over two shards is in one file and not yet in the other when the process dies: recovery takes it back, and with
- * it everything behind it in the first file. So nothing behind it may have been acknowledged by then, whatever the policy.
+ * If the process dies while a cross-shard transaction is in only one of its two files, recovery rolls it back along with everything after
+ * it in that file. So nothing after it may be acknowledged until then, under any policy.
  */
 import { afterEach, expect, test } from 'vitest';
 import { busy, type Plant, planted } from '../../support/planted-server.ts';
@@ -24,19 +24,22 @@ const SLOW_FIRST_FILE: Plant = {
 const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 
-describeSkein('a transaction that is written in part', () => {
-  test.each(['no', 'everysec', 'always'])('holds back the answers behind it: appendfsync %s', async (appendfsync) => {
-    const options = { appendonly: 'yes', appendfsync };
-    const skeinOptions = { workers: 2, shards: SHARDS };
-    const server = await servers.start({ ...planted([SLOW_FIRST_FILE]), options, skeinOptions });
-    // on different workers; the answer to the first one's MSET is owed until its file is written
-    const [one, other] = [await server.connect(), await server.connect()];
-    one.call('MSET', FIRST, 'tx', SECOND, 'tx').catch(() => {});
-    await waitUntil('the other client sees it', async () => (await other.call('GET', SECOND)) === 'tx');
-    expect(await other.call('APPEND', SECOND, '+')).toBe('tx+'.length);
-    await server.kill();
-    noteFaults('kills at a planted place');
-    const again = servers.add(await server.restart(planted([])));
-    expect(await (await again.connect()).call('MGET', FIRST, SECOND)).toEqual(['tx', 'tx+']);
-  });
+describeSkein('a partly written transaction', () => {
+  test.each(['no', 'everysec', 'always'])(
+    'delays the replies to later commands: appendfsync %s',
+    async (appendfsync) => {
+      const options = { appendonly: 'yes', appendfsync };
+      const skeinOptions = { workers: 2, shards: SHARDS };
+      const server = await servers.start({ ...planted([SLOW_FIRST_FILE]), options, skeinOptions });
+      // The clients are on different workers. The reply to MSET is held until its file is written.
+      const [one, other] = [await server.connect(), await server.connect()];
+      one.call('MSET', FIRST, 'tx', SECOND, 'tx').catch(() => {});
+      await waitUntil('the other client sees it', async () => (await other.call('GET', SECOND)) === 'tx');
+      expect(await other.call('APPEND', SECOND, '+')).toBe('tx+'.length);
+      await server.kill();
+      noteFaults('kills at a planted place');
+      const again = servers.add(await server.restart(planted([])));
+      expect(await (await again.connect()).call('MGET', FIRST, SECOND)).toEqual(['tx', 'tx+']);
+    },
+  );
 });

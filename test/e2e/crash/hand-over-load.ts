@@ -1,6 +1,6 @@
 /**
- * Producers and waiting consumers until the server dies, and an account of every element over all deaths: it is in a list, or it came to
- * one consumer, or it was under way to one when the server died. Nothing else is allowed, and nothing comes back.
+ * Runs producers and blocked consumers until the server dies, and tracks every element across crashes. An element must be in a list,
+ * delivered to one consumer, or in flight to one at the crash. A popped element must never reappear.
  */
 
 import { decodeReply, type Reply, ReplyError } from '../../support/reply-reader.ts';
@@ -14,27 +14,27 @@ export interface HandOverLoad {
   readonly producers: number;
   readonly consumers: number;
   readonly seed: number;
-  /** The server gets its signal behind so many elements that consumers got. */
+  /** The server gets the signal after consumers have received this many elements. */
   readonly killAfter: number;
   readonly signal: 'SIGKILL' | 'SIGTERM';
 }
 
 const QUEUES = ['queue:0', 'queue:1', 'queue:2', 'queue:3'];
-/** From these movers bring elements into queues, most of them of another shard. */
+/** BLMOVE clients move elements from these lists into the queues, mostly across shards. */
 const FED = ['in:0', 'in:1', 'in:2'];
 const LISTS = [...QUEUES, ...FED];
 const MAX_AT_ONCE = 3;
 
-/** What is known of the elements, from one death of the server to the next. */
+/** Tracks the state of each element from one crash to the next. */
 export class HandOverAccount {
-  /** Elements that must be in a list: their push was answered, or they were found there. */
+  /** These elements must be in a list, because their push was acknowledged or they were found there. */
   private readonly owned = new Set<string>();
   /** Elements whose push may have taken effect. */
   private readonly unsure = new Set<string>();
   private readonly taken = new Set<string>();
-  /** Under way to a consumer when the server died: they may not come back. */
+  /** These elements were in flight to a consumer when the server died, and must not reappear. */
   private readonly gone = new Set<string>();
-  /** As many elements may have been under way when the server died. */
+  /** This many elements may have been in flight when the server died. */
   private room = 0;
   private named = 0;
   handedOver = 0;
@@ -49,7 +49,7 @@ export class HandOverAccount {
   pushed(elements: readonly string[]): void {
     for (const element of elements) {
       this.unsure.delete(element);
-      // it may have come to a consumer before its push was answered
+      // A consumer may have received it before its push was acknowledged.
       if (!this.taken.has(element)) this.owned.add(element);
     }
   }
@@ -62,14 +62,14 @@ export class HandOverAccount {
     this.handedOver++;
   }
 
-  /** A consumer that asked for so many elements was not answered. */
+  /** Records that a consumer asked for this many elements and got no reply. */
   unanswered(elements: number): void {
     this.room += elements;
   }
 
   /**
-   * What all lists hold after the crash; throws if that cannot be. `isClean`: the server has ended in order, so nothing was under way,
-   * for Redis sends what it owes as well.
+   * Checks the contents of all lists after a crash, and throws if they are impossible. `isClean` means a clean shutdown, after which
+   * nothing may be in flight, because Redis also sends its pending replies.
    */
   settle(found: readonly string[], isClean: boolean): void {
     if (isClean) this.room = 0;
@@ -119,7 +119,7 @@ export async function runHandOvers(server: ServerProcess, load: HandOverLoad, ac
   ]);
 }
 
-/** What all lists hold. */
+/** Returns the elements of all lists. */
 export async function elementsOf(server: ServerProcess): Promise<string[]> {
   const client = await server.connect();
   const lists = await Promise.all(LISTS.map((list) => client.must('LRANGE', list, 0, -1)));
@@ -127,7 +127,7 @@ export async function elementsOf(server: ServerProcess): Promise<string[]> {
   return lists.flat().map(String);
 }
 
-/** A server that ends in order takes no more. */
+/** A server that is shutting down rejects new commands. */
 function isRefused(reply: Reply | undefined): boolean {
   return reply instanceof ReplyError && /shutting down|EXECABORT/.test(reply.message);
 }

@@ -16,7 +16,7 @@ import { describeSkein } from './data-files.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'skein-held-'));
 const HOLD = join(directory, 'hold');
-/** Each sync is slow, so no worker runs one. It goes on when the file HOLD is gone. */
+/** Each sync is slow, so no worker runs one. It completes when the file HOLD is removed. */
 const HELD_SYNCS: Plant = {
   file: 'src/env/files.ts',
   text: 'fs.fdatasyncSync(fd);',
@@ -26,7 +26,7 @@ const HELD_SYNCS: Plant = {
 
 /** Lines of commands, separated by semicolons. Each line has its own client. The tags {a} and {b} are in different shards. */
 interface Story {
-  /** Ends before syncs are held back. */
+  /** This line completes before syncs are held back. */
   readonly before?: string;
   /** Sent in this order. A line with | stops there, and goes on after the other lines. */
   readonly held: readonly string[];
@@ -90,7 +90,7 @@ class Sender {
   }
 }
 
-/** Returns the held lines that were answered before the sync. */
+/** Returns the held lines that got their replies before the sync. */
 async function earlyReplies(server: ServerProcess, { before, held, free = [] }: Story): Promise<string[]> {
   const admin = await server.connect();
   for (const command of commandsOf(before ? `${DATA}; ${before}` : DATA)) await admin.must(...command);
@@ -130,7 +130,7 @@ afterEach(async () => {
 });
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
-/** The places of keys are fixed, so that no two keys of the stories share one by chance. */
+/** The hash seeds are fixed, so that no two keys of the stories collide by chance. */
 const FIXED_HASHES: Plant = {
   file: 'src/server/main/process-memory.ts',
   text: '[random32() | 0, random32() | 0]',
@@ -175,7 +175,7 @@ describeSkein('while syncs are held back', () => {
     expect(await earlyReplies(await start({}), story)).toEqual([]);
   });
 
-  test('planted, and found: each fault lets its own reply leave', async () => {
+  test('planted faults are detected: each one releases a reply too early', async () => {
     const server = await start({ workers: 1 }, [
       {
         file: 'src/engine/dispatch/shown-keys.ts',
@@ -208,7 +208,7 @@ describeSkein('while syncs are held back', () => {
 const SEED = seedOf('CRASH_SEED');
 
 describeSkein(`while workers and the journal thread sync in turn (CRASH_SEED=${SEED})`, () => {
-  test('every reply leaves, also if no later command wakes its worker', async () => {
+  test('every reply is sent, even if no later command wakes its worker', async () => {
     const roll = dice(SEED);
     const options = { appendonly: 'yes', appendfsync: 'always' };
     const server = await servers.start({ ...planted([]), options, skeinOptions: { workers: 2, shards: 2 } });

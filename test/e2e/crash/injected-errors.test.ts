@@ -1,6 +1,6 @@
 /**
- * Errors and delays that strace injects into the calls of a running server, and a disk that is really full: what was acknowledged stays,
- * reads are served, writes are refused with a reason, and taken again where that is sound.
+ * Tests errors and delays that strace injects into a running server, and a disk that is really full. Acknowledged writes survive, reads are
+ * served, and writes are rejected with a reason and accepted again when that is safe.
  */
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
@@ -37,7 +37,7 @@ const start = (appendfsync: string, directory?: string): Promise<ServerProcess> 
     skeinOptions: { workers: 2, shards: SHARDS },
   });
 
-/** Lets strace change what these calls do to the journals of a server; returns how to end that. */
+/** Makes strace inject a fault into these calls on the server's journals. Returns a function that stops it. */
 async function inject(server: ServerProcess, calls: string, what: string): Promise<() => Promise<void>> {
   const paths = Array.from({ length: SHARDS }, (_, shard) => ['-P', lastIncrement(server.directory, shard)]).flat();
   const log = join(server.directory, 'strace.log');
@@ -58,7 +58,7 @@ async function inject(server: ServerProcess, calls: string, what: string): Promi
   };
 }
 
-/** Writes numbered keys until one is refused, or `enough` are there; how many were acknowledged, and the refusal. */
+/** Writes numbered keys up to `enough` or the first error. Returns how many were acknowledged, and the error. */
 async function writeKeys(client: RespClient, from: number, enough: number) {
   for (let n = from; n < enough; n++) {
     const reply = await client.call('SET', `k${n}`, 'v'.repeat(100));
@@ -67,7 +67,7 @@ async function writeKeys(client: RespClient, from: number, enough: number) {
   return { acknowledged: enough, refusal: '' };
 }
 
-/** What a write is refused with; '' where it would be taken. It has no effect. */
+/** Returns the error that a write gets, or '' if it is accepted. The write has no effect. */
 async function refusalOf(client: RespClient): Promise<string> {
   const reply = await client.call('SET', 'k0', '1', 'NX');
   return reply instanceof ReplyError ? reply.message : '';
@@ -82,13 +82,13 @@ async function expectKeys(server: ServerProcess, count: number): Promise<void> {
 }
 
 describeSkein('a disk that fails', () => {
-  describeWith(['strace'], 'by the system saying so', () => {
+  describeWith(['strace'], 'with injected system call errors', () => {
     test.each(['ENOSPC', 'EIO', 'EROFS'])('writes: %s, for a while', async (error) => {
       const server = await start('everysec');
       const client = await server.connect();
       expect(await writeKeys(client, 0, 100)).toEqual({ acknowledged: 100, refusal: '' });
       const end = await inject(server, 'pwrite64,pwritev,pwritev2', `error=${error}`);
-      // it has run, and is not acknowledged
+      // The write has run, but it is not acknowledged.
       expect(((await client.call('SET', 'k100', 'unsaved')) as ReplyError).message).toMatch(/^UNSAVED /);
       const other = await server.connect();
       await waitUntil('a refusal', async () => (await other.call('SET', 'other', '1')) instanceof ReplyError);
@@ -106,7 +106,7 @@ describeSkein('a disk that fails', () => {
       await expectKeys(servers.add(await server.restart()), 102);
     });
 
-    test('one failed fsync under everysec: the files are never trusted again, all is written into new ones', async () => {
+    test('after one failed fsync under everysec, all data is rewritten to new files', async () => {
       const server = await start('everysec');
       const client = await server.connect();
       const end = await inject(server, 'fdatasync', 'error=EIO:when=1');
@@ -120,12 +120,12 @@ describeSkein('a disk that fails', () => {
       await expectKeys(servers.add(await server.restart()), 2);
     });
 
-    test('one failed fsync under always: never trusted again, until a restart', async () => {
+    test('after one failed fsync under always, writes are rejected until a restart', async () => {
       const server = await start('always');
       const client = await server.connect();
       await client.must('SET', 'k0', '1');
       const end = await inject(server, 'fdatasync', 'error=EIO:when=1');
-      // nobody knows what became of it: its client is told by the end of its connection
+      // The outcome of the write is unknown, so the server closes the connection.
       await expect(client.call('SET', 'k1', '1')).rejects.toBeInstanceOf(ConnectionLost);
       const other = await server.connect();
       await waitUntil('a refusal', async () => /^MISCONF /.test(await refusalOf(other)));
@@ -138,7 +138,7 @@ describeSkein('a disk that fails', () => {
       expect(await (await again.connect()).call('SET', 'other', '1')).toBe('OK');
     });
 
-    test('a slow one: reads and writes of everysec go on meanwhile, and it is counted', async () => {
+    test('a slow fsync under everysec is counted and does not block reads or writes', async () => {
       const server = await start('everysec');
       const client = await server.connect();
       const end = await inject(server, 'fdatasync', 'delay_enter=2500000');
@@ -157,7 +157,7 @@ describeSkein('a disk that fails', () => {
   });
 
   describe.skipIf(!canMount())('by being full', () => {
-    test('journal and snapshots: refused, served, and all is well when there is room again', async () => {
+    test('saves and writes fail, reads are served, and writes resume when space is freed', async () => {
       const directory = mkdtempSync(join(tmpdir(), 'skein-full-'));
       mounts.push(directory);
       execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=2m', 'tmpfs', directory]);
@@ -174,7 +174,7 @@ describeSkein('a disk that fails', () => {
       await waitUntil('the rewrite has failed', async () =>
         /aof_last_bgrewrite_status:err/.test(String(await client.call('INFO', 'persistence'))),
       );
-      // the rest of the room goes to the journal
+      // The journal uses up the remaining space.
       const others = await server.connect();
       const owed = Array.from({ length: 8 }, (_, n) => others.call('SET', `k${3000 + n}`, 'x'.repeat(200_000)));
       await waitUntil('the journal is known to be refused', async () =>

@@ -1,10 +1,9 @@
 /**
- * Kill −9 at each phase of a record's way: staged, published, half written, written, synced, safe, answered; amid recovery; and
- * at each phase of a rewrite of the journal.
- * The server kills itself at the n-th passage of a planted place. Every start recovers what the crash before it left, and is
- * itself the next victim: one data set lives through all phases.
+ * Runs kill -9 at each phase of a record (staged, published, half written, written, synced, durable, acknowledged), during recovery, and at
+ * each phase of a journal rewrite. The server kills itself the n-th time it passes a planted point. Each start recovers from the previous
+ * crash and is then killed itself, so one data set goes through all phases.
  *
- *   CRASH_PASSAGES=1000 npx vitest run test/e2e/crash/journal-phases      every passage, until a run ends un-hit
+ *   CRASH_PASSAGES=1000 npx vitest run test/e2e/crash/journal-phases      every passage, until a run is not killed
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -31,9 +30,9 @@ const OUTBOX = 'src/server/net/outbox.ts';
 interface Phase {
   readonly name: string;
   readonly file: string;
-  /** The place: a text that stands once in the file … */
+  /** The source text to replace. It must occur exactly once in the file. */
   readonly text: string;
-  /** … and what stands there instead; KILL ends the process at the n-th passage (of one thread). */
+  /** The replacement, in which KILL ends the process the n-th time that one thread passes it. */
   readonly replacement: string;
 }
 
@@ -63,35 +62,35 @@ const PHASES: readonly Phase[] = [
     `const share = globalThis.passages + 1 === N ? bytes >> 1 : bytes;
      const written = files.writeAt(fd, small, 0, share, fileBytes); ${KILL}`,
   ),
-  phase('written, nobody knows', DRAIN, 'words.storePosition(words.written, end);'),
+  phase('written, position not yet published', DRAIN, 'words.storePosition(words.written, end);'),
   phase('written, not synced', SYNC_ROUND, 'const failed = this.lanes.sync('),
   phase(
-    'synced, not said to be safe',
+    'synced, not yet marked durable',
     SYNC_ROUND,
     'for (const shard of dirty) this.publish(shard);',
     `if (dirty.length > 0) ${KILL} for (const shard of dirty) this.publish(shard);`,
   ),
-  phase('some shards are said to be safe', SYNC_ROUND, 'words.storePosition(words.durable, this.heads[shard]);'),
+  phase('some shards are marked durable', SYNC_ROUND, 'words.storePosition(words.durable, this.heads[shard]);'),
   phase(
-    'safe, the waiting threads not rung',
+    'durable, waiting threads not yet woken',
     SYNC_ROUND,
     'for (const shard of dirty) this.publish(shard);',
     `for (const shard of dirty) this.publish(shard); if (dirty.length > 0) ${KILL}`,
   ),
   phase(
-    'an answer leaves',
+    'a reply is sent',
     OUTBOX,
     'if (sink.heldOutputs.length > 0 || !this.mayLeave(wrote, positions)) this.hold(list[i]);',
-    // that of a write: the reads of the check before it go the same way
+    // Only the reply to a write counts, because the reads of the preceding check take the same path.
     `if (wrote) ${KILL} if (sink.heldOutputs.length > 0 || !this.mayLeave(wrote, positions)) this.hold(list[i]);`,
   ),
-  phase('a held answer leaves', OUTBOX, 'if (!sink.closed) sink.send(bytes, 0, bytes.length);'),
+  phase('a held reply is sent', OUTBOX, 'if (!sink.closed) sink.send(bytes, 0, bytes.length);'),
 ];
 
 const RECOVERY = 'src/storage/files/recovery.ts';
 const RECOVERY_PHASES: readonly Phase[] = [
-  phase('the cut is known, nothing is cut', RECOVERY, 'if (end < size) files.truncate(fd, end);'),
-  phase('a file is cut, not synced', RECOVERY, 'files.syncData(fd);\n  return {'),
+  phase('the cut is known, nothing is truncated', RECOVERY, 'if (end < size) files.truncate(fd, end);'),
+  phase('a file is truncated, not synced', RECOVERY, 'files.syncData(fd);\n  return {'),
 ];
 
 const REWRITE = 'src/server/persistence/journal-rewrite.ts';
@@ -124,7 +123,12 @@ const REWRITE_PHASES: readonly Phase[] = [
     'replaceFile(systemFiles, directory, this.manifest, formatManifest({ base, increments: [increment] }));',
     `{ ${KILL} replaceFile(systemFiles, directory, this.manifest, formatManifest({ base, increments: [increment] })); }`,
   ),
-  phase('old files go', REWRITE, 'sweepShard(this.location, shard);', `{ ${KILL} sweepShard(this.location, shard); }`),
+  phase(
+    'old files are removed',
+    REWRITE,
+    'sweepShard(this.location, shard);',
+    `{ ${KILL} sweepShard(this.location, shard); }`,
+  ),
 ];
 
 function killsAt({ file, text, replacement }: Phase, passage: number): Plant {
@@ -151,7 +155,7 @@ describeSkein(`kill at each phase (seed ${SEED})`, () => {
   async function check(server: ServerProcess): Promise<void> {
     contents = await readBack(server, CLIENTS);
     const latest = histories;
-    histories = []; // what one phase loses is its own failure, not the next one's
+    histories = []; // Data that one phase loses must not fail the next phase too.
     for (const history of latest) {
       checkRecovered(history, contents[history.client], { shards: SHARDS, durable: () => ACKNOWLEDGED(history) });
     }
@@ -168,7 +172,7 @@ describeSkein(`kill at each phase (seed ${SEED})`, () => {
     client.close();
   }
 
-  /** Recovers what is there, then runs a load that ends at the plant, or whole. True: the plant was hit. */
+  /** Recovers the data, then runs a load until it finishes or the plant kills the server. Returns true if the plant was hit. */
   async function crashAt(plants: readonly Plant[], rewriting = false): Promise<boolean> {
     const server = servers.add(await ServerProcess.start(options(plants)));
     await check(server);
@@ -188,13 +192,13 @@ describeSkein(`kill at each phase (seed ${SEED})`, () => {
 
   test.each(PHASES)('$name', async (where) => {
     if (MAX_PASSAGES === 0) {
-      // not every place is passed under each policy: the next one has its turn
+      // Not every point is reached under each policy, so the next try uses the other one.
       for (let tries = 0; !(await crashAt([killsAt(where, 1 + ((SEED + tries) % 5))])); tries++) {
         expect(tries, 'not passed under any policy').toBeLessThan(3);
       }
       return;
     }
-    // the policies take turns, and not every phase is passed under each: it ends when neither hits
+    // The policies alternate and not every phase is reached under each, so the loop ends after two misses in a row.
     let hits = 0;
     for (let passage = 1, misses = 0; passage <= MAX_PASSAGES && misses < 2; passage++) {
       if (await crashAt([killsAt(where, passage)])) {
@@ -211,7 +215,7 @@ describeSkein(`kill at each phase (seed ${SEED})`, () => {
     for (const passage of passages) hits.push(await crashAt([killsAt(where, passage)], true));
     if (!hits.includes(true)) hits.push(await crashAt([killsAt(where, 1)], true));
     expect(hits).toContain(true);
-    // the next one's first start looks at what is left
+    // The first start of the next test checks the recovered data.
     if (MAX_PASSAGES === 0) return;
     const server = servers.add(await ServerProcess.start(options([])));
     await check(server);

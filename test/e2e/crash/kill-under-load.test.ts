@@ -1,9 +1,9 @@
 /**
- * Kill −9 at random moments under load, again and again on the same data: nothing acknowledged is lost under any policy, for
- * the page cache survives the process; commands over several shards are there as a whole or not at all.
+ * Runs kill -9 at random moments under load, repeatedly on the same data. Nothing acknowledged may be lost under any policy, because the
+ * page cache survives the process. Cross-shard commands must be recovered entirely or not at all.
  *
  *   CRASH_ROUNDS=100 npx vitest run test/e2e/crash/kill-under-load      longer
- *   CRASH_SEED=…                                                    the same commands again (the moments are the machine's)
+ *   CRASH_SEED=…                                                    the same commands again (the timing still varies)
  */
 import { afterEach, describe, expect, test } from 'vitest';
 import { seedOf } from '../../support/property-seed.ts';

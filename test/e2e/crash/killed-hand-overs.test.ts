@@ -1,10 +1,10 @@
 /**
- * Elements on their way to clients that wait (BLPOP and its kin), and a server that is killed or loses power at random moments, again
- * and again on the same data: who was answered has the element alone, and whatever was pushed is in a list, or it was answered, or it
- * was under way to a client that got no answer.
+ * Kills the server or cuts its power at random moments while elements are handed to blocked clients (BLPOP and similar), repeatedly on the
+ * same data. A delivered element must exist nowhere else. Every pushed element must be in a list, delivered, or in flight to a client that
+ * got no reply.
  *
  *   CRASH_ROUNDS=100 npx vitest run test/e2e/crash/killed-hand-overs      longer
- *   CRASH_SEED=…                                                      the same commands again (the moments are the machine's)
+ *   CRASH_SEED=…                                                      the same commands again (the timing still varies)
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -26,7 +26,7 @@ const PLANTED_ROUNDS = 12;
 const HASTY_ROUNDS = 60;
 const SHARDS = 3;
 const LOAD = { producers: 3, consumers: 6 };
-/** Elements that consumers got before the server died, at most; under `always` each waits for a sync. */
+/** The max number of elements delivered before a crash. It is lower under `always`, where each waits for a sync. */
 const MAX_HAND_OVERS = 3000;
 const MAX_SYNCED_HAND_OVERS = 600;
 
@@ -42,7 +42,7 @@ interface Run {
   readonly workers: number;
   readonly rounds: number;
   readonly max: number;
-  /** The server ends in order. */
+  /** The server shuts down cleanly. */
   readonly isClean?: boolean;
   /** Unsynced bytes are lost as well. */
   readonly power?: boolean;
@@ -73,7 +73,7 @@ async function crashAgainAndAgain(run: Run): Promise<HandOverAccount> {
 }
 
 const ORDERLY = { appendfsync: 'no', workers: 2, max: 100, isClean: true };
-/** Long between the end of a unit of worker 0 that has served somebody, and the news of it: the other one could end meanwhile. */
+/** Delays worker 0 between serving a blocked client and notifying that client's worker, which could exit meanwhile. */
 const SLOW_NEWS: Plant = {
   file: 'src/engine/dispatch/dispatcher.ts',
   text: 'if (outgoing.length === 0 || this.isNotifying) return;',
@@ -84,32 +84,32 @@ const shapes = [1, 2].flatMap((workers) =>
   ['always', 'everysec', 'no'].map((appendfsync) => ({ workers, appendfsync })),
 );
 
-describeSkein(`hand-overs to clients that wait (seed ${SEED})`, () => {
+describeSkein(`hand-overs to blocked clients (seed ${SEED})`, () => {
   test.each(shapes)('killed: $workers workers, appendfsync $appendfsync', async ({ workers, appendfsync }) => {
     const max = appendfsync === 'always' ? MAX_SYNCED_HAND_OVERS : MAX_HAND_OVERS;
     const account = await crashAgainAndAgain({ appendfsync, workers, rounds: ROUNDS, max });
     process.stdout.write(`${account.handedOver} hand-overs, ${account.lostUnderWay} under way at a kill\n`);
   });
 
-  test.each([1, 2])('loss of power under always: %s workers', async (workers) => {
+  test.each([1, 2])('power loss under always: %s workers', async (workers) => {
     await crashAgainAndAgain({
       ...{ appendfsync: 'always', workers, power: true },
       ...{ rounds: ROUNDS, max: MAX_SYNCED_HAND_OVERS },
     });
   });
 
-  test('an end in order: whoever was served hears of it, however late its worker is told', async () => {
+  test('in a clean shutdown every served client gets its reply, however late its worker is notified', async () => {
     const orderly = { ...ORDERLY, rounds: 2 * ROUNDS, plants: [SLOW_NEWS] };
     expect((await crashAgainAndAgain(orderly)).lostUnderWay).toBe(0);
   });
 
-  test('planted, and found: workers end without waiting for what others have to tell them', async () => {
+  test('a planted fault is detected: workers exit without waiting for messages from other workers', async () => {
     const hasty = { file: 'src/server/main/shutdown.ts', text: 'await this.quiesce();', replacement: '' };
     const hunt = { ...ORDERLY, rounds: HASTY_ROUNDS, plants: [SLOW_NEWS, hasty] };
     await expect(crashAgainAndAgain(hunt)).rejects.toThrow('elements are lost, 0 can have been under way');
   });
 
-  test('planted, and found: what a served client takes is not in the journal', async () => {
+  test('a planted fault is detected: the pop of a served client is not journalled', async () => {
     const plants = [
       {
         file: 'src/commands/lists/list-remove.ts',

@@ -1,4 +1,4 @@
-/** Money moves between accounts of all shards by MULTI/EXEC while the server is killed: after recovery none is lost or made. CRASH_ROUNDS=20: more kills. */
+/** MULTI/EXEC moves money across all shards while the server is killed. Recovery must keep the total. CRASH_ROUNDS=20 adds kills. */
 import { afterEach, expect, test } from 'vitest';
 import { SKEIN } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';

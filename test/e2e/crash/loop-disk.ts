@@ -1,7 +1,7 @@
 /**
- * A disk whose power can be cut: an ext4 file system in a file, mounted through a loop device, shut down by the kernel without writing its
- * journal. What was not synced is gone afterwards, names and renames included. Needs root, mount, mkfs.ext4 and perl. And a disk that the
- * kernel makes read-only, as it does after an error, though files are open for writing.
+ * A disk whose power can be cut: an ext4 image on a loop device, which the kernel shuts down without flushing its journal. Unsynced data is
+ * lost, including names and renames. The kernel can also make the disk read-only while files are open for writing, as it does after an
+ * error. This needs root, mount, mkfs.ext4 and perl.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -34,18 +34,18 @@ export class LoopDisk {
     run('mount', '-o', 'loop,errors=remount-ro', this.image, this.directory);
   }
 
-  /** The power goes. Every call of the system for a file of this disk fails from now on. */
+  /** Cuts the power. Every system call on a file of this disk fails from now on. */
   cutPower(): void {
     run('perl', '-e', CUT_POWER, this.directory);
   }
 
-  /** ext4 is told that it has met an error, and takes no more writes. Until it is mounted anew. */
+  /** Triggers an ext4 error, so that the disk rejects writes until it is remounted. */
   becomeReadOnly(): void {
     const device = execFileSync('findmnt', ['-n', '-o', 'SOURCE', this.directory], { encoding: 'utf8' }).trim();
     writeFileSync(`/sys/fs/ext4/${basename(device)}/trigger_fs_error`, '1');
   }
 
-  /** The power is back; whoever had files open must be gone. */
+  /** Remounts the disk. All processes with open files on it must have exited. */
   async restore(): Promise<void> {
     await this.unmount();
     this.mount();

@@ -1,5 +1,5 @@
 /**
- * What a reader has seen under `always` is there after a loss of power, also if its writer was never answered.
+ * A value that a reader has seen under `always` survives a power loss, even if its writer never got a reply.
  *
  *   POWER_ROUNDS=50 CRASH_SEED=1 npx vitest run test/e2e/crash/power-loss-readers
  */
@@ -21,7 +21,7 @@ const SEED = seedOf('CRASH_SEED');
 const SHARDS = 3;
 const CLIENTS = 4;
 const COUNTERS = Array.from({ length: 12 }, (_, n) => `counter:${n}`);
-/** The kill then comes before the sync that a wrong reply has not waited for. */
+/** Slow syncs make the kill land before the sync that a premature reply did not wait for. */
 const SLOW_SYNCS: Plant = {
   file: 'src/storage/journal/sync-lanes.ts',
   text: 'files.syncData(fd);',
@@ -90,10 +90,10 @@ async function crashWithReaders(rounds: number, plants: readonly Plant[]): Promi
   }
 }
 
-describeSkein(`loss of power with readers (CRASH_SEED=${SEED})`, () => {
-  test('every value that was read is there', () => crashWithReaders(ROUNDS, []));
+describeSkein(`power loss with readers (CRASH_SEED=${SEED})`, () => {
+  test('every value that was read survives', () => crashWithReaders(ROUNDS, []));
 
-  test('planted, and found: the change table gets wrong hashes', async () => {
+  test('a planted fault is detected: the change table gets wrong hashes', async () => {
     const plant: Plant = {
       file: 'src/engine/api/key-changes.ts',
       text: 'changes.setKey(this.hashes[shard]![i]);',

@@ -1,6 +1,6 @@
 /**
- * Loss of power, simulated by dropping bytes that no fsync had covered: nothing acknowledged is lost under `always`, commands
- * over several shards come back as a whole or not at all under every policy.
+ * Simulates power loss by dropping bytes that no fsync has covered. Nothing acknowledged may be lost under `always`, and cross-shard
+ * commands must be recovered entirely or not at all under every policy.
  *
  *   POWER_ROUNDS=50 npx vitest run test/e2e/crash/power-loss      longer
  */
@@ -24,14 +24,14 @@ const ROUNDS = Number(process.env['POWER_ROUNDS'] ?? 1);
 const SEED = seedOf('CRASH_SEED');
 const CLIENTS = 4;
 const SHARDS = 3;
-/** `everysec` promises a second; the journal thread's round and a busy machine are granted another one and a half. */
+/** `everysec` guarantees one second. Another 1.5 seconds allow for the group commit and a busy machine. */
 const EVERYSEC_MS = 2500;
 
 interface Run {
   readonly options: Options;
   readonly rounds: number;
   readonly plants?: readonly Plant[];
-  /** Kill after so many answers, and not before so many milliseconds. */
+  /** The kill comes after at most `maxAnswers` replies, but not before `minMs`. */
   readonly maxAnswers: number;
   readonly minMs?: number;
   /** Have the journal rewritten again and again meanwhile. */
@@ -88,8 +88,8 @@ async function keepRewriting(server: ServerProcess): Promise<void> {
   }
 }
 
-describeSkein(`loss of power (seed ${SEED})`, () => {
-  test('always: every acknowledged write is there', async () => {
+describeSkein(`power loss (seed ${SEED})`, () => {
+  test('always: every acknowledged write survives', async () => {
     await crashAgainAndAgain({
       options: { appendfsync: 'always' },
       rounds: ROUNDS,
@@ -98,7 +98,7 @@ describeSkein(`loss of power (seed ${SEED})`, () => {
     });
   });
 
-  test('no: each shard comes back as it was at some moment, transactions as a whole', async () => {
+  test('no: each shard recovers a prefix, and transactions stay atomic', async () => {
     const dropped = await crashAgainAndAgain({
       options: { appendfsync: 'no' },
       rounds: ROUNDS,
@@ -121,7 +121,7 @@ describeSkein(`loss of power (seed ${SEED})`, () => {
   test.each([
     ['always', ACKNOWLEDGED],
     ['no', NOTHING],
-  ] as const)('amid rewrites of the journal: %s', async (appendfsync, durable) => {
+  ] as const)('during journal rewrites: %s', async (appendfsync, durable) => {
     await crashAgainAndAgain({
       options: { appendfsync },
       rounds: 2 * ROUNDS,
@@ -131,7 +131,7 @@ describeSkein(`loss of power (seed ${SEED})`, () => {
     });
   });
 
-  test('always on one shard only: what touched that shard is there', async () => {
+  test('always on one shard only: acknowledged writes to that shard survive', async () => {
     await crashAgainAndAgain({
       options: { appendfsync: 'no', 'shard-appendfsync': [1, 'always'] },
       rounds: ROUNDS,
@@ -142,7 +142,7 @@ describeSkein(`loss of power (seed ${SEED})`, () => {
 
   test.each<[string, Plant, Run['options']]>([
     [
-      'a reply that leaves before the sync',
+      'a reply that is sent before the sync',
       {
         file: 'src/server/net/commit-wait.ts',
         text: 'for (let i = 0; i < positions.length; i += 2) {',
@@ -159,7 +159,7 @@ describeSkein(`loss of power (seed ${SEED})`, () => {
       },
       { appendfsync: 'no' },
     ],
-  ])('planted, and found: %s', async (_, plant, options) => {
+  ])('a planted fault is detected: %s', async (_, plant, options) => {
     const always = options['appendfsync'] === 'always';
     const run: Run = {
       options,
@@ -171,7 +171,7 @@ describeSkein(`loss of power (seed ${SEED})`, () => {
     await expect(crashAgainAndAgain(run)).rejects.toThrow(/must be there|in part|would be cut|safe/);
   });
 
-  /** Loses power right after a rewrite of the journal has ended; how many acknowledged writes are there at the next start. */
+  /** Cuts the power right after a journal rewrite. Returns how many acknowledged writes survive. */
   async function losePowerAfterRewrite(plants: readonly Plant[]): Promise<number> {
     const directory = mkdtempSync(join(tmpdir(), 'skein-power-'));
     directories.push(directory);
@@ -197,7 +197,7 @@ describeSkein(`loss of power (seed ${SEED})`, () => {
     return (await reader.must('DBSIZE')) as number;
   }
 
-  test('after a rewrite of the journal: all is there; planted, and found: a rename whose folder is not synced', async () => {
+  test('all writes survive after a journal rewrite, and a planted missing directory sync is detected', async () => {
     expect(await losePowerAfterRewrite([])).toBe(100);
     noteChecked(100);
     const forgotten: Plant = {
@@ -205,7 +205,7 @@ describeSkein(`loss of power (seed ${SEED})`, () => {
       text: `name}\`);\n  files.syncDirectory(directory);`,
       replacement: 'name}`);',
     };
-    // what removes the old files has the directory synced before it does
+    // The code that removes the old files also syncs the directory first.
     const again: Plant = {
       file: 'src/storage/files/data-set.ts',
       text: 'files.syncDirectory(directory);\n  for (const name of left)',

@@ -1,8 +1,7 @@
 /**
- * Power loss without a kernel's help: a plant makes the server note, after every sync, how long the file was when the sync
- * began; after a kill the test takes away what no sync had covered. A real loss of power may leave more of it, and any pages:
- * so it keeps a part now and then, with holes. Names too: where a file was made or renamed and its directory not synced since, the name
- * is as before. (That a file was removed is kept: a file system that keeps the one and not the other is the worst case.)
+ * Simulates power loss without the kernel. A plant makes the server log, after every sync, the file size at the start of that sync. After a
+ * kill, the test drops what no sync covered. A real power loss may keep any unsynced pages, so the test sometimes keeps a part, with holes.
+ * Creations and renames are undone if their directory was not synced since. Removals are kept, because that combination is the worst case.
  */
 import { existsSync, linkSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -11,7 +10,7 @@ import { cutFile, fileBytes, increments, zeroBytes } from './data-files.ts';
 import { noteFaults } from './fault-tally.ts';
 
 const SYNC_LOG = 'synced-sizes.txt';
-/** What renames replaced, by hard links. */
+/** This directory keeps hard links to the files that renames replaced. */
 const REPLACED = 'replaced';
 const PAGE_BYTES = 4096;
 
@@ -56,7 +55,7 @@ export function withNotedSyncs(directory: string, plants: readonly Plant[] = [])
   return planted([NOTE_SYNCS, ...NOTE_NAMES, ...plants], env);
 }
 
-/** Takes back what happened to names since their directory was synced, the latest first. The log begins anew. */
+/** Undoes creations and renames since the last sync of their directory, newest first, and removes them from the log. */
 function loseNames(directory: string): void {
   const log = join(directory, SYNC_LOG);
   const lines = existsSync(log) ? readFileSync(log, 'utf8').trimEnd().split('\n') : [];
@@ -79,12 +78,12 @@ function syncedBytes(directory: string, path: string): number {
   const log = join(directory, SYNC_LOG);
   const lines = existsSync(log) ? readFileSync(log, 'utf8').trimEnd().split('\n') : [];
   const last = lines.findLast((line) => line.endsWith(` ${path}`));
-  // a rewrite has just begun it
+  // A rewrite has only just created the file.
   if (last === undefined) return 0;
   return Math.min(Number(last.split(' ')[0]), fileBytes(path));
 }
 
-/** Drops unsynced bytes of every shard: all of them, or behind a random place, or pages of what is left as well. Returns how many. */
+/** Drops each shard's unsynced bytes, entirely or from a random offset, and may zero a remaining page. Returns the bytes dropped. */
 export function losePower(directory: string, shards: number, roll: (limit: number) => number): number {
   let dropped = 0;
   noteFaults('losses of power');

@@ -1,4 +1,4 @@
-/** Directories that cannot be had: one that another server uses, and one on a file system that is read-only. Clear words, and nothing is changed. */
+/** If the data directory is in use by another server or is read-only, the error is clear and nothing is changed. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -34,13 +34,13 @@ function newDirectory(): string {
   return directory;
 }
 
-describeSkein('two servers in one folder', () => {
-  test('the second one is refused, and may begin when the first one is gone, however it went', async () => {
+describeSkein('two servers in one directory', () => {
+  test('the second server fails to start, and can start after the first is killed', async () => {
     const directory = newDirectory();
     const first = await servers.start(options(directory));
     await (await first.connect()).must('SET', 'k', '1');
     const before = readFileSync(lastIncrement(directory, 0));
-    // another name of the same directory is no way around it
+    // A symlink to the same directory does not bypass the lock.
     const alias = `${directory}.alias`;
     directories.push(alias);
     symlinkSync(directory, alias);
@@ -56,7 +56,7 @@ describeSkein('two servers in one folder', () => {
     expect(await (await third.connect()).must('GET', 'k')).toBe('1');
   });
 
-  test('nor can the journal be switched on there; without one, folders are shared as with Redis', async () => {
+  test('a second server without a journal may share the directory, but cannot switch its journal on', async () => {
     const directory = newDirectory();
     await servers.start(options(directory));
     const second = await servers.start(options(directory, { appendonly: 'no' }));
@@ -78,7 +78,7 @@ describeSkein('two servers in one folder', () => {
     }
   });
 
-  test('the journal may move to another folder and back, by clients of any worker', async () => {
+  test('the journal may move to another directory and back, by clients of any worker', async () => {
     const first = newDirectory();
     const second = newDirectory();
     const server = await servers.start(options(first, { 'enable-protected-configs': 'yes' }));
@@ -89,7 +89,7 @@ describeSkein('two servers in one folder', () => {
       await client.must('CONFIG', 'SET', 'appendonly', 'yes');
       await client.must('SET', `k${round}`, '1');
     }
-    // none of the two is free for another server
+    // Both directories stay locked against other servers.
     for (const directory of [first, second]) {
       const other = servers.add(await ServerProcess.spawn(options(directory)));
       expect((await other.exit()).code).toBe(1);
@@ -106,7 +106,7 @@ describeSkein('two servers in one folder', () => {
 });
 
 describe.skipIf(serverUnderTest().kind === 'stock' || !canMount())('a read-only file system', () => {
-  /** A directory on a file system of its own, in which a server has run; read-only now. */
+  /** Returns a directory in which a server has run, on its own file system that is now read-only. */
   async function readOnlyDirectory(): Promise<string> {
     const mounted = newDirectory();
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=16m', 'tmpfs', mounted]);
@@ -122,14 +122,14 @@ describe.skipIf(serverUnderTest().kind === 'stock' || !canMount())('a read-only 
     return directory;
   }
 
-  test('with a journal: no start, and the log says why', async () => {
+  test('with a journal, the startup fails and the log says why', async () => {
     const directory = await readOnlyDirectory();
     const server = servers.add(await ServerProcess.spawn(options(directory)));
     expect((await server.exit()).code).toBe(1);
     expect(server.log()).toMatch(/appendonlydir\S*.*read-only file system|EROFS/);
   });
 
-  test('without one: the snapshot is loaded, saving fails, writes are refused if there are save points', async () => {
+  test('without a journal, the snapshot loads, saving fails, and writes are rejected if there are save points', async () => {
     const directory = await readOnlyDirectory();
     const server = await servers.start(options(directory, { appendonly: 'no', save: [900, 1000] }));
     const client = await server.connect();

@@ -1,6 +1,6 @@
 /**
- * Kill −9 at each phase of taking over the files of a Redis server. Whatever the phase, the next start has all of the data, Redis's
- * files are what they were, and nothing half made is in the way.
+ * Runs kill -9 at each phase of taking over the files of a Redis server. The next start must have all the data, Redis's files must be
+ * unchanged, and no partial files may remain.
  */
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -42,7 +42,7 @@ const PHASES: [string, Plant][] = [
   ['everything is moved', at(DATA_SET, 'return old.length > 0 ? aside : null;')],
 ];
 
-/** A name that begins so may stay behind: what was put aside on purpose. */
+/** Files with these names are meant to remain. */
 const KEPT = /^(appendonly\.aof|shard-\d+$|skein\.manifest$|skein\.taken-over$)/;
 
 describeWith(['redis-server'], 'kill while Redis files are taken over', () => {

@@ -1,4 +1,4 @@
-/** Prints what the crash tests of this run have done, all files together (fault-tally.ts). */
+/** Prints the totals of all crash tests in this run (see fault-tally.ts). */
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,7 +1,7 @@
 /**
- * Snapshots, rewrites of the journal, the journal switched off and on, reloads, flushes and shutdowns, several at a time and in any
- * order, under writes, on a disk whose calls fail now and then; then kill −9. Nothing acknowledged is lost, two keys of one command stay
- * together, the digest is the same after a restart. And once the disk is sound: nothing is stuck, no file is left open or lying about.
+ * Runs snapshots, journal rewrites, journal switches, reloads, flushes and shutdowns concurrently and in random order, under writes and on
+ * a disk with random failures, then kill -9. Nothing acknowledged may be lost, two-key commands stay atomic, and a restart keeps the
+ * digest. Once the disk recovers, nothing may hang, and no file may be left open or left behind.
  *
  *   CRASH_ROUNDS=50 npx vitest run test/e2e/crash/upkeep-storm      longer
  */
@@ -24,17 +24,17 @@ const SEED = seedOf('CRASH_SEED');
 const SHARDS = 2;
 const WRITERS = 3;
 const OPERATORS = 3;
-/** What each operator does in a storm. */
+/** The number of commands that each operator runs in a storm. */
 const OPERATIONS = 25;
 const SETTLE_MS = 30_000;
-/** With a fault something may stand still for ever: that is seen sooner. */
+/** A planted fault may cause a hang, so this shorter timeout detects it sooner. */
 const PLANTED_SETTLE_MS = 6000;
-/** Of so many calls of the file system one fails: often enough for every first step, seldom enough for the last ones. */
+/** One in this many file system calls fails. High rates hit the first steps of an operation, and low rates reach the last ones. */
 const ONE_IN = [4, 12, 40];
 
 type Commands = readonly (readonly (string | number)[])[];
 
-/** What may happen at any time; some of it is refused while something else is under way, or because the disk is. */
+/** These commands may run at any time. Some are rejected while another one runs or the disk fails. */
 const UPKEEP: Commands = [
   ['BGREWRITEAOF'],
   ['BGREWRITEAOF'],
@@ -53,7 +53,7 @@ const UPKEEP: Commands = [
   ['RPUSH', 'list', ...Array.from({ length: 200 }, (_, n) => `element ${n}`)],
   ['ZADD', 'zset', ...Array.from({ length: 200 }, (_, n) => [n, `member ${n}`]).flat()],
 ];
-/** While the journal is off nothing is promised: only where no kill follows before it is on again. */
+/** Nothing is durable while the journal is off, so these run only if it is switched on again before the next kill. */
 const SWITCHING: Commands = [
   ['CONFIG', 'SET', 'appendonly', 'no'],
   ['CONFIG', 'SET', 'appendonly', 'yes'],
@@ -75,10 +75,10 @@ afterEach(async () => {
   failing = null;
 });
 
-/** One client that does what an operator might, at random, until the server is gone or it has done enough. */
+/** Runs random admin commands on one client until it has run enough or the server is gone. */
 async function operate(client: RespClient, roll: (limit: number) => number, commands: Commands): Promise<void> {
   try {
-    // flushes and other data are those of a database that nobody checks
+    // Flushes and extra data go to a database that is not checked.
     await client.call('SELECT', 9);
     for (let n = 0; n < OPERATIONS; n++) await client.call(...commands[roll(commands.length)]);
     client.close();
@@ -96,7 +96,7 @@ async function storm(server: ServerProcess, roll: (limit: number) => number, com
 
 const info = async (client: RespClient): Promise<string> => String(await client.call('INFO', 'persistence'));
 
-/** The disk is sound again: the journal is on, a rewrite and a snapshot succeed, by themselves or at the first wish. */
+/** Waits until the journal is on and a rewrite and a snapshot succeed, after the disk has recovered. */
 async function settle(server: ServerProcess): Promise<void> {
   const client = await server.connect();
   await client.must('CONFIG', 'SET', 'rdb-key-save-delay', 0);
@@ -126,10 +126,10 @@ async function settle(server: ServerProcess): Promise<void> {
   client.close();
 }
 
-/** Journals are open, nothing else; the directories hold what the manifests name and the snapshot, nothing else. */
+/** Checks that only journals are open, and that the directories hold only the snapshot and the files in the manifests. */
 async function expectTidy(server: ServerProcess): Promise<void> {
   const home = join(server.directory, 'appendonlydir');
-  // half a snapshot of a server that was killed stays, as in Redis
+  // The partial snapshot of a killed server stays, as in Redis.
   const others = new RegExp(`^(?:dump|temp-(?!${server.pid}\\.)\\d+)\\.rdb$`);
   const names = (): string[] => readdirSync(server.directory).filter((name) => !others.test(name));
   // a snapshot that was scheduled may be under way
@@ -156,7 +156,7 @@ async function digest(server: ServerProcess): Promise<unknown> {
   return found;
 }
 
-/** Storms, disk errors, kills, restarts, checks, on one data set. */
+/** Repeats storms, disk errors, kills, restarts and checks on one data set. */
 async function weather(
   rounds: number,
   seed: number,
@@ -185,13 +185,13 @@ async function weather(
     await load.check(server);
   };
   for (let round = 0; round < rounds; round++) {
-    // all of it, with a disk that fails; then it is sound, and all must be well
+    // First, all operations run on a failing disk. Then the disk recovers, and so must the server.
     await load.begin(server);
-    // a reload that fails early does not meet another one
+    // Reloads that fail early would never overlap, so they run without disk errors.
     if (upkeep !== RELOADS) failing.begin(ONE_IN[roll(ONE_IN.length)], CHANGING);
     await storm(server, roll, upkeep);
     failing.end();
-    // one who waits for an answer that never comes sees no deadline of his own
+    // A waitUntil that is stuck on a missing reply never reaches its own timeout.
     await within('the server is well', settle(server), 2 * settleMs);
     await load.end();
     const before = await digest(server);
@@ -200,13 +200,13 @@ async function weather(
     noteFaults('kills after a storm of upkeep');
     await restart();
     expect(await digest(server)).toBe(before);
-    // what leaves the journal on, and a kill amid it; sometimes syncs fail, too, and writes are refused from then on
+    // Second, the server is killed amid operations that keep the journal on. Sometimes syncs fail too, which stops all writes.
     await load.begin(server);
     const victim = server;
     const stormed = storm(victim, roll, UPKEEP);
     const min = load.acknowledged + 1 + roll(300);
     failing.begin(ONE_IN[roll(ONE_IN.length)], roll(3) === 0 ? [...CHANGING, ...SYNCS] : CHANGING);
-    // whoever is owed an answer when a sync fails never gets it
+    // A client that waits for a reply when a sync fails never gets it.
     const isEnough = (): boolean => load.acknowledged >= min || victim.log().includes('cannot be written');
     await Promise.race([stormed, waitUntil('writes, or a refusal', isEnough, settleMs)]);
     victim.signal('SIGKILL');
@@ -217,17 +217,17 @@ async function weather(
   }
 }
 
-describeSkein(`upkeep in any order (seed ${SEED})`, () => {
+describeSkein(`persistence operations in random order (seed ${SEED})`, () => {
   test('on a disk that fails, with kills: nothing is lost, nothing is stuck', async () => {
     await weather(ROUNDS, SEED);
   });
 
-  describe('planted, and found', () => {
+  describe('a planted fault is detected', () => {
     test.each<[string, Commands, ...Plant[]]>([
       [
-        'a rotation that fails and keeps the round',
+        'a failed rotation does not release the group commit lock',
         REWRITES,
-        // more calls that may fail in the place that matters
+        // These extra calls make a failure at the relevant point more likely.
         {
           file: 'src/storage/files/journal-file.ts',
           text: 'writeAllParts(files, fd, [line], 0);\n  return',
@@ -241,12 +241,12 @@ describeSkein(`upkeep in any order (seed ${SEED})`, () => {
         },
       ],
       [
-        'files that stay open where something fails',
+        'files stay open after a failure',
         EVERYTHING,
         { file: 'src/env/files.ts', text: 'try {\n    files.close(fd);', replacement: 'try {' },
       ],
       [
-        'what a rewrite leaves is never swept',
+        'old files are not removed after a rewrite',
         EVERYTHING,
         {
           file: 'src/storage/files/data-set.ts',
@@ -255,7 +255,7 @@ describeSkein(`upkeep in any order (seed ${SEED})`, () => {
         },
       ],
       [
-        'a turn that everybody has at once',
+        'the data set lock excludes nobody',
         RELOADS,
         {
           file: 'src/server/persistence/data-set-lock.ts',
@@ -265,7 +265,7 @@ describeSkein(`upkeep in any order (seed ${SEED})`, () => {
       ],
     ])('%s', async (_, upkeep, ...plants) => {
       const found = await weather(HUNT_ROUNDS, SEED, plants, upkeep).then(() => '', String);
-      // the server ran, and it is the weather that told
+      // The failure must come from the storm's checks, not from a server that did not start.
       expect(found).toMatch(SIGNS);
     });
   });

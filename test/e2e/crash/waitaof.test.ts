@@ -1,4 +1,4 @@
-/** What WAITAOF has answered for survives a loss of power, whatever the policy: it asks for the sync that the policy does not make. */
+/** Writes that WAITAOF has confirmed survive a power loss under any policy, because WAITAOF requests a sync itself. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -29,7 +29,7 @@ function startOptions(appendfsync: string, plants: readonly Plant[] = []) {
   return { ...withNotedSyncs(directory, plants), directory, options, skeinOptions: { workers: 2, shards: SHARDS } };
 }
 
-/** Writes, asks with WAITAOF, loses power and starts again; how many of the keys are as they were. */
+/** Writes keys, calls WAITAOF, cuts the power and restarts. Returns how many keys survive. */
 async function survivors(start: ReturnType<typeof startOptions>): Promise<number> {
   const server = servers.add(await ServerProcess.start(start));
   const client = await server.connect();
@@ -43,11 +43,11 @@ async function survivors(start: ReturnType<typeof startOptions>): Promise<number
 }
 
 describeSkein(`WAITAOF (seed ${SEED})`, () => {
-  test.each(['no', 'everysec', 'always'])('appendfsync %s: everything is there', async (appendfsync) => {
+  test.each(['no', 'everysec', 'always'])('appendfsync %s: all keys survive a power loss', async (appendfsync) => {
     expect(await survivors(startOptions(appendfsync))).toBe(KEYS.length);
   });
 
-  test('planted, and found: it does not look at what is safe', async () => {
+  test('a planted fault is detected: WAITAOF does not check the synced positions', async () => {
     const lies = [
       {
         file: 'src/engine/api/journal-positions.ts',
@@ -59,7 +59,7 @@ describeSkein(`WAITAOF (seed ${SEED})`, () => {
     expect(await survivors(startOptions('no', lies))).toBeLessThan(KEYS.length);
   });
 
-  test('replicas are waited for until the timeout; in MULTI and without a journal nothing is', async () => {
+  test('waits for replicas until the timeout, but does not block in MULTI or without a journal', async () => {
     const server = servers.add(await ServerProcess.start(startOptions('always')));
     const client = await server.connect();
     await client.must('SET', 'k', 'v');

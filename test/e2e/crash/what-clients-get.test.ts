@@ -1,6 +1,6 @@
 /**
- * What a client gets while the disk refuses, under every policy: an answer to every read, a prompt and true one to the write that meets the
- * refusal, and MISCONF to those after it. Nobody waits without end. ARCHITECTURE.md has the same table.
+ * Tests what clients get while the disk fails, under every policy. Every read gets a reply, the write that hits the failure gets a prompt
+ * and truthful one, and later writes get MISCONF. No client hangs. ARCHITECTURE.md has the same table.
  */
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -24,7 +24,7 @@ afterEach(async () => {
 const PROMPT_MS = 5000;
 const RULES = ['', 'lock:* always'];
 
-/** What the first write gets, and whether writes go on when the disk is sound again. */
+/** A row gives the reply to the first write, and whether writes resume when the disk recovers. */
 type Row = [disk: string, appendfsync: string, rule: string, first: string, later: 'goes on' | 'until a restart'];
 const FULL: Row[] = [
   ['EIO', 'always', RULES[0], 'UNSAVED', 'goes on'],
@@ -42,7 +42,7 @@ const FAILED_SYNC_ALWAYS: Row[] = [['sync', 'always', RULES[0], 'end of the conn
 
 const codeOf = (reply: unknown): unknown => (reply instanceof ReplyError ? reply.message.split(' ')[0] : reply);
 
-/** The reply, an error's code, or that there will be none. */
+/** Returns the reply, the code of an error, or a marker for a closed connection. */
 async function answer(client: RespClient, ...command: string[]): Promise<unknown> {
   const reply = client.call(...command).then(codeOf, (error) => {
     if (error instanceof ConnectionLost) return 'end of the connection';
@@ -64,19 +64,19 @@ async function expectReads(server: ServerProcess): Promise<void> {
   client.close();
 }
 
-/** Has one write meet the disk that refuses, compares with the row, and has the disk sound again. */
+/** Sends one write to the failing disk, compares the outcome with the row, and repairs the disk. */
 async function meet(server: ServerProcess, [disk, appendfsync, rule, first, later]: Row): Promise<void> {
   const what = `${disk}, appendfsync ${appendfsync}, ${rule}`;
   const [writer, other] = await Promise.all([server.connect(), server.connect()]);
   await other.must('CONFIG', 'SET', 'appendfsync', appendfsync, 'durability-rule', rule);
   await other.must('SET', 'lock:written', 'old');
-  // or a sync of what came before meets the disk first
+  // Otherwise the sync of an earlier write could hit the failure first.
   await other.must('WAITAOF', 1, 0, 0);
   failing!.begin(1, disk === 'sync' ? SYNCS : CHANGING, disk === 'EIO' ? 'EIO' : 'ENOSPC');
   noteFaults('disks that refuse, with a table of what clients get');
   expect(await answer(writer, 'SET', 'lock:written', 'new'), what).toBe(first);
   await expectReads(server);
-  // a policy without syncs meets the failure when somebody asks for one
+  // A policy without syncs hits the failure only when a client requests one.
   if (appendfsync === 'no' && disk === 'sync' && rule === '') void other.call('WAITAOF', '1', '0', '100');
   const refusal = async () => (await answer(other, 'SET', 'other', '1')) === 'MISCONF';
   await waitUntil(`${what}: later writes are refused`, refusal);
@@ -93,8 +93,8 @@ async function meet(server: ServerProcess, [disk, appendfsync, rule, first, late
 }
 
 /**
- * A pipeline of all kinds of commands meets a full disk: what was read, and what was taken out for nobody else to find, is answered. A client
- * that waited gets its element, and one that keeps copies hears that they are old.
+ * Sends a mixed pipeline to a full disk. Reads and pops must return their data, because popped elements exist nowhere else. A blocked
+ * client gets its element, and a caching client gets its invalidation.
  */
 async function pipelineMeetsFullDisk(server: ServerProcess): Promise<void> {
   const [writer, waiter, cache] = await Promise.all([server.connect(), server.connect(), server.connect(3)]);
@@ -125,7 +125,7 @@ async function pipelineMeetsFullDisk(server: ServerProcess): Promise<void> {
     ['GET', '{p}read'],
   ];
   writer.send(Buffer.concat(commands.map(frame)));
-  // the last SET and what comes before it are not answered
+  // CLIENT REPLY SKIP and the SET after it get no reply.
   const replies = Array.from({ length: commands.length - 2 }, () => writer.nextReply());
   const got = (await within('the pipeline', Promise.all(replies), PROMPT_MS)).map(decodeReply);
   const expected = ['text', 'UNSAVED', 'new', 'a', 'UNSAVED', 'OK', 'QUEUED', 'QUEUED', 'QUEUED'];
@@ -141,7 +141,7 @@ async function pipelineMeetsFullDisk(server: ServerProcess): Promise<void> {
   for (const client of [writer, waiter, cache]) client.close();
 }
 
-/** On a busy machine a pipeline may take several turns, and from the second one on the disk is known to refuse. */
+/** On a busy machine a pipeline may take several turns, and from the second one the server knows that the disk has failed. */
 const ONE_TURN: Plant = {
   file: 'src/server/net/connection.ts',
   text: 'const BATCH_MS = 4;',
@@ -156,7 +156,7 @@ const PAUSED_COMMITS: Plant = {
   replacement: `if ((wanted || due) && !process.getBuiltinModule('fs').existsSync('${NO_COMMITS}'))`,
 };
 
-describeSkein('what clients get while the disk refuses', () => {
+describeSkein('replies while the disk fails', () => {
   test.each([
     [1, 'auto'],
     [2, 'auto'],
@@ -176,7 +176,7 @@ describeSkein('what clients get while the disk refuses', () => {
     };
     if (workers === 1) await pipelineMeetsFullDisk(server);
     for (const row of FULL) await meet(server, row);
-    // what was not saved at first is there when the disk has taken it
+    // A write that got UNSAVED is persisted once the disk recovers.
     await again();
     expect(await (await server.connect()).call('GET', 'lock:written')).toBe('new');
     for (const row of FAILED_SYNC) await meet(server, row);

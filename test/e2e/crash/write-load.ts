@@ -1,6 +1,6 @@
 /**
- * Clients that write, one command at a time, to a server that may refuse them, reload its data or die, and know what must be there
- * afterwards: each key has the value that was acknowledged last, or that of a later command which was not answered, or answered with UNSAVED.
+ * These clients write one command at a time to a server that may reject them, reload or die. Afterwards each key must have its last
+ * acknowledged value, or that of a later command that got no reply or UNSAVED.
  */
 
 import { ReplyError } from '../../support/reply-reader.ts';
@@ -14,10 +14,10 @@ const MAX_BYTES = 3000;
 /** Refusals that prove that the command did nothing. */
 const REFUSED = /^(MISCONF|LOADING|OOM) /;
 
-/** The command did what it should, in memory; the disk has not taken it yet. */
+/** The command took effect in memory, but it is not on disk yet. */
 const UNSAVED = /^UNSAVED /;
 
-/** What a key may have: the value that was acknowledged last, then those of later commands about which nothing was promised. */
+/** The allowed values of a key: the last acknowledged one, then those of later unacknowledged commands. */
 type Known = (string | null)[];
 
 class Writer {
@@ -63,7 +63,7 @@ class Writer {
     }
   }
 
-  /** Throws unless the server has what must be there; from now on that is what is known. */
+  /** Throws unless every key has an allowed value, which then becomes the known value. */
   async check(client: RespClient): Promise<void> {
     for (const [key, [acked, ...later]] of this.known) {
       const value = (await client.must('GET', key)) as string | null;
@@ -100,11 +100,11 @@ export class WriteLoad {
     this.on = true;
     const clients = await Promise.all(this.writers.map(() => server.connect()));
     this.runs = Promise.all(this.writers.map((writer, n) => writer.run(clients[n], () => this.on)));
-    // whoever waits for the end sees it
+    // A failure is reported by end().
     this.runs.catch(() => {});
   }
 
-  /** Ends when every writer has its last answer, or lost its connection. */
+  /** Resolves when every writer has its last reply or has lost its connection. */
   async end(): Promise<void> {
     this.on = false;
     await this.runs;

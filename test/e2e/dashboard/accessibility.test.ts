@@ -1,11 +1,11 @@
-/** What axe-core finds: contrast, labels, roles, names. */
+/** Checks the dashboard with axe-core for contrast, labels, roles and names. */
 import { createRequire } from 'node:module';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
 import { CHROMIUM } from './chromium.ts';
 import { DashboardTests } from './dashboard-browser.ts';
 
-/** Each view, and a text or a name by which it is known to be complete. */
+/** Each view is listed with a text that shows it has finished loading. */
 const VIEWS: readonly [address: string, sign: string][] = [
   ['overview', 'Busiest commands'],
   ['hot-spots', 'Slow commands'],

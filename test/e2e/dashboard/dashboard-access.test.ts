@@ -1,4 +1,4 @@
-/** Who may use the dashboard, what it does without its server, and how its files are served. */
+/** Tests who may use the dashboard, how it behaves while the server is down, and how its files are served. */
 import { gzipSync } from 'node:zlib';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
@@ -32,7 +32,7 @@ describeWith([CHROMIUM], 'access to the dashboard', () => {
     await page.getByRole('button', { name: 'Sign in' }).click();
   };
 
-  test('refuses a wrong password, then accepts the right one, and keeps it for the tab', async () => {
+  test('rejects a wrong password, accepts the right one, and keeps the login across reloads', async () => {
     const page = await tests.open(address);
     await signIn(page, 'default', 'wrong');
     await page.getByText('Wrong user name or password.').waitFor();
@@ -45,7 +45,7 @@ describeWith([CHROMIUM], 'access to the dashboard', () => {
     await page.getByRole('button', { name: 'Sign in' }).waitFor();
   });
 
-  test('shows a user with few rights what the user may see, and says what is missing', async () => {
+  test('shows a restricted user the permitted data and explains missing permissions', async () => {
     const page = await tests.open(address);
     await signIn(page, 'reader', 'readonly');
     await page.getByText('This user may not see the figures of the server.').waitFor();
@@ -62,7 +62,7 @@ describeWith([CHROMIUM], 'access to the dashboard', () => {
     await page.getByRole('dialog').getByText('NOPERM').waitFor();
   });
 
-  test('goes on after a restart of the server', async () => {
+  test('recovers after a server restart', async () => {
     const page = await tests.open(address);
     await signIn(page, 'default', 'secret');
     await page.getByRole('region', { name: 'Shards' }).waitFor();
@@ -73,7 +73,7 @@ describeWith([CHROMIUM], 'access to the dashboard', () => {
     await page.getByRole('region', { name: 'Busiest commands' }).getByText('INFO').waitFor();
   });
 
-  test('is small, and a browser keeps its files', async () => {
+  test('its files are small and cacheable', async () => {
     let bytes = 0;
     for (const name of ['', 'dashboard.js', 'dashboard.css', 'icon.svg']) {
       const response = await fetch(address + name);

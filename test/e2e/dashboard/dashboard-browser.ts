@@ -7,9 +7,9 @@ import { launchChromium } from './chromium.ts';
 
 export interface OpenPage {
   readonly page: Page;
-  /** Errors of scripts, and what the security policy has refused. */
+  /** Script errors and content security policy violations. */
   readonly errors: readonly string[];
-  /** Addresses of other servers that the page wanted to have something from. */
+  /** The URLs that the page requested from other origins. */
   readonly foreign: readonly string[];
 }
 
@@ -48,7 +48,7 @@ export class DashboardTests {
     return page;
   }
 
-  /** After each test: no page has had an error, or has asked another server. */
+  /** Closes the pages after each test, and checks that none had an error or contacted another origin. */
   async closePages(): Promise<void> {
     for (const { page, errors, foreign } of this.pages.splice(0)) {
       await page.close();

@@ -26,7 +26,7 @@ describeWith([CHROMIUM], 'the dashboard', () => {
     page.getByRole('region', { name: card, exact: true }).locator('dd').first();
   const open = (view: string) => tests.open(`${address}#/${view}`);
 
-  test('shows live figures, shards and the state of the journal', async () => {
+  test('shows live stats, shards and the state of the journal', async () => {
     const page = await open('overview');
     await waitUntil('the rate of commands', async () => {
       for (let i = 0; i < 500; i++) void client.must('SET', `key:${i}`, 'x');
@@ -67,13 +67,13 @@ describeWith([CHROMIUM], 'the dashboard', () => {
     await waitUntil('the big key', async () => (await largest.textContent())?.startsWith('enormousstring') === true);
     const slow = page.getByRole('region', { name: 'Slow commands' });
     await waitUntil('a command with its client', async () => {
-      // the commands of the page itself push it out of the newest ones
+      // The page's own commands push this one out of the newest entries.
       await client.must('INCR', 'counter');
       return (await slow.getByRole('row', { name: 'INCR counter the-slow-one' }).count()) > 0;
     });
   });
 
-  test('runs commands in the console, completes their names, and brings back earlier lines', async () => {
+  test('runs commands in the console, completes their names, and recalls earlier lines', async () => {
     const page = await open('console');
     const input = page.getByRole('textbox', { name: 'Command' });
     await input.fill('SET greeting "hello\\n\\x00"');

@@ -74,7 +74,7 @@ describeWith([CHROMIUM], 'the key browser', () => {
     expect(Buffer.from(String(await client.must('HGET', 'h', 'second')), 'latin1').toString()).toBe('ä');
   });
 
-  test('does not overwrite what somebody else has changed', async () => {
+  test('does not overwrite a concurrent change', async () => {
     await client.must('RPUSH', 'queue', 'first', 'second');
     const page = await openKey('queue');
     await page.getByRole('button', { name: 'Edit' }).first().click();
@@ -109,7 +109,7 @@ describeWith([CHROMIUM], 'the key browser', () => {
     expect(await page.locator('img[src=x]').count()).toBe(0);
   });
 
-  test('deletes a key whose name is no text', async () => {
+  test('deletes a key with a binary name', async () => {
     const name = Buffer.from([0, 255, 10, 97]);
     await client.must('SET', name, 'x');
     const page = await tests.open(address);
@@ -140,7 +140,7 @@ describeWith([CHROMIUM], 'the key browser', () => {
     await waitUntil('eleven keys', async () => (await rows.count()) === 11);
   });
 
-  test('turns the pages of a long list', async () => {
+  test('pages through a long list', async () => {
     await client.must('RPUSH', 'long', ...Array.from({ length: 250 }, (_, i) => `element ${i}`));
     const page = await openKey('long');
     const text = details(page);

@@ -1,11 +1,11 @@
-/** Hunts on a server with planted faults: rounds of a race and its checker, until a violation is seen. */
+/** Repeats a race and its checker on a server with planted faults until a violation is found. */
 
 import { type Plant, planted } from '../../support/planted-server.ts';
 import { ReplyError } from '../../support/reply-reader.ts';
 import type { ServerGroup, ServerProcess } from '../../support/server-process.ts';
 import { TIMEOUT_MS, within } from '../../support/wait-until.ts';
 
-/** One round; the violation that its checker saw, or null. A checker may throw it as well. */
+/** Runs one round and returns the violation that its checker found, or null. The checker may also throw it. */
 export type Hunt = (server: ServerProcess, round: number) => Promise<string | null>;
 
 export interface Search {
@@ -23,7 +23,7 @@ export function startPlanted(servers: ServerGroup, plants: readonly Plant[]): Pr
   return servers.start({ ...planted(plants), skeinOptions: { workers: 2, shards: 4 } });
 }
 
-/** The first violation within the rounds, null where there was none. A server that an expected fault brought down is started anew. */
+/** Returns the first violation within the rounds, or null. A server that an expected fault has crashed is restarted. */
 export async function firstViolation({ start, hunt, rounds, roundMs, expected }: Search): Promise<string | null> {
   let server = await start();
   for (let round = 0; round < rounds; round++) {
@@ -32,7 +32,7 @@ export async function firstViolation({ start, hunt, rounds, roundMs, expected }:
       const violation = await within('one round', hunt(server, round), expected ? roundMs : TIMEOUT_MS);
       if (violation !== null) return violation;
     } catch (error) {
-      // a reply that is an error is no Error
+      // ReplyError does not extend Error.
       const text = error instanceof ReplyError ? error.message : String(error);
       if (text.includes('not linearizable')) return text;
       const broken = /one round|ECONN|connection closed|internal error/.test(text) || !server.running;

@@ -1,6 +1,6 @@
 /**
- * Do the races of waiting clients see what they are there for? Each fault must turn one of them red within a bounded number of rounds, the
- * same delay without it must not. FAULT_ROUNDS=200 gives more chances.
+ * Checks that the races of blocked clients detect real faults. Each planted fault must be found within a bounded number of rounds, and the
+ * same delay without the fault must pass. FAULT_ROUNDS=200 allows more rounds.
  */
 import { afterEach, expect, test } from 'vitest';
 import { busy, type Plant, planted } from '../../support/planted-server.ts';
@@ -55,7 +55,7 @@ const elements: Hunt = async (server, round) => {
 
 const thieves: Hunt = async (server, round) => (await stealingRace(server, `list:${round}`, 20)) > 0;
 
-/** Was a violation seen within the rounds? A server that the fault brought down, or whose client waits for ever, is one. */
+/** Returns whether a violation was found within the rounds. A crashed server or a hung client counts as one. */
 async function isSeen(hunt: Hunt, plants: readonly Plant[], rounds: number, roundMs: number): Promise<boolean> {
   const server = await start(plants);
   for (let round = 0; round < rounds; round++) {
@@ -70,7 +70,7 @@ async function isSeen(hunt: Hunt, plants: readonly Plant[], rounds: number, roun
 }
 
 test.each([
-  ['a claim is no compare-exchange', CLAIM_NOT_EXCHANGED, elements],
+  ['a claim is not a compare-exchange', CLAIM_NOT_EXCHANGED, elements],
   ['waiters are served after the latch was released', SERVED_AFTER_RELEASE, thieves],
 ] as [string, Plant[], Hunt][])('%s: found', async (_, plants, hunt) => {
   expect(await isSeen(hunt, plants, ROUNDS, ROUND_MS)).toBe(true);

@@ -9,7 +9,7 @@ const VIEW = 'src/features/cluster/bus/bus-view.ts';
 
 const FAULTS: readonly (Plant & { name: string; finding: RegExp })[] = [
   {
-    name: 'a vote leaves before the save',
+    name: 'a vote is sent before the save',
     file: ELECTIONS,
     text: "state.afterSave({ type: 'vote', candidate, epoch });",
     replacement: 'state.changed(); sendVote(state, candidate, epoch);',
@@ -72,7 +72,7 @@ const FAULTS: readonly (Plant & { name: string; finding: RegExp })[] = [
     finding: /\d serves slots/,
   },
   {
-    name: 'equal epochs stay',
+    name: 'an epoch collision is not resolved',
     file: 'src/features/cluster/bus/slot-claims.ts',
     text: 'resolveCollision(state, sender, header.epoch);',
     replacement: '',

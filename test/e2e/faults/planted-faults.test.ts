@@ -1,7 +1,6 @@
 /**
- * Do the checkers see what they are there for? Each of these faults, planted into the server, must turn them red within a
- * bounded number of rounds; the same windows of time without the fault must stay green.
- * FAULT_ROUNDS=200 gives a fault more chances, and the controls more rounds.
+ * Checks that the checkers detect real faults. Each planted fault must be found within a bounded number of rounds, and the same delays
+ * without the fault must pass. FAULT_ROUNDS=200 gives the faults and the controls more rounds.
  */
 import { afterEach, expect, test } from 'vitest';
 import { busy, type Plant, planted } from '../../support/planted-server.ts';
@@ -24,7 +23,7 @@ const FORWARDS = 'src/engine/dispatch/forwarded-commands.ts';
 const RELEASE = '    this.latching.release();\n    if (this.large.active)';
 const BEGIN = 'const start = reply.pos;\n    this.runCommand(command, args, reply);';
 
-/** A look-up lasts longer: what was found is used later. */
+/** Delays each lookup, so that its result is used later. */
 const SLOW_LOOKUP: Plant = {
   file: 'src/engine/api/command-context.ts',
   text: 'const h = ks.find(db, this.hashes[arg], args.buf, args.starts[arg], args.ends[arg]);',
@@ -51,7 +50,7 @@ const RELEASED_TOO_EARLY: Plant[] = [
     replacement: 'const latch = executor.latching.latches[shard]; latch.release();',
   },
 ];
-/** A run gives the latch back behind its first command and goes on. */
+/** A run releases the latch after its first command and continues. */
 const RUN_WITHOUT_LATCH: Plant[] = [
   SLOW_LOOKUP,
   {
@@ -62,7 +61,7 @@ const RUN_WITHOUT_LATCH: Plant[] = [
   { file: RUNS, text: '!latch.isSought() &&', replacement: '' },
   { file: RUNS, text: '    latch.release();', replacement: 'if (i === from) latch.release();' },
 ];
-/** The owner takes its time for what came through the ring; in order. */
+/** The owner delays forwarded commands but keeps their order. */
 const SLOW_OWNER: Plant = {
   file: DISPATCHER,
   text: 'else this.waiting.addForwarded(decodeForward(buf, start, end), this.transport.sender);',
@@ -160,7 +159,7 @@ const FAULTS: [string, string, Plant[], Hunt][] = [
   ['a run of commands that loses its latch', 'counters', RUN_WITHOUT_LATCH, COUNTERS],
   ['a latch that is released before the change ends', 'counters', RELEASED_TOO_EARLY, COUNTERS],
   ['a latch that is released before the change ends', 'groups of keys', RELEASED_TOO_EARLY, GROUPS],
-  ['a forwarded command that is answered before it ran', 'single keys', ANSWERED_TOO_EARLY, FORWARDED],
+  ['a forwarded command that gets its reply before it runs', 'single keys', ANSWERED_TOO_EARLY, FORWARDED],
 ];
 
 test.each(FAULTS)('%s is found: %s', async (_, __, plants, hunt) => {
@@ -178,7 +177,7 @@ test.each(CONTROLS)('the same delays without the fault: %s', async (_, plant, hu
   expect(await search(hunt, [plant], false)).toBe(null);
 });
 
-test('a fault whose place is gone is not planted', () => {
+test('planting a fault throws if its source text is missing', () => {
   const nowhere: Plant = { file: EXECUTOR, text: 'no such text', replacement: '' };
   expect(() => planted([nowhere])).toThrow(/plant: src\/engine\/dispatch\/executor.ts has 0 times/);
 });

@@ -1,4 +1,4 @@
-/** Does the race of moving connections find what it is there for? */
+/** Checks that the race of moving connections detects planted faults. */
 import { afterEach, expect, test } from 'vitest';
 import { type Plant, planted } from '../../support/planted-server.ts';
 import { ServerGroup } from '../../support/server-process.ts';
@@ -22,7 +22,7 @@ test.each<[string, Plant]>([
     },
   ],
   [
-    'a connection leaves before its replies',
+    'a connection moves before its replies are sent',
     {
       file: 'src/server/net/connection.ts',
       text: 'this.isLeaving && this.output.bytes === 0',

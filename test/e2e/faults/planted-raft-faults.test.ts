@@ -55,7 +55,7 @@ const FAULTS: readonly Fault[] = [
     finding: /grants/,
   },
   {
-    name: 'no check of the log entry before',
+    name: 'no check of the previous log entry',
     file: CORE,
     text: 'log.termAt(previousIndex) === append.previousTerm',
     replacement: 'previousIndex <= log.lastIndex',
@@ -95,7 +95,7 @@ const FAULTS: readonly Fault[] = [
     finding: /not linearizable|different data/,
   },
   {
-    name: 'a deposed leader keeps what it did',
+    name: 'a deposed leader keeps its uncommitted writes',
     file: DATA,
     text: 'this.needsLoad = needsRebuild;',
     replacement: '',
@@ -103,7 +103,7 @@ const FAULTS: readonly Fault[] = [
     finding: /memory kept/,
   },
   {
-    name: 'the lease counts from the answer',
+    name: 'the lease counts from the reply',
     file: LEADER,
     text: 'follower.heardAtMs = nowMs;',
     replacement:
@@ -112,7 +112,7 @@ const FAULTS: readonly Fault[] = [
     finding: /90.5 ms left/,
   },
   {
-    name: 'an answer to an older message confirms a read',
+    name: 'a reply to an older message confirms a read',
     file: LEADER,
     text: 'return this.number + 1;',
     replacement: 'return this.number;',
@@ -128,7 +128,7 @@ const FAULTS: readonly Fault[] = [
     finding: /during the lease/,
   },
   {
-    name: 'numbers of messages are kept over terms',
+    name: 'message numbers are kept across terms',
     file: CORE,
     text: 'this.seenNumber = 0;',
     replacement: '',
@@ -256,7 +256,7 @@ const FAULTS: readonly Fault[] = [
     finding: /in vain for another leader/,
   },
   {
-    name: 'a leader goes before the repair',
+    name: 'a leader hands over before the repair',
     file: 'src/features/raft/driver/leader-tasks.ts',
     text: 'failedIndex === 0 || !core.canStore',
     replacement: 'true',

@@ -1,4 +1,4 @@
-/** A retiring worker must not end while a connection or a command is on its way. Plants hold both back, so that no luck is needed. */
+/** A retiring worker must not exit while a connection or a command is in flight. Plants delay both to make this deterministic. */
 import { afterEach, expect, test } from 'vitest';
 import { type Plant, planted } from '../../support/planted-server.ts';
 import { ServerGroup } from '../../support/server-process.ts';
@@ -51,7 +51,7 @@ async function retire(plants: Plant[]) {
   return { admin, retiring, written, greeted };
 }
 
-test('the threads wait, and nothing is lost; a thread that cannot start only fails CONFIG SET', async () => {
+test('retiring threads wait and lose nothing; a thread that cannot start only fails CONFIG SET', async () => {
   const { admin, retiring, written, greeted } = await retire([START_FAILS]);
   expect([retiring, await written, await greeted]).toEqual([2, 'OK', 'PONG']);
   await expect(admin.must('CONFIG', 'SET', 'workers', 2, 'hz', 12)).rejects.toThrow(
@@ -61,7 +61,7 @@ test('the threads wait, and nothing is lost; a thread that cannot start only fai
   expect([await infoNumber(admin, 'workers'), await admin.must('EXISTS', 'key')]).toEqual([1, 1]);
 });
 
-test('threads that end too early: found', async () => {
+test('threads that exit too early: found', async () => {
   const { admin, retiring, greeted } = await retire(FAULTS);
   expect([retiring, await admin.must('EXISTS', 'key'), await greeted]).toEqual([0, 0, 'lost']);
 });

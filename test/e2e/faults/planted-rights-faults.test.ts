@@ -1,4 +1,4 @@
-/** Does the race about revoked rights see what it is there for? FAULT_ROUNDS=1000 gives more chances. */
+/** Checks that the revocation race detects planted faults. FAULT_ROUNDS=1000 allows more rounds. */
 import { afterEach, expect, test } from 'vitest';
 import { busy, type Plant, planted } from '../../support/planted-server.ts';
 import { ServerGroup } from '../../support/server-process.ts';

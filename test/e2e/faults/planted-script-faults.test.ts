@@ -1,6 +1,6 @@
 /**
- * Do the checkers of scripts see what they are there for? Each fault must turn one of them red within a bounded number of rounds, the same
- * delays without it must not. FAULT_ROUNDS=200 gives more chances.
+ * Checks that the script checkers detect real faults. Each planted fault must be found within a bounded number of rounds, and the same
+ * delays without the fault must pass. FAULT_ROUNDS=200 allows more rounds.
  */
 import { afterEach, expect, test } from 'vitest';
 import { busy, type Plant } from '../../support/planted-server.ts';
@@ -19,7 +19,7 @@ const TAKE_BACK = 'this.logs[shard].undo();\n      ctx.spaces[shard].roots.set(t
 const BEFORE_A_CALL =
   'const command = (known as Command | null | undefined) ?? this.executor.commands.lookup(args);\n    const refusal = this.refuse(command, args) ?? this.refuseByPlacement(command!, args);';
 
-/** Between two commands of a script some time passes. */
+/** Adds a delay between the commands of a script. */
 const SLOW: Plant = { file: SCRIPTS, text: BEFORE_A_CALL, replacement: `${busy(60)} ${BEFORE_A_CALL}` };
 const RELEASED_BETWEEN_CALLS: Plant[] = [
   {
@@ -77,10 +77,10 @@ const search = (hunt: Hunt, plants: readonly Plant[], rounds: number, expected: 
 const FAULTS: [string, string, readonly Plant[], Hunt][] = [
   ['one latch of the declared keys is not taken', 'appends', [SLOW, ...LAST_LATCH_NOT_TAKEN], lists],
   ['one latch of the declared keys is not taken', 'the bank', [SLOW, ...LAST_LATCH_NOT_TAKEN], bank],
-  ['a busy latch for which a script reaches is not taken', 'appends', [SLOW, ...BUSY_LATCH_NOT_TAKEN], lists],
-  ['a busy latch for which a script reaches is not taken', 'the bank', [SLOW, ...BUSY_LATCH_NOT_TAKEN], bank],
-  ['the latches are given back between calls', 'appends', RELEASED_BETWEEN_CALLS, lists],
-  ['the latches are given back between calls', 'the bank', RELEASED_BETWEEN_CALLS, bank],
+  ['the busy latch of an undeclared key is not taken', 'appends', [SLOW, ...BUSY_LATCH_NOT_TAKEN], lists],
+  ['the busy latch of an undeclared key is not taken', 'the bank', [SLOW, ...BUSY_LATCH_NOT_TAKEN], bank],
+  ['the latches are released between calls', 'appends', RELEASED_BETWEEN_CALLS, lists],
+  ['the latches are released between calls', 'the bank', RELEASED_BETWEEN_CALLS, bank],
   ['the undo leaves out one shard', 'appends', ONE_SHARD_NOT_UNDONE, lists],
   ['the undo leaves out one shard', 'the bank', ONE_SHARD_NOT_UNDONE, bank],
   ['the undo leaves out one block', 'the bank', ONE_BLOCK_NOT_UNDONE, bank],

@@ -1,6 +1,6 @@
 /**
- * Do the checkers of transactions see what they are there for? Each fault must turn one of them red within a bounded number of rounds,
- * the same delays without it must not. FAULT_ROUNDS=200 gives more chances.
+ * Checks that the transaction checkers detect real faults. Each planted fault must be found within a bounded number of rounds, and the same
+ * delays without the fault must pass. FAULT_ROUNDS=200 allows more rounds.
  */
 import { afterEach, expect, test } from 'vitest';
 import { busy, type Plant } from '../../support/planted-server.ts';
@@ -17,7 +17,7 @@ const ROUND_MS = 20_000;
 const TRANSACTIONS = 'src/engine/dispatch/transactions.ts';
 const INTERESTS = 'src/storage/shard/interest-table.ts';
 
-/** Between two commands of a transaction some time passes. */
+/** Adds a delay between the commands of a transaction. */
 const SLOW: Plant = {
   file: TRANSACTIONS,
   text: 'session.parked = false;\n      const start = reply.pos;',
@@ -80,8 +80,8 @@ const search = (hunt: Hunt, plants: readonly Plant[], rounds: number, expected: 
 const FAULTS: [string, string, readonly Plant[], Hunt][] = [
   ['one latch of EXEC is not taken', 'appends', [SLOW, ...LAST_LATCH_NOT_TAKEN], lists],
   ['one latch of EXEC is not taken', 'the bank', [SLOW, ...LAST_LATCH_NOT_TAKEN], bank],
-  ['the latches are given back between commands', 'appends', RELEASED_BETWEEN_COMMANDS, lists],
-  ['the latches are given back between commands', 'the bank', RELEASED_BETWEEN_COMMANDS, bank],
+  ['the latches are released between commands', 'appends', RELEASED_BETWEEN_COMMANDS, lists],
+  ['the latches are released between commands', 'the bank', RELEASED_BETWEEN_COMMANDS, bank],
   ['watches are not marked', 'appends', WATCHES_NOT_MARKED, lists],
   ['watches are not marked', 'the bank', WATCHES_NOT_MARKED, bank],
   ['watches are read before the latches are taken', 'appends', WATCHES_READ_TOO_EARLY, lists],

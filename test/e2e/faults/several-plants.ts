@@ -1,9 +1,9 @@
-/** Faults in what EXEC and scripts have in common. */
+/** These faults are in the code that EXEC and scripts share. */
 import type { Plant } from '../../support/planted-server.ts';
 
 const SEVERAL = 'src/engine/dispatch/atomic-batch.ts';
 
-/** The last of the latches that are collected before the first command is taken for granted. */
+/** The last of the latches needed before the first command is not acquired. */
 export const LAST_LATCH_NOT_TAKEN: readonly Plant[] = [
   {
     file: SEVERAL,
@@ -19,7 +19,7 @@ export const LAST_LATCH_NOT_TAKEN: readonly Plant[] = [
   },
 ];
 
-/** A latch for which a running script reaches is taken for granted where it is busy. */
+/** A running script continues without an additional latch if that latch is busy. */
 export const BUSY_LATCH_NOT_TAKEN: readonly Plant[] = [
   {
     file: SEVERAL,

@@ -1,4 +1,4 @@
-/** Every registered type, and the sample one, passes every way on which a value is copied, saved, sent or freed. */
+/** Runs every registered type, and the sample type, through every path that copies, saves, sends or frees a value. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { DATA_TYPES } from '../../../src/storage/keyspace/data-type-table.ts';
 import { withFeature } from '../../support/feature-lists.ts';

@@ -1,4 +1,4 @@
-/** The core runs without any feature, and with one that it has never heard of. */
+/** The core runs without any feature, and with a feature that it does not know. */
 import { afterEach, expect, test } from 'vitest';
 import { NO_FEATURES, withFeature } from '../../support/feature-lists.ts';
 import { planted } from '../../support/planted-server.ts';

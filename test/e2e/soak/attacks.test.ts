@@ -1,5 +1,5 @@
 /**
- * All attacks at once against a server with a small heap: the process lives, its keys stay, and a well-behaved client gets its answers.
+ * Runs all attacks at once against a server with a small heap. It must stay up, keep its keys and serve a well-behaved client.
  * Each attack runs once, or again and again for the given time:
  *
  *   ATTACK_SECONDS=600 npx vitest run test/e2e/soak/attacks --testTimeout=1200000
@@ -63,7 +63,7 @@ async function repeat(attack: Attack, target: Target, server: ServerProcess): Pr
   return rounds;
 }
 
-/** Reads and writes until `isOver`, and checks each answer. */
+/** Reads and writes until `isOver`, and checks each reply. */
 async function behaveWell(client: RespClient, isOver: () => boolean): Promise<{ turns: number; slowestMs: number }> {
   let turns = 0;
   let slowestMs = 0;
@@ -80,7 +80,7 @@ async function behaveWell(client: RespClient, isOver: () => boolean): Promise<{ 
   return { turns, slowestMs };
 }
 
-test('no attack ends the process, evicts a key or harms another client', async () => {
+test('no attack crashes the process, evicts a key or harms another client', async () => {
   const { server, target } = await startTarget();
   const client = await login(server);
   const subscriber = await login(server, 3);

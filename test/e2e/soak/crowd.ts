@@ -1,6 +1,6 @@
 /**
- * The clients of the soak: each kind does one thing again and again, as long as it may. A kind that sees something wrong throws. Refusals that
- * a full disk or a loading server gives are expected, and so is the end of a connection.
+ * The clients of the soak test. Each kind repeats one activity until it is stopped, and throws if it sees something wrong. Errors from a
+ * full disk or a loading server are expected, and so are disconnects.
  */
 import net from 'node:net';
 import { ReplyError } from '../../support/reply-reader.ts';
@@ -21,7 +21,7 @@ const CACHE_DB = 4;
 const ACCOUNTS = Array.from({ length: 8 }, (_, n) => `account:${n}`);
 const EACH = 1000;
 const LARGE_MEMBERS = 100_000;
-/** What a server may say to a correct command while its disk is full or its data is loaded. */
+/** A valid command may get these errors while the disk is full or the data is loading. */
 const REFUSALS = /^(MISCONF|UNSAVED|LOADING|OOM|BUSY|EXECABORT)/;
 
 export interface Member {
@@ -36,7 +36,7 @@ export interface Member {
 
 const isRefusal = (reply: unknown): boolean => reply instanceof ReplyError && REFUSALS.test(reply.message);
 
-/** Money is neither made nor lost, and a reader sees all transfers whole. */
+/** Transfers money, and checks that the total stays the same. */
 async function transfer(client: RespClient, roll: Roll): Promise<void> {
   const [from, to] = [roll(ACCOUNTS.length), roll(ACCOUNTS.length)];
   if (from !== to) await client.pipeline(TRANSFERS[roll(TRANSFERS.length)](roll, ACCOUNTS[from], ACCOUNTS[to]));
@@ -68,7 +68,7 @@ async function longCommand(client: RespClient, roll: Roll): Promise<void> {
   }
 }
 
-/** Sends its whole pipeline, reads nothing for a while, then all of it, or leaves. */
+/** Sends a whole pipeline, reads nothing for a while, and then reads all replies or disconnects. */
 async function slowReader(client: RespClient, roll: Roll): Promise<void> {
   const length = 2000;
   await client.call('SET', 'page', 'x'.repeat(4096));
@@ -80,7 +80,7 @@ async function slowReader(client: RespClient, roll: Roll): Promise<void> {
   await Promise.all(replies);
 }
 
-/** Each element is taken by somebody who waits, or is still there. */
+/** Pushes elements to a queue, or blocks to pop one. */
 async function handOver(client: RespClient, roll: Roll): Promise<void> {
   const queue = `queue:${roll(3)}`;
   if (roll(2) === 0) await client.call('RPUSH', queue, 'job', 'job');
@@ -91,7 +91,7 @@ async function publish(client: RespClient, roll: Roll): Promise<void> {
   await client.call('PUBLISH', `news:${roll(5)}`, 'x'.repeat(roll(2000)));
 }
 
-/** With RESP3, where pushes answer these commands. */
+/** Subscribes and unsubscribes in RESP3, where these commands reply with push messages. */
 async function listen(client: RespClient, roll: Roll): Promise<void> {
   client.send(Buffer.concat([frame(['SUBSCRIBE', `news:${roll(5)}`]), frame(['PSUBSCRIBE', 'news:*'])]));
   await client.call('PING');
@@ -101,7 +101,7 @@ async function listen(client: RespClient, roll: Roll): Promise<void> {
   client.pushes.length = 0;
 }
 
-/** A monitor or listener that reads nothing: it may lose its connection, nobody else may notice. */
+/** Monitors or subscribes without reading. This client may be disconnected, but no other may be affected. */
 async function deafListener(client: RespClient, roll: Roll): Promise<void> {
   client.pause();
   client.send(frame(roll(2) === 0 ? ['MONITOR'] : ['PSUBSCRIBE', '*']));
@@ -126,8 +126,8 @@ async function hostile(_: RespClient, roll: Roll, server: ServerProcess): Promis
 }
 
 /**
- * What a client has written is not in its cache any more when it is answered. (The cache of node-redis does not do here: when all keys are
- * invalidated it keeps the value of a read that is under way, with stock Redis as well.)
+ * Checks that a key has left the client's cache by the time its write gets a reply. The node-redis cache is unsuitable here: when all keys
+ * are invalidated it keeps the value of an in-flight read, also with Redis.
  */
 async function cachedReads(_: RespClient, roll: Roll, server: ServerProcess): Promise<void> {
   const client = new CachingClient(server.port);
@@ -186,7 +186,7 @@ const ALL_MEMBERS: readonly Member[] = [
   { name: 'operators', count: 2, database: NOISE_DB, round: operate },
 ];
 
-/** To find out who it takes for a failure: SOAK_KINDS='transfers,operators'. */
+/** SOAK_KINDS='transfers,operators' runs only some kinds, to find out which ones cause a failure. */
 const KINDS = process.env['SOAK_KINDS']?.split(',');
 const MEMBERS = KINDS === undefined ? ALL_MEMBERS : ALL_MEMBERS.filter(({ name }) => KINDS.includes(name));
 
@@ -205,7 +205,7 @@ export class Crowd {
     this.roll = dice(seed);
   }
 
-  /** Accounts that are not there get their money. */
+  /** Creates any missing accounts and starts the clients. */
   async begin(): Promise<void> {
     const client = await this.server.connect();
     await client.must('SELECT', MONEY_DB);
@@ -213,17 +213,17 @@ export class Crowd {
     client.close();
     for (const member of MEMBERS)
       for (let n = 0; n < member.count; n++) this.runs.push(this.run(member, dice(1 + this.roll(1 << 30))));
-    // a failure is seen at the end
+    // A failure is reported by end().
     for (const run of this.runs) run.catch(() => {});
   }
 
-  /** Ends when each client has the answers that it is owed, or lost its connection. */
+  /** Resolves when each client has its pending replies or has lost its connection. */
   async end(): Promise<void> {
     this.on = false;
     await Promise.all(this.runs);
   }
 
-  /** Names the clients that still wait for an answer. */
+  /** Names the clients that still wait for a reply. */
   get unfinished(): string {
     return this.running.join(', ');
   }
@@ -241,7 +241,7 @@ export class Crowd {
     this.running.splice(this.running.indexOf(member.name), 1);
   }
 
-  /** Rounds on one connection; now and then it begins anew, for clients come and go. */
+  /** Runs a random number of rounds on one connection, so that clients keep connecting and disconnecting. */
   private async connection(member: Member, roll: Roll): Promise<void> {
     const client = await this.server.connect(member.resp);
     try {
@@ -256,7 +256,7 @@ export class Crowd {
   }
 }
 
-/** Also what client libraries say of it, and of a server that refuses for a while. */
+/** Also matches the connection errors of client libraries, and the server's temporary rejections. */
 function isConnectionLoss(error: unknown): boolean {
   const { message, code } = error as Error & { code?: string };
   return (

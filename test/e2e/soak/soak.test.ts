@@ -1,6 +1,6 @@
 /**
- * Everything at once: clients of every kind (crowd.ts), snapshots, rewrites and reloads, a disk that is full for a while, kills. Everybody gets
- * an answer, nothing acknowledged is lost, and memory stays bounded while the process runs.
+ * Runs everything at once: clients of every kind (crowd.ts), snapshots, rewrites, reloads, a temporarily full disk, and kills. Every client
+ * must get its replies, nothing acknowledged may be lost, and memory must stay bounded.
  *
  *   npm run test:long -- soak                    half an hour
  *   SOAK_SECONDS=60 SOAK_SEED=7 npx vitest run test/e2e/soak
@@ -20,14 +20,14 @@ import { Crowd } from './crowd.ts';
 
 const SECONDS = Number(process.env['SOAK_SECONDS'] ?? 8);
 const SEED = seedOf('SOAK_SEED');
-/** One load, then a look at what is left. */
+/** Each phase runs the load and then checks the server's state. */
 const PHASE_SECONDS = Math.min(30, SECONDS);
-/** A process lives that long, so that a leak has time to show. */
+/** A process lives for this many phases, so that a leak has time to show. */
 const PHASES_PER_PROCESS = 8;
 const DISK_MB = 3000;
-/** An answer that takes longer counts as none. Long commands, reloads and a busy machine are part of the soak. */
+/** A slower reply counts as missing. The limit allows for long commands, reloads and a busy machine. */
 const ANSWER_MS = 60_000;
-/** What a process may grow by after its first two phases. Shared memory is not given back: it stays at its highest use. */
+/** A process may grow by this much after its first two phases. Shared memory is never released, so it stays at its peak. */
 const GROWTH_MB = 300;
 
 interface Look {
@@ -65,7 +65,7 @@ async function fillDisk(directory: string, ms: number): Promise<void> {
 const residentMb = (pid: number): number =>
   Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'latin1'))?.[1]) / 1024;
 
-/** Without clients and without the data that may be flushed. */
+/** Measures memory with no clients running, after flushing the disposable databases. */
 async function look(server: ServerProcess, phase: number, process: number, acknowledged: number): Promise<Look> {
   const client = await server.connect();
   await waitUntil('writes are taken', async () => (await client.call('SET', 'soak', phase)) === 'OK', ANSWER_MS, 50);
@@ -89,7 +89,7 @@ describeSkein(`everything at once for ${SECONDS} s (seed ${SEED})`, async () => 
   const disks = await canMakeDisks();
 
   test(
-    'answers for everybody, nothing acknowledged is lost, bounded memory',
+    'every client gets its replies, nothing acknowledged is lost, and memory stays bounded',
     async () => {
       const roll = dice(SEED);
       if (disks) disk = new LoopDisk(DISK_MB);
