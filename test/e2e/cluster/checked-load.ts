@@ -1,6 +1,6 @@
 /**
- * Clients that race on a few keys of each slot, and the check of what they saw. The strings must be linearizable. A list gets unique numbers:
- * it must hold each acknowledged one once, and no refused one.
+ * Runs clients that race on a few keys of each slot, and checks what they saw. The strings must be linearizable. Each list gets unique
+ * numbers: it must contain each acknowledged number exactly once, and no rejected number.
  */
 
 import { type Reply, ReplyError } from '../../support/reply-reader.ts';
@@ -14,11 +14,11 @@ import type { TestCluster } from './test-cluster.ts';
 const CLIENTS = 6;
 const PUSH_SCRIPT = "return redis.call('RPUSH', KEYS[1], ARGV[1])";
 const WAIT_MS = 50;
-/** A client gives up on a master that may be stopped. */
+/** A client stops waiting after this time, because the master may be suspended. */
 const SILENCE_MS = 1000;
 
 type Roll = (limit: number) => number;
-/** `unconfirmed`: acknowledged by a master that may fail, but not by its replica. */
+/** `unconfirmed` means that a master that may fail has acknowledged the write, but its replica has not. */
 type Outcome = 'acknowledged' | 'unconfirmed' | 'unknown' | 'refused';
 
 function keysOf(slot: number) {
@@ -32,7 +32,7 @@ function keysOf(slot: number) {
 export class CheckedLoad {
   /** The slots that the clients use now. */
   slots: readonly number[];
-  /** Refusals by kind, and outcomes of pushes. */
+  /** Counts the rejections by kind, and the outcomes of pushes. */
   readonly counts: Record<string, number> = {};
   answered = 0;
   private readonly cluster: TestCluster;
@@ -44,7 +44,7 @@ export class CheckedLoad {
   private isOver = false;
   private failure: unknown = null;
 
-  /** Each client rests `idleMs` between its commands. */
+  /** Each client pauses for `idleMs` between its commands. */
   constructor(cluster: TestCluster, slots: readonly number[], seed: number, idleMs = 0) {
     this.cluster = cluster;
     this.slots = slots;
@@ -58,7 +58,7 @@ export class CheckedLoad {
     if (this.failure) throw this.failure;
   }
 
-  /** The master of these slots may fail. Their strings rest, and a push must survive only if WAIT has confirmed it. */
+  /** Declares that the master of these slots may fail. Their strings are not used, and only pushes confirmed by WAIT must survive. */
   async endanger(slots: readonly number[]): Promise<void> {
     this.endangered = slots;
     await within('open commands', Promise.all(this.steps), TIMEOUT_MS);
@@ -69,7 +69,7 @@ export class CheckedLoad {
     await within('the last replies', Promise.all(this.loops), TIMEOUT_MS);
   }
 
-  /** Ends the clients, reads all keys, and throws at the first broken promise. */
+  /** Stops the clients, reads all keys, and throws at the first violated guarantee. */
   async verify(): Promise<void> {
     await this.stop();
     if (this.failure) throw this.failure;
@@ -117,7 +117,7 @@ export class CheckedLoad {
     client.close();
   }
 
-  /** True: the command has run. */
+  /** Returns true if the command has run. */
   private async step(client: RoutingClient, roll: Roll): Promise<boolean> {
     const slot = this.slots[roll(this.slots.length)];
     if (!this.used.has(slot)) this.used.set(slot, keysOf(slot));
@@ -147,12 +147,12 @@ export class CheckedLoad {
     const replies = await this.send(client, slot, [input]);
     if (replies !== null && isRefusal(replies[0])) return false;
     const returnMs = replies === null ? Infinity : performance.now();
-    // no client pipelines, so the times alone give the order
+    // No client pipelines, so the timestamps alone determine the order.
     this.history.operations.push({ client: this.history.newClient(), callMs, returnMs, input, output: replies?.[0] });
     return replies !== null;
   }
 
-  /** Null: no reply came. */
+  /** Returns null if no reply arrived. */
   private async send(client: RoutingClient, slot: number, commands: readonly Command[]): Promise<Reply[] | null> {
     try {
       return await client.send(slot, commands);

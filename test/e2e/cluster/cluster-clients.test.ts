@@ -33,7 +33,7 @@ function ioredisCluster(): Cluster {
   return cluster;
 }
 
-test('any node answers any key, and each key is foreign to all nodes but one', async () => {
+test('every node serves every key, and all nodes but the owner forward the command', async () => {
   for (const node of await connectMasters(main)) for (const key of KEYS) await node.must('INCR', key);
   expect(await forwarded(main)).toBe(2 * KEYS.length);
   const [node] = await connectMasters(main);
@@ -96,7 +96,7 @@ test.each(['{a}', '{b}', 'untagged'])('BullMQ runs each job once, with the prefi
 });
 
 describeWith(['redis-cli', 'redis-benchmark'], "Redis's tools", () => {
-  test('redis-cli -c, and --cluster check', async () => {
+  test('redis-cli -c writes all keys, and --cluster check passes', async () => {
     const sets = await run('redis-cli', ['-c', '-p', String(port + 2)], KEYS.map((key) => `SET ${key} 1\n`).join(''));
     expect(sets.stdout).toBe('OK\n'.repeat(KEYS.length));
     const { code, stdout } = await run('redis-cli', ['--cluster', 'check', `${HOST}:${port + 1}`]);

@@ -1,4 +1,7 @@
-/** One fault run: three masters with a replica each, in network namespaces. A program for `unshare --net`; its argument is a FaultPlan as JSON. */
+/**
+ * Performs one fault run on three masters with a replica each, in network namespaces. Start it under `unshare --net`, with a FaultPlan as
+ * JSON.
+ */
 import { execFileSync } from 'node:child_process';
 import { STOCK, serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
@@ -12,7 +15,7 @@ import { TestCluster } from './test-cluster.ts';
 
 export interface FaultPlan {
   readonly seed: number;
-  /** Every second node is stock Redis. */
+  /** If true, every second node is Redis. */
   readonly isMixed: boolean;
   readonly faults: readonly string[];
 }
@@ -28,7 +31,7 @@ const servers = new ServerGroup();
 const cluster = new TestCluster(servers, {
   options: {
     appendonly: 'yes',
-    // with everysec, Redis may answer before it has written
+    // With everysec, Redis may reply before it has written the AOF.
     appendfsync: 'no',
     'protected-mode': 'no',
     'cluster-node-timeout': NODE_TIMEOUT_MS,
@@ -41,7 +44,7 @@ const cluster = new TestCluster(servers, {
 
 async function startCluster(): Promise<void> {
   await network.open(2 * MASTERS);
-  // for `freePort`
+  // `freePort` needs the loopback interface.
   execFileSync('ip', ['link', 'set', 'lo', 'up']);
   for (let host = 0; host < 2 * MASTERS; host++) {
     const { kind, program, args } = plan.isMixed && host % 2 === 1 ? STOCK : serverUnderTest();
@@ -55,7 +58,7 @@ function partnerOf(node: ClusterNode): ClusterNode {
   return cluster.nodes[(cluster.nodes.indexOf(node) + MASTERS) % cluster.nodes.length];
 }
 
-/** Waits until the cluster is whole. Returns its masters. */
+/** Waits until the cluster has fully recovered. Returns its masters. */
 async function recovered(): Promise<ClusterNode[]> {
   await cluster.settled();
   const masters = await Promise.all([0, 8000, 16_000].map((slot) => cluster.ownerOf(slot)));
@@ -97,5 +100,5 @@ try {
 }
 await servers.removeAll();
 network.close();
-// after a failure the clients still run
+// After a failure the clients are still running and would keep the process alive.
 process.exit();

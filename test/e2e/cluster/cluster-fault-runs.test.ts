@@ -16,7 +16,7 @@ import { FAULTS } from './cluster-faults.ts';
 const SEED = seedOf('CLUSTER_FAULT_SEED');
 const RUNS = Number(process.env['CLUSTER_FAULT_RUNS'] ?? 0);
 
-/** Throws with the logs of all nodes if the run finds a broken promise. */
+/** Throws an error with the logs of all nodes if the run finds a violated guarantee. */
 async function runPlan(plan: FaultPlan): Promise<string> {
   const program = join(import.meta.dirname, 'cluster-fault-run.ts');
   const args = ['--pdeathsig', 'KILL', 'unshare', '--net', process.execPath, program, JSON.stringify(plan)];
@@ -29,9 +29,9 @@ function shuffledFaults(seed: number): string[] {
   return Array.from({ length: left.length }, () => left.splice(choice.between(0, left.length - 1), 1)[0]);
 }
 
-describe.runIf(canMakeBridges())('a cluster keeps its promises', { timeout: 900_000 }, () => {
+describe.runIf(canMakeBridges())('a cluster keeps its guarantees', { timeout: 900_000 }, () => {
   if (RUNS === 0)
-    test('over a reshard, a partition and a kill', async () => {
+    test('during a reshard, a partition and a kill', async () => {
       await runPlan({ seed: SEED, isMixed: false, faults: ['reshard', 'isolated master', 'restarted master'] });
     });
 

@@ -33,7 +33,7 @@ async function stop(node: ClusterNode): Promise<Repair> {
   return async () => node.server.signal('SIGCONT');
 }
 
-/** Clients still reach all nodes. Returns when the master, which is among `nodes`, refuses writes. */
+/** Cuts `nodes` off from the other nodes, but not from clients. Returns when the master, which is among `nodes`, rejects writes. */
 async function isolate({ cluster, network, master, slots }: Scene, ...nodes: ClusterNode[]): Promise<Repair> {
   const inside = nodes.map((node) => cluster.nodes.indexOf(node));
   const outside = [...cluster.nodes.keys()].filter((host) => !inside.includes(host));
@@ -69,7 +69,7 @@ async function withFailover(scene: Scene, damage: () => Promise<Repair>): Promis
 }
 
 async function reshard({ cluster, choice, master, otherMaster, slots }: Scene): Promise<void> {
-  // a false alarm would make MIGRATE fail
+  // A false failure detection would make MIGRATE fail.
   await cluster.configure('cluster-node-timeout', 15_000);
   await cluster.settled();
   const slot = choice.one(slots);

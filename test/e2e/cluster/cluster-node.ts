@@ -1,4 +1,4 @@
-/** One node of a Redis Cluster, Skein or stock, and what tests ask it. */
+/** Wraps one node of a Redis Cluster (Skein or Redis), with the queries that tests need. */
 import { once } from 'node:events';
 import net from 'node:net';
 import type { Reply } from '../../support/reply-reader.ts';
@@ -14,11 +14,11 @@ export interface NodeLine {
   readonly id: string;
   readonly address: string;
   readonly flags: readonly string[];
-  /** `-` for a master. */
+  /** The master's id, or `-` if this node is a master. */
   readonly master: string;
   readonly epoch: number;
   readonly connected: boolean;
-  /** `5`, `0-5460`, `[7->-id]` */
+  /** Examples: `5`, `0-5460`, `[7->-id]`. */
   readonly slots: readonly string[];
 }
 
@@ -71,7 +71,7 @@ export class ClusterNode {
     return this.port + BUS_PORT_OFFSET;
   }
 
-  /** As MOVED and redis-cli write it. */
+  /** Returns the address in the format of MOVED and redis-cli. */
   get address(): string {
     return `${this.host}:${this.port}`;
   }
@@ -92,13 +92,13 @@ export class ClusterNode {
     return fieldsOf(await this.must('CLUSTER', 'INFO'));
   }
 
-  /** CLUSTER NODES, sorted by id. */
+  /** Returns the lines of CLUSTER NODES, sorted by id. */
   async view(): Promise<NodeLine[]> {
     const text = String(await this.must('CLUSTER', 'NODES'));
     return text.trim().split('\n').sort().map(parseNodeLine);
   }
 
-  /** What this node knows about another one. */
+  /** Returns this node's CLUSTER NODES line for another node. */
   async lineOf(node: ClusterNode): Promise<NodeLine | undefined> {
     return (await this.view()).find(({ id }) => id === node.id);
   }
@@ -107,12 +107,12 @@ export class ClusterNode {
     return (await this.info('replication'))['role'] === 'master';
   }
 
-  /** kill -9. The directory stays. */
+  /** Kills the process with SIGKILL and keeps its directory. */
   async kill(): Promise<void> {
     await this.server.kill();
   }
 
-  /** Starts a new process on the same directory and port. The old one must have ended. */
+  /** Starts a new process on the same directory and port. The old one must have exited. */
   async restart(changes: Partial<StartOptions> = {}): Promise<void> {
     this.server = this.servers.add(await this.server.restart(changes));
     this.client = await connectTo(this.address);

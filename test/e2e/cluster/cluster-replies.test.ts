@@ -35,12 +35,12 @@ async function transcript(port: number, resp: 2 | 3): Promise<string[]> {
       .toString('latin1')
       .replace(/[0-9a-f]{40}/g, '<id>')
       .replaceAll(String(port), '<port>');
-    // the port of the bus also changes the length of the text
+    // The bus port also affects the length of the text, so both are masked.
     return `${LINES[i]}: ${text.replace(/^([$=])\d+(.*@)\d+/s, '$1$2')}`;
   });
 }
 
-describe.skipIf(redis === null)('a node of cluster-ports', () => {
+describe.skipIf(redis === null)('a node with cluster-ports', () => {
   let ours = 0;
   let theirs = 0;
   beforeAll(async () => {

@@ -1,4 +1,4 @@
-/** A Skein replica of a node of Redis 8.8 or Valkey 9.1, which uses what only those clusters have. */
+/** Tests a Skein replica whose master is a Redis 8.8 or Valkey 9.1 node that uses cluster features specific to that server. */
 import { afterEach, expect, test } from 'vitest';
 import { referenceServer, SKEIN } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
@@ -14,7 +14,7 @@ afterEach(() => servers.removeAll());
 
 const applyError = async (node: ClusterNode) => (await node.info('replication'))['master_apply_error'];
 
-/** It keeps the epoch 0, because Valkey can overlook that a node with a higher epoch than its master has become a replica. */
+/** Adds a replica with epoch 0, because Valkey can miss that a node with a higher epoch than its master has become a replica. */
 async function addReplica(cluster: TestCluster, master: ClusterNode): Promise<ClusterNode> {
   const [replica] = await cluster.startNodes([SKEIN]);
   await cluster.meet();
@@ -51,7 +51,7 @@ for (const [name, command, move] of MOVES) {
   });
 }
 
-test.runIf(VALKEY)('a replica stops at another database of a Valkey cluster, and cannot be elected', async () => {
+test.runIf(VALKEY)('a replica stops when its Valkey master uses database 1, and cannot be elected', async () => {
   const cluster = new TestCluster(servers, { options: { ...OPTIONS, 'cluster-replica-validity-factor': 0 } });
   await cluster.startNodes([VALKEY, VALKEY, VALKEY], { options: { 'cluster-databases': 2 } });
   await cluster.form(3);

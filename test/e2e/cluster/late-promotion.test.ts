@@ -1,4 +1,4 @@
-/** Replicas that cannot serve when the bus wants them to. */
+/** Tests replicas that are not ready to serve when the cluster promotes them. */
 import { afterAll, expect, test } from 'vitest';
 import { SettingsStore } from '../../../src/config/settings-store.ts';
 import type { NodeRecord } from '../../../src/features/cluster/bus/bus-types.ts';
@@ -12,7 +12,7 @@ import { TestCluster } from './test-cluster.ts';
 const servers = new ServerGroup();
 afterAll(() => servers.removeAll());
 
-test('a replica that takes over during a load holds the redirected clients, and keeps their writes', async () => {
+test('a replica promoted while loading makes redirected clients wait, and keeps their writes', async () => {
   const options = { 'repl-diskless-load': 'swapdb', 'repl-diskless-sync-delay': 0, 'repl-backlog-size': '16kb' };
   const cluster = await TestCluster.start(servers, { masters: [STOCK, STOCK, STOCK], replicas: [SKEIN], options });
   const [master, , , replica] = cluster.nodes;
@@ -27,7 +27,7 @@ test('a replica that takes over during a load holds the redirected clients, and 
   await master.must('EXEC');
   await cluster.until('the replica loads', async () => (await replica.info('persistence'))['async_loading'] === '1');
 
-  // CLUSTER FAILOVER is refused during a load, but an election can still be won
+  // CLUSTER FAILOVER is rejected while loading, but the replica can still win an election.
   for (const voter of voters) await voter.must('CONFIG', 'SET', 'cluster-node-timeout', 2000);
   master.server.signal('SIGSTOP');
   await cluster.until('the others redirect', async () => (await voters[0].lineOf(replica))!.slots.length > 0);
@@ -40,7 +40,7 @@ test('a replica that takes over during a load holds the redirected clients, and 
   await master.kill();
 });
 
-test('a replica without the data of its group reports an unlimited age', () => {
+test('a replica without the data of its group reports an infinite data age', () => {
   const settingsMemory = SettingsStore.create(new Map());
   const settings = new SettingsStore(settingsMemory);
   const memory = createProcessMemory(settings, settingsMemory, 1, { shards: 1 }, 0, 1 << 26, []);
@@ -56,7 +56,7 @@ test('a replica without the data of its group reports an unlimited age', () => {
   stream.link.isDataDropped = true;
   expect(hasData()).toBe(false);
   stream.link.isDataDropped = false;
-  // b has lost its last slot to c, and has followed it already
+  // Node b has lost its last slot to c, and already replicates c.
   watch.noteMaster('c', inGroup('second', 'me', 'b', 'c'));
   expect(hasData()).toBe(false);
 });

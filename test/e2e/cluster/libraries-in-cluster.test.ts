@@ -54,7 +54,7 @@ function startBullMq(): void {
   const options = { connection: ioredis(), prefix: TAG };
   writers.endings.push(() => options.connection.disconnect());
   const queue = new Queue('jobs', options).on('error', ignore);
-  // a job that a killed master has handed out comes back as a stalled one
+  // A job that a killed master has handed out comes back as a stalled job.
   const limits = {
     lockDuration: 2000,
     stalledInterval: 500,
@@ -99,7 +99,7 @@ afterAll(async () => {
   await servers.removeAll();
 });
 
-test('the slot moves key by key', async () => {
+test('no acknowledged write is lost when the slot moves key by key', async () => {
   const [source, target] = cluster.nodes;
   await cluster.openSlot(SLOT, source, target);
   await source.must(
@@ -120,7 +120,7 @@ test('the slot moves key by key', async () => {
   await expectKept();
 });
 
-test('the slot moves atomically', async () => {
+test('no acknowledged write is lost when the slot moves atomically', async () => {
   const [, source, target] = cluster.nodes;
   if (TESTED.kind === 'skein') await cluster.moveAtomically(SLOT, SLOT, source, target);
   else await cluster.moveSlot(SLOT, source, target);
@@ -128,15 +128,15 @@ test('the slot moves atomically', async () => {
   await expectKept();
 });
 
-test('a manual failover', async () => {
+test('no acknowledged write is lost in a manual failover', async () => {
   await cluster.failOver(cluster.nodes[3]);
   await writers.goOn(cluster);
   await expectKept();
 });
 
-test('the master is killed', async () => {
+test('writers resume and replicated writes survive when the master is killed', async () => {
   const [, , replica, master] = cluster.nodes;
-  // it reads the slots again only after MOVED, with Redis too
+  // node-redis 5 reloads the slot map only after MOVED, so it gets stuck. The same happens with Redis.
   const stuck = `${TAG}node-redis 5`;
   const replicated = structuredClone(writers.acknowledged);
   await cluster.inSync(replica, master);

@@ -1,4 +1,4 @@
-/** The way from a stock cluster to Skein and back (docs/guide/cluster.md), with each newer version of Redis and Valkey. */
+/** Tests the migration from a Redis cluster to Skein and back (docs/guide/cluster.md), with each newer version of Redis and Valkey. */
 import { afterAll, test } from 'vitest';
 import { type ReferenceName, referenceServer, SKEIN } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
@@ -11,7 +11,7 @@ const VERSIONS: ReferenceName[] = ['redis-7.2', 'redis-8.8', 'valkey-9.1'];
 const servers = new ServerGroup();
 afterAll(() => servers.removeAll());
 
-/** Messages and the host name of one node reach another node of its shard. */
+/** Checks that pub/sub messages and the host name of one node reach another node of its shard. */
 async function crossBus(cluster: TestCluster, from: ClusterNode, to: ClusterNode): Promise<void> {
   const channel = tagOfSlot(0);
   const listener = await to.server.connect(3);
@@ -26,7 +26,7 @@ async function crossBus(cluster: TestCluster, from: ClusterNode, to: ClusterNode
 
 for (const version of VERSIONS) {
   const stock = referenceServer(version)!;
-  test.runIf(stock).concurrent(`a Skein among nodes of ${version}`, async ({ expect, onTestFinished }) => {
+  test.runIf(stock).concurrent(`Skein shares a cluster with ${version}`, async ({ expect, onTestFinished }) => {
     const options = { 'cluster-announce-hostname': 'node.example', 'cluster-allow-replica-migration': 'no' };
     const cluster = await TestCluster.start(servers, { masters: [stock, stock, SKEIN], replicas: [SKEIN], options });
     const [old, other, voter, skein] = cluster.nodes;
@@ -46,7 +46,7 @@ for (const version of VERSIONS) {
     await load.progress(50);
     await load.stop();
 
-    // the old master needs the vote of a Skein
+    // The old master needs the vote of a Skein node to win this election.
     await cluster.inSync(old, skein);
     await skein.kill();
     await cluster.configure('cluster-node-timeout', 1000);

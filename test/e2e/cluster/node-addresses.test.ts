@@ -1,4 +1,4 @@
-/** The ports of the nodes, and the addresses that CLUSTER names. */
+/** Tests the ports of the nodes, and the addresses that CLUSTER reports. */
 import { once } from 'node:events';
 import net from 'node:net';
 import { afterEach, expect, onTestFinished, test } from 'vitest';
@@ -27,7 +27,7 @@ const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 const TWO = { workers: 2 };
 
-test('a taken port of a node stops the start', async () => {
+test('startup fails if the port of a node is in use', async () => {
   const port = await freePorts(4);
   await occupy(port + 2);
   const server = servers.add(await ServerProcess.spawn({ command: SKEIN, port, skeinOptions: PORTED }));
@@ -36,7 +36,7 @@ test('a taken port of a node stops the start', async () => {
   expect(server.log()).toContain('or the 3 ports after it (cluster-ports)');
 });
 
-test('the nodes follow port, bind and the announced address', async () => {
+test('node addresses follow changes of port, bind and the announced address', async () => {
   const { port } = await startPorted(servers, TWO);
   const main = await RespClient.connect(port);
   const ids = await askAll(await connectMasters(main), 'CLUSTER', 'MYID');
@@ -58,7 +58,7 @@ test('the nodes follow port, bind and the announced address', async () => {
   expect((await slotMap(main))[1][2].slice(0, 2)).toEqual(['192.0.2.7', 7002]);
 });
 
-test('clients with TLS get the TLS ports, and `port 0` closes all others', async () => {
+test('TLS clients are told the TLS ports, and `port 0` closes the plaintext node ports', async () => {
   const tlsPort = await freePorts(3);
   const { port } = await startPorted(servers, { ...TWO, ...(await tlsOptions()), 'tls-port': tlsPort });
   const plain = await RespClient.connect(port + 2);
@@ -70,7 +70,7 @@ test('clients with TLS get the TLS ports, and `port 0` closes all others', async
   await expect(RespClient.connect(port + 2)).rejects.toThrow('ECONNREFUSED');
 });
 
-test('the port of a node has the mode cluster, asks for the password and obeys maxclients', async () => {
+test('a node port reports cluster mode, requires the password and enforces maxclients', async () => {
   const { port } = await startPorted(servers, { ...TWO, requirepass: 'secret', maxclients: 2 });
   for (const [offset, mode] of ['standalone', 'cluster'].entries()) {
     const client = await RespClient.connect(port + offset);
@@ -83,7 +83,7 @@ test('the port of a node has the mode cluster, asks for the password and obeys m
   expect(decodeReply(refusal)).toEqual(new ReplyError('ERR max number of clients reached'));
 });
 
-test('an embedded server finds free ports; a replica has nodes of its own, which refuse writes', async () => {
+test('an embedded server finds free ports; a replica has its own nodes, which reject writes', async () => {
   const master = await createServer({ 'cluster-ports': true });
   onTestFinished(() => master.close());
   const [node] = await connectMasters(await RespClient.connect(master.port));

@@ -1,4 +1,4 @@
-/** Commands that change the cluster pass two other threads. Clients of all workers must not notice that. */
+/** Commands that change the cluster pass through two other threads. This must be invisible to the clients of every worker. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ReplyError } from '../../support/reply-reader.ts';
 import type { RespClient } from '../../support/resp-client.ts';
@@ -11,7 +11,7 @@ const SLOT_OF_B = 3300;
 const servers = new ServerGroup();
 let cluster: TestCluster;
 let node: ClusterNode;
-/** At the other worker. */
+/** This client is connected to the other worker. */
 let other: RespClient;
 
 beforeAll(async () => {
@@ -22,12 +22,12 @@ beforeAll(async () => {
 });
 afterAll(() => servers.removeAll());
 
-test('INFO and HELLO say cluster', async () => {
+test('INFO and HELLO report cluster mode', async () => {
   expect(await node.info()).toMatchObject({ redis_mode: 'cluster', cluster_enabled: '1' });
   expect(String(await node.must('HELLO'))).toContain('mode,cluster');
 });
 
-test('all workers see a change as soon as it is answered', async () => {
+test('all workers see a cluster change as soon as its reply is sent', async () => {
   for (let round = 0; round < 10; round++) {
     await node.must('CLUSTER', 'DELSLOTS', SLOT_OF_B);
     expect(await other.call('GET', 'b')).toEqual(new ReplyError('CLUSTERDOWN Hash slot not served'));
@@ -38,7 +38,7 @@ test('all workers see a change as soon as it is answered', async () => {
   }
 });
 
-test('each reply of a transaction is in its place', async () => {
+test('a transaction with CLUSTER commands returns its replies in order', async () => {
   const commands = 'MULTI,CLUSTER DELSLOTS 1,CLUSTER MEET nowhere 1,ECHO x,CLUSTER ADDSLOTS 1,CLUSTER ADDSLOTS 1,EXEC';
   const replies = await other.pipeline(commands.split(',').map((line) => line.split(' ')));
   expect(replies.at(-1)).toEqual([
@@ -57,7 +57,7 @@ test('a script can read the cluster but not change it, also in a transaction', a
   expect(await other.pipeline([change, ['MULTI'], change, ['EXEC']])).toEqual([refused, 'OK', 'QUEUED', [refused]]);
 });
 
-test('a line break in an argument does not end an error', async () => {
+test('a line break in an argument does not split the error reply', async () => {
   const replies = await other.pipeline([
     ['CLUSTER', 'FORGET', 'a\r\n+b'],
     ['CLUSTER', 'MEET', '::1', '\r\n:1'],

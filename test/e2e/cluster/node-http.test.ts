@@ -11,9 +11,9 @@ const servers = new ServerGroup();
 const cluster = new TestCluster(servers);
 /** All its requests share one connection, as behind a proxy. */
 const agent = new http.Agent({ keepAlive: true, maxSockets: 1 });
-/** It has the key b (slot 3300). */
+/** This node owns the key b (slot 3300). */
 let node: ClusterNode;
-/** It has the key a (slot 15495). */
+/** This node owns the key a (slot 15495). */
 let other: ClusterNode;
 let replica: ClusterNode;
 let web: HttpServer;
@@ -37,13 +37,13 @@ async function ask(path: string, body?: unknown): Promise<[number, unknown]> {
 const result = (value: unknown) => [200, { result: value }];
 const error = (text: string) => [400, { error: expect.stringContaining(text) }];
 
-test('a node without slots is ready, and refuses keys', async () => {
+test('a node without slots is ready, and rejects commands with keys', async () => {
   expect((await web.ask('/readyz')).status).toBe(200);
   expect(await ask('/get/b')).toEqual(error('CLUSTERDOWN'));
   await cluster.form(2);
 });
 
-test('commands, pipelines and transactions pass the slot gate', async () => {
+test('slot checks apply to commands, pipelines and transactions', async () => {
   const moved = `MOVED 15495 ${other.address}`;
   expect(await ask('/set/b/1')).toEqual(result('OK'));
   expect(await ask('/set/a/1')).toEqual(error(moved));
@@ -56,7 +56,7 @@ test('commands, pipelines and transactions pass the slot gate', async () => {
   expect(await ask('/multi-exec', increments('b', '{b}2'))).toEqual([200, [{ result: 2 }, { result: 1 }]]);
 });
 
-test('metrics and figures answer', async () => {
+test('/metrics and /figures report the keys of the node', async () => {
   const { text } = await web.ask('/metrics');
   expect(text).toContain('\nredis_cluster_enabled 1\n');
   expect(text).toContain('\nredis_db_keys{db="db0"} 2\n');
@@ -75,7 +75,7 @@ test('an event stream gets the messages of other nodes', async () => {
   request.destroy();
 });
 
-test('ASKING does not reach the next request', async () => {
+test('ASKING does not carry over to the next request', async () => {
   expect(await ask(`/cluster/setslot/15495/importing/${other.id}`)).toEqual(result('OK'));
   expect(await web.run(['ASKING'], ['GET', 'a'])).toEqual(['OK', null]);
   expect(await ask('/asking')).toEqual(result('OK'));
@@ -89,7 +89,7 @@ test('a failover redirects a blocked request', async () => {
   expect(await blocked).toEqual([400, { error: expect.stringMatching(/^(MOVED|UNBLOCKED) /) }]);
 });
 
-test('READONLY does not reach the next request', async () => {
+test('READONLY does not carry over to the next request', async () => {
   await cluster.inSync(node, replica);
   const body = [['READONLY'], ['GET', 'b']];
   expect(await ask('/pipeline', body)).toEqual([200, [{ result: 'OK' }, { result: '2' }]]);

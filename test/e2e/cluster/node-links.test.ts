@@ -1,4 +1,4 @@
-/** The connections of the bus. */
+/** Tests the connections of the cluster bus. */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import net from 'node:net';
@@ -10,7 +10,7 @@ import { tlsClient, tlsOptions } from '../../support/tls-server.ts';
 import { type ClusterNode, HOST } from './cluster-node.ts';
 import { TestCluster } from './test-cluster.ts';
 
-/** The MEET of a node that is not in this cluster, as a PING. */
+/** This is a MEET packet from a node outside this cluster, with its type changed to PING. */
 const STRANGE_PING = readFileSync(
   new URL('../../unit/features/cluster/bus-samples/redis-7.2.meet', import.meta.url),
 ).fill(0, 12, 14);
@@ -26,7 +26,7 @@ beforeAll(async () => {
 });
 afterAll(() => servers.removeAll());
 
-/** Waits for both links. Returns when each was created. */
+/** Waits for both links. Returns their creation times. */
 async function links(): Promise<Record<string, number>> {
   let all: string[][] = [];
   await cluster.until(
@@ -46,7 +46,7 @@ function closed(socket: net.Socket): Promise<unknown> {
   );
 }
 
-test('a killed link is dialled again, and the other one stays', async () => {
+test('a killed outbound link reconnects, and the inbound link stays open', async () => {
   const before = await links();
   await node.must('DEBUG', 'CLUSTERLINK', 'KILL', 'TO', peer.id);
   const after = await links();
@@ -55,7 +55,7 @@ test('a killed link is dialled again, and the other one stays', async () => {
   expect((await node.info('clients'))['cluster_connections']).toBe('2');
 });
 
-test('strangers are disconnected, and the links of nodes stay', async () => {
+test('invalid and excess idle connections are closed, and links to nodes stay open', async () => {
   const before = await links();
   for (const text of ['GET / HTTP/1.1\r\n\r\n', 'RCmb\0\0\0\0', 'RCmb\x30\0\0\0'.padEnd(80, '0')]) {
     const socket = net.connect(node.busPort, HOST);
@@ -68,7 +68,7 @@ test('strangers are disconnected, and the links of nodes stay', async () => {
   expect(await links()).toEqual(before);
 });
 
-test('a ping does not make a stranger a member', async () => {
+test('a ping does not exempt an unknown peer from the connection limit', async () => {
   const sockets: net.Socket[] = [];
   const ends: Promise<unknown>[] = [];
   while (sockets.length < 140) {
@@ -82,7 +82,7 @@ test('a ping does not make a stranger a member', async () => {
   for (const socket of sockets) socket.destroy();
 });
 
-test('a stranger that reads no pongs is disconnected', async () => {
+test('an unknown peer that does not read its pongs is disconnected', async () => {
   const socket = net.connect(node.busPort, HOST).on('error', () => {});
   const pings = Buffer.concat(Array(100).fill(STRANGE_PING));
   for (let bytes = 0; !socket.destroyed; bytes += pings.length) {
@@ -110,7 +110,7 @@ test('a link to a node that reads nothing is closed at cluster-link-sendbuf-limi
   await links();
 });
 
-test.runIf(process.platform === 'linux')('links come from bind-source-addr', async () => {
+test.runIf(process.platform === 'linux')('outbound links use bind-source-addr', async () => {
   const { promise: source, resolve } = Promise.withResolvers<string | undefined>();
   const port = await freePort();
   const listener = net.createServer((socket) => {
@@ -124,7 +124,7 @@ test.runIf(process.platform === 'linux')('links come from bind-source-addr', asy
   listener.close();
 });
 
-test('with tls-cluster the bus needs a certificate, and each client gets the ports of its own kind', async () => {
+test('with tls-cluster the bus requires a certificate, and only TLS clients are told TLS ports', async () => {
   const secure = new TestCluster(servers, { options: { 'tls-cluster': 'yes', 'tls-replication': 'yes' } });
   const portsOf = async () => ({ ...(await tlsOptions()), 'cluster-port': await freePort() });
   const [own, other] = [await portsOf(), await portsOf()];

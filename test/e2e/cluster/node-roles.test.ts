@@ -1,4 +1,4 @@
-/** The bus decides the role, and replication follows. The tests run in order on one cluster. */
+/** The cluster bus decides a node's role, and replication follows that decision. The tests run in order on one cluster. */
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ReplyError } from '../../support/reply-reader.ts';
@@ -10,7 +10,7 @@ import { TestCluster } from './test-cluster.ts';
 
 const servers = new ServerGroup();
 let cluster: TestCluster;
-/** Of the key b. */
+/** This node owns the key b. */
 let master: ClusterNode;
 let replica: ClusterNode;
 
@@ -42,7 +42,7 @@ test('a manual failover loses no write of any worker, and needs no snapshot', as
   expect(await master.info('stats')).toMatchObject({ sync_full: '0' });
 });
 
-test('a replica continues after a restart, and CONFIG REWRITE does not store its master', async () => {
+test('a replica resyncs partially after a restart, and CONFIG REWRITE does not store its master', async () => {
   replica.server.signal('SIGTERM');
   expect((await replica.server.exit()).code).toBe(0);
   await master.must('SET', 'b', 'later');

@@ -1,4 +1,4 @@
-/** A node and its nodes.conf. */
+/** Tests the startup of a node and its nodes.conf. */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
 import { settingsOf } from '../../../src/embedded/server-options.ts';
@@ -18,13 +18,13 @@ async function refusal(options: Options, place: { directory?: string } = {}): Pr
   return server.log();
 }
 
-test('settings that make no node stop the start', async () => {
+test('startup fails with settings that conflict with cluster mode', async () => {
   expect(await refusal({ replicaof: ['127.0.0.1', 1] })).toContain('not allowed in cluster mode');
   expect(await refusal({ 'tls-cluster': 'yes' })).toContain('needs port, or tls-port');
   expect(() => settingsOf({ 'cluster-enabled': true } as object)).toThrow('cannot be a node of a cluster');
 });
 
-test('the file belongs to one node, survives kill -9, and is never replaced if it is damaged', async () => {
+test('nodes.conf is locked by one node, survives kill -9, and is not overwritten if damaged', async () => {
   const [node] = await new TestCluster(servers).startNodes([SKEIN]);
   const { directory } = node.server;
   const path = `${directory}/nodes.conf`;
@@ -37,7 +37,7 @@ test('the file belongs to one node, survives kill -9, and is never replaced if i
   await node.restart();
   expect(await node.view()).toMatchObject([{ id: node.id, epoch: 7, slots: ['5-6', '9'] }]);
 
-  // a change that cannot be stored is not acknowledged
+  // A change that cannot be saved is not acknowledged.
   mkdirSync(`${directory}/temp-nodes.conf`);
   await expect(node.call('CLUSTER', 'ADDSLOTS', 10)).rejects.toThrow();
   expect((await node.server.exit()).code).toBe(1);

@@ -41,7 +41,7 @@ test('a node reports the keys of its slots, also in transactions and scripts', a
   }
 });
 
-test('FLUSHALL, SCRIPT LOAD and changes of libraries succeed on every node', async () => {
+test('FLUSHALL, SCRIPT LOAD and FUNCTION changes succeed when sent to every node', async () => {
   const library = (result: number) => `#!lua name=lib\nredis.register_function('f', function() return ${result} end)`;
   await askAll(nodes, 'FLUSHALL');
   expect(await main.must('DBSIZE')).toBe(0);
@@ -71,7 +71,7 @@ test('PUBSUB reports each subscription once', async () => {
   for (const subscriber of subscribers) subscriber.close();
 });
 
-test.each(['SUBSCRIBE', 'PSUBSCRIBE'])('after %s at all nodes, each keyspace event comes once', async (how) => {
+test.each(['SUBSCRIBE', 'PSUBSCRIBE'])('after %s on all nodes, each keyspace event arrives once', async (how) => {
   const channel = '__keyevent@0__:del';
   await main.must('CONFIG', 'SET', 'notify-keyspace-events', 'Eg');
   const subscribers = await connectMasters(main);

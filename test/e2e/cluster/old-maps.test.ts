@@ -1,4 +1,4 @@
-/** `cluster-ports` while shards move and workers come and go (rule "every map stays correct"). */
+/** Tests `cluster-ports` while shards move and workers are added and removed (rule "every map stays correct"). */
 import { Cluster } from 'ioredis';
 import { createCluster } from 'redis';
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
@@ -38,7 +38,7 @@ async function setWorkers(workers: number): Promise<void> {
   await untilRetired(main);
 }
 
-/** Reads keys by the current map. Returns how many reached another worker than their own. */
+/** Reads keys using the current slot map. Returns how many reads reached a worker that does not own the key. */
 async function strays(nodes: readonly RespClient[]): Promise<number> {
   const map = await slotMap(main);
   const before = await forwarded(main);
@@ -49,7 +49,7 @@ async function strays(nodes: readonly RespClient[]): Promise<number> {
   return (await forwarded(main)) - before;
 }
 
-test('the map follows the workers, every old map gives right totals, and connections return to their worker', async () => {
+test('the map follows the workers, old maps give correct totals, and connections return to their worker', async () => {
   const maps = [await connectMasters(main)];
   for (const workers of [3, 1, 3]) {
     await setWorkers(workers);
@@ -65,7 +65,7 @@ test('the map follows the workers, every old map gives right totals, and connect
   await waitUntil('old connections are at their workers', async () => (await strays(maps[1])) === 0);
 });
 
-test('while shards move, SCAN returns each key once, and old and new owners answer for a slot', async () => {
+test('while shards move, SCAN returns each key once, and both old and new owners report a slot', async () => {
   const nodes = await connectMasters(main);
   const maps = new Set<string>();
   let moves = 0;
@@ -76,7 +76,7 @@ test('while shards move, SCAN returns each key once, and old and new owners answ
   expect(found).toEqual(KEYS);
   expect(maps.size).toBeGreaterThan(5);
 
-  // both nodes have had the last shard, which has this key
+  // Both nodes have owned the last shard, which contains this key.
   const key = '{a}1';
   await main.must('SET', key, 1);
   await main.must('CONFIG', 'SET', 'notify-keyspace-events', 'Kg');
@@ -88,7 +88,7 @@ test('while shards move, SCAN returns each key once, and old and new owners answ
   for (const event of events) expect(decodeReply(await event)).toContain('del');
 });
 
-test('ioredis and node-redis go on without an error', async () => {
+test('ioredis and node-redis see no error while the number of workers changes', async () => {
   const errors: unknown[] = [];
   const note = (error: unknown) => errors.push(error);
   await setWorkers(3);
@@ -117,7 +117,7 @@ test('ioredis and node-redis go on without an error', async () => {
   expect(await main.must('MGET', ...keys)).toEqual(keys.map(() => String(2 * rounds)));
 });
 
-test('a new worker whose port is taken is no node until the port is free', async () => {
+test('a new worker whose port is in use becomes a node only after the port is free', async () => {
   const other = await occupy(server.port + 3);
   await setWorkers(3);
   expect(await masterPorts(main)).toEqual([server.port + 1, server.port + 2]);

@@ -1,4 +1,4 @@
-/** Servers with `cluster-ports`, and what tests ask their nodes. */
+/** Starts servers with `cluster-ports`, and queries their nodes. */
 import { once } from 'node:events';
 import net from 'node:net';
 import { onTestFinished } from 'vitest';
@@ -40,7 +40,7 @@ export async function masterPorts(client: RespClient): Promise<number[]> {
   return [...new Set((await slotMap(client)).map(([, , [, port]]) => port))].sort();
 }
 
-/** A connection to each master that CLUSTER SLOTS names now. */
+/** Connects to each master that CLUSTER SLOTS currently lists. */
 export async function connectMasters(client: RespClient): Promise<RespClient[]> {
   return Promise.all((await masterPorts(client)).map((port) => RespClient.connect(port)));
 }
@@ -53,7 +53,7 @@ export function sum(numbers: readonly number[]): number {
   return numbers.reduce((a, b) => a + b, 0);
 }
 
-/** Scans node after node. Returns the keys sorted, with repetitions. */
+/** Scans the nodes one after another. Returns the sorted keys, including duplicates. */
 export async function scanAll(
   nodes: readonly RespClient[],
   options: Command,
@@ -72,7 +72,7 @@ export async function scanAll(
   return found.sort();
 }
 
-/** Takes a port until the test ends. */
+/** Occupies a port until the test ends. */
 export async function occupy(port: number): Promise<net.Server> {
   const server = net.createServer().listen(port, HOST);
   onTestFinished(() => void server.close());

@@ -1,4 +1,4 @@
-/** The life of a cluster of Skeins and stock nodes, managed by `redis-cli --cluster` alone. Each test goes on from the one before. */
+/** Manages a mixed cluster of Skein and Redis nodes with `redis-cli --cluster` alone. Each test continues from the previous one. */
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
 import { run } from '../../support/run-program.ts';
@@ -15,7 +15,7 @@ const servers = new ServerGroup();
 const cluster = new TestCluster(servers);
 const { nodes } = cluster;
 const client = new RoutingClient(nodes);
-/** Each has its name as its value. */
+/** The value of each key is its own name. */
 const keys: string[] = [];
 
 async function manage(line: string): Promise<string> {
@@ -50,7 +50,7 @@ describeWith(['redis-server', 'redis-cli'], 'redis-cli --cluster', () => {
   test('create', async () => {
     await manage(`create ${nodes.map((node) => node.address).join(' ')}`);
     await cluster.settled();
-    // redis-cli moves the lowest slots of a node first
+    // redis-cli moves the lowest slots of a node first.
     for (const first of [0, 5461, 10_923])
       await write(...Array.from({ length: 36 }, (_, i) => tagOfSlot(first + (i % 3) * 4) + i));
   });
@@ -79,7 +79,7 @@ describeWith(['redis-server', 'redis-cli'], 'redis-cli --cluster', () => {
   test.each([
     ['Skein', 3000, 1],
     ['Redis', 8000, 0],
-  ])('fix closes a slot that has half left %s', async (_, slot, to) => {
+  ])('fix completes a half-migrated slot whose source is %s', async (_, slot, to) => {
     const [source, target] = [await cluster.ownerOf(slot), nodes[to]];
     await write(`${tagOfSlot(slot)}moved`, `${tagOfSlot(slot)}left`);
     await cluster.openSlot(slot, source, target);
@@ -93,7 +93,7 @@ describeWith(['redis-server', 'redis-cli'], 'redis-cli --cluster', () => {
 
   test('fix gives a slot without an owner to the node that has its keys', async () => {
     await write(tagOfSlot(3001));
-    // a packet that is under way can bring the owner back
+    // A bus packet that is still in flight can restore the owner.
     await cluster.until('no node knows an owner', async () => {
       const replies = await Promise.all(nodes.map((node) => node.call('CLUSTER', 'DELSLOTS', 3001)));
       return !replies.includes('OK');

@@ -1,4 +1,4 @@
-/** Two equal clusters, one of Skeins and one of Redis 7.2, get the same commands. The bytes of their replies must be equal. */
+/** Sends the same commands to a Skein cluster and to a Redis 7.2 cluster with the same layout. The reply bytes must be equal. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { RespClient } from '../../support/resp-client.ts';
 import { referenceServer, SKEIN } from '../../support/server-command.ts';
@@ -11,7 +11,7 @@ const servers = new ServerGroup();
 let clusters: TestCluster[];
 
 /**
- * Commands by the node that gets them. `$0` is the id of the first node. `_` in a script is a space, `|` a new line.
+ * Each case names the node that gets its commands. `$0` is the id of the first node. In a script, `_` is a space and `|` a newline.
  * The first master has the keys b (slot 3300) and c, the second has a (slot 15495).
  */
 const CASES: [title: string, node: number, commands: string][] = [
@@ -23,7 +23,7 @@ const CASES: [title: string, node: number, commands: string][] = [
     PUBLISH a m; ASKING; GET a; READONLY; GET a; READWRITE; SORT b STORE c`,
   ],
   [
-    'what a cluster refuses',
+    'commands rejected in cluster mode',
     FIRST,
     `SELECT 0; SELECT 1; MOVE b 1; SWAPDB 0 1; COPY b {b}1 DB 1; COPY b {b}1 DB 0; SORT b BY w*; SORT b BY nosort; SORT b GET w*;
     REPLICAOF NO ONE; REPLICAOF 127.0.0.1 1; FAILOVER; CONFIG SET cluster-enabled no; INFO cluster`,
@@ -49,14 +49,14 @@ const CASES: [title: string, node: number, commands: string][] = [
     MULTI; GET b; EXEC; MULTI; SET b 1; EXEC; READWRITE; GET b; READONLY; RESET; GET b; CLUSTER SETSLOT 1 STABLE; CLUSTER FORGET $0; CLUSTER FAILOVER x`,
   ],
   [
-    'a slot that leaves',
+    'a migrating slot',
     FIRST,
     `SET b 1; CLUSTER SETSLOT 3300 MIGRATING $1; GET b; GET {b}1; SET {b}1 1; MGET b {b}1; MGET {b}1 {b}2; MGET b b; SPUBLISH {b}1 m;
     MULTI; GET b; GET {b}1; EXEC; EVAL return_redis.pcall('get','{b}1') 1 b; CLUSTER SETSLOT 3300 NODE $1; CLUSTER COUNTKEYSINSLOT 3300;
     CLUSTER GETKEYSINSLOT 3300 5; CLUSTER GETKEYSINSLOT 3300 0; CLUSTER RESET; CLUSTER FLUSHSLOTS; DEL b; GET b; CLUSTER SETSLOT 3300 STABLE; GET b`,
   ],
   [
-    'a slot that arrives',
+    'an importing slot',
     SECOND,
     `CLUSTER SETSLOT 3300 IMPORTING $0; GET b; ASKING; SET b 1; GET b; ASKING; PING; GET b; ASKING; MGET b {b}1; ASKING; MGET {b}1 {b}1;
     ASKING; MULTI; GET b; GET b; EXEC; GET b; RESTORE-ASKING b 0 x; ASKING; EVAL return_redis.pcall('get','b') 1 b; ASKING; DEL b; CLUSTER SETSLOT 3300 STABLE`,
@@ -74,7 +74,7 @@ const CASES: [title: string, node: number, commands: string][] = [
   ],
 ];
 
-/** The reply, with ids and ports replaced by the numbers of their nodes. */
+/** Returns the reply, with ids and ports replaced by the numbers of their nodes. */
 async function ask({ nodes }: TestCluster, client: RespClient, line: string): Promise<string> {
   const [name, ...args] = line.replace(/\$(\d)/, (_, i) => nodes[i].id).split(' ');
   const reply = await client.callRaw([name, ...args.map((arg) => arg.replaceAll('_', ' ').replaceAll('|', '\n'))]);
@@ -85,13 +85,13 @@ async function ask({ nodes }: TestCluster, client: RespClient, line: string): Pr
   );
 }
 
-describe.runIf(REDIS)('replies are those of Redis 7.2', () => {
+describe.runIf(REDIS)('replies match Redis 7.2', () => {
   beforeAll(async () => {
     const starts = [SKEIN, REDIS].map((one) => TestCluster.start(servers, { masters: [one, one], replicas: [one] }));
     clusters = await Promise.all(starts);
     for (const cluster of clusters) {
       const { nodes } = cluster;
-      // CLUSTER SLOTS hides a replica whose offset is 0
+      // CLUSTER SLOTS hides a replica whose offset is 0.
       await nodes[FIRST].must('FLUSHALL');
       await cluster.until('the replica shows', async () =>
         String(await nodes[FIRST].must('CLUSTER', 'SLOTS')).includes(nodes[REPLICA].id),

@@ -81,7 +81,7 @@ describeWith(['redis-server'], 'a reshard under load', () => {
     ['a lost write', 4000, ['LPOP', 'list'], /has lost/],
     ['a repeated write', 4001, ['RPUSH', 'list', 0], /twice/],
     ['a wrong value', 4002, ['SET', 'a', 'stale'], /not linearizable/],
-  ])('the check finds %s', async (_, slot, [name, key, ...rest], finding) => {
+  ])('the checker detects %s', async (_, slot, [name, key, ...rest], finding) => {
     const load = startLoad(slot);
     await load.progress(100);
     await load.stop();

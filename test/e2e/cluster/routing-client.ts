@@ -15,7 +15,7 @@ export function slotOfKey(key: string): number {
 const tags = new Map<number, string>();
 let triedTags = 0;
 
-/** A hash tag of this slot, with its braces. */
+/** Returns a hash tag for this slot, including its braces. */
 export function tagOfSlot(slot: number): string {
   while (!tags.has(slot)) {
     const tag = `{${(triedTags++).toString(36)}}`;
@@ -24,13 +24,13 @@ export function tagOfSlot(slot: number): string {
   return tags.get(slot)!;
 }
 
-/** The command has not run, and may be sent again. */
+/** Returns true if the command has not run and may be sent again. */
 export function isRefusal(reply: Reply): boolean {
   return reply instanceof ReplyError && REFUSAL.test(reply.message);
 }
 
 export class RoutingClient {
-  /** How often each kind of refusal came. */
+  /** Counts the rejections by kind. */
   readonly refusals: Record<string, number>;
   private readonly seeds: readonly { address: string }[];
   private readonly owners = new Map<number, string>();
@@ -42,12 +42,12 @@ export class RoutingClient {
     this.refusals = refusals;
   }
 
-  /** For a command whose first argument is a key. */
+  /** Sends a command whose first argument is a key. */
   async call(...command: Command): Promise<Reply> {
     return (await this.send(slotOfKey(String(command[1])), [command]))[0];
   }
 
-  /** Sends a pipeline to the node that accepts its first command. One call at a time. Throws ConnectionLost. */
+  /** Sends a pipeline to the node that accepts its first command. Calls must not overlap. Throws ConnectionLost. */
   async send(slot: number, commands: readonly Command[]): Promise<Reply[]> {
     if (!this.owners.has(slot)) this.owners.set(slot, this.seeds[this.guesses++ % this.seeds.length].address);
     let replies = await this.sendTo(this.owners.get(slot)!, [], commands);
@@ -62,7 +62,7 @@ export class RoutingClient {
     return replies;
   }
 
-  /** The next command for this slot asks another node. */
+  /** Makes the next command for this slot try another node. */
   forget(slot: number): void {
     this.owners.delete(slot);
   }
@@ -75,7 +75,7 @@ export class RoutingClient {
     return (await connection.pipeline([...before, ...commands])).slice(before.length);
   }
 
-  /** A later call connects again. */
+  /** Closes all connections. A later call reconnects. */
   close(): void {
     for (const connection of this.connections.values()) connection.close();
     this.connections.clear();

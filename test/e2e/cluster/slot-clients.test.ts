@@ -1,4 +1,4 @@
-/** Pipelines, messages and waiting clients in a cluster of a Skein master, its Skein replica and a stock master. */
+/** Tests pipelines, pub/sub and blocked clients in a cluster of a Skein master, its Skein replica and a Redis master. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
 import { decodeReply } from '../../support/reply-reader.ts';
@@ -22,7 +22,7 @@ const REQUESTS =
 const keyIn = (slot: number, rest: string | number = '') => tagOfSlot(slot) + rest;
 const nextPush = async (client: RespClient) => decodeReply(await client.nextReply());
 
-/** `slots`: two that the node owns, one that it migrates, one that it imports, and a foreign one. */
+/** `slots` has two slots that the node owns, one that it migrates, one that it imports, and one of another node. */
 function randomPipeline(slots: number[]): string[][] {
   const choice = new SeededChoice(SEED);
   const request = (slot: number): string[] => {
@@ -35,7 +35,7 @@ function randomPipeline(slots: number[]): string[][] {
   return Array.from({ length: 3000 }, () => {
     const slot = choice.one(slots);
     if (choice.chance(0.8)) return [request(slot)];
-    // in EXEC, Redis takes a shard channel for a missing key
+    // In EXEC, Redis treats a shard channel as a missing key.
     return [['MULTI'], request(slot), request(slot), ['EXEC']].filter(([name]) => name !== 'SPUBLISH');
   }).flat();
 }
@@ -48,7 +48,7 @@ describeWith(['redis-server'], 'clients of slots', () => {
   let replica: ClusterNode;
 
   beforeAll(async () => {
-    // without a journal no other thread takes a latch, so MULTI always sees the keys of an open slot
+    // Without a journal no other thread takes a latch, so MULTI always sees the keys of an open slot.
     cluster = await TestCluster.start(servers, {
       masters: [SKEIN, STOCK],
       replicas: [SKEIN],
@@ -75,7 +75,7 @@ describeWith(['redis-server'], 'clients of slots', () => {
     }
   });
 
-  test('subscribers and blocked clients stay while their slot is open, and are sent away when it has left', async () => {
+  test('subscribers and blocked clients stay while their slot migrates, and are released afterwards', async () => {
     const [leaving, staying] = [keyIn(100), keyIn(101)];
     const listeners = await Promise.all([skein, replica].map((node) => subscriber(node, 'SSUBSCRIBE', leaving)));
     for (const listener of listeners) await listener.must('SSUBSCRIBE', staying);
@@ -103,14 +103,14 @@ describeWith(['redis-server'], 'clients of slots', () => {
     expect(await replica.must('CLIENT', 'INFO')).toMatch(' flags=r ');
   });
 
-  test('a client without the right to a key learns no address', async () => {
+  test('a client without permission for a key gets NOPERM instead of MOVED', async () => {
     await skein.must('ACL', 'SETUSER', 'guest', 'on', '>secret', '+@all');
     const guest = await skein.server.connect();
     await guest.must('AUTH', 'guest', 'secret');
     expect(String(await guest.callRaw(['GET', keyIn(STOCK_SLOT)]))).toMatch(/^-NOPERM/);
   });
 
-  test('a random pipeline over own, open and foreign slots gets the replies of Redis', async () => {
+  test('a random pipeline over owned, open and foreign slots gets the same replies as on Redis', async () => {
     const sides = [
       { node: skein, peer: stock, own: 0, foreign: STOCK_SLOT },
       { node: stock, peer: skein, own: STOCK_SLOT, foreign: 0 },

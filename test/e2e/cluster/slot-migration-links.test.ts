@@ -1,4 +1,6 @@
-/** CLUSTER MIGRATESLOTS over a link that falls silent at each step, and over TLS. The tests run in order, each with a slot of its own. */
+/**
+ * Tests CLUSTER MIGRATESLOTS over a link that drops all traffic at each step, and over TLS. The tests run in order, each with its own slot.
+ */
 import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { SKEIN } from '../../support/server-command.ts';
@@ -12,7 +14,7 @@ const LONG_TIMEOUTS = ['cluster-node-timeout', 600_000, 'repl-timeout', 600];
 const servers = new ServerGroup();
 afterAll(() => servers.removeAll());
 
-describe('a silent link', () => {
+describe('a link that drops all traffic', () => {
   const proxy = new StepProxy();
   let cluster: TestCluster;
   let source: ClusterNode;
@@ -27,7 +29,7 @@ describe('a silent link', () => {
     return () => proxy.close();
   });
 
-  /** The source waits `seconds` for a reply. On a busy machine an earlier step may take so long; then the move begins again. */
+  /** The source waits `seconds` for a reply. On a busy machine an earlier step may time out; the migration is then restarted. */
   async function moveUpTo(step: string, seconds: number, state?: RegExp) {
     proxy.heal();
     for (const node of cluster.nodes) await node.must('CONFIG', 'SET', ...LONG_TIMEOUTS);
@@ -55,7 +57,7 @@ describe('a silent link', () => {
     ['DATA', /snapshot/],
     ['SYNC', /replicating/],
     ['SYNC', /failover-paused/],
-  ])('at %s in %s: both nodes give up, and the source serves', async (step, state) => {
+  ])('at %s in %s: both nodes abort, and the source keeps serving the slot', async (step, state) => {
     await moveUpTo(step, 1, state);
     proxy.partition();
     await target.must('CONFIG', 'SET', 'repl-timeout', 1);
@@ -64,7 +66,7 @@ describe('a silent link', () => {
     await expectOwner(source);
   });
 
-  test('at TAKE: the source serves nothing until the target answers again, and a late TAKE is refused', async () => {
+  test('at TAKE: the source holds writes until the target is reachable, and a late TAKE is rejected', async () => {
     const held = await moveUpTo('TAKE', 1);
     proxy.partition();
     const write = await begin(cluster, source, 'SET', keys[0], keys[0]);
@@ -88,7 +90,7 @@ describe('a silent link', () => {
     await expectOwner(source);
   });
 
-  test('behind TAKE: the bus decides, and the target serves after the node timeout', async () => {
+  test('after TAKE: the bus decides the owner, and the target serves after the node timeout', async () => {
     const held = await moveUpTo('TAKE', 1);
     proxy.partition();
     const write = await begin(cluster, source, 'SET', keys[0], 'lost');
@@ -101,9 +103,9 @@ describe('a silent link', () => {
     await expectOwner(target);
   });
 
-  test('behind TAKE, on the bus too: the target takes no write, because its claim may lose', async () => {
+  test('after TAKE, with the bus down too: the target rejects writes, because its claim may lose', async () => {
     const held = await moveUpTo('TAKE', 600);
-    // right after a pong, the target needs the longest to notice the silence
+    // Right after a pong, the target takes longest to notice that the source is unreachable.
     const lastPong = async () =>
       String(await target.must('CLUSTER', 'NODES')).match(`${source.id}(?: \\S+){4} (\\d+)`)![1];
     const before = await lastPong();

@@ -35,7 +35,7 @@ let proxyPort = 0;
 let lastSlot = 100;
 
 beforeAll(async () => {
-  // the target waits for the node timeout at most, and the tests choose when that is over
+  // The target waits for at most the node timeout. With a long one, the tests control when that wait ends.
   const options = { 'cluster-node-timeout': LONG_TIMEOUT_MS, 'cluster-require-full-coverage': 'no' };
   const skeinOptions = { workers: 2, appendonly: 'yes' };
   cluster = await TestCluster.start(servers, { masters: [SKEIN, SKEIN, STOCK], options, skeinOptions });
@@ -55,7 +55,10 @@ async function run(node: ClusterNode, tag: string, ...lines: string[]): Promise<
   return replies;
 }
 
-/** Starts to move a slot, and stops before a step. Before SYNC the target has the snapshot; before TAKE the source holds its clients. */
+/**
+ * Starts a slot migration and pauses it before `step`. Before SYNC the target has the snapshot; before TAKE the source has paused its
+ * clients.
+ */
 async function moveUpTo(step: string, slot = ++lastSlot): Promise<{ slot: number; keys: string[]; held: HeldStep }> {
   const keys = await fillSlot(source, slot);
   const held = proxy.hold(step);
@@ -100,7 +103,7 @@ describe('without faults', () => {
     expect(await source.call('EVAL', "return redis.call('CLUSTER', 'GETSLOTMIGRATIONS')", 0)).toMatchObject(error);
   });
 
-  test('all types move, with their deadlines and with the changes since the snapshot', async () => {
+  test('all types migrate, with their expiry times and the changes made since the snapshot', async () => {
     const tag = tagOfSlot(++lastSlot);
     const members = Array.from({ length: 30_000 }, (_, i) => `${i} member${i}`).join(' ');
     await run(source, tag, `ZADD @z ${members}`, 'SETRANGE @long 3000000 x', 'HSET @h a 1 b 2', 'RPUSH @l a b c');
@@ -162,7 +165,7 @@ describe('without faults', () => {
     await untilKeys(cluster, target, slot, 0);
   });
 
-  test('reads wait on the source during the switch, and on the target until the source has agreed', async () => {
+  test('clients wait on the source during the switch, and on the target until the source has confirmed', async () => {
     const { slot, keys, held } = await moveUpTo('TAKE');
     const read = await begin(cluster, source, 'GET', keys[0]);
     expect(await source.must('GET', `${tagOfSlot(0)}stays`)).toBe('v');
@@ -176,7 +179,7 @@ describe('without faults', () => {
     await expectOwner(target, slot, keys);
   });
 
-  test('slots move back at once, and a deleted key stays deleted', async () => {
+  test('slots can move back immediately, and a deleted key stays deleted', async () => {
     const keys = await fillSlot(source, 1000, 5000);
     await migrate(source, target, 1000, 3000);
     expect(await reach(cluster, source)).toBe('success');
@@ -187,7 +190,7 @@ describe('without faults', () => {
   });
 });
 
-describe('bad input to IMPORTSLOTS ends the import, and nothing else', () => {
+describe('bad input to IMPORTSLOTS aborts only the import', () => {
   let imports = 0;
 
   async function expectRefusal(slot: number, step: string, ...words: Command): Promise<string> {
@@ -215,7 +218,7 @@ describe('bad input to IMPORTSLOTS ends the import, and nothing else', () => {
     expect(await expectRefusal(slot, 'DATA', bytes.replaceAll('@', tagOfSlot(slot)))).toContain(error);
   });
 
-  test('an epoch that leaves no room for later ones', async () => {
+  test('an epoch too close to the maximum', async () => {
     const max = Number.MAX_SAFE_INTEGER;
     expect(await expectRefusal(++lastSlot, 'TAKE', max - 1, max)).toContain('out of range');
   });
@@ -238,7 +241,7 @@ describe('the source keeps its slots', () => {
     await cluster.configure('masterauth', '');
   });
 
-  test('after CANCELSLOTMIGRATIONS in the snapshot; other moves of the slot are refused until then', async () => {
+  test('after CANCELSLOTMIGRATIONS during the snapshot; other moves of the slot are rejected until then', async () => {
     const slot = ++lastSlot;
     const keys = await fillSlot(source, slot);
     await source.must('CONFIG', 'SET', 'rdb-key-save-delay', 10_000_000);
@@ -267,7 +270,7 @@ describe('the source keeps its slots', () => {
     await expectOwner(source, slot, keys);
   });
 
-  test.each(['noeviction', 'allkeys-random'])('if the target is full, with %s', async (policy) => {
+  test.each(['noeviction', 'allkeys-random'])('if the target is at maxmemory, with %s', async (policy) => {
     const { slot, keys, held } = await moveUpTo('SYNC');
     await target.must('CONFIG', 'SET', 'maxmemory-policy', policy, 'maxmemory', 1);
     await cluster.until('the target refuses writes', async () => (await target.call('SET', TARGET_TAG, 'v')) !== 'OK');
@@ -279,7 +282,7 @@ describe('the source keeps its slots', () => {
     await target.must('CONFIG', 'SET', 'maxmemory', 0);
   });
 
-  test('if too many changes wait', async () => {
+  test('if pending changes exceed the replica output buffer limit', async () => {
     await source.must('CONFIG', 'SET', 'client-output-buffer-limit', 'replica 1000 0 0');
     const { slot, keys } = await moveUpTo('SYNC');
     await fillSlot(source, slot);
@@ -304,7 +307,7 @@ describe('the source keeps its slots', () => {
     await expectOwner(source, slot, keys);
   });
 
-  test('if the target crashes, which removes the keys at its start', async () => {
+  test('if the target crashes; the target deletes the imported keys at startup', async () => {
     const { slot, keys } = await moveUpTo('TAKE');
     await target.kill();
     await target.restart();
@@ -327,7 +330,7 @@ describe('the target gets the slots', () => {
     await expectOwner(target, slot, keys);
   });
 
-  test('if TAKE comes after a restart of the source, which has taken no write since', async () => {
+  test('if TAKE arrives after a restart of the source, which has accepted no write since', async () => {
     const { slot, keys, held } = await moveUpTo('TAKE');
     held.keepTarget();
     await source.kill();
@@ -352,7 +355,7 @@ describe('the target gets the slots', () => {
 });
 
 describe('with a short node timeout', () => {
-  test('the target serves without the last word of the source', async () => {
+  test('the target serves the slot without END from the source', async () => {
     const { slot, keys, held } = await moveUpTo('END');
     await target.must('CONFIG', 'SET', 'cluster-node-timeout', 1000);
     expect(await reach(cluster, target)).toBe('success');
@@ -362,7 +365,7 @@ describe('with a short node timeout', () => {
     await expectOwner(target, slot, keys);
   });
 
-  test('the source outbids a failed target, whose saved claim then loses', async () => {
+  test('the source takes a higher epoch than a failed target, whose saved claim then loses', async () => {
     const { slot, keys } = await moveUpTo('TAKE');
     const epoch = Number((await source.clusterInfo())['cluster_current_epoch']) + 1;
     await target.kill();
@@ -370,7 +373,7 @@ describe('with a short node timeout', () => {
     await cluster.configure('cluster-node-timeout', 1000);
     expect(await reach(cluster, source)).toBe('failed The target has failed during the switch');
     await target.restart();
-    // a FAIL lasts two node timeouts, so each node keeps the short one until then
+    // A FAIL flag lasts two node timeouts, so each node keeps the short timeout until the flag is cleared.
     await cluster.until('no node is marked as failed', async () => {
       const views = await Promise.all(cluster.nodes.map((node) => node.must('CLUSTER', 'NODES')));
       const timeouts = await Promise.all(
@@ -385,7 +388,7 @@ describe('with a short node timeout', () => {
   });
 });
 
-/** Changes nodes.conf as if the target had died between the save of its claim and the first packet. */
+/** Edits nodes.conf as if the target had crashed after saving its claim and before sending the first packet. */
 function saveClaim(slot: number, epoch: number): void {
   const path = `${target.server.directory}/nodes.conf`;
   const config = parseNodesConf(readFileSync(path, 'latin1'), false)!;
@@ -408,9 +411,9 @@ describe('with a replica of the target', () => {
     await addReplica(replica, target);
   });
 
-  test('the target claims nothing while it hands over to its replica', async () => {
+  test('the target claims no slot during a failover to its replica', async () => {
     const { slot, keys, held } = await moveUpTo('TAKE');
-    // the replica stays behind, so the failover stays open
+    // The replica stays behind, so the failover cannot complete.
     await replica.must('CLIENT', 'PAUSE', LONG_TIMEOUT_MS, 'WRITE');
     await target.must('SET', TARGET_TAG, 'v');
     await replica.must('CLUSTER', 'FAILOVER');
@@ -419,7 +422,7 @@ describe('with a replica of the target', () => {
     held.pass();
     expect(await reach(cluster, source)).toMatch(/^failed .*A failover or a shutdown/);
     await replica.must('CLIENT', 'UNPAUSE');
-    // a second request would abandon the election, and the masters vote only once in two node timeouts
+    // A second request would abandon the election, and the masters vote only once in two node timeouts.
     await cluster.until('the first attempt has ended', async () => !(await isPaused()));
     await cluster.failOver(replica);
     await cluster.inSync(target, replica);
@@ -444,7 +447,7 @@ describe('with a replica of the target', () => {
     await expectOwner(source, slot, keys);
   });
 
-  test('a new master dies with its first slot, and its replica has missed the claim', async () => {
+  test('a replica that missed the claim keeps the keys when its master dies with its first slot', async () => {
     const [master, successor] = await cluster.startNodes([SKEIN, SKEIN]);
     await cluster.meet();
     const masterProxy = new StepProxy();

@@ -15,7 +15,7 @@ export function migrate(source: ClusterNode, target: ClusterNode, first: number,
   return source.must('CLUSTER', 'MIGRATESLOTS', 'SLOTSRANGE', first, last, 'NODE', target.id);
 }
 
-/** Running ones first, then the newest. */
+/** Returns the node's migrations: running ones first, then newest first. */
 export async function migrationsOf(node: ClusterNode): Promise<Record<string, Reply>[]> {
   const reports = (await node.must('CLUSTER', 'GETSLOTMIGRATIONS')) as Reply[][];
   return reports.map((words) => Object.fromEntries(words.flatMap((word, i) => (i % 2 ? [[words[i - 1], word]] : []))));
@@ -32,20 +32,20 @@ export async function reach(cluster: TestCluster, node: ClusterNode, state = END
   return text;
 }
 
-/** Returns the keys. Each has its name as its value. */
+/** Fills a slot and returns the keys. The value of each key is its own name. */
 export async function fillSlot(node: ClusterNode, slot: number, count = 100): Promise<string[]> {
   const keys = Array.from({ length: count }, (_, i) => `${tagOfSlot(slot)}${i}`);
   await node.must('MSET', ...keys.flatMap((key) => [key, key]));
   return keys;
 }
 
-/** Hidden keys and the marker count, too. */
+/** Waits until the slot has `count` keys. Hidden keys and the marker key are counted, too. */
 export function untilKeys(cluster: TestCluster, node: ClusterNode, slot: number, count: number): Promise<void> {
   const fits = async () => (await node.must('CLUSTER', 'COUNTKEYSINSLOT', slot)) === count;
   return cluster.until(`${node.port} has ${count} keys in slot ${slot}`, fits);
 }
 
-/** Sends a command on a new connection. Returns when the node has taken it. */
+/** Sends a command on a new connection. Returns when the node has received it. */
 export async function begin(cluster: TestCluster, node: ClusterNode, ...command: Command) {
   const client = await node.server.connect();
   const id = Number(await client.must('CLIENT', 'ID'));
@@ -55,7 +55,7 @@ export async function begin(cluster: TestCluster, node: ClusterNode, ...command:
   return { reply };
 }
 
-/** Returns when the Skeins know it. Redis takes seconds, and is never a source. */
+/** Announces another port, and returns when all Skein nodes know it. Redis would take seconds, and is never a source. */
 export async function announce(cluster: TestCluster, node: ClusterNode, port: number): Promise<void> {
   await node.must('CONFIG', 'SET', 'cluster-announce-port', port);
   for (const other of cluster.running.filter(({ kind }) => kind === 'skein')) {
@@ -64,21 +64,21 @@ export async function announce(cluster: TestCluster, node: ClusterNode, port: nu
   }
 }
 
-/** A connection that stands before a step. */
+/** A connection that the proxy has paused before a step. */
 export interface HeldStep {
-  /** The step goes on to the target. */
+  /** Forwards the step to the target. */
   pass(): void;
-  /** The source loses its connection. The target keeps its end. */
+  /** Closes the connection to the source, but keeps the one to the target open. */
   cutSource(): void;
-  /** The target will not notice the end of the source. */
+  /** Keeps the connection to the target open when the source disconnects. */
   keepTarget(): void;
-  /** The next bytes of the target. */
+  /** Returns the next bytes that the target sends. */
   reply(): Promise<string>;
 }
 
-/** Stands between the sources and a target, which announces its port. */
+/** A proxy between the sources and a target. The target announces the proxy's port as its own. */
 export class StepProxy {
-  /** Connections that have begun since `partition`. */
+  /** Counts the connections opened since `partition`. */
   lostConnections = 0;
   private readonly server = net.createServer();
   private isPartitioned = false;
@@ -101,7 +101,7 @@ export class StepProxy {
     return new Promise((spring) => (this.trap = { step, spring }));
   }
 
-  /** All connections fall silent for ever, and so do new ones until `heal`. No node learns that the other has closed its end. */
+  /** Blocks all traffic on open connections permanently, and on new ones until `heal`. No node learns that the other has closed its end. */
   partition(): void {
     this.isPartitioned = true;
     this.lostConnections = 0;

@@ -1,4 +1,4 @@
-/** A node whose main thread stands still takes no connections, so it must not look healthy on the bus. */
+/** A node whose main thread is stuck accepts no connections, so it must not look healthy on the bus. */
 import { afterAll, expect, test } from 'vitest';
 import { SettingsStore } from '../../../src/config/settings-store.ts';
 import { LocalWatch } from '../../../src/features/cluster/node/local-watch.ts';
@@ -31,11 +31,11 @@ test('a master with a stuck acceptor is replaced', async () => {
   master.server.signal('SIGUSR2');
   await cluster.until('the replica takes over', () => replica.isMaster());
   await master.kill();
-  // it has run for longer than the limit, too
+  // The healthy node has also run for longer than the limit, and must not have been reported.
   expect(healthy.server.log()).not.toContain('The main thread');
 });
 
-test('the acceptor may pause for less than the node timeout, again and again', () => {
+test('repeated acceptor pauses shorter than the node timeout do not count as stuck', () => {
   const settingsMemory = SettingsStore.create(new Map());
   const settings = new SettingsStore(settingsMemory);
   const memory = createProcessMemory(settings, settingsMemory, 1, { shards: 1 }, 0, 1 << 26, []);
@@ -51,6 +51,6 @@ test('the acceptor may pause for less than the node timeout, again and again', (
     return watch.facts(nowMs).isStuck;
   };
   expect([14_000, 14_000, 16_000, 100].map((ms) => isStuckAfter(ms))).toEqual([false, false, true, false]);
-  // the whole process was stopped
+  // A pause of the whole process does not count as stuck.
   expect(isStuckAfter(60_000, 60_000)).toBe(false);
 });

@@ -1,4 +1,4 @@
-/** A Redis Cluster of real processes, Skein and stock in any mix. Its ServerGroup ends them. */
+/** A Redis Cluster of real processes, with any mix of Skein and Redis nodes. Its ServerGroup stops them. */
 import type { ServerCommand } from '../../support/server-command.ts';
 import type { Options, ServerGroup, StartOptions } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
@@ -12,14 +12,14 @@ const POLL_MS = 50;
 export interface NodeOptions {
   readonly options?: Options;
   readonly skeinOptions?: Options;
-  /** What `planted` returns, for all nodes. */
+  /** The result of `planted`. It applies to all nodes. */
   readonly build?: Pick<StartOptions, 'nodeOptions' | 'env'>;
 }
 
 export interface ClusterPlan extends NodeOptions {
   /** They get equal ranges of slots, in this order. */
   readonly masters: readonly ServerCommand[];
-  /** The first follows the first master, and so on in turn. */
+  /** The first replica follows the first master, and so on, round-robin. */
   readonly replicas?: readonly ServerCommand[];
 }
 
@@ -27,7 +27,7 @@ export interface ClusterPlan extends NodeOptions {
 const OPTIONS: Options = { 'cluster-enabled': 'yes', 'enable-debug-command': 'yes' };
 const SKEIN_OPTIONS: Options = { workers: 1, shards: 2 };
 
-/** What all nodes must agree on. A replica shows the epoch that it last heard from its master, so only masters' epochs count. */
+/** Returns what all nodes must agree on. A replica shows the epoch that it last heard from its master, so only masters' epochs count. */
 function signature(view: readonly NodeLine[]): string {
   const lines = view.map(({ id, master, epoch, slots }) => {
     const owned = slots.filter((range) => !range.startsWith('['));
@@ -37,7 +37,7 @@ function signature(view: readonly NodeLine[]): string {
 }
 
 export class TestCluster {
-  /** In the order of their start: masters, replicas, later nodes. */
+  /** The nodes are in start order: masters, replicas, then nodes added later. */
   readonly nodes: ClusterNode[] = [];
   private readonly servers: ServerGroup;
   private readonly common: NodeOptions;
@@ -72,7 +72,7 @@ export class TestCluster {
     return this.nodes.filter((node) => node.server.running);
   }
 
-  /** New nodes that know no other node and have no slots. */
+  /** Starts nodes that know no other node and have no slots. */
   async startNodes(commands: readonly ServerCommand[], own: NodeOptions = {}): Promise<ClusterNode[]> {
     const options = { ...OPTIONS, ...this.common.options, ...own.options };
     const skeinOptions = { ...SKEIN_OPTIONS, ...this.common.skeinOptions, ...own.skeinOptions };
@@ -123,12 +123,12 @@ export class TestCluster {
     });
   }
 
-  /** CONFIG SET on all running nodes. */
+  /** Runs CONFIG SET on all running nodes. */
   async configure(name: string, value: string | number): Promise<void> {
     await Promise.all(this.running.map((node) => node.must('CONFIG', 'SET', name, value)));
   }
 
-  /** The master of a slot, or of a key's slot, as the first running node sees it. */
+  /** Returns the master of a slot, or of a key's slot, as the first running node sees it. */
   async ownerOf(slotOrKey: number | string): Promise<ClusterNode> {
     const [asked] = this.running;
     const slot = typeof slotOrKey === 'number' ? slotOrKey : Number(await asked.must('CLUSTER', 'KEYSLOT', slotOrKey));
@@ -139,7 +139,7 @@ export class TestCluster {
     return owner;
   }
 
-  /** The first step of a move: IMPORTING and MIGRATING. */
+  /** Performs the first step of a slot migration: sets IMPORTING and MIGRATING. */
   async openSlot(slot: number, source: ClusterNode, target: ClusterNode): Promise<void> {
     await target.must('CLUSTER', 'SETSLOT', slot, 'IMPORTING', source.id);
     await source.must('CLUSTER', 'SETSLOT', slot, 'MIGRATING', target.id);
@@ -161,7 +161,7 @@ export class TestCluster {
     await this.settled();
   }
 
-  /** CLUSTER FAILOVER. A node gives it up after five seconds, which a busy machine can need. */
+  /** Runs CLUSTER FAILOVER and retries it, because a node aborts it after five seconds, which a busy machine can exceed. */
   async failOver(replica: ClusterNode, ...options: string[]): Promise<void> {
     let askedAt = -Infinity;
     await this.until(`${replica.port} takes over`, async () => {
@@ -174,7 +174,7 @@ export class TestCluster {
     await this.settled();
   }
 
-  /** `waitUntil` that asks seldom, and shows the end of each node's log if it fails. */
+  /** Works like `waitUntil`, but polls less often and adds the end of each node's log to the error. */
   async until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
     try {
       await waitUntil(what, condition, TIMEOUT_MS, POLL_MS);

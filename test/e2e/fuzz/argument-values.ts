@@ -45,7 +45,7 @@ const TEXTS: ValuePool = {
   extreme: [
     ...['', ' ', '\r\n', '\0\xff', '*1\r\n$4\r\nPING\r\n', '#', '007', '-0', '1.5', '1e308', 'HYLL'],
     ...[...around(MAX_I64), ...around(-MAX_I64), ...LONG_TEXTS],
-    // A record must not take a value for an option.
+    // These values check that a record does not mistake a value for an option.
     ...words('FIELDS NX GET STREAMS DB STORE * ~'),
   ],
 };
@@ -89,7 +89,7 @@ const BY_NAME: readonly (readonly [RegExp, ValuePool])[] = [
   [/ (function|library-name)$/, only('first', 'second')],
 ];
 
-/** The values for an argument of `command`, which is a full name such as `xgroup|create`. */
+/** Returns the values for an argument of `command`, which is a full name such as `xgroup|create`. */
 export function poolOf(command: string, argument: CommandDocArgument): ValuePool {
   const name = `${command} ${argument.name}`;
   const named = BY_NAME.find(([pattern]) => pattern.test(name));
@@ -98,7 +98,7 @@ export function poolOf(command: string, argument: CommandDocArgument): ValuePool
   return argument.type === 'integer' || argument.type === 'unix-time' ? INTEGERS : TEXTS;
 }
 
-/** One of the values; an extreme one with the probability `extremeShare`. */
+/** Picks a value. It is an extreme one with probability `extremeShare`. */
 export function valueFrom(pool: ValuePool, choice: SeededChoice, extremeShare: number): string {
   return choice.one(choice.chance(extremeShare) ? pool.extreme : pool.ordinary);
 }

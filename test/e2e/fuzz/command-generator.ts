@@ -43,7 +43,7 @@ const WEIGHTED_WRITES = WRITE_COMMANDS.flatMap((command) => Array.from({ length:
 interface LineContext {
   readonly command: Command;
   readonly type: string;
-  /** The length of each repeated argument, and the value of `numkeys` and its like. */
+  /** The length of each repeated argument, and the value of `numkeys` and similar counts. */
   readonly repeats: number;
   readonly extremeShare: number;
 }
@@ -59,7 +59,7 @@ export class CommandGenerator {
     this.payloads = payloads;
   }
 
-  /** Restricts the next commands to two types, so that they meet on the same few keys. */
+  /** Restricts the next commands to two types, so that they hit the same few keys. */
   focus(): void {
     this.types = [this.choice.one(TYPES), this.choice.one(TYPES)];
     this.writes = WEIGHTED_WRITES.filter((command) => this.isInFocus(command));
@@ -70,7 +70,7 @@ export class CommandGenerator {
     return type === undefined || this.types.includes(type);
   }
 
-  /** The commands that give a key a new value of its type. */
+  /** Returns the commands that give a key a new value of its type. */
   sample(type = this.choice.one(this.types), key = this.keyOf(type)): Words[] {
     return this.choice.one(samplesOf(type, key));
   }

@@ -11,7 +11,7 @@ import { collectPayloads, typeOfGroup, type Words } from './sample-keys.ts';
 
 const SEED = seedOf('FUZZ_SEED');
 const MAX_ATTEMPTS = 5000;
-/** Their messages go to replicas, and not to the journal. */
+/** The messages of these commands are sent to replicas, but not written to the journal. */
 const WITHOUT_RECORD = ['publish', 'spublish'];
 
 test(`the generator makes each write command succeed and leave a record (FUZZ_SEED=${SEED})`, async () => {
@@ -36,6 +36,6 @@ test(`the generator makes each write command succeed and leave a record (FUZZ_SE
   expect(missed.map(({ fullName }) => fullName)).toEqual([]);
 });
 
-test('the commands that are left out exist', () => {
+test('every command in LEFT_OUT exists', () => {
   expect(COMMANDS.byId.map(({ fullName }) => fullName)).toEqual(expect.arrayContaining(Object.keys(LEFT_OUT)));
 });

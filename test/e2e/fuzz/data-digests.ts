@@ -21,7 +21,7 @@ export interface Difference {
   readonly text: string;
 }
 
-/** These fields of XINFO STREAM describe the layout in memory, the activity of clients, or ids that lapse by each server's own clock. */
+/** These fields of XINFO STREAM describe the memory layout, client activity, or ids that expire by each server's own clock. */
 const LOCAL_STREAM_FIELDS = /^(radix-tree-.*|seen-time|active-time|entries|[pi]ids-.*)$/;
 const ABSENT = -2;
 
@@ -76,7 +76,7 @@ async function readValue(client: RespClient, type: string, key: string): Promise
   return Promise.all([digest, client.call('XINFO', 'STREAM', key, 'FULL', 'COUNT', 0).then(withoutLocalFields)]);
 }
 
-/** The name, value and expiry time of each field. */
+/** Returns the name, value and expiry time of each field. */
 async function readFields(client: RespClient, key: string): Promise<Reply[][]> {
   const fields = [...((await client.must('HGETALL', key)) as Map<string, string>)];
   if (fields.length === 0) return [];
@@ -85,7 +85,7 @@ async function readFields(client: RespClient, key: string): Promise<Reply[][]> {
   return fields.map((field, i) => [...field, expiries[i]]).filter(([, , expiry]) => expiry !== ABSENT);
 }
 
-/** Call it after both were read: an item whose time is over by now may be missing on either side. */
+/** Compares two data sets. Call it after both were read, because an item that has expired by now may be missing on either side. */
 export function differencesOf(expected: DataItems, found: DataItems): Difference[] {
   const nowMs = Date.now();
   const differences: Difference[] = [];

@@ -25,7 +25,7 @@ export interface FuzzOptions {
   readonly program?: Program;
 }
 
-/** A repair, or a replica that has stopped, keeps the servers alive, but a record was wrong all the same. */
+/** A repair or a stopped replica keeps the servers alive, but still means that a record was wrong. */
 const FAILURE_IN_INFO = /^(raft_repairs:[1-9].*|master_apply_error:.*)$/m;
 const FAILURE_IN_LOG = /^.*(BUG|CRITICAL).*$/m;
 const CONCERNS_ALL_KEYS = /^(SELECT|CONFIG|SWAPDB|FLUSHDB|FLUSHALL|DEBUG|BGREWRITEAOF)$/;
@@ -124,7 +124,7 @@ class FuzzRun {
     await client.must('SET', ROUND_MARKER, this.round);
   }
 
-  /** Returns when the command has its reply or is blocked. Its connection stays open until the round ends. */
+  /** Returns when the command has a reply or is blocked. Its connection stays open until the round ends. */
   private async sendBlocking(commands: readonly Words[], observer: RespClient): Promise<void> {
     this.transcript.push(['(another-client)', ...commands.at(-1)!]);
     const client = await this.connect(this.oracle.primary);
@@ -154,14 +154,14 @@ class FuzzRun {
     await this.checkHealth();
   }
 
-  /** Returns a connection that reads the copy's own data, once that has the end of the round. */
+  /** Waits until the copy has applied the whole round. Returns a connection that reads the copy's local data. */
   private async caughtUp(copy: ServerProcess): Promise<RespClient> {
     const client = await this.connect(copy);
     if (this.options.oracle === 'raft') await client.must('CLIENT', 'CONSISTENCY', 'STALE', 3_600_000);
     await client.must('SELECT', this.oracle.databases - 1);
     const primary = await this.connect(this.oracle.primary);
     await primary.must('SELECT', this.oracle.databases - 1);
-    // DEBUG is never passed on to a leader.
+    // DEBUG is never forwarded to the leader.
     const marker = async (at: RespClient) => String(await at.call('DEBUG', 'DIGEST-VALUE', ROUND_MARKER));
     const wanted = await marker(primary);
     await waitUntil('the copy has the end of the round', async () => {

@@ -16,7 +16,7 @@ export type Program = Pick<StartOptions, 'command' | 'nodeOptions' | 'env'>;
 /** A server that must have the data of the primary, once it has caught up. */
 export interface Copy {
   readonly server: ServerProcess;
-  /** It must not have the keys that this setting gives the policy `none`. */
+  /** The copy must not have the keys to which this setting gives the policy `none`. */
   readonly durabilityRule: string;
 }
 
@@ -25,7 +25,7 @@ export abstract class Oracle {
   databases = DATABASES;
   /** The settings of the primary that last longer than a round. */
   readonly settings: Settings;
-  /** The server that takes the commands. */
+  /** The server that receives the commands. */
   primary!: ServerProcess;
   protected readonly choice: SeededChoice;
   protected readonly program: Program;
@@ -42,7 +42,7 @@ export abstract class Oracle {
   /** The processes that must be running. */
   abstract get processes(): ServerProcess[];
   abstract start(): Promise<void>;
-  /** Commands for the primary that go between those of a round. */
+  /** Returns extra commands for the primary, which are inserted among those of a round. */
   abstract events(): Words[];
   /** Each copy is compared before the next one is asked for. */
   abstract copies(): AsyncIterable<Copy>;
@@ -120,7 +120,7 @@ class RestartOracle extends Oracle {
     yield { server: this.primary, durabilityRule: this.settings['durability-rule'] };
   }
 
-  /** An operator may also change the rules in the configuration file. */
+  /** Sometimes restarts with other rules, because an operator may also change them in the configuration file. */
   override async prepareNextRound(): Promise<void> {
     if (!this.choice.chance(0.03)) return;
     this.changeDurabilityRule();

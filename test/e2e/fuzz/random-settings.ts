@@ -1,4 +1,4 @@
-/** The rules and modes under which the fuzzer runs a server. Each value is written as CONFIG SET takes it. */
+/** The rules and modes under which the fuzzer runs a server. Each value is in the format of CONFIG SET. */
 import type { SeededChoice } from '../differential/seeded-choice.ts';
 import { DATABASES } from './argument-values.ts';
 
@@ -23,12 +23,12 @@ const AT_START: Alternatives = {
   shards: ['1', '2', '4'],
   workers: ['1', '2'],
   'durability-rule': DURABILITY_RULES,
-  // Rounds replace these limits, so they only meet the readers of records, which must ignore them.
+  // Each round overrides these limits on the primary, so they only reach the readers of records, which must ignore them.
   maxmemory: ['0', '1'],
   'memory-rule': ['', '* 1 noeviction'],
 };
 
-/** Only the server that takes the commands gets these: a record must not depend on the settings of its reader. */
+/** Only the primary gets these settings, because a record must not depend on the settings of its reader. */
 const PER_ROUND: Alternatives = {
   'history-rule': ['', '', 'plain:* 1h', 'cache:* 1h', 'db:1 1h cache:* 1s'],
   'memory-rule': ['', '', '', 'cache:* 2kb allkeys-random', 'db:1 4kb noeviction', 'plain:* 4kb volatile-ttl'],
@@ -45,7 +45,9 @@ const PER_ROUND: Alternatives = {
   'stream-node-max-bytes': ['4096', '40'],
 };
 
-/** These end a round: otherwise eviction, and the histories of keys that expire, would change the data while it is compared. */
+/**
+ * These are set at the end of a round. Otherwise eviction, and the histories of expiring keys, would change the data during the comparison.
+ */
 export const END_OF_ROUND: Settings = { maxmemory: '0', 'memory-rule': '', 'history-rule': '' };
 
 export function drawSettings(choice: SeededChoice, alternatives: Alternatives): Settings {
@@ -65,7 +67,7 @@ export function drawDurabilityRule(choice: SeededChoice): string {
   return choice.one(DURABILITY_RULES);
 }
 
-/** The same settings for a command line, which takes the words of a value one by one. */
+/** Converts settings to command-line options, where each word of a value is a separate argument. */
 export function asOptions(settings: Settings): Record<string, string[]> {
   const given = Object.entries(settings).filter(([, value]) => value !== '');
   return Object.fromEntries(given.map(([name, value]) => [name, value.split(' ')]));

@@ -3,7 +3,7 @@ import type { SeededChoice } from '../differential/seeded-choice.ts';
 import type { CommandGenerator } from './command-generator.ts';
 import { TYPES, type Words } from './sample-keys.ts';
 
-/** Commands that are sent together. Those of a step that `blocks` go to a connection of their own. */
+/** Commands that are sent together. A step with `blocks` uses its own connection. */
 export interface Step {
   readonly commands: readonly Words[];
   readonly blocks?: true;
@@ -11,7 +11,7 @@ export interface Step {
 
 const STEPS_PER_ROUND = 80;
 const SAMPLES_PER_DATABASE = 8;
-/** ARGV has each command behind the number of its words. A script that fails halfway keeps its earlier writes. */
+/** In ARGV, each command is preceded by its word count. A script that fails halfway keeps its earlier writes. */
 const RUN_COMMANDS = `local at = 1
 while at <= #ARGV do
   local count = tonumber(ARGV[at])
@@ -61,7 +61,7 @@ export class RoundSteps {
     return this.choice.chance(0.03) ? [['CLIENT', 'ONCE', `{a}${this.onceSessions++}`, '1']] : [];
   }
 
-  /** A few commands for a transaction or a script, which ends in the database in which it began. */
+  /** Returns a few commands for a transaction or a script. They end in the database in which they began. */
   private batch(): Words[] {
     const { choice, generator } = this;
     const lines = Array.from({ length: choice.between(1, 5) }, () => generator.line(generator.nextCommand()));

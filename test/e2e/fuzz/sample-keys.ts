@@ -36,12 +36,12 @@ const SAMPLES: Readonly<Record<string, readonly (readonly string[])[]>> = {
 
 export const TYPES = Object.keys(SAMPLES);
 
-/** The type of the keys that the commands of a group work on; undefined if they work on any. */
+/** Returns the key type that the commands of a group work on, or undefined if they work on any type. */
 export function typeOfGroup(group: string): string | undefined {
   return group === 'bitmap' ? 'string' : TYPES.find((type) => type === group);
 }
 
-/** For each variant of `type`, the commands that replace `key` with it. */
+/** Returns, for each variant of `type`, the commands that replace `key` with it. */
 export function samplesOf(type: string, key: string): Words[][] {
   return SAMPLES[type].map((lines) => [['DEL', key], ...lines.map((line) => withKey(line.split(' '), key))]);
 }
@@ -50,14 +50,14 @@ function withKey(words: Words, key: string): Words {
   return words.includes('_') ? words.map((word) => (word === '_' ? key : word)) : words.toSpliced(1, 0, key);
 }
 
-/** Arguments that only a server can make. All texts are latin1. */
+/** Arguments that only a server can produce. All strings are latin1. */
 export interface Payloads {
   readonly values: readonly string[];
   readonly libraries: string;
   readonly scriptSha: string;
 }
 
-/** Has a server dump each sample. `call` runs one command there. */
+/** Collects a DUMP payload of each sample. `call` runs one command on the server. */
 export async function collectPayloads(call: (words: Words) => Reply | Promise<Reply>): Promise<Payloads> {
   const values: string[] = [];
   for (const commands of TYPES.flatMap((type) => samplesOf(type, 'sample'))) {

@@ -1,5 +1,5 @@
 /**
- * A web page of somebody else, opened in a real browser on the machine of a server without a password: it can run no command, and read nothing.
+ * A third-party web page, opened in a real browser on the machine of a server without a password, must not run commands or read data.
  */
 import http from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -11,7 +11,7 @@ import { type HttpServer, HttpServers } from './http-server.ts';
 
 /** The browser resolves these names to this machine. The server trusts only the last one. */
 const NAMES = ['evil.example', 'neighbour.local', 'neighbour', 'db.internal'];
-/** Browsers say where a request comes from (Sec-Fetch-Site) only to some of these. */
+/** Browsers send the Sec-Fetch-Site header only to some of these addresses. */
 const LOCAL_ADDRESSES = [
   '127.0.0.1',
   '[::ffff:127.0.0.1]',
@@ -39,7 +39,7 @@ describeWith([CHROMIUM], 'a foreign web page', () => {
     server = await servers.start();
     await server.run(['SET', 'secret', 'treasure']);
     await new Promise<void>((resolve) => site.listen(0, '127.0.0.1', resolve));
-    // the name leads to this machine, as the owner of a name can have it (DNS rebinding)
+    // The names resolve to this machine, which the owner of a domain can arrange (DNS rebinding).
     browser = await launchChromium([`--host-resolver-rules=${NAMES.map((name) => `MAP ${name} 127.0.0.1`).join(',')}`]);
     page = await browser.newPage();
   });
@@ -51,7 +51,7 @@ describeWith([CHROMIUM], 'a foreign web page', () => {
 
   const untouched = async () => expect(await server.run(['KEYS', '*'])).toEqual([['secret']]);
 
-  test('sends requests of every kind to the server, and none of them runs', async () => {
+  test('cannot run a command with fetch, an image or a beacon', async () => {
     await page.goto(`http://evil.example:${(site.address() as AddressInfo).port}/`);
     const got = await page.evaluate(async (url) => {
       const seen: string[] = [];
@@ -82,7 +82,7 @@ describeWith([CHROMIUM], 'a foreign web page', () => {
     await untouched();
   });
 
-  test('puts a token into the address, however that is spelled and also behind a redirect, and nothing runs', async () => {
+  test('cannot run a command with a token in the URL, for any spelling of the host or through a redirect', async () => {
     await page.goto(`http://evil.example:${(site.address() as AddressInfo).port}/`);
     const direct = LOCAL_ADDRESSES.map((host) => `http://${host}:${server.port}/set/pwned:${host}/1?_token=x`);
     await page.evaluate(
@@ -98,13 +98,13 @@ describeWith([CHROMIUM], 'a foreign web page', () => {
     await untouched();
   });
 
-  test('gets nothing run by a link that the user opens from a mail', async () => {
+  test('cannot run a command through a link that the user opens directly, as from an email', async () => {
     for (const host of ['127.0.0.1', '[::ffff:127.0.0.1]', 'db.internal'])
       expect((await page.goto(`http://${host}:${server.port}/set/pwned/1?_token=x`))?.status()).toBe(403);
     await untouched();
   });
 
-  test('leads the browser to the server by a link and a form, and nothing runs', async () => {
+  test('cannot run a command by submitting a GET or POST form', async () => {
     const sitePort = (site.address() as AddressInfo).port;
     for (const [method, path, field] of [
       ['GET', '/set/pwned/1', ''],
@@ -131,7 +131,7 @@ describeWith([CHROMIUM], 'a foreign web page', () => {
     await untouched();
   });
 
-  test.each(NAMES.slice(0, -1))('takes the server for its own site by the name %s, and gets nothing', async (name) => {
+  test.each(NAMES.slice(0, -1))('gets 403 after DNS rebinding of the name %s', async (name) => {
     await page.goto(`http://${name}:${server.port}/healthz`);
     const got = await page.evaluate(async () => {
       const options = { headers: { Authorization: 'Bearer x', 'Content-Type': 'application/json' } };

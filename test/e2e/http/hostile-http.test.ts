@@ -1,4 +1,4 @@
-/** Bad, huge and slow requests get a clear answer, or none, and harm no other client. There is one worker, which all clients share. */
+/** Malformed, huge and slow requests get a clear response or none, and harm no other client. All clients share one worker. */
 import http from 'node:http';
 import net from 'node:net';
 import { networkInterfaces } from 'node:os';
@@ -20,19 +20,19 @@ afterEach(async () => {
 });
 afterAll(() => servers.removeAll());
 
-/** Sends raw bytes. Resolves with what came until the server closed the connection. */
+/** Sends raw bytes. Resolves with everything received until the server closed the connection. */
 function raw(text: string): Promise<string> {
   return new Promise((resolve) => {
     const socket = net.connect(server.port, '127.0.0.1', () => socket.write(text));
     let got = '';
     socket.on('data', (chunk) => (got += chunk));
     socket.on('close', () => resolve(got));
-    // the end may come as a reset
+    // The server may close the connection with a reset.
     socket.on('error', () => {});
   });
 }
 
-/** Begins a request whose answer is not read. */
+/** Sends a request without reading the response body. */
 async function unread(path: string): Promise<http.IncomingMessage> {
   return new Promise((resolve, reject) => {
     const options = { port: server.port, host: '127.0.0.1', path, headers: TOKEN, agent: false };
@@ -42,26 +42,26 @@ async function unread(path: string): Promise<http.IncomingMessage> {
 
 describe('a request', () => {
   test.each([
-    ['that is none', '\u0000\u0001\r\n\r\n', '400 Bad Request'],
-    ['in the protocol of Redis', '*1\r\n$4\r\nPING\r\n', '400 Bad Request'],
-    ['with endless headers', `GET / HTTP/1.1\r\nHost: x\r\n${'a: b\r\n'.repeat(3000)}`, '431'],
+    ['that is not HTTP', '\u0000\u0001\r\n\r\n', '400 Bad Request'],
+    ['in RESP', '*1\r\n$4\r\nPING\r\n', '400 Bad Request'],
+    ['with too many headers', `GET / HTTP/1.1\r\nHost: x\r\n${'a: b\r\n'.repeat(3000)}`, '431'],
     [
-      'with two lengths',
+      'with both Content-Length and Transfer-Encoding',
       'POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n',
       '400',
     ],
-  ])('%s is refused', async (_, text, status) => {
+  ])('%s is rejected', async (_, text, status) => {
     expect(await raw(text)).toContain(`HTTP/1.1 ${status}`);
   });
 
-  test('that does not go on is ended', { timeout: 40_000 }, async () => {
+  test('with unfinished headers times out with 408', { timeout: 40_000 }, async () => {
     expect(await raw('POST / HTTP/1.1\r\nHost: localhost\r\n')).toContain('408 Request Timeout');
   });
 
-  test('with a body that is too long is refused, with and without a length', async () => {
+  test('with an oversized body is rejected, with and without Content-Length', async () => {
     const body = Buffer.alloc(33 << 20, 'x');
     const known = await server.ask('/set/k', { body }).catch((error: Error) => error.message);
-    // the client may still be sending when it is disconnected
+    // The client may still be sending when it is disconnected.
     if (typeof known === 'string') expect(known).toMatch(/EPIPE|ECONNRESET/);
     else expect(known.status).toBe(413);
     const headers = { ...TOKEN, 'Transfer-Encoding': 'chunked' };
@@ -71,7 +71,7 @@ describe('a request', () => {
     expect(await server.run(['EXISTS', 'k'])).toEqual([0]);
   });
 
-  test('that leaves in the middle of its body runs nothing', async () => {
+  test('whose client disconnects in the middle of the body runs nothing', async () => {
     const socket = net.connect(server.port, '127.0.0.1');
     const head = `POST /set/half HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer x\r\nContent-Length: 100\r\n\r\nhalf`;
     await new Promise((resolve) => socket.write(head, resolve));
@@ -80,14 +80,14 @@ describe('a request', () => {
   });
 });
 
-describe('a million', () => {
+describe('large requests and replies', () => {
   const keep =
     "for i = 1, ARGV[1] / 1000 do local t = {} for j = 1, 1000 do t[j] = i * 1000 + j end redis.call('RPUSH', KEYS[1], unpack(t)) end";
 
-  test('elements of a reply arrive, while others are served', async () => {
+  test('a reply with a million elements arrives while other clients are served', async () => {
     await other.must('EVAL', keep, 1, 'list', MILLION);
     const response = await unread('/lrange/list/0/-1');
-    // it is not read yet: the answer waits, and nobody else does
+    // The response is still unread, which must not block other clients.
     for (let i = 0; i < 100; i++) expect(await other.call('PING')).toBe('PONG');
     let text = '';
     for await (const chunk of response) text += chunk;
@@ -95,20 +95,20 @@ describe('a million', () => {
     expect([result.length, result[0], result.at(-1)]).toEqual([MILLION, '1001', '1001000']);
   });
 
-  test('a client that leaves in the middle of a reply leaves nothing behind', async () => {
+  test('the server keeps serving after a client disconnects in the middle of a reply', async () => {
     const response = await unread('/lrange/list/0/-1');
     response.destroy();
     expect((await server.ask('/llen/list')).json).toEqual({ result: MILLION });
   });
 
-  test('commands of a pipeline are answered', async () => {
+  test('a pipeline of a million commands gets all its replies', async () => {
     const body = `[${'["INCR","n"],'.repeat(MILLION - 1)}["INCR","n"]]`;
     const { json } = await server.ask('/pipeline', { body });
     expect((json as unknown[]).length).toBe(MILLION);
     expect((json as unknown[]).at(-1)).toEqual({ result: MILLION });
   });
 
-  test('characters and bytes of a value', async () => {
+  test('a value with millions of multibyte and escaped characters round-trips', async () => {
     const value = 'é✓"'.repeat(MILLION);
     expect((await server.ask('/set/long', { body: value })).json).toEqual({ result: 'OK' });
     expect((await server.ask('/get/long')).json).toEqual({ result: value });
@@ -118,7 +118,7 @@ describe('a million', () => {
   });
 });
 
-test('pipelined requests are answered in their order, also behind one that waits', async () => {
+test('pipelined requests get their responses in order, even behind a blocked one', async () => {
   const request = (path: string, more = '') =>
     `GET ${path} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer x\r\n${more}\r\n`;
   const answers = raw(request('/blpop/later/0') + request('/ping/1') + request('/ping/2', 'Connection: close\r\n'));
@@ -130,7 +130,7 @@ test('pipelined requests are answered in their order, also behind one that waits
   ]);
 });
 
-test('a slow reader of events is disconnected when its output grows beyond the limit', async () => {
+test('a slow event stream reader is disconnected at the output buffer limit', async () => {
   await other.must('CONFIG', 'SET', 'client-output-buffer-limit', 'pubsub 4mb 0 0');
   const response = await unread('/subscribe/flood');
   const ended = new Promise((resolve) => response.on('close', resolve).on('error', resolve));
@@ -146,7 +146,7 @@ const address = Object.values(networkInterfaces())
   .flat()
   .find((one) => one?.family === 'IPv4' && !one.internal)?.address;
 
-test.skipIf(address === undefined)('protected mode refuses other hosts while there is no password', async () => {
+test.skipIf(address === undefined)('protected mode rejects other hosts while there is no password', async () => {
   const open = await servers.start({ skeinOptions: { 'http-bind': '0.0.0.0' } });
   const ask = () => fetch(`http://${address}:${open.port}/healthz`);
   const refused = await ask().then(

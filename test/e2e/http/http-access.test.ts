@@ -1,4 +1,4 @@
-/** Who may do what over HTTP: users and their rights, foreign web pages, addresses. */
+/** Tests access control over HTTP: users and their permissions, third-party web pages, and addresses. */
 import { Agent } from 'node:http';
 import { connect } from 'node:net';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -28,10 +28,10 @@ describe('with passwords', () => {
   test.each([
     ['a token that is the default password', '/get/public:a', bearer('secret:word')],
     ['a token with name and password', '/get/public:a', bearer('reader:r')],
-    ['a token in the address', '/get/public:a?_token=reader:r', {}],
+    ['a token in the URL', '/get/public:a?_token=reader:r', {}],
     ['Basic', '/get/public:a', basic('reader:r')],
     ['Basic without a name', '/get/public:a', basic(':secret:word')],
-  ])('%s opens the server', async (_, path, headers) => {
+  ])('%s grants access', async (_, path, headers) => {
     expect((await server.ask(path, { headers })).status).toBe(200);
   });
 
@@ -45,11 +45,11 @@ describe('with passwords', () => {
     const { status, text, headers: got } = await server.ask('/get/public:a', { headers });
     expect(status).toBe(401);
     expect(text).toContain(error);
-    // a browser opens its own login window for Basic
+    // A browser would open its own login dialog for Basic.
     expect(got['www-authenticate']).toBe('Bearer');
   });
 
-  test('users have the rights that they have on the Redis port', async () => {
+  test('users have the same permissions as on the Redis port', async () => {
     const headers = bearer('reader:r');
     expect((await server.ask('/get/private', { headers })).text).toContain('NOPERM');
     expect((await server.ask('/set/public:a/1', { headers })).text).toContain('NOPERM');
@@ -60,7 +60,7 @@ describe('with passwords', () => {
     expect((await server.ask('/healthz', { headers: {} })).status).toBe(200);
   });
 
-  test('each request of a connection is one of its own user, and changes of users hold at once', async () => {
+  test('each request on a connection authenticates separately, and ACL changes apply immediately', async () => {
     const agent = new Agent({ keepAlive: true, maxSockets: 1 });
     const whoami = async (token: string) => (await server.ask('/acl/whoami', { headers: bearer(token), agent })).json;
     const admin = await server.process.connect();
@@ -77,7 +77,7 @@ describe('with passwords', () => {
     agent.destroy();
   });
 
-  test('a user without a password is guarded although the default user has one', async () => {
+  test('the browser protections apply to a nopass user even if the default user has a password', async () => {
     const admin = await server.process.connect();
     await admin.must('AUTH', 'secret:word');
     await admin.must('ACL', 'SETUSER', 'guest', 'on', 'nopass', '+@all');
@@ -98,7 +98,7 @@ describe('with passwords', () => {
     request.agent.destroy();
   });
 
-  test('requests that arrive together see nothing of each other', async () => {
+  test('pipelined requests share no session state', async () => {
     const head = 'HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer secret:word\r\n';
     const socket = connect(server.port, '127.0.0.1');
     const paths = ['/reset', '/ping', '/auth/reader/r', '/acl/whoami', '/blpop/none/0.01'];
@@ -111,7 +111,7 @@ describe('with passwords', () => {
     );
   });
 
-  test('metrics can be open to everybody', async () => {
+  test('http-open-metrics opens /metrics without authentication, but not /figures', async () => {
     const admin = await server.process.connect();
     await admin.must('AUTH', 'secret:word');
     await admin.must('CONFIG', 'SET', 'http-open-metrics', 'yes');
@@ -129,16 +129,19 @@ describe('without a password', () => {
 
   test.each([
     ['a form or an image of any page', { 'Content-Type': 'text/plain' }],
-    ['credentials that the browser has kept', { ...basic('default:x'), 'Content-Type': 'text/plain' }],
+    ['a browser with cached credentials', { ...basic('default:x'), 'Content-Type': 'text/plain' }],
     ['another origin', { ...TOKEN, ...json, Origin: 'http://evil.example' }],
     ['a page in a sandbox', { ...TOKEN, ...json, Origin: 'null' }],
     ['another port of the same host', { ...json, Origin: 'http://127.0.0.1:1' }],
-    ['another site by the word of the browser', { ...TOKEN, 'Sec-Fetch-Site': 'cross-site' }],
-    ['a name that was bent to this address', { ...TOKEN, ...json, Host: 'evil.example' }],
+    ['another site according to Sec-Fetch-Site', { ...TOKEN, 'Sec-Fetch-Site': 'cross-site' }],
+    ['a DNS-rebound name', { ...TOKEN, ...json, Host: 'evil.example' }],
     ...['skein', 'skein:8079', 'skein.local', 'SKEIN.LOCAL.', 'skein.lan', 'skein.home.arpa'].map(
-      (Host): [string, Record<string, string>] => [`${Host}, for which a neighbour can answer`, { ...TOKEN, Host }],
+      (Host): [string, Record<string, string>] => [`${Host}, which a LAN host can spoof`, { ...TOKEN, Host }],
     ),
-    ['the same, with a port', { ...TOKEN, ...json, Host: 'evil.example:6379', Origin: 'http://evil.example:6379' }],
+    [
+      'a DNS-rebound name with a port',
+      { ...TOKEN, ...json, Host: 'evil.example:6379', Origin: 'http://evil.example:6379' },
+    ],
   ])('a request from %s runs nothing', async (_, headers) => {
     for (const [path, body] of [
       ['/set/pwned/1', undefined],
@@ -150,7 +153,7 @@ describe('without a password', () => {
     expect(await server.run(['EXISTS', 'pwned'])).toEqual([0]);
   });
 
-  test('the own page, tools and proxies pass', async () => {
+  test('same-origin pages, tools and proxies are allowed', async () => {
     const own = { ...json, Origin: server.url, 'Sec-Fetch-Site': 'same-origin' };
     const proxied = {
       ...TOKEN,
@@ -176,7 +179,7 @@ describe('without a password', () => {
     expect(Object.keys(got).filter((name) => name.startsWith('access-control'))).toEqual([]);
   });
 
-  test('the port follows CONFIG SET', async () => {
+  test('CONFIG SET http-port moves the listener', async () => {
     const [before, after] = [server.port, await freePort()];
     const client = await server.process.connect();
     const other = await server.process.connect();

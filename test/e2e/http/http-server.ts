@@ -13,12 +13,12 @@ export interface Answer {
 export interface Request {
   readonly method?: string;
   readonly headers?: Readonly<Record<string, string>>;
-  /** Texts are sent as they are, other values as JSON. */
+  /** Strings and buffers are sent as they are, other values as JSON. */
   readonly body?: unknown;
   readonly agent?: http.Agent;
 }
 
-/** Any token is right where the default user has no password. */
+/** Any token is accepted if the default user has no password. */
 export const TOKEN = { Authorization: 'Bearer any' };
 
 export class HttpServer {
@@ -34,7 +34,7 @@ export class HttpServer {
     return `http://127.0.0.1:${this.port}`;
   }
 
-  /** With a token, unless `headers` are given. */
+  /** Sends a request. It carries a token unless `headers` are given. */
   ask(path: string, { method, headers = TOKEN, body, agent }: Request = {}): Promise<Answer> {
     const sent = body === undefined || typeof body === 'string' || Buffer.isBuffer(body) ? body : JSON.stringify(body);
     const options = {
@@ -62,7 +62,7 @@ export class HttpServer {
     });
   }
 
-  /** The results of a pipeline. */
+  /** Runs a pipeline and returns its results. */
   async run(...commands: readonly (readonly unknown[])[]): Promise<unknown[]> {
     const { json } = await this.ask('/pipeline', { body: commands });
     return (json as { result?: unknown; error?: string }[]).map(({ result, error }) => error ?? result);

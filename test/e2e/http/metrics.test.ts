@@ -15,7 +15,7 @@ afterAll(async () => {
 
 const EXPORTER = 'prometheus-redis-exporter';
 
-/** What Grafana's dashboard 763 and the one of redis-mixin ask for. */
+/** Grafana's dashboard 763 and the redis-mixin dashboard query these metrics. */
 const DASHBOARD_METRICS = [
   ...['redis_up', 'redis_uptime_in_seconds', 'redis_connected_clients', 'redis_instance_info'],
   ...['redis_memory_used_bytes', 'redis_memory_max_bytes', 'redis_memory_used_rss_bytes'],
@@ -38,7 +38,7 @@ interface Sample {
 
 const LINE = /^([a-z_]+)(?:\{((?:[a-z_]+="(?:[^"\\\n]|\\[\\"n])*",?)+)\})? (-?[\d.]+(?:e[+-]?\d+)?)$/;
 
-/** Reads the text format, and checks what Prometheus insists on. */
+/** Parses the text format, and checks the rules that Prometheus enforces. */
 function parse(text: string): { types: Map<string, string>; samples: Sample[] } {
   const types = new Map<string, string>();
   const samples: Sample[] = [];
@@ -75,7 +75,7 @@ describe('metrics', () => {
   });
   const read = async () => parse((await server.ask('/metrics', { headers: {} })).text);
 
-  test('are there for the dashboards of redis_exporter', async () => {
+  test('include everything that the redis_exporter dashboards use', async () => {
     const { types, samples } = await read();
     expect(DASHBOARD_METRICS.filter((name) => !types.has(name))).toEqual([]);
     const valueAt = (name: string, labels = '') =>
@@ -90,7 +90,7 @@ describe('metrics', () => {
     expect(types.get('redis_memory_used_bytes')).toBe('gauge');
   });
 
-  test('histograms grow up to the number of calls', async () => {
+  test('histogram buckets are cumulative and end at the number of calls', async () => {
     const { samples } = await read();
     const buckets = samples.filter(({ name, labels }) => name.endsWith('_bucket') && labels.startsWith('cmd="get"'));
     const counts = buckets.map(({ value }) => value);
@@ -114,10 +114,10 @@ describe('metrics', () => {
   });
 });
 
-/** What the exporter says about itself, or about servers that Skein is not. */
+/** These metrics describe the exporter itself, or features that Skein does not have. */
 const OF_EXPORTER = /^redis_(exporter_|target_|last_key_groups_|db_keys_cached|config_io_threads)/;
 
-test.skipIf(!isInstalled(EXPORTER))('the real exporter tells the same about Skein', async () => {
+test.skipIf(!isInstalled(EXPORTER))('metric types and labels match those of the real exporter', async () => {
   const server = await servers.start({ options: { 'latency-monitor-threshold': 1 } });
   const client = await server.process.connect();
   await client.must('MSET', 'a', '1', 'b', '2');
@@ -147,11 +147,11 @@ test.skipIf(!isInstalled(EXPORTER))('the real exporter tells the same about Skei
   }
 });
 
-/** By name: the type, and the names of the labels. */
+/** Maps each metric name to its type and label names. */
 function typesAndLabels(text: string): Map<string, string> {
   const types = new Map([...text.matchAll(/^# TYPE (redis_\S+) (\w+)$/gm)].map(([, name, type]) => [name, type]));
   for (const [, name, labels] of text.matchAll(/^(redis_\w+)\{(.*)\} /gm)) {
-    // Skein has no build id, which is the same as an empty one
+    // Skein has no build id. A missing label is equivalent to an empty one.
     const names = [...labels.matchAll(/(\w+)="/g)]
       .map(([, label]) => label)
       .filter((label) => label !== 'redis_build_id');
@@ -160,7 +160,7 @@ function typesAndLabels(text: string): Map<string, string> {
   return types;
 }
 
-test('readyz tells when the data has been loaded', async () => {
+test('/readyz returns 503 until the data is loaded', async () => {
   const options = { appendonly: 'yes' };
   const start: StartOptions = { command: SKEIN, options, skeinOptions: { workers: 2, shards: 2 } };
   const first = await processes.start(start);

@@ -22,12 +22,12 @@ describe('a command', () => {
     expect((await server.ask('/get/a')).json).toEqual({ result: value });
   });
 
-  test('has options in the query after its value', async () => {
+  test('takes query parameters as options after the body value', async () => {
     await server.ask('/set/timed?EX=100', { body: 'v' });
     expect(await server.run(['TTL', 'timed'], ['GET', 'timed'])).toEqual([100, 'v']);
   });
 
-  test('replies with what JSON has', async () => {
+  test('returns its reply as JSON', async () => {
     await server.run(['DEL', 'l'], ['RPUSH', 'l', 'x', '"\\\n\u0001é✓']);
     expect((await server.ask('/lrange/l/0/-1')).json).toEqual({ result: ['x', '"\\\n\u0001é✓'] });
     expect((await server.ask('/llen/l')).json).toEqual({ result: 2 });
@@ -51,7 +51,7 @@ describe('a command', () => {
     ['null as an argument', ['GET', null]],
     ['an array as an argument', ['GET', ['a']]],
     ['an object as an argument', ['GET', { base64: 5 }]],
-  ])('%s is refused', async (_, body) => {
+  ])('%s is rejected', async (_, body) => {
     for (const path of ['/', '/pipeline', '/multi-exec']) {
       const wrapped = path === '/' || typeof body === 'string' ? body : [body];
       expect((await server.ask(path, { body: wrapped })).status).toBe(400);
@@ -66,16 +66,16 @@ describe('a command', () => {
     ['PSYNC', '?', -1],
     ['SYNC'],
     ['REPLCONF', 'ACK', 0],
-  ])('%s %s is refused, because it does not have one reply', async (...command) => {
+  ])('%s %s is rejected, because it does not have exactly one reply', async (...command) => {
     expect((await server.ask('/', { body: command })).text).toContain('Command is not available');
     expect((await server.ask('/pipeline', { body: [['PING'], command] })).status).toBe(400);
   });
 });
 
-describe('bytes that are no text', () => {
+describe('binary values', () => {
   const bytes = Buffer.from([0, 1, 0xff, 0xc3, 13, 10]);
 
-  test('go in and out in base64', async () => {
+  test('round-trip in base64', async () => {
     const headers = { ...TOKEN, 'Upstash-Encoding': 'base64' };
     const body = [
       ['SET', { base64: bytes.toString('base64') }, 'v'],
@@ -86,12 +86,12 @@ describe('bytes that are no text', () => {
     expect(json).toEqual([{ result: 'OK' }, { result: [bytes.toString('base64')] }, { result: expect.any(Number) }]);
   });
 
-  test('become replacement characters without it', async () => {
+  test('become replacement characters without base64', async () => {
     await server.ask('/set/binary', { body: Buffer.from([0x61, 0xff, 0x62]) });
     expect((await server.ask('/get/binary')).json).toEqual({ result: 'a\ufffdb' });
   });
 
-  test('come as they are in the format resp2', async () => {
+  test('are returned as raw RESP in the resp2 format', async () => {
     const headers = { ...TOKEN, 'Upstash-Response-Format': 'resp2' };
     const { text, headers: got } = await server.ask('/pipeline', {
       headers,
@@ -105,7 +105,7 @@ describe('bytes that are no text', () => {
 });
 
 describe('several commands', () => {
-  test('run in a pipeline, also after one that fails', async () => {
+  test('run as a pipeline, which continues after an error', async () => {
     expect(await server.run(['SET', 'p', 'x'], ['INCR', 'p'], ['GET', 'p'])).toEqual([
       'OK',
       'ERR value is not an integer or out of range',
@@ -127,12 +127,12 @@ describe('several commands', () => {
     const bad = await server.ask('/multi-exec', { body: [['SET', 't', 9], ['SET']] });
     expect(bad).toMatchObject({ status: 400, json: { error: "ERR wrong number of arguments for 'set' command" } });
     expect(await server.run(['GET', 't'])).toEqual(['2']);
-    // an EXEC among the commands ends the transaction early
+    // An EXEC among the commands ends the transaction early.
     const early = [['SET', 'lines', '1\r\n2\r\n3'], ['GET', 'lines'], ['EXEC'], ['GET', 'lines']];
     expect((await server.ask('/multi-exec', { body: early })).json).toEqual({ error: 'ERR EXEC without MULTI' });
   });
 
-  test('leave nothing in the session for the next request of the same connection', async () => {
+  test('leave no session state for the next request on the same connection', async () => {
     const agent = new Agent({ keepAlive: true, maxSockets: 1 });
     const one = (body: unknown) => server.ask('/pipeline', { body, agent });
     await one([['SELECT', 3], ['SET', 'only-in-3', 1], ['CLIENT', 'SETNAME', 'me'], ['WATCH', 'a'], ['MULTI']]);
@@ -150,8 +150,8 @@ describe('several commands', () => {
   });
 });
 
-describe('a command that waits', () => {
-  test('is answered when its element comes', async () => {
+describe('a blocking command', () => {
+  test('returns when an element is pushed', async () => {
     const popped = server.ask('/blpop/queue/0');
     await waitUntil('a blocked client', async () =>
       (await server.ask('/info/clients')).text.includes('blocked_clients:1'),
@@ -160,7 +160,7 @@ describe('a command that waits', () => {
     expect((await popped).json).toEqual({ result: ['queue', 'element'] });
   });
 
-  test('takes no element when its client has gone', async () => {
+  test('pops no element after its client has disconnected', async () => {
     const abort = new AbortController();
     const gone = fetch(`${server.url}/blpop/queue/0`, { headers: TOKEN, signal: abort.signal }).catch(() => 'gone');
     await waitUntil('a blocked client', async () =>
@@ -182,7 +182,7 @@ test.each([
     ['data: subscribe,words,1\n\ndata: subscribe,other,2\n\n', 'data: message,words,a\ndata: b\n\n'],
   ],
   ['/psubscribe/w*', ['data: psubscribe,w*,1\n\n', 'data: pmessage,w*,words,a\ndata: b\n\n']],
-])('%s: events', async (path, [first, then]) => {
+])('%s streams server-sent events', async (path, [first, then]) => {
   const abort = new AbortController();
   const response = await fetch(server.url + path, { headers: TOKEN, signal: abort.signal });
   expect(response.headers.get('content-type')).toBe('text/event-stream');
@@ -201,7 +201,7 @@ test.each([
   });
 });
 
-test('HTTP clients are clients of the server', async () => {
+test('HTTP clients appear in CLIENT LIST until they disconnect', async () => {
   const agent = new Agent({ keepAlive: true, maxSockets: 1 });
   await server.ask('/get/a', { agent });
   const client = await server.process.connect();

@@ -1,4 +1,4 @@
-/** The packages of Upstash work with Skein as with their own service. */
+/** Upstash's client packages work with Skein as they do with Upstash's service. */
 import { Ratelimit } from '@upstash/ratelimit';
 import { Redis } from '@upstash/redis';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -34,7 +34,7 @@ test('pipelines and transactions', async () => {
   expect(results).toEqual(['OK', 6, 6]);
 });
 
-test('answers in base64, and scripts', async () => {
+test('base64 responses, and scripts', async () => {
   const encoded = new Redis({ url: server.url, token: 'default:secret', responseEncoding: 'base64' });
   expect(await encoded.set('text', 'é✓')).toBe('OK');
   expect(await encoded.get('text')).toBe('é✓');
@@ -42,8 +42,8 @@ test('answers in base64, and scripts', async () => {
   expect(await encoded.createScript<string[]>('return {KEYS[1], ARGV[1]}').exec(['k'], ['v'])).toEqual(['k', 'v']);
 });
 
-test('a client reads what it has written', async () => {
-  // the client sends the token of its last answer, by which a replica would know how far it must be
+test('a client reads its own writes', async () => {
+  // The client sends the sync token of its last response, which would tell a replica how far it must have caught up.
   const first = await server.ask('/', {
     headers: { Authorization: 'Bearer secret', 'Upstash-Sync-Token': '' },
     body: ['PING'],
@@ -55,7 +55,7 @@ test('a client reads what it has written', async () => {
   }
 });
 
-test('messages come as events', async () => {
+test('pub/sub messages arrive as events', async () => {
   const got: unknown[] = [];
   const subscriber = redis.subscribe<unknown>('news');
   const patterns = redis.psubscribe<unknown>('n*');

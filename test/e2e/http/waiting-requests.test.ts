@@ -1,4 +1,4 @@
-/** Requests that wait for an answer, and their bodies, cannot fill a small heap. */
+/** Requests that wait for a response, and their bodies, must not exhaust a small heap. */
 import { once } from 'node:events';
 import net from 'node:net';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
@@ -23,26 +23,26 @@ afterEach(async () => {
 });
 afterAll(() => servers.removeAll());
 
-/** Sends raw bytes. Resolves with what came until the server closed the connection. */
+/** Sends raw bytes. Resolves with everything received until the server closed the connection. */
 function raw(text: string): Promise<string> {
   return new Promise((resolve) => {
     const socket = net.connect(server.port, '127.0.0.1', () => socket.write(text));
     let received = '';
     socket.on('data', (chunk) => (received += chunk));
     socket.on('close', () => resolve(received));
-    // The end may come as a reset.
+    // The server may close the connection with a reset.
     socket.on('error', () => {});
   });
 }
 
 test.each([
-  ['of the request that is being answered', BLOCKING + TINY_CHUNKS],
+  ['of the current request', BLOCKING + TINY_CHUNKS],
   ['of later requests', `${BLOCKING}\r\n${`POST /set/k HTTP/1.1\r\n${HEADERS}${TINY_CHUNKS}`.repeat(100)}`],
-])('a client is closed when too many chunks wait in the body %s', async (_, text) => {
+])('a client is disconnected when too many chunks are queued in the body %s', async (_, text) => {
   expect(await raw(text)).toBe('');
 });
 
-test('a body that has waited arrives whole, and its memory is given back', async () => {
+test('a queued body arrives intact, and its memory is released', async () => {
   const body = 'x'.repeat(200_000);
   const pair =
     `GET /blpop/empty/0.001 HTTP/1.1\r\n${HEADERS}\r\n` +
@@ -54,12 +54,12 @@ test('a body that has waited arrives whole, and its memory is given back', async
 test.each([
   ['without a Host header', 'GET / HTTP/1.1\r\n', 400],
   ['with an unknown expectation', 'GET / HTTP/1.1\r\nHost: a\r\nExpect: a\r\n', 417],
-])('requests %s are refused, and strangers who pipeline them are closed', async (_, head, status) => {
+])('requests %s are rejected, and pipelining them without a login closes the connection', async (_, head, status) => {
   expect(await raw(`${head}Connection: close\r\n\r\n`)).toContain(`HTTP/1.1 ${status}`);
   expect((await raw(`${head}\r\n`.repeat(3000))).split('HTTP/1.1').length).toBeLessThan(100);
 });
 
-test('the rest of what closed strangers have sent at the same moment is not parsed', async () => {
+test('a small heap survives many unauthenticated clients that pipeline requests at the same moment', async () => {
   const requests = 'GET / HTTP/1.1\r\nHost:a\r\n\r\n'.repeat(2400);
   const sockets = Array.from({ length: 150 }, () => net.connect(server.port, '127.0.0.1').on('error', () => {}));
   const next = (socket: net.Socket, event: string) => new Promise((resolve) => socket.once(event, resolve));
@@ -72,7 +72,7 @@ test('the rest of what closed strangers have sent at the same moment is not pars
   await Promise.all(sockets.map((socket) => next(socket, 'close')));
 });
 
-test('when there are too many strangers, the oldest is closed, and no user', async () => {
+test('at the limit of unauthenticated connections, the oldest is closed and authenticated ones stay', async () => {
   const open = async (request: string): Promise<net.Socket> => {
     const socket = net.connect(server.port, '127.0.0.1').on('error', () => {});
     socket.write(request);

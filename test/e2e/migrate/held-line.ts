@@ -1,10 +1,10 @@
-/** Stands between MIGRATE and its target, and holds RESTORE back. So a test decides how long keys are under way. */
+/** A proxy between MIGRATE and its target that holds back RESTORE, so a test controls how long keys are in transit. */
 import { once } from 'node:events';
 import net from 'node:net';
 
 export class HeldLine {
   port = 0;
-  /** The first RESTORE has come. */
+  /** Resolves when the first RESTORE has arrived. */
   readonly reached: Promise<void>;
   private readonly listener: net.Server;
   private readonly sockets: net.Socket[] = [];
@@ -38,7 +38,7 @@ export class HeldLine {
     source.resume();
   }
 
-  /** The target runs the commands, and the connection breaks instead of bringing the replies. */
+  /** Lets the target run the commands, then breaks the connection before the replies are delivered. */
   loseReplies(): void {
     const { source, target } = this.held!;
     target

@@ -31,12 +31,12 @@ afterAll(() => servers.removeAll());
 
 const errorWith = (start: string) => ({ message: expect.stringMatching(`^${start}`) });
 
-/** Returns when a key of a new slot is under way. */
+/** Returns when a key of a new slot is in transit. */
 async function beginMove(target: ClusterNode, timeoutMs: number, ...setOptions: (string | number)[]) {
   const line = await HeldLine.to(target.port);
   const mover = await source.server.connect();
   onTestFinished(() => line.close());
-  // a busy machine may reach the timeout, or the deadline of the key, before the key is sent
+  // On a busy machine, MIGRATE may time out or the key may expire before the key is sent.
   for (let attempt = 0; attempt < 50; attempt++) {
     const slot = ++lastSlot;
     const key = tagOfSlot(slot);
@@ -48,8 +48,8 @@ async function beginMove(target: ClusterNode, timeoutMs: number, ...setOptions: 
   throw new Error('no key was sent');
 }
 
-// first, because MIGRATESLOTS needs nodes without open slots
-test('MIGRATE fails if MIGRATESLOTS has taken its key to another node meanwhile', async () => {
+// This test runs first, because MIGRATESLOTS needs nodes without open slots.
+test('MIGRATE fails if MIGRATESLOTS has moved its key to another node in the meantime', async () => {
   const slot = ++lastSlot;
   const key = tagOfSlot(slot);
   const line = await HeldLine.to((await servers.start({ command: STOCK })).port);
@@ -74,7 +74,7 @@ test.each(['skein', 'stock'])('a key that is deleted after a broken link does no
   expect(await target.must('CLUSTER', 'COUNTKEYSINSLOT', slot)).toBe(0);
 });
 
-test('nor does a key that the target creates after the timeout', async () => {
+test('a deleted key does not come back if the target restores it after the timeout', async () => {
   await skein.must('CONFIG', 'RESETSTAT');
   const { line, slot, key, moved } = await beginMove(skein, 200);
   expect(await moved).toMatchObject(errorWith('IOERR'));
@@ -85,7 +85,7 @@ test('nor does a key that the target creates after the timeout', async () => {
   expect(await skein.must('CLUSTER', 'COUNTKEYSINSLOT', slot)).toBe(0);
 });
 
-test('a key that expires under way gets no ASK before its copy has arrived', async () => {
+test('a key that expires in transit gets no ASK before its copy has arrived', async () => {
   const { line, slot, key } = await beginMove(skein, LONG_MS, 'PX', 300);
   await cluster.until('the expiry', async () => (await source.must('CLUSTER', 'COUNTKEYSINSLOT', slot)) === 0);
   const writer = await source.server.connect();
@@ -122,7 +122,7 @@ test('a session of CLIENT ONCE moves with its slot', async () => {
   expect(await skein.client.pipeline(request)).toEqual(['OK', 1]);
 });
 
-test('the keys of a lost slot leave the node, its replica and its journal', async () => {
+test('the keys of a lost slot are deleted from the node, its replica and its journal', async () => {
   const [lost, kept] = [++lastSlot, ++lastSlot];
   for (const slot of [lost, kept])
     await source.must('MSET', ...Array.from({ length: 1000 }, (_, i) => [`${tagOfSlot(slot)}${i}`, i]).flat());
@@ -145,9 +145,9 @@ test('the keys of a lost slot leave the node, its replica and its journal', asyn
   await source.must('DEBUG', 'CHECK');
 });
 
-// last, because the source becomes a replica
+// This test runs last, because the source becomes a replica.
 test('CLUSTER FAILOVER waits for a MIGRATE, so only the target has the key', async () => {
-  // after a failover of their owner, Redis takes slots that it imports for unassigned
+  // Redis treats a slot that it is importing as unassigned after a failover of the slot's owner.
   for (let slot = 1; slot <= lastSlot; slot++) await stock.must('CLUSTER', 'SETSLOT', slot, 'STABLE');
   await cluster.settled();
   await cluster.inSync(replica, source);

@@ -1,4 +1,4 @@
-/** A large value of each type. */
+/** Creates a large value of each type. */
 import type { Command } from '../../support/resp-client.ts';
 
 const FAR_MS = 4_000_000_000_000;

@@ -10,14 +10,14 @@ import { fill, KINDS } from './large-keys.ts';
 
 const OTHER_WRITES = ['RPUSH l a', 'SADD s 1', 'ZADD z 1 a', 'HSET h a b', 'XADD x * a b', 'DEL l s z h x'];
 
-/** About 400 KB, which DUMP compresses to a quarter. */
+/** This string has about 400 KB, which DUMP compresses to a quarter. */
 const PACKED = Array.from({ length: 20_000 }, (_, i) => `the number ${i * 7919}`).join();
 const VALUES = [
   ...KINDS.map((kind) => [kind, fill(kind, 'k', kind === 'string' ? 20_000 : 4000)] as const),
   ['compressed string', ['SET', 'k', PACKED]] as const,
 ];
 
-test.each(VALUES)('other commands run while a %s is built, and a failure leaves no memory behind', (_, create) => {
+test.each(VALUES)('other commands run while RESTORE builds a %s, and a failure leaks no memory', (_, create) => {
   const rig = new WorkerRig({ workers: 1, shards: 1, arenaBytes: 2 ** 27 });
   const [worker] = rig.workers;
   const [ks] = worker.access.spaces;
@@ -29,7 +29,7 @@ test.each(VALUES)('other commands run while a %s is built, and a failure leaves 
     ks.arena.freeOrphans();
     return ks.arena.liveBytes();
   };
-  /** Returns the reply and the number of steps. The client leaves after `timeout` steps. */
+  /** Returns the reply and the number of steps. The client disconnects after `timeout` steps. */
   const restore = (key: string, bytes: Buffer, timeout = 10_000) => {
     const client = worker.connect();
     expect(worker.send(client, 'RESTORE', key, 0, bytes)).toBeNull();
@@ -62,8 +62,8 @@ test.each(VALUES)('other commands run while a %s is built, and a failure leaves 
   expect(liveBytes()).toBe(before);
 });
 
-// key-dump.ts cuts a string by itself
-test.each(KINDS.filter((kind) => kind !== 'string'))('no step writes a large part of a %s', (kind) => {
+// Strings are left out, because key-dump.ts splits them itself.
+test.each(KINDS.filter((kind) => kind !== 'string'))('a large %s is dumped in steps under 16 KiB', (kind) => {
   const [worker] = new WorkerRig({ workers: 1, shards: 1, arenaBytes: 2 ** 27 }).workers;
   const [ks] = worker.access.spaces;
   worker.send(worker.connect(), ...fill(kind, 'k', 4000));

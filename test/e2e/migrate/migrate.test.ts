@@ -54,7 +54,7 @@ async function connect(): Promise<RespClient> {
   return client;
 }
 
-/** Returns when the list `k` is under way. */
+/** Returns when the list `k` is in transit. */
 async function beginMove() {
   const line = await HeldLine.to(target.port);
   onTestFinished(() => line.close());
@@ -65,7 +65,7 @@ async function beginMove() {
   return { line, mover, moved };
 }
 
-/** Returns when the server has taken up the last command. */
+/** Returns when the server has started to process the last command. */
 async function sendAll(commands: Command[]): Promise<{ replies: Promise<Reply[]> }> {
   const client = await connect();
   const id = String(await client.must('CLIENT', 'ID'));
@@ -75,7 +75,7 @@ async function sendAll(commands: Command[]): Promise<{ replies: Promise<Reply[]>
   return { replies };
 }
 
-test('replies and results are those of Redis', async () => {
+test('replies and results match Redis', async () => {
   const to = [HOST, target.port];
   const cases: Command[] = [
     [...to, 'none', 0, 0],
@@ -104,7 +104,7 @@ test('replies and results are those of Redis', async () => {
       await there.pipeline([['FLUSHALL'], ['SET', 'busy', 'theirs']]);
       await client.must('MSET', 'a', 1, 'b', 2, 'busy', 3);
       const reply = await client.call('MIGRATE', ...words);
-      // after a failed SELECT, Redis restores into the database that the link had before
+      // After a failed SELECT, Redis restores into the database that the link had selected before.
       const arrived = words[3] === 99 ? null : await there.must('MGET', 'a', 'b', 'busy');
       seen.push([reply, await client.must('MGET', 'a', 'b', 'busy'), arrived]);
     }
@@ -112,7 +112,7 @@ test('replies and results are those of Redis', async () => {
   }
 });
 
-test.each(KINDS)('a large %s goes to Skein, to Redis, and back', async (kind) => {
+test.each(KINDS)('a large %s migrates to Skein, to Redis, and back', async (kind) => {
   await here.must(...fill(kind, 'k', ELEMENTS));
   await here.must('EXPIRE', 'k', 10_000);
   const looks: Command[] = [
@@ -124,7 +124,7 @@ test.each(KINDS)('a large %s goes to Skein, to Redis, and back', async (kind) =>
   await here.must(...migrate(target, 'k'));
   expect(await here.must('DBSIZE')).toBe(0);
   expect(await there.pipeline(looks)).toEqual(before);
-  // Redis 7.0 has no deadlines of fields
+  // Redis 7.0 has no hash field expiry.
   if (kind === 'timedHash') return;
   await there.must(...migrate(stock, 'k'));
   await atStock.must(...migrate(source, 'k'));
@@ -132,7 +132,7 @@ test.each(KINDS)('a large %s goes to Skein, to Redis, and back', async (kind) =>
   expect(await here.must('TTL', 'k')).toBeGreaterThan(9000);
 });
 
-test('a value arrives whole while other writes use up snapshot-memory', async () => {
+test('a value arrives intact while other writes exhaust snapshot-memory', async () => {
   await here.must(...fill('hash', '{k}', 10 * ELEMENTS));
   const digest = await here.must('DEBUG', 'DIGEST-VALUE', '{k}');
   await here.must('CONFIG', 'SET', 'snapshot-memory', 1);
@@ -173,7 +173,7 @@ const WRITERS: Record<string, Command[]> = {
   ],
 };
 
-test.each(Object.keys(WRITERS))('a %s waits for a moving key, and other commands go on', async (name) => {
+test.each(Object.keys(WRITERS))('a %s waits for a migrating key, and other commands continue', async (name) => {
   const { line, moved } = await beginMove();
   const { replies } = await sendAll(WRITERS[name]);
   await here.must('SET', '{k}other', 1);
@@ -187,7 +187,7 @@ test.each(Object.keys(WRITERS))('a %s waits for a moving key, and other commands
   expect(await here.must('GET', 'runs')).toBe(name.startsWith('script') ? '1' : null);
 });
 
-test('a blocked client does not push into a moving key', async () => {
+test('a blocked client does not push into a migrating key', async () => {
   const { replies } = await sendAll([['BLMOVE', 'from', 'k', 'LEFT', 'LEFT', 1000]]);
   await waitUntil('it blocks', async () => String(await here.must('INFO', 'clients')).includes('blocked_clients:1'));
   const { line } = await beginMove();
@@ -198,7 +198,7 @@ test('a blocked client does not push into a moving key', async () => {
   expect(await here.must('LRANGE', 'k', 0, -1)).toEqual(['new']);
 });
 
-test('a second MIGRATE and SWAPDB wait, also if the first client has gone', async () => {
+test('a second MIGRATE and SWAPDB wait, even after the first client has disconnected', async () => {
   const { line, mover, moved } = await beginMove();
   const waiting = [await sendAll([migrate(stock, 'k')]), await sendAll([['SWAPDB', 0, 1]])];
   mover.close();
@@ -214,7 +214,7 @@ test('after a failure the key stays, and can be written', async () => {
   expect(errorOf(await moved)).toMatch(/^IOERR/);
   for (const port of [await freePort(), 70_000])
     expect(errorOf(await here.call(...migrate({ port }, 'k')))).toBe('IOERR error or timeout connecting to the client');
-  // the RESTORE waits for the lock of this MIGRATE
+  // The target is the source itself, so the RESTORE waits for the lock of this MIGRATE.
   expect(errorOf(await here.call('MIGRATE', HOST, source.port, 'k', 0, 50))).toMatch(/^IOERR/);
   expect(errorOf(await here.call('EVAL', 'redis.call(unpack(ARGV))', 0, ...migrate(target, 'k')))).toContain(
     'not allowed from scripts',
@@ -222,7 +222,7 @@ test('after a failure the key stays, and can be written', async () => {
   expect(await here.must(...PUSH)).toBe(2);
 });
 
-test('in a transaction the replies keep their order, and a later write of the key is refused', async () => {
+test('in a transaction the replies keep their order, and a later write to the key is rejected', async () => {
   await here.must('MSET', 'a', 1, 'b', 2);
   await there.must('SET', 'b', 0);
   const replies = await here.pipeline([
@@ -242,7 +242,7 @@ test('in a transaction the replies keep their order, and a later write of the ke
   expect(await there.must('MGET', 'a', 'b')).toEqual(['1', '0']);
 });
 
-test('in a transaction its reply does not change places with one of the acceptor', async () => {
+test('in a transaction the MIGRATE reply stays ahead of a faster reply from the acceptor', async () => {
   await here.must('SET', 'k', 'v');
   const line = await HeldLine.to(target.port);
   onTestFinished(() => line.close());
@@ -253,7 +253,7 @@ test('in a transaction its reply does not change places with one of the acceptor
   expect((await replies)[3]).toEqual(['OK', expect.stringMatching(/^Background/)]);
 });
 
-test('TLS and a password; a cached link serves only the same password, and is replaced when it has closed', async () => {
+test('a cached TLS connection is reused only for the same password, and is replaced once closed', async () => {
   await here.must('SET', 'k', 'v');
   await here.must('CONFIG', 'SET', 'tls-cluster', 'yes');
   await there.must('CONFIG', 'SET', 'requirepass', 'secret');
@@ -303,7 +303,7 @@ test('a huge value and the writes around it are in the journal of the target', a
   expect(await here.must('GET', '{k}count')).toBe(String(count));
 });
 
-test('the value that the target is building does not count against it under maxmemory', async () => {
+test('the target does not count a partly restored value twice against maxmemory', async () => {
   const bytes = 20_000_000;
   await here.must('SET', 'k', randomBytes(bytes));
   const used = Number(/used_memory:(\d+)/.exec(String(await there.must('INFO', 'memory')))![1]);
@@ -313,7 +313,7 @@ test('the value that the target is building does not count against it under maxm
   expect(await there.must('STRLEN', 'k')).toBe(bytes);
 });
 
-test('FAILOVER waits for it, so the next master does not keep the key', async () => {
+test('FAILOVER waits for MIGRATE, so the new master does not keep the key', async () => {
   await follow(atStock, source);
   await waitUntil('the replica', async () => String(await here.must('INFO')).includes('state=online'));
   const { line, moved } = await beginMove();
@@ -325,7 +325,7 @@ test('FAILOVER waits for it, so the next master does not keep the key', async ()
   expect([reply, await atStock.must('EXISTS', 'k'), await there.must('EXISTS', 'k')]).toEqual(['OK', 0, 1]);
 });
 
-test('it does not delete what another master has written meanwhile', async () => {
+test('MIGRATE does not delete a value that another master has written in the meantime', async () => {
   const { line, moved } = await beginMove();
   await atStock.must('SET', 'k', 'new');
   await follow(here, stock);
@@ -335,7 +335,7 @@ test('it does not delete what another master has written meanwhile', async () =>
   expect(await here.must('GET', 'k')).toBe('new');
 });
 
-test('a shutdown waits for it, so the key does not return with the restart', async () => {
+test('a shutdown waits for MIGRATE, so the key does not come back after the restart', async () => {
   const { line, moved } = await beginMove();
   moved.catch(() => {});
   await here.must('CONFIG', 'SET', 'shutdown-timeout', LONG_MS / 1000);

@@ -1,4 +1,4 @@
-/** A data set keeps its map of slots to shards, in cluster mode and outside. format-2 was written by a cluster node; never write it anew. */
+/** A data set keeps its slot-to-shard map with and without cluster mode. A cluster node wrote format-2; never regenerate it. */
 import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,7 +17,7 @@ afterAll(() => servers.removeAll());
 const formatOf = ({ directory }: ServerProcess) =>
   readFileSync(join(directory, 'data/skein.manifest'), 'latin1').split('\n')[0];
 
-/** Has the server write a new data set, and read it. */
+/** Makes the server write a new data set, reloads it, and checks the keys. */
 async function renewAndCheck(client: RespClient): Promise<void> {
   for (const value of ['no', 'yes']) await client.must('CONFIG', 'SET', 'appendonly', value);
   await waitUntil('the reload', async () => (await client.call('DEBUG', 'LOADAOF')) === 'OK');
@@ -39,11 +39,11 @@ test('a striped data set opens without cluster mode, but not with cluster-ports'
   );
 });
 
-test('a new node makes a striped data set', async () => {
+test('a new cluster node creates a striped data set', async () => {
   expect(formatOf(await servers.start({ command: SKEIN, options: NODE }))).toBe('skein-data 2');
 });
 
-test('a node opens a data set with ranges, and takes the slots of its keys', async () => {
+test('a cluster node opens a data set with slot ranges, and claims the slots of its keys', async () => {
   const alone = await servers.start({ command: SKEIN, options: ALONE });
   await (await alone.connect()).must('MSET', ...KEYS.flatMap((key) => [key, key]));
   await alone.kill();

@@ -1,4 +1,7 @@
-/** Members that cannot apply a log entry: the leader repairs them, or the operator makes a new group. The simulation has the races. */
+/**
+ * Tests members that cannot apply a log entry: the leader repairs them, or the operator creates a new group. The simulation covers the
+ * races.
+ */
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
 import { freePort } from '../../support/free-port.ts';
@@ -36,7 +39,7 @@ async function writeBadEntry(leader: ServerProcess): Promise<void> {
   client.close();
 }
 
-/** Returns the exit status after SIGTERM. The files stay. */
+/** Sends SIGTERM and returns the exit status. The files are kept. */
 async function terminate(node: ServerProcess): Promise<number | null> {
   node.signal('SIGTERM');
   return (await node.exit()).code;
@@ -55,7 +58,7 @@ function untilSameData(): Promise<void> {
   });
 }
 
-/** Directories in the places of its next snapshot files keep a member from saving. */
+/** Keeps a member from saving snapshots by creating directories at the paths of its next snapshot files. */
 function blockSnapshots(node: ServerProcess): () => void {
   const paths = Array.from({ length: 300 }, (_, i) => `${node.directory}/raft/region-0/temp-${i + 1}.rdb`);
   for (const path of paths) mkdirSync(path);
@@ -111,7 +114,7 @@ test('with two regions only one is discarded, and a leader that shuts down repai
   await untilState(followers, 'raft_repairs', '1');
 });
 
-test('if no member can apply a log entry, they name the way out, and it works', async () => {
+test('if no member can apply a log entry, the suggested skein check --replay --fix recovers the data', async () => {
   const [leader, ...followers] = (await startGroup({ 'raft-election-timeout': 1000 })).nodes;
   await ask(leader, 'FUNCTION', 'LOAD', "#!lua name=lib\nredis.register_function('f', function() return 7 end)");
   blockSnapshots(leader);

@@ -21,7 +21,7 @@ export class ClientGroup extends RaftGroup {
     return client;
   }
 
-  /** The leader, then the others, when all of them know it. */
+  /** Waits until all nodes know the leader. Returns the leader, followed by the other nodes. */
   async roles(): Promise<ServerProcess[]> {
     await this.until('all nodes know a leader that serves', async () => {
       const infos = await Promise.all(this.running.map(raftInfo));
@@ -37,7 +37,7 @@ export class ClientGroup extends RaftGroup {
     await this.roles();
   }
 
-  /** A signal takes time to arrive. */
+  /** Sends SIGSTOP and waits until the process has stopped, because a signal takes time to arrive. */
   freeze(node: ServerProcess): Promise<void> {
     node.signal('SIGSTOP');
     return this.until('it stands still', () => readFileSync(`/proc/${node.pid}/stat`, 'latin1').includes(') T '));
@@ -51,7 +51,7 @@ export class ClientGroup extends RaftGroup {
     return Number((await raftInfo(node))['raft_relayed_commands']);
   }
 
-  /** Between tests. */
+  /** Closes the clients and resumes or restarts all nodes. Call it between tests. */
   async heal(): Promise<void> {
     for (const client of this.clients.splice(0)) client.close();
     for (const node of this.running) node.signal('SIGCONT');

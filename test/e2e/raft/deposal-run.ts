@@ -1,4 +1,4 @@
-/** A leader loses its followers while it holds every kind of output. Then they elect another one, and it must follow. */
+/** A leader loses its followers while it holds back every kind of output. They then elect a new leader, which the old one must follow. */
 import { expect } from 'vitest';
 import { type Reply, ReplyError } from '../../support/reply-reader.ts';
 import type { Command } from '../../support/resp-client.ts';
@@ -12,7 +12,7 @@ const LIBRARY = "#!lua name=lost\nredis.register_function('lost', function() ret
 
 type Step = readonly [command: string | Command, outcome: Reply];
 
-/** By connection: what it sends while the followers run. The last command may block. */
+/** Maps each connection to what it sends while the followers are running. The last command may block. */
 const BEFORE: Record<string, readonly string[]> = {
   served: ['BLPOP queue 0'],
   moved: ['BLMOVE b a LEFT LEFT 0'],
@@ -21,7 +21,7 @@ const BEFORE: Record<string, readonly string[]> = {
 };
 const BLOCKED = { served: 'UNKNOWN', moved: 'UNKNOWN', unserved: 'UNBLOCKED' };
 
-/** By connection: one pipeline for the lonely leader. */
+/** Maps each connection to the pipeline that it sends after the leader has lost its followers. */
 const LONELY: Record<string, readonly Step[]> = {
   mixed: [
     ['SET kept lost', 'UNKNOWN'],
@@ -55,7 +55,7 @@ const LONELY: Record<string, readonly Step[]> = {
 const wordsOf = (command: string | Command): Command => (typeof command === 'string' ? command.split(' ') : command);
 const shortly = (reply: Reply): Reply => (reply instanceof ReplyError ? reply.message.split(' ')[0] : reply);
 
-/** Throws if the leader, which starts with `start`, breaks a promise. */
+/** Throws if the leader, which is started with the options in `start`, violates a guarantee. */
 export async function runDeposal(group: RaftGroup, start: Partial<StartOptions> = {}): Promise<void> {
   for (const timeoutMs of ELECTION_TIMEOUTS_MS) {
     const options = { workers: 2, 'raft-election-timeout': timeoutMs, 'notify-keyspace-events': 'KEA' };
@@ -72,7 +72,7 @@ export async function runDeposal(group: RaftGroup, start: Partial<StartOptions> 
   throw new Error('the leader always stepped down too early');
 }
 
-/** False: the node did not lead until all commands had run. */
+/** Returns false if the node stepped down before all commands had run. */
 async function checkHeldOutput(group: RaftGroup, leader: ServerProcess): Promise<boolean> {
   const names = [...new Set([...Object.keys(BEFORE), ...Object.keys(LONELY)])];
   const clients = Object.fromEntries(

@@ -1,5 +1,5 @@
 /**
- * A leader that is deposed alive shows and keeps nothing that was not committed.
+ * A leader that is deposed while it is running neither exposes nor keeps uncommitted data.
  *
  *   npm run test:long -- raft-deposals        also with planted faults, each of which the run must find
  */
@@ -51,8 +51,8 @@ const FAULTS: [name: string, finding: string, Plant][] = [
 const group = new RaftGroup();
 afterEach(() => group.removeAll());
 
-test('each held reply gets its own outcome, and memory goes back to the commit', () => runDeposal(group));
+test('each held reply gets the correct outcome, and the data rolls back to the last commit', () => runDeposal(group));
 
-test.each(process.env['RAFT_PLANTS'] === '1' ? FAULTS : [])('the run finds %s', async (_, finding, plant) => {
+test.each(process.env['RAFT_PLANTS'] === '1' ? FAULTS : [])('the run detects %s', async (_, finding, plant) => {
   await expect(runDeposal(group, planted([plant]))).rejects.toThrow(finding);
 });

@@ -5,7 +5,7 @@ import { ask, RaftGroup } from './raft-group.ts';
 const group = new RaftGroup();
 afterEach(() => group.removeAll());
 
-test('the rules of the first member hold for all: some keys answer without a majority, and some end with the term', async () => {
+test('all members use the rules of the first: `everysec` needs no majority, `none` keys last one term', async () => {
   const calm = { 'raft-election-timeout': 15_000, 'raft-wait': 45_000 };
   const first = await group.add({ ...calm, 'durability-rule': ['cache:*', 'none', 'fast:*', 'everysec'] });
   const second = await group.add(calm);
@@ -27,7 +27,7 @@ test('the rules of the first member hold for all: some keys answer without a maj
     expect(await ask(node, 'CLUSTER', 'FAILOVER')).toBe('OK');
     expect(await ask(node, 'MGET', 'cache:a', 'fast:a', 'plain')).toEqual([null, '1', '1']);
   }
-  // alone, it cannot know which log entries are committed
+  // Without the other member, the node cannot know which log entries are committed.
   await Promise.all([first.kill(), second.kill()]);
   const alone = await group.restart(first);
   expect(await ask(alone, 'BGSAVE')).toEqual(new ReplyError(expect.stringContaining('has not caught up')));

@@ -22,7 +22,7 @@ async function expectRejected(client: RespClient, lines: string[], error: RegExp
   expect(await client.must('CONFIG', 'GET', '*')).toEqual(before);
 }
 
-test('a member of a Raft group', async () => {
+test('a Raft member rejects commands and settings that conflict with Raft', async () => {
   const [member] = await group.start(1, { 'enable-protected-configs': 'yes' });
   const client = await member.connect();
   const commands = ['REPLICAOF 127.0.0.1 1', 'SLAVEOF 127.0.0.1 1', 'REPLICAOF NO ONE', 'FAILOVER'];
@@ -36,7 +36,7 @@ test('a member of a Raft group', async () => {
   expect(await client.call('SET', 'k', 'v')).toBe('OK');
 });
 
-test('a node of a cluster', async () => {
+test('a cluster node rejects commands and settings that conflict with cluster mode', async () => {
   const skeinOptions = { workers: 1, 'cluster-enabled': 'yes', 'cluster-port': await freePort() };
   const client = await (await servers.start({ command: SKEIN, skeinOptions })).connect();
   const lines = ['REPLICAOF 127.0.0.1 1', 'FAILOVER', 'CONFIG SET port 0', 'CONFIG SET tls-cluster yes'];

@@ -1,4 +1,4 @@
-/** Real processes join a group, hand over, leave it, and come back. */
+/** Real processes join a group, transfer leadership, leave the group, and come back. */
 import { once } from 'node:events';
 import { linkSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { afterEach, beforeEach, expect, test } from 'vitest';
@@ -24,7 +24,7 @@ afterEach(() => group.removeAll());
 
 const field = async (node: ServerProcess, name: string) => (await raftInfo(node))[`raft_${name}`];
 
-test('three nodes keep all writes over a hand-over, a shutdown, a killed leader and a restart of all', async () => {
+test('three nodes keep all writes across a leader transfer, a shutdown, a leader kill and a full restart', async () => {
   const [first, second] = await group.start(3);
   await writes.write(first);
   await group.takeOver(second);
@@ -42,7 +42,7 @@ test('three nodes keep all writes over a hand-over, a shutdown, a killed leader 
   await writes.untilAt();
 });
 
-test('a node joins at a follower and moves to other ports; a dead node and the leader are forgotten', async () => {
+test('a node joins via a follower and changes ports; CLUSTER FORGET removes a dead node and the leader', async () => {
   const [first, second] = await group.start(2);
   await group.takeOver(second);
   const joined = await group.add();
@@ -60,14 +60,14 @@ test('a node joins at a follower and moves to other ports; a dead node and the l
   await group.forget(second, secondId);
   await group.untilVoters(1, [moved]);
   await second.kill();
-  // it still takes itself for a member
+  // The removed node still believes that it is a member.
   await group.restart(first);
   await writes.write(moved);
   await writes.untilAt([moved]);
   expect(JSON.stringify(await ask(moved, 'CLUSTER', 'FORGET', movedId))).toContain('the last voter');
 });
 
-test('the log is compacted, and nodes that lack it get the snapshot', async () => {
+test('the log is compacted, and nodes that lack the entries get the snapshot', async () => {
   const [first, , late] = await group.start(3, { 'raft-snapshot-after': '16kb', 'raft-log-keep': 0 });
   await late.kill();
   await writes.write(first, 60, 2000);
@@ -83,7 +83,7 @@ test('the log is compacted, and nodes that lack it get the snapshot', async () =
   await writes.untilAt();
 });
 
-test('a node with an emptied folder joins as a new one, and a last survivor is rescued', async () => {
+test('a node with an emptied directory joins as a new member, and raft-rescue recovers the last survivor', async () => {
   const [first, second, third] = await group.start(3);
   await writes.write(first);
   const oldId = await field(third, 'node_id');
@@ -106,7 +106,7 @@ test('a node with an emptied folder joins as a new one, and a last survivor is r
   await group.untilVoters(2);
 });
 
-test('a leader replaces its damaged snapshot, and passes on the new one', async () => {
+test('a leader replaces its damaged snapshot, and sends the new one', async () => {
   const [first] = await group.start(1, { 'raft-log-keep': 0 });
   await writes.write(first);
   await ask(first, 'BGREWRITEAOF');
@@ -122,7 +122,7 @@ test('a leader replaces its damaged snapshot, and passes on the new one', async 
   expect(first.log()).toContain('is damaged');
 });
 
-test('a rescue refuses a member with an unfilled region, and completes a split that is only in the log', async () => {
+test('raft-rescue rejects a member with an empty new region, and completes a split that is only logged', async () => {
   const [first] = await group.start(2);
   await writes.write(first);
   await Promise.all(group.running.map((node) => node.kill()));
@@ -152,7 +152,7 @@ test('a rescue refuses a member with an unfilled region, and completes a split t
   await writes.untilAt();
 });
 
-test('a leader with a stuck worker loses the lead', async () => {
+test('a leader with a stuck worker steps down', async () => {
   await group.start(3);
   const stuck = await group.leader();
   (await stuck.connect()).send(frame(['DEBUG', 'SLEEP', 600]));
@@ -160,12 +160,12 @@ test('a leader with a stuck worker loses the lead', async () => {
   await group.until('its report', () => stuck.log().includes('lets other members lead'));
 });
 
-test('members speak TLS', async () => {
+test('members communicate over TLS and require a certificate', async () => {
   const options = { ...(await tlsOptions()), 'tls-cluster': 'yes' };
   const raftPort = await freePort();
   await group.add({ ...options, 'raft-port': raftPort });
   await group.leader();
-  // the handshake itself must fail: Node.js finds no fault in a resumed session that had no certificate
+  // The handshake itself must fail, because Node.js reports no error for a resumed session that had no certificate.
   const stranger = await connectTls(raftPort, { cert: undefined, key: undefined });
   await expect(once(stranger.resume(), 'close')).rejects.toThrow(/certificate required|ECONNRESET/);
   const second = await group.add({

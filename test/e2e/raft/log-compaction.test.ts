@@ -27,7 +27,7 @@ beforeEach(async () => {
 });
 afterEach(() => group.removeAll());
 
-test('INFO shows BGREWRITEAOF, and a second one is refused', async () => {
+test('INFO shows a running BGREWRITEAOF, and a second one is rejected', async () => {
   expect(await ask(node, 'BGREWRITEAOF')).toMatch(/started$/);
   expect(await persistence()).toContain('aof_rewrite_in_progress:1');
   expect(await ask(node, 'BGREWRITEAOF')).toEqual(errorLike(/already in progress$/));
@@ -40,7 +40,7 @@ test('BGREWRITEAOF waits for BGSAVE', async () => {
   await expectSnapshot(1);
 });
 
-test('a log that has grown waits for BGSAVE, and writes go on', async () => {
+test('automatic log compaction waits for BGSAVE, and writes continue', async () => {
   expect(await ask(node, 'BGSAVE')).toMatch(/started$/);
   await new NotedWrites(group).write(node, 20, 100_000);
   await expectSnapshot(0);

@@ -1,4 +1,4 @@
-/** A log entry whose copies and checksums take longer than an election timeout. */
+/** Tests a log entry that takes longer to copy and checksum than the election timeout. */
 import { afterEach, expect, test } from 'vitest';
 import { planted } from '../../support/planted-server.ts';
 import { ask, RaftGroup } from './raft-group.ts';
@@ -14,12 +14,12 @@ const SLOW_SLICES = {
   replacement: 'if (start > 0) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 200); work(start,',
 };
 
-test('it commits, because heartbeats go on', async () => {
+test('a log entry slower than the election timeout commits, because heartbeats continue', async () => {
   const node = await group.add({}, planted([SLOW_SLICES]));
   await group.add({}, planted([SLOW_SLICES]));
   await group.untilVoters(2);
   const write = () => ask(node, 'SET', 'long', Buffer.alloc(VALUE_BYTES, 'x'));
-  // a busy machine can cause an election, too
+  // A busy machine can also cause an election, so the write is retried.
   let reply = await write();
   for (let tries = 1; reply !== 'OK' && tries < 4; tries++) reply = await write();
   expect(reply, group.logs()).toBe('OK');

@@ -7,7 +7,7 @@ import { RaftGroup, raftInfo } from './raft-group.ts';
 
 const MEGABYTES = 32;
 
-test.skipIf(!(await canMakeDisks()))('it hands over, and catches up when the disk works again', async () => {
+test.skipIf(!(await canMakeDisks()))('a leader with a bad disk steps down, and later catches up', async () => {
   const group = new RaftGroup();
   const disk = new LoopDisk(MEGABYTES);
   onTestFinished(() => group.removeAll().then(() => disk.remove()));

@@ -1,4 +1,4 @@
-/** What the start of a member takes over, what it refuses, and first starts that are interrupted. */
+/** Tests member startup: which existing data it adopts, what it rejects, and first starts that are interrupted. */
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -25,7 +25,7 @@ function newDirectory(): string {
   return directory;
 }
 
-/** The log of a start that fails. */
+/** Returns the log of a start that must fail. */
 async function refusal(options: Options, start: Partial<StartOptions> = {}): Promise<string> {
   const skeinOptions = { ...CALM, 'raft-port': await freePort(), ...options };
   const server = servers.add(await ServerProcess.spawn({ command: SKEIN, skeinOptions, ...start }));
@@ -45,14 +45,14 @@ test('an embedded server cannot be a member', () => {
   expect(() => settingsOf({ 'raft-join': 'host:1' } as object)).toThrow('start it as a process');
 });
 
-test('old data goes into a new group, and no start ignores data', async () => {
+test('a new group adopts existing data, and startup fails rather than ignore data', async () => {
   const old = await servers.start({ command: SKEIN, options: { appendonly: 'yes' }, skeinOptions: CALM });
   const { directory } = old;
   await ask(old, 'MSET', 'a', 1, 'b', 2);
   expect(await refusal({ 'raft-join': `127.0.0.1:${old.port}` })).toContain('Does it run with raft yes?');
   await old.kill();
   expect(await refusal({ 'raft-join': '127.0.0.1:1' }, { directory })).toContain('there is other data');
-  // a directory in its place ends the first start at its last step
+  // A directory at this path makes the first start fail at its last step.
   mkdirSync(`${directory}/raft/temp-identity`, { recursive: true });
   expect(await refusal({ raft: 'yes' }, { directory })).toContain('temp-identity');
   rmSync(`${directory}/raft/temp-identity`, { recursive: true });
@@ -65,7 +65,7 @@ test('old data goes into a new group, and no start ignores data', async () => {
   expect(await ask(await group.restart(founder), 'MGET', 'a', 'b')).toEqual([null, '2']);
 });
 
-test('a join needs the password and settings that fit, and can be repeated after a crash', async () => {
+test('a join needs the password and matching settings, and can be retried after a crash', async () => {
   const raftPort = await freePort();
   const founder = await group.add({ 'raft-port': raftPort });
   await ask(founder, 'ACL', 'SETUSER', 'member', 'on', '>word', '+cluster|raft-join');
@@ -87,7 +87,7 @@ test('a join needs the password and settings that fit, and can be repeated after
   expect(await raftInfo(founder)).toMatchObject({ raft_learners: '0' });
 });
 
-test('a folder of format 1 loads; skein check and the start find damage in it', async () => {
+test('a format 1 directory loads; skein check and startup detect damage in it', async () => {
   const directory = newDirectory();
   cpSync(join(import.meta.dirname, 'format-1'), `${directory}/raft`, { recursive: true });
   const check = () => run(SKEIN.program, [...SKEIN.args, 'check', directory]);

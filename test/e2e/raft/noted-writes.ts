@@ -1,4 +1,4 @@
-/** Writes that remember what was acknowledged, and the check that a node has it. */
+/** Records acknowledged writes, and checks that nodes have them. */
 import { expect } from 'vitest';
 import { ReplyError } from '../../support/reply-reader.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
@@ -31,7 +31,7 @@ export class NotedWrites {
     client.close();
   }
 
-  /** Waits until the memory of each node has them all. */
+  /** Waits until each node has all acknowledged writes in memory. */
   async untilAt(nodes = this.group.running): Promise<void> {
     const gets = Array.from(this.values.keys(), (key) => ['GET', key]);
     const wanted = [...this.values.values()];

@@ -22,7 +22,7 @@ import { waitUntil } from '../../support/wait-until.ts';
 const GROUP = { id: 'group', secret: 'secret', electionMs: 20_000 };
 const portOf = (node: number, group = GROUP) => new PeerPort({ node, group }, PLAIN_TRANSPORT);
 
-/** Node 2, or what pretends to be it. */
+/** Listens as node 2, or as an impostor of it. */
 async function listen(accept: (socket: net.Socket) => void) {
   const sockets: net.Socket[] = [];
   const server = net.createServer(accept).on('connection', (socket) => sockets.push(socket));
@@ -64,7 +64,7 @@ function appendOf(previousIndex: number, ...bodies: Buffer[]): Append {
   };
 }
 
-test('a caller needs the group, its secret and the right node', async () => {
+test('dialing a peer needs the right group, secret and node id', async () => {
   const { accepted, callee } = await startCallee();
   await expect(portOf(1, { ...GROUP, secret: 'guess' }).dial(callee, 'link')).rejects.toThrow('secrets');
   await expect(portOf(1, { ...GROUP, id: 'other' }).dial(callee, 'link')).rejects.toThrow('another group');
@@ -72,7 +72,7 @@ test('a caller needs the group, its secret and the right node', async () => {
   expect(accepted).toEqual([]);
 });
 
-test('a callee cannot answer with the proof of the caller', async () => {
+test('a listener cannot authenticate by echoing the proof of the caller', async () => {
   const impostor = await listen(async (socket) => {
     const frames = new FrameSocket(socket, 60_000);
     frames.sendJson(await frames.nextJson());
@@ -81,7 +81,7 @@ test('a callee cannot answer with the proof of the caller', async () => {
   await expect(portOf(1).dial(impostor, 'link')).rejects.toThrow('secrets');
 });
 
-test('strangers are disconnected, and keep no member out', async () => {
+test('unauthenticated peers are disconnected, and cannot lock members out', async () => {
   const { accepted, callee } = await startCallee();
   const connect = () =>
     net
@@ -102,7 +102,7 @@ test('strangers are disconnected, and keep no member out', async () => {
   expect(accepted).toHaveLength(1);
 });
 
-test('log entries keep their order, and a heartbeat overtakes a long one without naming it', async () => {
+test('log entries keep their order, and a heartbeat overtakes a long entry without referring to it', async () => {
   const { link, received } = await startLink();
   const long = randomBytes(9_000_001);
   for (const message of [appendOf(1, Buffer.from('a'), long), appendOf(3, Buffer.from('b')), appendOf(4)])
@@ -129,14 +129,14 @@ test.each<[string, (link: PeerLink) => void]>([
   ['unknown kind', ({ frames }) => frames.send(FRAME.message, [], 0)],
   ['unexpected type', ({ frames }) => frames.send(FRAME.piece, [], 0)],
   ['no memory', ({ frames }) => frames.send(FRAME.long, [Buffer.alloc(6, 255)], 6)],
-])('a bad frame ends only the link: %s', async (reason, send) => {
+])('a bad frame closes only the link: %s', async (reason, send) => {
   const { link, received, other } = await startLink();
   send(link);
   expect(await other.closed).toContain(reason);
   expect(received).toEqual([]);
 });
 
-test('a link that falls silent is replaced', async () => {
+test('an unresponsive link is replaced', async () => {
   const { accepted, callee } = await startCallee();
   const lines: string[] = [];
   const links = new PeerLinks(
@@ -156,11 +156,11 @@ test('a link that falls silent is replaced', async () => {
   await waitUntil('a new link', isLinked);
 });
 
-test('a snapshot arrives although its file is removed meanwhile, and a wrong byte is found', async () => {
+test('a snapshot arrives even if its file is deleted during the transfer, and a bad checksum is detected', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'skein-transfer-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const { accepted, callee } = await startCallee();
-  // as an RDB file without a checksum
+  // The trailing zeros imitate an RDB file without a checksum.
   const content = Buffer.concat([randomBytes(5_000_000), Buffer.alloc(8)]);
   writeFileSync(`${directory}/sent`, content);
   const head = { index: 5, term: 1, members: { nodes: [] }, shards: { first: 0, end: 1 } };

@@ -1,6 +1,6 @@
 /**
- * Two short fault runs (test/e2e/raft/fault-runs), and planted faults that such runs must find. A slow machine makes a run longer: it needs its
- * operations, not their rate.
+ * Two short fault runs (test/e2e/raft/fault-runs), and planted faults that such runs must detect. A slow machine only makes a run longer,
+ * because a run needs a number of operations, not a rate.
  *
  *   npm run raft:plants        all planted faults
  */
@@ -51,7 +51,7 @@ const SLOW: PlantedFault[] = [
     {
       file: 'src/features/raft/store/segment-log.ts',
       text: 'disk.sync(fd,',
-      // the first log entries name the members
+      // The first log entries are still synced, because they list the members.
       replacement: '(next > 8 ? { sync: (...args) => args[2](null) } : disk).sync(fd,',
     },
   ],
@@ -75,7 +75,7 @@ const SLOW: PlantedFault[] = [
 const smallPlan = (seed: number): RunPlan => ({ ...planOf(seed, 10), members: 3, machines: 4, electionMs: 600 });
 const reportOf = (result: RunResult): string => ('failure' in result ? `${result.failure}\n${result.logs}` : '');
 
-/** Only a server that ends in order saves its compiled code, and the runs kill theirs. */
+/** Fills the compile cache. Only a server that exits cleanly saves its compiled code, and the runs kill their servers. */
 async function compileSources(): Promise<void> {
   const start = { command: SKEIN_FROM_SOURCE, env: { NODE_COMPILE_CACHE: PLANTED_CODE_CACHE } };
   const node = await new RaftGroup().add({}, start);
@@ -86,13 +86,13 @@ async function compileSources(): Promise<void> {
 describe.skipIf(!(await canRunFaults()))('fault runs', { timeout: 900_000 }, () => {
   beforeAll(compileSources);
 
-  test.each([SEED, SEED + 1])('seed %i keeps all promises', async (seed) => {
+  test.each([SEED, SEED + 1])('seed %i violates no guarantee', async (seed) => {
     const replay = `RAFT_FAULT_SEED=${SEED} npx vitest run test/e2e/raft/raft-fault-runs -t 'seed ${seed}'`;
     expect(reportOf(await runInNamespace(smallPlan(seed))), replay).toBe('');
   });
 
   const faults = process.env['RAFT_PLANTS'] === '1' ? [...QUICK, ...SLOW] : QUICK.slice(0, 1);
-  test.each(faults)('they find %s', async (_, kinds, ...plants) => {
+  test.each(faults)('the runs detect %s', async (_, kinds, ...plants) => {
     const changes = { kinds, plants, seconds: 0, machines: 3, regions: 1, settings: { workers: 1, shards: 2 } };
     let report = '';
     for (let attempt = 1; attempt <= MAX_ATTEMPTS && !VIOLATION.test(report); attempt++) {

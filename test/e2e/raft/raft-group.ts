@@ -1,4 +1,4 @@
-/** A Raft group of real processes. `removeAll` belongs into `afterEach` or `afterAll`. */
+/** A Raft group of real processes. Call `removeAll` in `afterEach` or `afterAll`. */
 import { freePort } from '../../support/free-port.ts';
 import type { Reply } from '../../support/reply-reader.ts';
 import type { Command } from '../../support/resp-client.ts';
@@ -11,7 +11,7 @@ export const CALM: Options = { workers: 1, shards: 2, 'raft-election-timeout': 1
 const POLL_MS = 25;
 const MEMBER = serverUnderTest().kind === 'skein' ? serverUnderTest() : SKEIN;
 
-/** One command on a connection of its own. */
+/** Sends one command on a new connection. */
 export async function ask(node: ServerProcess, ...command: Command): Promise<Reply> {
   const client = await node.connect();
   try {
@@ -21,19 +21,19 @@ export async function ask(node: ServerProcess, ...command: Command): Promise<Rep
   }
 }
 
-/** The fields of INFO raft. */
+/** Returns the fields of INFO raft. */
 export async function raftInfo(node: ServerProcess): Promise<Record<string, string>> {
   const lines = String(await ask(node, 'INFO', 'raft')).matchAll(/^(\w+):(.*)$/gm);
   return Object.fromEntries(Array.from(lines, ([, name, value]) => [name, value]));
 }
 
 export class RaftGroup {
-  /** In the order of their first start. A restart replaces the entry. */
+  /** The nodes are in the order of their first start. A restart replaces the entry. */
   readonly nodes: ServerProcess[] = [];
   private readonly servers = new ServerGroup();
   private options: Options = CALM;
 
-  /** Returns when all `size` nodes vote. `options` count for nodes that are added later, too. */
+  /** Returns when all `size` nodes are voters. `options` also apply to nodes that are added later. */
   async start(size: number, options: Options = {}): Promise<ServerProcess[]> {
     this.options = { ...CALM, ...options };
     await this.add();
@@ -42,7 +42,7 @@ export class RaftGroup {
     return [...this.nodes];
   }
 
-  /** Starts a node. The first one makes the group; the others join at the first one that runs. */
+  /** Starts a node. The first one creates the group; the others join through the first running node. */
   async add(options: Options = {}, start: Partial<StartOptions> = {}): Promise<ServerProcess> {
     const [member] = this.running;
     const role: Options = member === undefined ? { raft: 'yes' } : { 'raft-join': `127.0.0.1:${member.port}` };
@@ -52,7 +52,7 @@ export class RaftGroup {
     return node;
   }
 
-  /** Starts a node that has ended, with the same command line. */
+  /** Restarts a node that has exited, with the same command line. */
   async restart(node: ServerProcess, changes: Partial<StartOptions> = {}): Promise<ServerProcess> {
     const next = this.servers.add(await node.restart(changes));
     this.nodes[this.nodes.indexOf(node)] = next;
@@ -67,7 +67,7 @@ export class RaftGroup {
     return this.running.filter((other) => other !== node);
   }
 
-  /** Waits until exactly one of `among` leads region 0. Leave out stopped processes: they do not answer. */
+  /** Waits until exactly one of `among` leads region 0. Leave out stopped processes, because they do not reply. */
   async leader(among = this.running): Promise<ServerProcess> {
     let leaders: ServerProcess[] = [];
     await this.until('one leader', async () => {
@@ -78,7 +78,7 @@ export class RaftGroup {
     return leaders[0];
   }
 
-  /** This and `forget` try again, because a busy machine can make an attempt fail. */
+  /** This method and `forget` retry, because a busy machine can make an attempt fail. */
   takeOver(node: ServerProcess): Promise<void> {
     return this.until('CLUSTER FAILOVER', async () => (await ask(node, 'CLUSTER', 'FAILOVER')) === 'OK');
   }
@@ -103,7 +103,7 @@ export class RaftGroup {
     );
   }
 
-  /** As `waitUntil`, with the logs of the nodes in its error. */
+  /** Works like `waitUntil`, but adds the logs of the nodes to the error. */
   async until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
     try {
       await waitUntil(what, condition, TIMEOUT_MS, POLL_MS);

@@ -15,7 +15,7 @@ import { untilSameData } from './same-data.ts';
 const STEPS = Number(process.env['RAFT_STEPS'] ?? 24);
 const SEED = fc.readConfigureGlobal()?.seed ?? Date.now() % 1_000_000;
 const REPLAY = `PROPERTY_SEED=${SEED} RAFT_STEPS=${STEPS} npx vitest run test/e2e/raft/random-entries`;
-/** The long run has time for both. */
+/** Only the long run has time for both region counts. */
 const REGIONS = process.env['RAFT_STEPS'] === undefined ? [1] : [1, 2];
 const CLIENTS = 4;
 const STEPS_PER_EVENT = 4;
@@ -25,7 +25,7 @@ const OPTIONS = { workers: 2, shards: 4, hz: 100, 'raft-snapshot-after': '32kb',
 const group = new RaftGroup();
 afterEach(() => group.removeAll());
 
-/** Each runs while commands are on their way. */
+/** Each event runs while commands are in flight. */
 const EVENTS: ((leader: ServerProcess) => Promise<unknown>)[] = [
   (leader) => ask(group.others(leader)[0], 'CLUSTER', 'FAILOVER'),
   (leader) => Promise.all([ask(leader, 'BGREWRITEAOF'), ask(leader, 'DEBUG', 'SHUFFLE-CLIENTS')]),

@@ -1,11 +1,11 @@
-/** What the data of a node does besides plain commands: transfers and snapshots under load, eviction, WAIT, client caches. */
+/** Tests a member's data path beyond plain commands: leader transfers and snapshots under load, eviction, WAIT and client caches. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ReplyError } from '../../support/reply-reader.ts';
 import { ask, RaftGroup, raftInfo } from './raft-group.ts';
 import { untilSameData } from './same-data.ts';
 
 const group = new RaftGroup();
-// only the tests may change the leader
+// The election timeout is long so that only the tests change the leader.
 beforeAll(() => group.start(3, { workers: 2, 'raft-election-timeout': 15_000 }));
 afterAll(() => group.removeAll());
 
@@ -24,7 +24,7 @@ test('WAIT and WAITAOF count the followers that have the last write', async () =
   expect(await client.call('WAITAOF', 1, 2, 0)).toEqual([1, 2]);
 });
 
-test('replicas are refused', async () => {
+test('PSYNC is rejected', async () => {
   expect(await ask(await group.leader(), 'PSYNC', '?', -1)).toEqual(
     new ReplyError(expect.stringContaining('no replicas')),
   );
@@ -72,7 +72,7 @@ test('only the leader evicts', async () => {
   for (const node of [leader, follower]) await ask(node, ...limit, 0);
 });
 
-test('under load a transfer fails no command, and a snapshot of the leader repeats none', async () => {
+test('under load, a leader transfer fails no command, and a snapshot on the leader repeats none', async () => {
   const leader = await group.leader();
   const errors: string[] = [];
   let count = 0;

@@ -1,4 +1,4 @@
-/** Several regions over real processes: splits, members of all regions, and the places of the leaders. */
+/** Tests several regions with real processes: splits, membership in all regions, and leader placement. */
 import { afterEach, test } from 'vitest';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { NotedWrites } from './noted-writes.ts';
@@ -7,13 +7,13 @@ import { ask, RaftGroup, raftInfo } from './raft-group.ts';
 const group = new RaftGroup();
 afterEach(() => group.removeAll());
 
-/** How many regions of the node show `text` in INFO raft. */
+/** Returns how many regions of the node show `text` in INFO raft. */
 async function regionsWith(node: ServerProcess, text: string): Promise<number> {
   const fields = Object.entries(await raftInfo(node));
   return fields.filter(([name, value]) => /^raft_region\d/.test(name) && value.includes(text)).length;
 }
 
-/** `counts`: of the running nodes, ascending. */
+/** `counts` has the expected count for each running node, in ascending order. */
 function untilRegions(text: string, counts: number[]): Promise<void> {
   return group.until(`${counts} regions with ${text}`, async () => {
     const found = await Promise.all(group.running.map((node) => regionsWith(node, text)));
@@ -24,7 +24,7 @@ function untilRegions(text: string, counts: number[]): Promise<void> {
 const setAll = (name: string, value: string | number) =>
   Promise.all(group.running.map((node) => ask(node, 'CONFIG', 'SET', name, value)));
 
-test('regions split under writes, reach new members by snapshots, and spread or gather their leaders', async () => {
+test('regions split under writes, reach new members as snapshots, and spread or colocate their leaders', async () => {
   const writes = new NotedWrites(group);
   const [first, second, third] = await group.start(3, { shards: 4, 'raft-regions': 2, 'raft-log-keep': 0 });
   await untilRegions('voters=3', [2, 2, 2]);

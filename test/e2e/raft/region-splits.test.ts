@@ -11,7 +11,7 @@ const untilFourRegions = () =>
     (await Promise.all(group.running.map(raftInfo))).every((info) => info['raft_regions'] === '4'),
   );
 
-test('splits reach a node that was down through a snapshot, and outlive a kill of all', async () => {
+test('a node that was down learns of splits from a snapshot, and splits survive a kill of all nodes', async () => {
   const writes = new NotedWrites(group);
   const [first, second, third] = await group.start(3, { shards: 4, 'raft-log-keep': 0 });
   await writes.write(first, 20);

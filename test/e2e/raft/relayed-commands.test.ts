@@ -1,4 +1,4 @@
-/** Clients at a follower, while the leader stays. */
+/** Tests clients that are connected to a follower while the leader does not change. */
 
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
 import { proofOf, STEP } from '../../../src/features/raft/proxy/link-protocol.ts';
@@ -61,7 +61,7 @@ test('inline commands, CLIENT REPLY, a protocol error and the end of input keep 
   await other.closed;
 });
 
-test('a client that reads late gets all replies, and the follower does not keep them', async () => {
+test('a slow reader gets all replies, and the follower buffers only a few of them', async () => {
   const value = 'v'.repeat(100_000);
   await client.must('SET', 'big', value);
   client.pause();
@@ -77,7 +77,7 @@ test('a client that reads late gets all replies, and the follower does not keep 
   expect(`${await client.nextReply()}${await client.nextReply()}`).toBe('+PONG\r\n+OK\r\n');
 });
 
-test('BLPOP is served, and not after its client has gone', async () => {
+test('BLPOP is served, and is cancelled on the leader when its client disconnects', async () => {
   const popped = client.call('BLPOP', 'list', 0);
   await untilBlocked(1);
   await ask(follower, 'RPUSH', 'list', 'a');
@@ -99,7 +99,7 @@ test('connections move between the workers of both nodes', async () => {
   }
 });
 
-test('administrative commands stay at the node', async () => {
+test('administrative commands run on the local node', async () => {
   await client.pipeline(words('SET a 1; CONFIG SET hz 11; MULTI; CONFIG SET slowlog-max-len 7; EXEC'));
   expect((await client.pipeline(words('MULTI; SET a 2; CONFIG SET hz 12; EXEC; GET a'))).slice(3)).toEqual([
     errorLike(/^EXECABORT.*config\|set/),
@@ -112,7 +112,7 @@ test('administrative commands stay at the node', async () => {
   expect(await client.call('ROLE')).toEqual(['slave', '127.0.0.1', leader.port, 'connected', expect.any(Number)]);
 });
 
-test('a client needs its rights at both nodes', async () => {
+test('a client needs permissions on both nodes', async () => {
   await ask(follower, 'ACL', 'SETUSER', 'ann', 'on', '>one', '~a*', '&*', '+@all');
   await client.must('AUTH', 'ann', 'one');
   expect(await client.call('GET', 'a')).toEqual(errorLike(/^NOPERM The leader has no/));
@@ -123,7 +123,7 @@ test('a client needs its rights at both nodes', async () => {
   expect(await client.pipeline(words('SET a 1; SET b 1; DEL a; SUBSCRIBE c'))).toEqual(['OK', denied, denied, denied]);
 });
 
-test('an open follower is no way around the password of the leader, and neither is a forged link', async () => {
+test('neither a passwordless follower nor a forged link bypasses the password of the leader', async () => {
   const admin = await group.connect(leader);
   await admin.must('CONFIG', 'SET', 'requirepass', 'secret');
   const state = Buffer.from('{"user":"default"}').toString('base64');
@@ -136,7 +136,7 @@ test('an open follower is no way around the password of the leader, and neither 
   expect([...replies.slice(1), relayed]).toEqual([/^NOTMEMBER/, /^NOTMEMBER/, /^NOAUTH/, /^NOPERM/].map(errorLike));
 });
 
-test('a link is as local as its client, and a follower does not pass it on', async () => {
+test('protected mode checks the client address of a relay link, and a follower does not relay it again', async () => {
   const secret = /"secret":"(\w+)"/.exec(String(await ask(leader, 'CLUSTER', 'RAFT-JOIN')))![1];
   const adopt = async (node: ServerProcess, addr: string) => {
     const link = await group.connect(node);
@@ -174,7 +174,7 @@ test('while links break, each write has its own reply and runs at most once', as
   expect([...places.values()].map((place) => list[place])).toEqual([...places.keys()]);
 });
 
-test('a script cannot have itself repeated', async () => {
+test('a script that returns NOTLEADER is not retried', async () => {
   const script = "redis.call('INCR', 'n') return redis.error_reply('NOTLEADER ')";
   expect(
     await client.pipeline([
@@ -184,7 +184,7 @@ test('a script cannot have itself repeated', async () => {
   ).toEqual([errorLike(/^NOTLEADER/), '1']);
 });
 
-test('CLIENT ONCE goes with its request', async () => {
+test('CLIENT ONCE is relayed together with its request', async () => {
   const replies = await client.pipeline(words('CLIENT ONCE s 1; INCR n; CLIENT ONCE s 1; INCR n; INCR n'));
   expect(replies).toEqual(['OK', 1, 'OK', 1, 2]);
   for (const form of ['CLIENT ONCE s 2; MULTI; INCR n; EXEC', 'MULTI; CLIENT ONCE s 3; INCR n; EXEC'])
@@ -192,7 +192,7 @@ test('CLIENT ONCE goes with its request', async () => {
   expect(await client.call('GET', 'n')).toBe('4');
 });
 
-test('a cache gets its invalidations, and is emptied when the link is lost', async () => {
+test('a client cache gets its invalidations, and is flushed when the link is lost', async () => {
   const cache = await group.connect(follower, 3);
   await cache.pipeline(words('CLIENT TRACKING ON OPTIN; GET a; CLIENT CACHING YES; GET b'));
   await ask(leader, 'MSET', 'a', 1, 'b', 1);
@@ -202,7 +202,7 @@ test('a cache gets its invalidations, and is emptied when the link is lost', asy
   expect(cache.pushes.map(({ items }) => items[1])).toEqual([['b'], null]);
 });
 
-test('a subscriber gets each keyspace event once, and is closed when it may have missed some', async () => {
+test('a subscriber gets each keyspace event once, and is disconnected when it may have missed some', async () => {
   await group.configure('notify-keyspace-events', 'E$');
   await client.must('PSUBSCRIBE', '*');
   await ask(follower, 'SET', 'key', 1);
@@ -238,7 +238,7 @@ test('follower reads run at the follower, also between writes', async () => {
     expect(await client.call('CLIENT', 'CONSISTENCY', ...bad)).toEqual(errorLike(/^ERR/));
 });
 
-test('REST commands and metrics', async () => {
+test('REST commands and metrics work on a follower', async () => {
   const at = (path: string, body?: unknown) =>
     fetch(
       `http://127.0.0.1:${httpPort}${path}`,
@@ -251,7 +251,7 @@ test('REST commands and metrics', async () => {
   expect(await (await at('/metrics')).text()).toContain('skein_raft_has_leader{region="0"} 1');
 });
 
-test('raft-redirect moved names the slot and the leader', async () => {
+test('raft-redirect moved replies with the slot and the address of the leader', async () => {
   await group.configure('raft-redirect', 'moved');
   const moved = errorLike(new RegExp(`^MOVED 12182 127.0.0.1:${leader.port}$`));
   const replies = await client.pipeline(words('GET foo; MULTI; SET foo 1; EXEC; PUBLISH c m; CLUSTER SLOTS'));
@@ -265,7 +265,7 @@ test('raft-redirect moved names the slot and the leader', async () => {
   expect(replies).toEqual([moved, 'OK', 'QUEUED', moved, 0, [[0, 16383, ...servers]]]);
 });
 
-test('a follower checks the patterns of SORT, and the rights again at EXEC, as a single server does', async () => {
+test('a follower checks ACLs for SORT patterns, and again at EXEC, as a single server does', async () => {
   await ask(leader, 'ACL', 'SETUSER', 'bob', 'on', '>secret', '~*', '+@all');
   await ask(follower, 'ACL', 'SETUSER', 'bob', 'on', '>secret', '~b:*', '+@all');
   await client.pipeline(words('RPUSH b:list 1; SET private:1 treasure; AUTH bob secret'));
@@ -278,7 +278,7 @@ test('a follower checks the patterns of SORT, and the rights again at EXEC, as a
   expect(await ask(follower, 'ACL', 'LOG', 1)).toEqual([expect.arrayContaining(['multi', 'bob'])]);
 });
 
-test("calls inside scripts need the follower's rights, too, and follow their changes", async () => {
+test("calls inside scripts are also checked against the follower's current ACLs", async () => {
   await ask(leader, 'ACL', 'SETUSER', 'eve', 'on', '>secret', '~*', '&*', '+@all');
   await ask(follower, 'ACL', 'SETUSER', 'eve', 'on', '>secret', '~e:*', '+@all');
   await client.pipeline(words('SET private treasure; SET e:own mine; AUTH eve secret'));
@@ -295,7 +295,7 @@ test("calls inside scripts need the follower's rights, too, and follow their cha
   expect(await client.call(...read('private'))).toBe('treasure');
 });
 
-test('BCAST tracking names only keys that the user may read at the follower', async () => {
+test('BCAST tracking reports only keys that the user may read on the follower', async () => {
   await ask(leader, 'ACL', 'SETUSER', 'tom', 'on', '>secret', '~*', '+@all');
   await ask(follower, 'ACL', 'SETUSER', 'tom', 'on', '>secret', '~t:*', '+@all');
   const cache = await group.connect(follower, 3);
@@ -308,11 +308,11 @@ test('BCAST tracking names only keys that the user may read at the follower', as
   expect(new Set(names())).toEqual(new Set(['t:first', 't:{x}', 't:last']));
 });
 
-test('a step with a huge argument gets an error', async () => {
+test('a relay command with a huge argument gets an error', async () => {
   expect(await client.call(STEP, Buffer.alloc(MAX_TEXT_BYTES + 1))).toEqual(errorLike(/^ERR argument is too long/));
 });
 
-test.each(['leader', 'follower'])('a reply beyond the output limit of the %s closes the client', async (role) => {
+test.each(['leader', 'follower'])('a reply above the output limit of the %s closes the client', async (role) => {
   const limited = role === 'leader' ? leader : follower;
   await client.must('SET', 'long', 'v'.repeat(1 << 20));
   await ask(limited, 'CONFIG', 'SET', 'client-output-buffer-limit', 'normal 4mb 0 0');

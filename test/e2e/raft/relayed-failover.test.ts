@@ -1,4 +1,4 @@
-/** Connections outlive a change of leader. */
+/** Client connections survive a leader change. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { decodeReply, type Reply } from '../../support/reply-reader.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
@@ -20,7 +20,7 @@ beforeEach(async () => {
 afterEach(() => group.heal());
 afterAll(() => group.removeAll());
 
-test('pipelines at all nodes see no error and no repetition while the leader is handed over', async () => {
+test('pipelines on all nodes see no error and no duplicate write during leader transfers', async () => {
   let isOver = false;
   const replies: Reply[][] = [[], [], []];
   const writers = group.nodes.map(async (node, i) => {
@@ -42,7 +42,7 @@ test('pipelines at all nodes see no error and no repetition while the leader is 
   }
 });
 
-test('subscribers at all nodes get each message once, and hear of the new master', async () => {
+test('subscribers on all nodes get each message once, and are notified of the new master', async () => {
   const subscribers = await Promise.all(group.nodes.map((node) => group.connect(node)));
   for (const one of subscribers)
     await one.pipeline([
@@ -65,7 +65,7 @@ test('subscribers at all nodes get each message once, and hear of the new master
   }
 });
 
-test('an open MULTI goes on at the new leader; WATCH and snapshots fail', async () => {
+test('an open MULTI continues on the new leader; WATCH and snapshots fail', async () => {
   const begin = (...command: string[]) =>
     Promise.all(
       group.nodes.map(async (node) => {
@@ -107,7 +107,7 @@ test('an open MULTI goes on at the new leader; WATCH and snapshots fail', async 
     ).toEqual([errorLike(/^SNAPSHOT/), 'OK', 'new']);
 });
 
-test('a frozen leader: writes under way are UNKNOWN and not repeated, later reads are; its own clients go on', async () => {
+test('with a frozen leader, in-flight writes get UNKNOWN and are not retried, and clients then recover', async () => {
   const [client, own] = [await group.connect(follower), await group.connect(leader)];
   await client.must('SET', 'n', 1);
   await group.freeze(leader);
@@ -123,7 +123,7 @@ test('a frozen leader: writes under way are UNKNOWN and not repeated, later read
   expect([await client.call('INCR', 'n'), await own.call('INCR', 'n')]).toEqual([2, 3]);
 });
 
-test('a follower that is cut off keeps the bound of staleness, and commands wait for a leader', async () => {
+test('an isolated follower enforces the staleness limit, and other commands wait for a leader', async () => {
   const client = await group.connect(follower);
   await client.must('SET', 'a', 'old');
   await group.untilApplied();
@@ -155,7 +155,7 @@ test('a follower that is cut off keeps the bound of staleness, and commands wait
   expect(await waiting).toBe(4);
 });
 
-test('a token keeps a follower that has missed the write from answering', async () => {
+test('a token keeps a follower that missed the write from serving the read', async () => {
   await ask(leader, 'SET', 'a', 'old');
   await group.untilApplied();
   await follower.kill();
@@ -176,7 +176,7 @@ test('a token keeps a follower that has missed the write from answering', async 
   expect(await client.call('GET', 'a')).toBe('new');
 });
 
-test('with raft-redirect moved, the node of a connection makes its token, also after it has stopped leading', async () => {
+test('with raft-redirect moved, CLIENT TOKEN is served locally, even after the node has stepped down', async () => {
   onTestFinished(() => group.configure('raft-redirect', 'proxy'));
   await group.configure('raft-redirect', 'moved');
   const client = await group.connect(leader);
@@ -189,14 +189,14 @@ test('with raft-redirect moved, the node of a connection makes its token, also a
   expect(indexIn(await client.must('CLIENT', 'TOKEN'))).toBeGreaterThanOrEqual(written);
   expect(await group.relayedAt(leader)).toBe(relayed);
 
-  // a write without keys gets no MOVED: it runs at the new leader
+  // A write without keys gets no MOVED. It runs on the new leader.
   const before = await committedAt(follower);
   const [flushed, token] = await client.pipeline([['FLUSHALL'], ['CLIENT', 'TOKEN']]);
   expect(flushed).toBe('OK');
   expect(indexIn(token)).toBeGreaterThan(before);
 });
 
-test('a leader that shuts down costs the clients of other nodes nothing; a blocked client does not keep its node alive', async () => {
+test('a leader shutdown causes no errors on other nodes; a blocked client does not prevent a shutdown', async () => {
   const client = await group.connect(follower);
   leader.signal('SIGTERM');
   for (let n = 1; leader.running; n++) expect(await client.call('INCR', 'n')).toBe(n);

@@ -3,7 +3,7 @@ import { ReplyError } from '../../support/reply-reader.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { ask, type RaftGroup } from './raft-group.ts';
 
-/** Null while the node cannot tell. */
+/** Returns a digest of the node's data, or null while the node cannot compute it. */
 export async function dataOf(node: ServerProcess): Promise<string | null> {
   const [digest, memory] = await Promise.all([ask(node, 'DEBUG', 'DIGEST'), ask(node, 'INFO', 'memory')]);
   return digest instanceof ReplyError ? null : `${digest} ${/number_of_libraries:\d+/.exec(String(memory))![0]}`;

@@ -1,4 +1,4 @@
-/** Client libraries write while the leader is handed over and then killed. They must go on, and lose nothing that was acknowledged. */
+/** Client libraries write while leadership is transferred and the leader is killed. They must continue, and lose no acknowledged write. */
 import { Queue, Worker } from 'bullmq';
 import { Cluster, Redis } from 'ioredis';
 import { createClient, createCluster, createSentinel } from 'redis';
@@ -34,7 +34,7 @@ async function expectNothingLost(): Promise<void> {
   }
 }
 
-test('plain clients, Sentinel clients and BullMQ', async () => {
+test('plain clients, Sentinel clients and BullMQ lose no acknowledged write', async () => {
   const [, home, next] = await group.roles();
   const sentinels = group.nodes.map(addressOf);
   const connection = addressOf(home);
@@ -56,7 +56,7 @@ test('plain clients, Sentinel clients and BullMQ', async () => {
   writers.addPython('redis-py', 'plain', [home]);
   writers.addPython('redis-py sentinel', 'sentinel', group.nodes);
   const queue = new Queue('jobs', { connection }).on('error', ignore);
-  // a job that was taken with the reply UNKNOWN comes back as a stalled one
+  // A job whose fetch got the reply UNKNOWN comes back as a stalled job.
   const limits = { lockDuration: 2000, stalledInterval: 500, maxStalledCount: 100, runRetryDelay: 100, concurrency: 4 };
   const worker = new Worker('jobs', (job) => plain.sAdd('bullmq', job.name), { connection, ...limits }).on(
     'error',
@@ -98,7 +98,7 @@ async function writeByClusterClients(tag: string): Promise<void> {
   writers.addPython(`${tag} redis-py cluster`, 'cluster', group.nodes);
 }
 
-test('cluster clients with raft-redirect moved', async () => {
+test('cluster clients lose no acknowledged write with raft-redirect moved', async () => {
   const [, next] = await group.roles();
   await group.configure('raft-redirect', 'moved');
   await writeByClusterClients('one');
@@ -106,14 +106,14 @@ test('cluster clients with raft-redirect moved', async () => {
   await group.moveLeaderTo(next);
   await allGoOn();
   await next.kill();
-  // node-redis 5 reads the slots again only after MOVED, with Redis Cluster too
+  // node-redis 5 reloads the slot map only after MOVED. The same happens with Redis Cluster.
   await allGoOn('one node-redis 5 cluster');
   await group.restart(next);
   await allGoOn();
   await expectNothingLost();
 });
 
-test('several regions: the leaders spread for cluster clients, and gather for plain ones', async () => {
+test('with several regions, leaders spread for cluster clients and move to one node for plain clients', async () => {
   const [, node] = await group.roles();
   const untilLeaders = (count: number) =>
     group.until(`${count} leaders`, async () => {
@@ -122,7 +122,7 @@ test('several regions: the leaders spread for cluster clients, and gather for pl
       return !ids.includes(undefined) && new Set(ids).size === count;
     });
   await group.configure('raft-redirect', 'moved');
-  // in the lower and the upper half of the slots
+  // These tags are in the lower and the upper half of the slots.
   for (const tag of ['{b}', '{a}']) await writeByClusterClients(tag);
   await allGoOn();
   await group.configure('raft-regions', 2);

@@ -1,4 +1,4 @@
-/** A replica that cannot apply a write of its master stops and says so. The test chooses the master's bytes. */
+/** A replica that cannot apply a write from its master stops and reports the error. A scripted master sends the bytes. */
 import { readdirSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import type { Command, RespClient } from '../../support/resp-client.ts';
@@ -12,14 +12,14 @@ const group = new ScriptedReplicas();
 const TEXT = snapshotOf({ text: 'x' });
 const LIBRARY = "#!lua name=lib\nredis.register_function('f', function() return 1 end)";
 const UNKNOWN: Command = ['ARSET', 'array', 0, 'x'];
-/** Its key has a type that no released server writes. */
+/** The key in this snapshot has a type that no released server writes. */
 const UNLOADABLE = Buffer.from(TEXT.toString('latin1').replace('\0\x04text', '\x06\x04text'), 'latin1');
 const inTransaction = (...commands: Command[]): Command[] => [['MULTI'], ['INCR', 'n'], ...commands, ['EXEC']];
 
 const stopped = (client: RespClient) => infoBecomes(client, 'slave_priority', 0);
 const applyError = (client: RespClient) => infoField(client, 'master_apply_error');
 
-/** Closes the link, and continues the stream where the replica asks for it. */
+/** Closes the link, and resumes the stream at the offset that the replica requests. */
 async function reconnected(link: ScriptedLink): Promise<ScriptedLink> {
   link.socket.destroy();
   const next = await group.master.next();
@@ -62,7 +62,7 @@ test('data, offset and journal end before the write that fails, or before its tr
     ]);
     expect(await infoField(client, 'db1')).toBeUndefined();
 
-    // A new master that never got the write continues from the same place.
+    // A new master that never got the write continues from the same offset.
     link = await reconnected(link);
     expect(link.request).toEqual([HISTORY, String(offset + 1)]);
     expect(await infoField(client, 'slave_priority')).toBe('0');
@@ -77,7 +77,7 @@ test('data, offset and journal end before the write that fails, or before its tr
   expect(await client.must('DEBUG', 'DIGEST')).toBe(digest);
 });
 
-test('a stopped replica is not ready, feeds no replica and refuses a failover, until it is made a master', async () => {
+test('a stopped replica is not ready, serves no replicas and rejects a failover until it is promoted', async () => {
   const port = await freePort();
   const { link, client, replica } = await group.start({ 'http-port': port, 'replica-serve-stale-data': 'no' });
   const readiness = async () => (await fetch(`http://127.0.0.1:${port}/readyz`)).status;
@@ -85,7 +85,7 @@ test('a stopped replica is not ready, feeds no replica and refuses a failover, u
   await client.must('CONFIG', 'SET', 'repl-diskless-sync-delay', 0);
   const chained = await (await group.servers.start({ command: SKEIN, options })).connect();
   await infoBecomes(chained, 'master_link_status', 'up');
-  // These change no data, so they do not stop it.
+  // These commands change no data, so they do not stop the replica.
   await link.apply(['PUBLISH', 'channel'], ['CLUSTER', 'SYNCSLOTS', 'CONF', 'ASM-TASK', '']);
   expect(await readiness()).toBe(200);
 
@@ -107,7 +107,7 @@ test('a stopped replica is not ready, feeds no replica and refuses a failover, u
   await waitUntil('no file', () => !readdirSync(replica.directory).some((name) => name.endsWith('.apply-error')));
 });
 
-test('the state outlasts a crash and a snapshot with an older offset, and ends with a full sync', async () => {
+test('the stopped state survives a crash and a snapshot with an older offset, and a full sync clears it', async () => {
   let { link, client, replica } = await group.start();
   const { offset } = link;
   link.send([['SET', 'a', 1], UNKNOWN]);
@@ -121,7 +121,7 @@ test('the state outlasts a crash and a snapshot with an older offset, and ends w
   await (await group.master.next()).fullSync(TEXT);
   await infoBecomes(client, 'slave_priority', 100);
   expect(readdirSync(replica.directory)).not.toContain('dump.rdb.apply-error');
-  // With its place in the history, this snapshot lets the replica continue after the next crash.
+  // This snapshot stores the replication offset, so the replica can resync partially after the next crash.
   await client.must('SAVE');
   await client.must('CLIENT', 'KILL', 'TYPE', 'master');
   link = await group.master.next();
@@ -138,7 +138,7 @@ test('the state outlasts a crash and a snapshot with an older offset, and ends w
   expect(await infoField(client, 'slave_priority')).toBe('0');
 });
 
-test('replica-ignore-apply-errors goes on, but writes for a missing database reach no other one', async () => {
+test('replica-ignore-apply-errors continues, and writes to a missing database are dropped', async () => {
   let { link, client } = await group.start();
   link.send([['SELECT', 16]]);
   await stopped(client);
@@ -160,7 +160,7 @@ test('a snapshot that cannot be loaded stops the replica, and each further attem
   await stopped(client);
   expect(await applyError(client)).toMatch(/snapshot of the master cannot be loaded.*form 6 are not known/);
 
-  // A transfer that breaks off has cost the master a snapshot, too.
+  // An interrupted transfer also increases the backoff, because it has cost the master a snapshot.
   link = await group.master.next();
   link.announce();
   const cutMs = performance.now();

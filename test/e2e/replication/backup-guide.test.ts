@@ -1,4 +1,4 @@
-/** Runs the commands of docs/guide/backup.md as they stand there, and checks what the page promises. */
+/** Runs the commands of docs/guide/backup.md verbatim, and checks what the page promises. */
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -35,7 +35,7 @@ const BLOCKS = readFileSync(join(PROJECT_DIRECTORY, 'docs/guide/backup.md'), 'ut
 const COMMANDS = new Map(BLOCKS);
 
 const KEYS = 20_000;
-/** They lie in four shards. */
+/** These keys are in four different shards. */
 const COUNTERS = ['a', 'b', 'c', 'd'];
 const DELAY_MS = 100;
 const LIBRARY = "#!lua name=kept\nredis.register_function('seven', function() return 7 end)";
@@ -62,7 +62,7 @@ function environment(variables: Variables): Record<string, string> {
   };
 }
 
-/** Returns the output; throws it if a command fails. */
+/** Runs the commands of a section and returns their output. Throws the output if a command fails. */
 async function follow(section: Section, variables: Variables): Promise<string> {
   const { code, stdout, stderr } = await run('sh', ['-euc', COMMANDS.get(section)!], '', environment(variables));
   if (code !== 0) throw new Error(stdout + stderr);
@@ -71,7 +71,7 @@ async function follow(section: Section, variables: Variables): Promise<string> {
 
 async function startIn(dir: string): Promise<ServerProcess> {
   const port = await freePort();
-  // the shell ignores the options that ServerProcess adds
+  // The shell ignores the options that ServerProcess adds.
   const args = ['-euc', `exec ${COMMANDS.get('Start the server')}`];
   const env = environment({ DIR: dir, PORT: port });
   return servers.start({ command: { kind: 'skein', program: 'sh', args }, directory: dir, port, env });
@@ -94,7 +94,7 @@ async function filledServer(): Promise<ServerProcess> {
   return server;
 }
 
-/** Sends numbered transactions over all shards, until the server ends. */
+/** Sends numbered transactions across all shards until the server exits. */
 class Writer {
   acknowledged = 0;
 
@@ -120,7 +120,7 @@ class Writer {
   }
 }
 
-/** Checks that the server has the first data and the transactions 1 to n, each as a whole. Returns n. */
+/** Checks that the server has the initial data and the complete transactions 1 to n. Returns n. */
 async function transactionsIn(server: ServerProcess): Promise<number> {
   const client = await server.connect();
   const [last, ...counts] = (await client.must('MGET', 'last', ...COUNTERS)) as string[];
@@ -138,7 +138,7 @@ async function transactionsIn(server: ServerProcess): Promise<number> {
 }
 
 describeWith(['redis-cli'], 'docs/guide/backup.md', () => {
-  test('has no commands but those that are run here', () => {
+  test('every command block is covered by these tests', () => {
     expect(BLOCKS.map(([heading]) => heading)).toEqual(SECTIONS);
   });
 
@@ -156,7 +156,7 @@ describeWith(['redis-cli'], 'docs/guide/backup.md', () => {
     expect(found).toBeGreaterThanOrEqual(before);
     expect(found).toBeLessThan(after);
     await restored.kill();
-    // the new journal has everything
+    // The new journal must contain all the data.
     rmSync(join(DIR, 'dump.rdb'));
     expect(await transactionsIn(await startIn(DIR))).toBe(found);
   });
@@ -209,7 +209,7 @@ describeWith(['redis-cli'], 'docs/guide/backup.md', () => {
     await waitUntil('WAIT has confirmed the write', isConfirmed, 30_000);
     link.isSilent = true;
     expect(Date.now() - begunMs).toBeGreaterThanOrEqual(2 * DELAY_MS);
-    // the master does not wait, so these writes are lost with it
+    // The master does not wait for the replica, so these writes are lost when it is killed.
     const acknowledged = await writer.progress();
     await master.kill();
     await follow('Promote the replica', { FAR_PORT: far.port });

@@ -48,7 +48,7 @@ describe('entries', () => {
     ]);
   });
 
-  test('know their database long after its SELECT', async () => {
+  test('report the right database long after the SELECT', async () => {
     await client.must('SELECT', 5);
     await fill(1000, 200);
     const position = await currentPosition(client);
@@ -70,7 +70,7 @@ describe('entries', () => {
     expect(first[2]).toBe(offsetOf(second[0]) - offsetOf(first[0]));
   });
 
-  test('MATCH looks at all keys, and lets changes without keys pass', async () => {
+  test('MATCH checks all keys of a change, and includes changes without keys', async () => {
     const sent = ['SET {a}x {a}y', 'RENAME {a}x {a}y', 'SWAPDB 0 1', 'INCR b', 'FLUSHDB', 'INCR b', 'FLUSHALL'];
     await client.pipeline(sent.map((line) => line.split(' ')));
     const page = await readFeed(client, start, 'MATCH', '*y');
@@ -85,7 +85,7 @@ describe('entries', () => {
     expect(behind).toBeGreaterThan(1_000_000);
   });
 
-  test('a long value comes whole, and a million arguments are passed over', async () => {
+  test('a long value arrives intact, and MATCH skips a command with a million arguments', async () => {
     const value = 'abcdefg'.repeat(500_000);
     await client.must('SET', 'long', value);
     client.send(`*1000002\r\n$5\r\nRPUSH\r\n$4\r\nmany\r\n${'$1\r\nx\r\n'.repeat(1_000_000)}`);
@@ -95,7 +95,7 @@ describe('entries', () => {
     expect(await readFeed(client, page[0], 'MATCH', 'long')).toEqual([await currentPosition(client), [], 0]);
   });
 
-  test('commands that Redis 7.0 does not know come as themselves', async () => {
+  test('commands that Redis 7.0 does not know appear unchanged', async () => {
     await client.pipeline([
       ['HSET', 'h', 'f', 'v'],
       ['HPEXPIREAT', 'h', 4e12, 'FIELDS', 1, 'f'],
@@ -106,7 +106,7 @@ describe('entries', () => {
 });
 
 describe('positions', () => {
-  test('none inside a value or a transaction is valid, also if the value looks like commands', async () => {
+  test('a position inside a value or a transaction is invalid, even if the value looks like commands', async () => {
     const forged = Buffer.concat([frame(['EXEC']), frame(['DEL', 'victim']), frame(['DEL', 'victim'])]);
     await client.pipeline([['SET', 'a', forged], ['MULTI'], ['SET', 'b', forged], ['INCR', 'c'], ['EXEC']]);
     const [end, [[middle]]] = await readFeed(client, start);
@@ -115,7 +115,7 @@ describe('positions', () => {
     expect(all.filter((_, i) => codeOf(replies[i]) !== 'FEEDINVALID')).toEqual([start, middle, end]);
   });
 
-  test('wrong arguments', async () => {
+  test('invalid positions and options are rejected', async () => {
     expect(await errorOf(`${'f'.repeat(40)}-0`)).toBe('FEEDUNKNOWN');
     expect(await errorOf(`${'0'.repeat(40)}-0`)).toBe('FEEDUNKNOWN');
     for (const text of ['', '0', `${start}.5`, start + '9'.repeat(30)]) expect(await errorOf(text)).toBe('FEEDINVALID');
@@ -123,7 +123,7 @@ describe('positions', () => {
       expect(await errorOf('$', ...options.split(' '))).toBe('ERR');
   });
 
-  test('feed-backlog-size is kept, what is older is gone, and a time without the feed ends the history', async () => {
+  test('entries beyond feed-backlog-size are dropped, and disabling the feed invalidates positions', async () => {
     const own = await (await servers.start({ command: SKEIN, options: { workers: 1 } })).connect();
     const isRecording = async () => String(await own.call('INFO', 'replication')).includes('repl_backlog_active:1');
     const write = (count: number) => own.pipelineRaw(Array(count).fill(['SET', 'k', 'x'.repeat(10_000)]));
@@ -168,12 +168,12 @@ describe('BLOCK', () => {
     expect(linesOf(await readFeed(client, next, 'BLOCK', 0))).toEqual([['DEL a']]);
   });
 
-  test('the timeout gives the position behind what did not match', async () => {
+  test('a timeout returns the position after the entries that did not match', async () => {
     await client.must('INCR', 'other');
     expect(await readFeed(client, start, 'BLOCK', 10, 'MATCH', 'x')).toEqual([await currentPosition(client), [], 0]);
   });
 
-  test('CLIENT UNBLOCK, CLIENT KILL and the end of the feed', async () => {
+  test('CLIENT UNBLOCK, CLIENT KILL and disabling the feed end the wait', async () => {
     const [quiet, loud, killed, last] = [await blocked(), await blocked(), await blocked(), await blocked()];
     await client.pipeline([
       ['CLIENT', 'UNBLOCK', quiet.id],
@@ -188,13 +188,13 @@ describe('BLOCK', () => {
     expect(codeOf(await last.reply)).toBe('FEEDOFF');
   });
 
-  test('it does not wait in MULTI, and scripts cannot read', async () => {
+  test('does not block in MULTI, and scripts cannot call FEED READ', async () => {
     const replies = await client.pipeline([['MULTI'], ['INCR', 'a'], ['FEED', 'READ', '$', 'BLOCK', 0], ['EXEC']]);
     expect(replies[3]).toEqual([1, [start, [], 0]]);
     await expect(client.must('EVAL', "return redis.call('FEED', 'READ', '$')", 0)).rejects.toThrow(/not allowed/);
   });
 
-  test('a user needs the right to read all keys, also at the end of the wait', async () => {
+  test('a user needs read permission for all keys, which is checked again after the wait', async () => {
     await client.must('ACL', 'SETUSER', 'indexer', 'on', 'nopass', '%R~*', '+feed', '+client');
     const { reply } = await blocked('indexer');
     await client.must('ACL', 'SETUSER', 'indexer', 'resetkeys', '~public:*', '%W~*');
@@ -208,11 +208,11 @@ describe('BLOCK', () => {
   });
 });
 
-test('with appendfsync always a reader gets a change only after its sync', async () => {
+test('with appendfsync always, a reader gets a change only after its fsync', async () => {
   const gate = join(server.directory, 'no-sync');
   const text = 'fs.fdatasyncSync(fd);';
   const nap = 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20)';
-  // every sync is slow, so the journal thread does them and the worker goes on
+  // Every fsync is slow, so the journal thread performs them and the worker keeps running.
   const replacement = `do ${nap}; while (fs.existsSync(process.env['GATE'])); ${text}`;
   const slow = await servers.start({
     ...planted([{ file: 'src/env/files.ts', text, replacement }], { GATE: gate }),
@@ -240,7 +240,7 @@ test('with appendfsync always a reader gets a change only after its sync', async
   expect(pages.map(linesOf)).toEqual([[['INCR a']], [['INCR a']]]);
 });
 
-test('an embedded server has a feed, which shows what the program does to it', async () => {
+test('the feed of an embedded server includes changes made through its API', async () => {
   const embedded = await createServer({ 'feed-backlog-size': '1mb' });
   try {
     const reader = await RespClient.connect(embedded.port);

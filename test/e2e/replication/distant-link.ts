@@ -1,15 +1,15 @@
-/** A TCP proxy that delays the bytes of each direction, as the line to another region does. */
+/** A TCP proxy that delays the bytes in each direction, like a link to another region. */
 import { once } from 'node:events';
 import net from 'node:net';
 import { waitForClock } from '../../support/wait-until.ts';
 
 export class DistantLink {
-  /** Bytes that arrive are dropped, and neither side notices. */
+  /** If true, incoming bytes are dropped, and neither side notices. */
   isSilent = false;
   private readonly sockets = new Set<net.Socket>();
   private readonly listener = net.createServer();
 
-  /** Returns the port that leads to `target`. */
+  /** Returns the proxy port that forwards to `target`. */
   async open(target: number, delayMs: number): Promise<number> {
     this.listener.on('connection', (near) => {
       const far = net.connect(target, '127.0.0.1');
@@ -32,7 +32,7 @@ export class DistantLink {
     from.on('error', () => {});
   }
 
-  /** Ends all connections; the bytes on their way are lost. */
+  /** Closes all connections. Bytes in flight are lost. */
   cut(): void {
     for (const socket of this.sockets) socket.destroy();
     this.sockets.clear();

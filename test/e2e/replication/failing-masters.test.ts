@@ -1,4 +1,4 @@
-/** Masters that fail in ways that are easy to overlook: half stuck, back without their last writes, killed right after their promotion. */
+/** Tests master failures that are easy to miss: one stuck worker, a restart without the last writes, and a kill right after a promotion. */
 import { afterEach, expect, test } from 'vitest';
 import { infoNumber } from '../../../bench/support/compare-servers.ts';
 import { describeWith } from '../../support/describe-with.ts';
@@ -22,7 +22,7 @@ async function startSentinel(master: ServerProcess): Promise<RespClient> {
   return sentinel.connect();
 }
 
-/** The transaction with which Sentinel changes a role. */
+/** Sends the transaction with which Sentinel changes a role. */
 async function changeRole(client: RespClient, ...master: (string | number)[]): Promise<void> {
   const kills = ['normal', 'pubsub'].map((type) => ['CLIENT', 'KILL', 'TYPE', type]);
   const replies = await client.pipeline([['MULTI'], ['SLAVEOF', ...master], ['CONFIG', 'REWRITE'], ...kills, ['EXEC']]);
@@ -33,7 +33,7 @@ describeWith(['redis-server'], 'a master', () => {
   test('with one stuck worker is down for a sentinel that talks to another worker', async () => {
     const master = await start();
     (await master.connect()).send(frame(['DEBUG', 'SLEEP', 600]));
-    // a connection that the sleeping worker gets is never answered
+    // A connection that is assigned to the sleeping worker never gets a reply.
     const replies: string[] = [];
     const ping = async (): Promise<void> => {
       const client = await master.connect();
@@ -55,7 +55,7 @@ describeWith(['redis-server'], 'a master', () => {
     await eventually('the sentinel finds it up', async () => !(await isDown()));
   });
 
-  test('that has lost its last writes in a crash lets no replica continue', async () => {
+  test('that lost its last writes in a crash forces a full sync of every replica', async () => {
     const master = await start();
     const writer = await master.connect();
     const replicas = [await (await start()).connect(), await (await start({ command: STOCK })).connect()];
@@ -67,7 +67,7 @@ describeWith(['redis-server'], 'a master', () => {
     await writer.must('SET', 'lost', 1);
     expect(await writer.call('WAIT', 2, TIMEOUT_MS)).toBe(2);
     await master.kill();
-    // as a power failure does with appendfsync everysec
+    // A power failure has this effect with appendfsync everysec.
     for (const [shard, file] of files.entries()) cutFile(file, lengths[shard]);
 
     const again = await start({ directory: master.directory });
@@ -76,7 +76,7 @@ describeWith(['redis-server'], 'a master', () => {
       await replica.must('REPLICAOF', '127.0.0.1', again.port);
       await eventually('equal digests', () => haveSameDigest(admin, replica));
       expect(await replica.call('MGET', 'kept', 'lost')).toEqual(['1', null]);
-      // the first replica was ahead of the master; the second finds its offset in the new stream
+      // The first replica was ahead of the master. This write makes the second replica's offset exist in the new stream.
       await admin.must('SET', 'new', 'x'.repeat(1000));
     }
     expect(await infoNumber(again, 'sync_partial_ok')).toBe(0);
@@ -89,7 +89,7 @@ describeWith(['redis-server'], 'a master', () => {
     );
   });
 
-  test('keeps the role that Sentinel gave it when it is killed at once', async () => {
+  test('keeps the role that Sentinel gave it when it is killed right afterwards', async () => {
     const other = await start({ command: STOCK });
     await (await other.connect()).must('SET', 'key', 'value');
     let server = await start({ config: '' });

@@ -1,4 +1,4 @@
-/** FAILOVER hands the role of the master over, and loses no write. */
+/** FAILOVER transfers the master role without losing a write. */
 import { afterEach, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
 import type { RespClient } from '../../support/resp-client.ts';
@@ -17,7 +17,7 @@ describeWith(['redis-server'], 'FAILOVER', () => {
   const field = async (client: RespClient, name: string): Promise<string | undefined> =>
     new RegExp(`^${name}:(.*)\r$`, 'm').exec(String(await client.call('INFO')))?.[1];
 
-  /** Adds 1 to a counter until a server refuses. Returns the number of acknowledged additions. */
+  /** Increments a counter until the server rejects the write. Returns the number of acknowledged increments. */
   async function addUntilRefused(client: RespClient): Promise<number> {
     for (let sum = 0; ; sum++) {
       const reply = (await client.callRaw(['INCR', 'counter'])).toString();
@@ -55,7 +55,7 @@ describeWith(['redis-server'], 'FAILOVER', () => {
     }
   });
 
-  test('a replica that does not answer: writes go on after the timeout, or after ABORT', async () => {
+  test('with an unresponsive replica, writes resume after the timeout or after ABORT', async () => {
     const master = await start(SKEIN);
     const replica = await start(STOCK, { replicaof: ['127.0.0.1', String(master.port)] });
     const [admin, writer] = [await master.connect(), await master.connect()];

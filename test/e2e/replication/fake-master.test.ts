@@ -1,4 +1,4 @@
-/** How a replica applies the stream, with a master whose bytes the test chooses. */
+/** Tests how a replica applies the replication stream. A scripted master sends the bytes. */
 
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -15,7 +15,7 @@ const group = new ScriptedReplicas();
 const LONG_AGO = 1000;
 const wrapped = (...command: Command): Command => ['PING', Buffer.concat([Buffer.from('skein:'), frame(command)])];
 
-test('the database outlasts a lost link; a cut command or transaction leaves nothing behind', async () => {
+test('the selected database survives a lost link; a truncated command or transaction has no effect', async () => {
   let { link, client } = await group.start();
   const torn = [
     frame(['SET', 'torn', 'x'.repeat(5000)]).subarray(0, 3000),
@@ -34,13 +34,13 @@ test('the database outlasts a lost link; a cut command or transaction leaves not
   expect(await client.call('MGET', 'n', 'torn')).toEqual(['2', null]);
 });
 
-test('a value of 100 MB comes in pieces, despite the limits for clients', async () => {
+test('a 100 MB value is accepted despite proto-max-bulk-len', async () => {
   const { link, client } = await group.start({ 'proto-max-bulk-len': '1mb' });
   await link.apply(['SET', 'a', Buffer.alloc(100e6)], ['APPEND', 'a', 'x']);
   expect(await client.call('STRLEN', 'a')).toBe(100e6 + 1);
 });
 
-test('a replica answers while it builds the value of a long RESTORE, and a lost link leaves nothing of it', async () => {
+test('a replica serves clients during a long RESTORE, and a lost link frees the partial value', async () => {
   const source = await (await group.servers.start({ command: SKEIN })).connect();
   await source.must(...fill('set', 'k', 200_000));
   const restore: Command = ['RESTORE', 'k', 0, Buffer.from(String(await source.must('DUMP', 'k')), 'latin1')];
@@ -64,7 +64,7 @@ test('a replica answers while it builds the value of a long RESTORE, and a lost 
   expect(await client.call('SCARD', 'k')).toBe(200_001);
 });
 
-test('expired keys are absent but counted, RANDOMKEY ends, and only the master removes them', async () => {
+test('expired keys are hidden but counted, RANDOMKEY terminates, and only the master deletes them', async () => {
   const { link, client } = await group.start();
   await link.apply(['SET', 'a', 1, 'PXAT', LONG_AGO], ['SET', 'b', 1], ['PEXPIREAT', 'b', LONG_AGO]);
   expect(await client.pipeline([['GET', 'a'], ['TTL', 'b'], ['RANDOMKEY'], ['KEYS', '*'], ['DBSIZE']])).toEqual([
@@ -142,7 +142,7 @@ test('no command of the master runs after CLIENT KILL', async () => {
   const { link, client, replica } = await group.start({ workers: 1 });
   const { offset } = link;
   await client.must('PING');
-  // the worker finds both sockets readable at once
+  // The worker finds both sockets readable in the same event loop turn.
   replica.signal('SIGSTOP');
   const killed = client.call('CLIENT', 'KILL', 'TYPE', 'master');
   link.send([['SET', 'late', 1]]);
@@ -152,7 +152,7 @@ test('no command of the master runs after CLIENT KILL', async () => {
   expect(await client.call('EXISTS', 'late')).toBe(0);
 });
 
-test('commands that fail are skipped and counted on request, or end the server by propagation-error-behavior', async () => {
+test('failing commands can be skipped and counted, or made fatal with propagation-error-behavior', async () => {
   const { link, client, replica } = await group.start(
     { 'replica-ignore-apply-errors': 'yes' },
     snapshotOf({ text: 'x' }),
@@ -167,7 +167,7 @@ test('commands that fail are skipped and counted on request, or end the server b
   expect((await replica.exit()).code).toBe(1);
 });
 
-test('FACK names only what is synced', async () => {
+test('FACK reports only offsets that are synced to disk', async () => {
   const { link, client } = await group.start({ appendonly: 'yes', appendfsync: 'no' });
   const before = link.offset;
   await link.apply(['SET', 'a', 1]);
@@ -190,7 +190,7 @@ test('replica-ignore-maxmemory no: the replica evicts, and keeps the offsets of 
 });
 
 describeWith(['prlimit'], 'a full disk', () => {
-  test('stops the stream unless replica-ignore-disk-write-errors is set, and a synchronization keeps the old data', async () => {
+  test('stops the stream unless replica-ignore-disk-write-errors is set; a full sync keeps the old data', async () => {
     const { link, client, replica } = await group.start({ appendonly: 'yes', 'repl-diskless-load': 'swapdb' });
     const limit = (bytes: string) =>
       execFileSync('prlimit', ['--pid', String(replica.pid), `--fsize=${bytes}:unlimited`]);
@@ -220,7 +220,7 @@ test('a master cannot make itself a replica on its own link', async () => {
   expect(await infoField(client, 'connected_slaves')).toBe('0');
 });
 
-test('600,000 short fields get and lose a deadline with one command each', async () => {
+test('one command sets the expiry of 600,000 short fields, and one removes it', async () => {
   const { link, client } = await group.start();
   const deadline = 4_000_000_000_000;
   const fields = Array.from({ length: 600_000 }, (_, i) => `f${i}`);

@@ -1,4 +1,4 @@
-/** A replica that keeps every byte of its master, and sends only what a test tells it to. */
+/** A replica that records every byte from its master, and sends only what a test tells it to. */
 import net from 'node:net';
 import { decodeReply, replyEnd } from '../../support/reply-reader.ts';
 import { type Command, frame } from '../../support/resp-client.ts';
@@ -11,16 +11,16 @@ export interface ReceivedSnapshot {
   id: string;
   offset: number;
   isDiskless: boolean;
-  /** In latin1. */
+  /** The snapshot as a latin1 string. */
   rdb: string;
 }
 
 export class FakeReplica {
   readonly socket: net.Socket;
-  /** What has come and was not taken yet, in latin1. */
+  /** The received bytes that have not been consumed yet, as a latin1 string. */
   unread = '';
 
-  /** Asks for a full synchronization. `options`: of REPLCONF. */
+  /** Requests a full sync. `options` are extra arguments for REPLCONF. */
   constructor(port: number, ...options: string[]) {
     this.socket = net.connect(port, '127.0.0.1').on('error', () => {});
     this.socket.on('data', (bytes) => (this.unread += bytes.toString('latin1')));
@@ -42,7 +42,7 @@ export class FakeReplica {
     return { id, offset: Number(offset), isDiskless: mark !== '', rdb };
   }
 
-  /** The next commands of the stream, each as its words with spaces between them. */
+  /** Returns the next commands of the stream, each as its words joined by spaces. */
   async takeCommands(count: number): Promise<string[]> {
     const commands: string[] = [];
     const bytes = (): Buffer => Buffer.from(this.unread, 'latin1');

@@ -1,6 +1,7 @@
 /**
- * One run: clients write, a fault strikes and is healed, more clients write. Then both servers must have the same digest. If the master is
- * still the same, no answered write may be lost; if the replica was promoted, none that it had acknowledged.
+ * In one run, clients write, a fault occurs and is repaired, and more clients write. Then both servers must have the same digest. If the
+ * master is unchanged, no write that it acknowledged may be lost. If the replica was promoted, no write that the replica acknowledged may
+ * be lost.
  */
 import { waitUntil } from '../../support/wait-until.ts';
 import { eventually, haveSameDigest, TIMEOUT_MS } from './info-waits.ts';
@@ -12,23 +13,23 @@ const DIGEST_EVERY_MS = 100;
 
 export interface Fault<L extends Link> {
   readonly name: string;
-  /** Of both servers, for the master's sending and the replica's loading. */
+  /** Selects diskless mode on both servers, for sending and for loading the snapshot. */
   readonly isDiskless: boolean;
-  /** Resolves when it has healed what it broke. */
+  /** Injects the fault, and resolves when it has been repaired. */
   strike(pair: ServerPair<L>, writers: readonly UniqueWriter[]): Promise<void>;
 }
 
 export interface Outcome {
-  /** From healing to equal digests. */
+  /** The time from the repair until the digests are equal. */
   readonly healMs: number;
   readonly answered: number;
-  /** Answered by a master that was replaced, and never acknowledged by its replica. */
+  /** The number of writes that a replaced master acknowledged but its replica never did. */
   readonly lost: number;
 }
 
 let writerCount = 0;
 
-/** Resolves when the replica has acknowledged a write of each. */
+/** Starts the writers, and resolves when the replica has acknowledged a write of each. */
 async function startWriters(master: Member): Promise<UniqueWriter[]> {
   const writers: UniqueWriter[] = [];
   for (let i = 0; i < WRITERS; i++) writers.push(new UniqueWriter(await master.connect(), `writer${writerCount++}`));
@@ -36,13 +37,13 @@ async function startWriters(master: Member): Promise<UniqueWriter[]> {
   return writers;
 }
 
-/** Waits until the master has answered `count` more writes of each. */
+/** Waits until the master has acknowledged `count` more writes of each writer. */
 export function moreWrites(writers: readonly UniqueWriter[], count: number): Promise<void> {
   const goals = writers.map(({ answered }) => answered + count);
   return eventually('writes go on', () => writers.every(({ answered }, at) => answered >= goals[at]));
 }
 
-/** Throws unless the server has a state that the master once had, with all promised writes. Returns how many answered writes it lacks. */
+/** Throws unless the server has a past state of the master with all guaranteed writes. Returns how many acknowledged writes it lacks. */
 export async function checkData(
   { admin }: Member,
   writers: readonly UniqueWriter[],
@@ -75,7 +76,7 @@ async function run<L extends Link>(pair: ServerPair<L>, fault: Fault<L>, digestM
   return { healMs, lost, answered: writers.reduce((sum, { answered }) => sum + answered, 0) };
 }
 
-/** An error has the ends of both logs. */
+/** Runs one fault. A thrown error includes the ends of both logs. */
 export function runFault<L extends Link>(
   pair: ServerPair<L>,
   fault: Fault<L>,

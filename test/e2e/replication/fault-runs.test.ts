@@ -17,7 +17,7 @@ import { LINK_FAULTS } from './link-faults.ts';
 import { canMakeNamespaces, NamespaceLink } from './namespace-link.ts';
 import { type Link, ServerPair } from './server-pair.ts';
 
-/** 0: the short run. It shares the machine with other tests, so it does not judge time. */
+/** 0 selects the short run. It shares the machine with other tests, so it does not check the recovery time. */
 const RUNS = Number(process.env['FAULT_RUNS'] ?? 0);
 const HEAL_MS = RUNS === 0 ? Number.POSITIVE_INFINITY : 10_000;
 const SEED = fc.readConfigureGlobal()?.seed ?? Date.now() % 1_000_000;
@@ -47,7 +47,7 @@ const MIXED = {
 const choice = new SeededChoice(SEED);
 const outcomes: Outcome[] = [];
 
-/** No fault comes again before all have come. */
+/** Draws `count` faults. No fault repeats until all have been drawn. */
 function draw<T>(faults: readonly T[], count: number): T[] {
   const left: T[] = [];
   return Array.from({ length: count }, () => {
@@ -56,7 +56,7 @@ function draw<T>(faults: readonly T[], count: number): T[] {
   });
 }
 
-/** A test for each fault. They use the same two servers, until one test fails. */
+/** Defines a test for each fault. The tests reuse the same two servers until one fails. */
 function testFaults<L extends Link>(open: () => Promise<L>, second: ServerCommand, faults: readonly Fault<L>[]): void {
   const servers = new ServerGroup();
   let pair: ServerPair<L> | null = null;
@@ -84,7 +84,7 @@ function testPairs<L extends Link>(open: () => Promise<L>, faults: readonly Faul
   const choose = ({ share, short }: typeof SKEINS) =>
     RUNS === 0 ? faults.filter(({ name }) => short.includes(name)) : draw(faults, Math.ceil((RUNS / 2) * share));
   describe('two Skeins', () => testFaults(open, SKEIN, choose(SKEINS)));
-  // each promotion exchanges their roles
+  // Each promotion swaps their roles.
   describeWith(['redis-server'], 'Skein and Redis', () => testFaults(open, STOCK, choose(MIXED)));
 }
 

@@ -14,12 +14,12 @@ export async function currentPosition(client: RespClient): Promise<string> {
   return (await readFeed(client, '$'))[0];
 }
 
-/** The code of an error reply, or 'no error'. */
+/** Returns the code of an error reply, or 'no error'. */
 export function codeOf(reply: unknown): string {
   return reply instanceof ReplyError ? reply.message.split(' ')[0] : 'no error';
 }
 
-/** For each entry its commands, as lines. */
+/** Returns the commands of each entry, as lines. */
 export function linesOf([, entries]: Page): string[][] {
   return entries.map(([, changes]) => changes.map(([, , command]) => command.join(' ')));
 }

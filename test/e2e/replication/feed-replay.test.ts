@@ -1,5 +1,5 @@
 /**
- * A server that runs the changes of the feed has the data of the master, while the reader changes connections and servers.
+ * A server that replays the feed ends up with the master's data, even while the reader switches connections and servers.
  *
  *   FEED_RUNS=500 PROPERTY_SEED=random npx vitest run test/e2e/replication/feed-replay --testTimeout=3600000        longer, with other commands
  */
@@ -57,7 +57,7 @@ async function send(server: ServerProcess, steps: readonly Step[], own: number):
   client.close();
 }
 
-test('replaying the feed gives the digest of the master, over reconnects and failovers', async () => {
+test('replaying the feed gives the digest of the master, across reconnects and failovers', async () => {
   const group = [await start()];
   group.push(await replicaOf(group[0]));
   const copy = (await start()).client;
@@ -109,7 +109,7 @@ test('a reader that has seen a change which the new master lacks gets an error',
   expect(linesOf(await readFeed(client, shared))).toEqual([['INCR kept']]);
 });
 
-test('after a restart from a snapshot only its position is valid, and keys that expired meanwhile come as deletions', async () => {
+test('after a restart from a snapshot only its position is valid, and keys expired since appear as DEL', async () => {
   const { server, client } = await start();
   const before = await currentPosition(client);
   await client.must('DEBUG', 'SET-ACTIVE-EXPIRE', 0);

@@ -1,4 +1,4 @@
-/** Roles and replication ids over restarts. */
+/** Tests roles and replication ids across restarts. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { SKEIN } from '../../support/server-command.ts';
@@ -22,7 +22,7 @@ async function restarted(server: ServerProcess): Promise<ServerProcess> {
 }
 
 test.each(PERSISTENCE)(
-  'a replica with %s continues after a restart, with its database and expired keys',
+  'a replica with %s resyncs partially after a restart, and keeps its selected database and expired keys',
   async (_, options) => {
     const { link, replica } = await group.start(options);
     await link.apply(['SELECT', 3], ['SET', 'a', 1, 'PXAT', 1000]);
@@ -37,7 +37,7 @@ test.each(PERSISTENCE)(
 );
 
 test.each(PERSISTENCE)(
-  'replicas continue after the restart of a master with %s, and lose its expired keys',
+  'replicas resync partially after a restart of a master with %s, and delete its expired keys',
   async (_, options) => {
     const debug = { 'enable-debug-command': 'yes', 'repl-ping-replica-period': 3600 };
     const master = await group.servers.start({ command: SKEIN, options: { ...options, ...debug } });
@@ -63,7 +63,7 @@ test.each(PERSISTENCE)(
   },
 );
 
-test('a saved offset does not count for a journal that has changed since', async () => {
+test('a saved offset is ignored if the journal has changed since', async () => {
   const { replica } = await group.start(JOURNAL);
   const path = `${replica.directory}/journal/skein.replication`;
   replica.signal('SIGTERM');
@@ -86,7 +86,7 @@ test('no offset is saved for a journal that leaves keys out', async () => {
   expect((await group.master.next()).request).toEqual(['?', '-1']);
 });
 
-test('a promotion and CONFIG REWRITE in one EXEC outlast kill -9', async () => {
+test('a promotion and CONFIG REWRITE in one EXEC survive kill -9', async () => {
   const config = `replicaof ${group.master.address.join(' ')}\n`;
   const server = await group.servers.start({ command: SKEIN, config, options: JOURNAL });
   await (await group.master.next()).fullSync(snapshotOf({ a: '1' }));

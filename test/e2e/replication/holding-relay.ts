@@ -1,11 +1,11 @@
-/** A link that can stop passing the master's bytes at an exact place, so a short phase of a sync lasts until the test ends it. */
+/** A link that can stop forwarding the master's bytes at an exact offset, so a short sync phase lasts until the test ends it. */
 import { once } from 'node:events';
 import net from 'node:net';
 import type { StartOptions } from '../../support/server-process.ts';
 import type { Address, Link } from './server-pair.ts';
 
 export class HoldingRelay implements Link {
-  /** A connection passes this many bytes of the master. */
+  /** Each connection forwards at most this many bytes from the master. */
   limit = Number.POSITIVE_INFINITY;
   private readonly held = new Set<net.Socket>();
   private readonly server = net.createServer({ noDelay: true }, (replica) => this.relay(replica));
@@ -43,7 +43,7 @@ export class HoldingRelay implements Link {
     return ['127.0.0.1', (this.server.address() as net.AddressInfo).port];
   }
 
-  /** Closes the connections that were held: the rest of their bytes never arrives. */
+  /** Closes the connections that were held, so their remaining bytes never arrive. */
   heal(): void {
     this.limit = Number.POSITIVE_INFINITY;
     for (const socket of this.held) socket.destroy();

@@ -1,4 +1,4 @@
-/** What INFO tells about masters and replicas, and waits that ask seldom enough not to disturb them. */
+/** Reads replication state from INFO. The waits poll slowly enough not to disturb the servers. */
 import type { RespClient } from '../../support/resp-client.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 

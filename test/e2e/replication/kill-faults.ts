@@ -1,4 +1,4 @@
-/** kill -9 of the master or the replica in each phase of a full sync. */
+/** These faults kill the master or the replica with SIGKILL in each phase of a full sync. */
 import { checkData, type Fault, moreWrites } from './fault-run.ts';
 import type { HoldingRelay } from './holding-relay.ts';
 import { eventually, shows, untilShown } from './info-waits.ts';
@@ -8,7 +8,9 @@ import type { UniqueWriter } from './unique-writer.ts';
 type Pair = ServerPair<HoldingRelay>;
 
 const LINK_UP = /master_link_status:up/;
-/** Microseconds per key in each attempt. The relay cannot prolong saving and loading, so a busy machine may let the test miss them. */
+/**
+ * The delay per key in each attempt, in microseconds. The relay cannot prolong saving and loading, so a busy machine may miss these phases.
+ */
 const DELAYS = [1000, 4000, 16_000];
 const NO_DELAYS = { 'rdb-key-save-delay': 0, 'key-load-delay': 0, 'repl-diskless-sync-delay': 0 };
 
@@ -32,7 +34,7 @@ async function catchPhase(pair: Pair, slowDown: (delay: number) => Promise<void>
   throw new Error('the sync never showed this phase');
 }
 
-/** Each begins a full sync, and resolves in its phase. */
+/** Each function starts a full sync, and resolves when the sync is in that phase. */
 const PHASES: Record<string, (pair: Pair, writers: readonly UniqueWriter[]) => Promise<void>> = {
   handshake: (pair) => holdAt(pair, '+PONG\r\n+O'.length),
   waiting: (pair) =>
@@ -62,7 +64,7 @@ const KILLS: Record<string, (pair: Pair, writers: readonly UniqueWriter[]) => Pr
     await pair.replica.process.kill();
     pair.link.heal();
     await pair.master.set(NO_DELAYS);
-    // without its master at first: the next sync would hide what its own files hold
+    // The replica first starts without its master, because the next sync would hide what its own files contain.
     await pair.replica.start({ replicaof: NOWHERE });
     await checkData(pair.replica, writers, 'none');
     await pair.attach();
@@ -72,7 +74,7 @@ const KILLS: Record<string, (pair: Pair, writers: readonly UniqueWriter[]) => Pr
     pair.link.heal();
     await pair.replica.set(NO_DELAYS);
     await pair.master.start();
-    // the replica must come back by itself
+    // The replica must reconnect by itself.
     pair.route();
   },
   async 'the master is killed and replaced'(pair) {

@@ -15,12 +15,12 @@ const DAMAGES: Record<string, (pair: Pair) => unknown> = {
   'nothing reaches the master': ({ link, master }) => link.dropPacketsTo(master.end),
   slow({ link, master }) {
     link.slowPacketsFrom(master.end);
-    // ten seconds of this link
+    // These writes take ten seconds on the slow link.
     return master.write(Array(16).fill('filler'));
   },
 };
 
-/** As in Redis, a replica refuses REPLICAOF while it loads from its socket. It must give up its master first. */
+/** As in Redis, a replica rejects REPLICAOF while it loads from its socket. Its link must time out first. */
 async function endLoading({ link, replica }: Pair): Promise<void> {
   link.dropPacketsTo(replica.end);
   await replica.set({ 'repl-timeout': 1 });
@@ -32,7 +32,7 @@ const ENDS: Record<string, (pair: Pair, writers: readonly UniqueWriter[]) => unk
   'for a moment': ({ link }) => link.heal(),
   async 'until both time out'({ master, replica, link }) {
     for (const member of [master, replica]) await member.set({ 'repl-timeout': 2 });
-    // Redis has no timeout for a replica that gets a file
+    // Redis has no timeout for a replica that is receiving a file.
     if (master.isStock && (await shows(master.admin, /state=send_bulk/)))
       await master.admin.must('CLIENT', 'KILL', 'TYPE', 'replica');
     await untilShown(master.admin, /connected_slaves:0/);
@@ -43,7 +43,7 @@ const ENDS: Record<string, (pair: Pair, writers: readonly UniqueWriter[]) => unk
   async 'until the replica is promoted'(pair, writers) {
     if (await shows(pair.replica.admin, /loading:1/)) await endLoading(pair);
     await pair.promote();
-    // both are masters now, and their histories part
+    // Both servers are masters now, and their histories diverge.
     await pair.master.admin.must('INCR', 'promotions');
     await moreWrites(writers, 8);
     pair.link.heal();
@@ -51,7 +51,7 @@ const ENDS: Record<string, (pair: Pair, writers: readonly UniqueWriter[]) => unk
   },
 };
 
-/** Over the slow link the snapshot would take minutes. */
+/** Starts a snapshot transfer over the slow link, where it would take minutes. */
 async function beginTransfer(pair: Pair): Promise<void> {
   await pair.detach();
   pair.link.slowPacketsFrom(pair.master.end);
@@ -64,7 +64,7 @@ function linkFault(damage: string, end: string, phase: string): Fault<NamespaceL
     name: `${damage} ${end}, ${phase}`,
     isDiskless: phase !== 'disk transfer',
     async strike(pair, writers) {
-      // a Redis that loads from a silent socket answers no client
+      // Redis replies to no client while it loads from a stalled socket.
       if (pair.replica.isStock) await pair.replica.set({ 'repl-diskless-load': 'disabled' });
       if (phase !== 'online') await beginTransfer(pair);
       await DAMAGES[damage](pair);

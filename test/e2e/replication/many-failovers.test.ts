@@ -1,7 +1,7 @@
 /**
- * Two Skeins hand the role of the master back and forth while clients write. No write is lost or doubled, and no full sync is needed.
+ * Two Skein servers pass the master role back and forth while clients write. No write is lost or duplicated, and no full sync is needed.
  *
- *   npm run test:long -- replication-failovers      1,000 times. On a quiet machine writes should stand for at most 100 ms at p99
+ *   npm run test:long -- replication-failovers      1,000 times. On a quiet machine writes should stall for at most 100 ms at p99
  */
 import { afterEach, expect, test } from 'vitest';
 import { infoNumber } from '../../../bench/support/compare-servers.ts';
@@ -13,7 +13,7 @@ import { ServerGroup } from '../../support/server-process.ts';
 import { eventually, haveSameDigest, untilShown } from './info-waits.ts';
 
 const FAILOVERS = Number(process.env['FAILOVERS'] ?? 10);
-/** One client for each. */
+/** There is one client for each of these pipeline depths. */
 const PIPELINES = [1, 1, 4, 16];
 const WRITES_BETWEEN = 20;
 

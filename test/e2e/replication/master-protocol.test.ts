@@ -1,4 +1,4 @@
-/** What a master sends, byte by byte, and what it does about replicas that are slow, silent or wrong. */
+/** Tests the exact bytes that a master sends, and how it handles slow, silent or misbehaving replicas. */
 import { readdirSync } from 'node:fs';
 import { afterEach, describe, expect, test } from 'vitest';
 import type { Command, RespClient } from '../../support/resp-client.ts';
@@ -35,7 +35,7 @@ async function onlineReplica(...options: string[]): Promise<FakeReplica> {
 }
 
 describe('the stream', () => {
-  test('commands for all shards and PUBLISH come once, in their place in a transaction', async () => {
+  test('contains all-shard commands and PUBLISH once, in their order within a transaction', async () => {
     await start();
     const replica = await onlineReplica();
     const lines = ['MULTI', 'SET a 1', 'PUBLISH c m', 'FLUSHALL', 'SET b 1', 'SWAPDB 0 1', 'FUNCTION FLUSH', 'EXEC'];
@@ -46,7 +46,7 @@ describe('the stream', () => {
   test.each<Options>([
     { appendonly: 'no' },
     { appendonly: 'yes', appendfsync: 'always', 'durability-rule': ['a', 'none'] },
-  ])('has what the journal leaves out: %o', async (options) => {
+  ])('contains writes that the journal omits: %o', async (options) => {
     await start(options);
     await client.must('SET', 'a', 'before the snapshot');
     const replica = new FakeReplica(master.port);
@@ -57,7 +57,7 @@ describe('the stream', () => {
     expect(await replica.takeCommands(4)).toEqual(['SELECT 0', ...lines]);
   });
 
-  test('has the writes of a script without keys that began before the first replica came', async () => {
+  test('contains the writes of a keyless script that started before the first replica connected', async () => {
     await start({ 'busy-reply-threshold': 0, 'repl-diskless-sync-delay': 2, workers: 1 });
     const replica = new FakeReplica(master.port);
     await untilField('connected_slaves', /1/);
@@ -68,7 +68,7 @@ describe('the stream', () => {
     expect(await replica.takeCommands(2)).toEqual(['SELECT 0', 'SET a 1']);
   });
 
-  test('after a marked end nothing comes before the first ACK, then only counted bytes; SELECT follows each cut', async () => {
+  test('waits for an ACK after a diskless snapshot, matches the offset, and repeats SELECT per snapshot', async () => {
     await start();
     const replica = new FakeReplica(master.port);
     expect(await replica.takeSnapshot()).toMatchObject({ isDiskless: true, offset: 0 });
@@ -85,7 +85,7 @@ describe('the stream', () => {
 });
 
 describe('a snapshot', () => {
-  test('on disk is shared by a replica that comes later, and leaves no file', async () => {
+  test('on disk is shared with a replica that connects later, and its file is deleted', async () => {
     await start({ 'repl-diskless-sync': 'no', 'rdb-key-save-delay': 60_000_000 });
     await client.must('SET', 'a', '1');
     const first = new FakeReplica(master.port);
@@ -99,7 +99,7 @@ describe('a snapshot', () => {
     await waitUntil('no file is left', () => readdirSync(master.directory).length === 0);
   });
 
-  test('without a disk waits for repl-diskless-sync-max-replicas, and outlives a replica that stops reading', async () => {
+  test('in diskless mode waits for repl-diskless-sync-max-replicas, and survives a stalled replica', async () => {
     await start({ 'repl-diskless-sync-delay': 1000, 'repl-diskless-sync-max-replicas': 2, 'repl-timeout': 4 });
     await client.must('DEBUG', 'POPULATE', 2500, 'key', 10_000);
     new FakeReplica(master.port).socket.pause();
@@ -108,7 +108,7 @@ describe('a snapshot', () => {
     await waitUntil('the log', () => /timedout replica \(full sync\).*1 replicas still up/s.test(master.log()));
   });
 
-  test('does not stop writes for a slow replica, which gets a file the next time', async () => {
+  test('does not block writes for a slow replica, and the next one is sent from disk', async () => {
     await start({ 'snapshot-memory': '1mb' });
     await client.must('DEBUG', 'POPULATE', 3000, 'key', 10_000);
     new FakeReplica(master.port).socket.pause();
@@ -120,7 +120,7 @@ describe('a snapshot', () => {
     expect((await new FakeReplica(master.port).takeSnapshot()).isDiskless).toBe(false);
   });
 
-  test('for a backup can have only the functions, and opens no stream', async () => {
+  test('for a backup can contain only the functions, and starts no stream', async () => {
     await start();
     await client.must('SET', 'some key', '1');
     await client.must('FUNCTION', 'LOAD', "#!lua name=f\nredis.register_function('f', function() return 1 end)");
@@ -133,7 +133,7 @@ describe('a snapshot', () => {
 });
 
 describe('a replica', () => {
-  test('beyond repl-lag-limit makes writes wait, but not reads, and is not lost', async () => {
+  test('beyond repl-lag-limit blocks writes but not reads, and is not disconnected', async () => {
     await start({ 'repl-lag-limit': '2mb', 'client-output-buffer-limit': 'replica 8mb 0 0' });
     const replica = await onlineReplica();
     replica.socket.pause();
@@ -152,7 +152,7 @@ describe('a replica', () => {
     await waitUntil('it has all', () => replica.unread.length === offset);
   });
 
-  test('outlives CLIENT KILL TYPE normal, acknowledges during CLIENT PAUSE, and may not touch keys', async () => {
+  test('survives CLIENT KILL TYPE normal, acknowledges during CLIENT PAUSE, and may not access keys', async () => {
     await start();
     const replica = await onlineReplica('ip-address', 'replica.example', 'listening-port', '7000');
     expect(await field('slave0')).toMatch(/^ip=replica.example,port=7000,state=online/);

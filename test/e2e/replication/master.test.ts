@@ -1,4 +1,4 @@
-/** Skein as the master of stock replicas: what they get when, and what clients of the master see of them. */
+/** Tests Skein as the master of Redis replicas: what they receive and when, and how the master reports them to its clients. */
 import net from 'node:net';
 import { afterEach, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
@@ -59,7 +59,7 @@ describeWith(['redis-server'], 'Skein as a master', () => {
     await waitUntil('it is gone', async () => (await field(writer, 'connected_slaves')) === '0');
   });
 
-  test('a replica that comes back continues, with the database of the last command', async () => {
+  test('a reconnecting replica resyncs partially, and keeps the selected database', async () => {
     const master = await startMaster();
     const writer = await master.connect();
     const { reader } = await startReplica(master);
@@ -77,7 +77,7 @@ describeWith(['redis-server'], 'Skein as a master', () => {
     expect(await field(writer, 'sync_partial_ok')).toBe('3');
   });
 
-  test('a replica that missed more than the backlog has, or comes after its end, gets everything anew', async () => {
+  test('a replica gets a full sync if it missed more than the backlog holds, or the backlog has expired', async () => {
     const master = await startMaster({ 'repl-backlog-size': '1mb' });
     const writer = await master.connect();
     const { replica, reader } = await startReplica(master);
@@ -98,7 +98,7 @@ describeWith(['redis-server'], 'Skein as a master', () => {
     await waitUntil('it has the key', async () => (await reader.call('GET', 'unseen')) === '1');
   });
 
-  test('deadlines of hash fields stay with the master, which removes the fields', async () => {
+  test('hash field expiry is not sent to Redis 7.0; the master deletes the fields', async () => {
     const master = await startMaster();
     const writer = await master.connect();
     const far = Date.now() + 1_000_000;
@@ -125,7 +125,7 @@ describeWith(['redis-server'], 'Skein as a master', () => {
     expect(await reader.must('DEBUG', 'DIGEST')).toBe(await writer.must('DEBUG', 'DIGEST'));
   });
 
-  test('min-replicas-to-write refuses writes while there are too few', async () => {
+  test('min-replicas-to-write rejects writes while there are too few replicas', async () => {
     const master = await startMaster();
     const writer = await master.connect();
     await writer.must('SET', 'a', '1');
@@ -150,7 +150,7 @@ describeWith(['redis-server'], 'Skein as a master', () => {
     await waitUntil('it has all keys', async () => (await reader.call('DBSIZE')) === 4);
   });
 
-  test('the history ends after repl-backlog-ttl, and a new one begins with the next replica', async () => {
+  test('the backlog is freed after repl-backlog-ttl, and the next replica starts a new one', async () => {
     const master = await startMaster({ 'repl-backlog-ttl': 1 });
     const writers = [await master.connect(), await master.connect(), await master.connect()];
     const { reader } = await startReplica(master);
@@ -168,7 +168,7 @@ describeWith(['redis-server'], 'Skein as a master', () => {
     expect(await field(writers[0], 'sync_full')).toBe('2');
   });
 
-  test('entries with the id of their producer reach replicas that do not know such ids', async () => {
+  test('XADD with IDMP reaches replicas that do not support IDMP', async () => {
     const master = await startMaster();
     const writer = await master.connect();
     const { reader } = await startReplica(master);
@@ -177,7 +177,7 @@ describeWith(['redis-server'], 'Skein as a master', () => {
     expect(await reader.call('XLEN', 's')).toBe(1);
   });
 
-  test('SYNC, as old replicas and tools send it: the snapshot, then the changes', async () => {
+  test('the legacy SYNC command gets the snapshot, then the stream', async () => {
     const master = await startMaster();
     const writer = await master.connect();
     const socket = net.connect(master.port, '127.0.0.1');

@@ -1,15 +1,15 @@
 /**
- * Two network namespaces with a veth pair between them. They have no names and no way out, and the machine's own network stays as it is. Each
- * belongs to a process that ends with the test process, so the kernel removes everything however the test ends.
+ * Two network namespaces with a veth pair between them. They have no names and no outside route, and the machine's own network is
+ * unchanged. Each belongs to a process that exits with the test process, so the kernel removes everything however the test ends.
  */
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import type { StartOptions } from '../../support/server-process.ts';
 import type { Address, Link } from './server-pair.ts';
 
-/** Reserved for documentation (RFC 5737). */
+/** These addresses are reserved for documentation (RFC 5737). */
 const HOSTS = ['192.0.2.1', '192.0.2.2'];
-/** On the way in, so that the sender gets no error. */
+/** Packets are dropped on input, so that the sender gets no error. */
 const DROP = `nft 'add table ip faults; add chain ip faults in { type filter hook input priority 0; }; add rule ip faults in iifname wire drop'`;
 const SLOW = 'tc qdisc replace dev wire root tbf rate 200kbit burst 4kb latency 200ms';
 
@@ -28,7 +28,7 @@ export class NamespaceLink implements Link {
     for (const _ of HOSTS) {
       const owner = spawn('unshare', ['--net', 'sh', '-c', 'echo inside && exec cat']);
       link.owners.push(owner);
-      // before this line its namespace is still that of the machine
+      // Until the process prints its line, it is still in the machine's namespace.
       await once(owner.stdout, 'data');
     }
     link.run(0, `ip link add wire type veth peer name wire netns ${link.owners[1].pid}`);

@@ -32,7 +32,7 @@ async function startPair(name: ReferenceName): Promise<RespClient[]> {
 }
 
 for (const name of ['redis-8.8', 'valkey-9.1'] as const) {
-  test.runIf(referenceServer(name))(`a replica runs what only ${name} accepts, and loads it again`, async () => {
+  test.runIf(referenceServer(name))(`a replica applies and reloads writes that only ${name} accepts`, async () => {
     const [master, replica] = await startPair(name);
     const lines = [...BOTH, ...ZERO_BYTES, ...LINES[name]].map((line) => line.split(' '));
     const reads = lines.filter(([first]) => first === '?').map((words) => words.slice(1));

@@ -1,4 +1,4 @@
-/** Commands and types that Redis 7.0 does not know: a Skein replica gets all of them, a stock replica what it can read. */
+/** Tests commands and types that Redis 7.0 does not know. A Skein replica gets all of them; a Redis replica gets what it can read. */
 import { randomBytes } from 'node:crypto';
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -15,7 +15,7 @@ import { NEWER_STREAMS } from '../differential/newer-stream-arbitraries.ts';
 const RUNS = Number(process.env['REPLICATION_RUNS'] ?? 20);
 const FAR = 4_000_000_000_000;
 
-/** The copies are in other shards, so they travel as RESTORE. */
+/** The copies are in other shards, so they are replicated as RESTORE. */
 const NEWER_VALUES = [
   `HSETEX h PXAT ${FAR} FIELDS 2 f 1 g 2`,
   'HSETEX h KEEPTTL FIELDS 2 f 3 new 4',
@@ -64,7 +64,7 @@ describeWith(['redis-server'], 'newer records', () => {
     }
   };
 
-  test('deadlines of fields, ids of producers and nacked entries: in the stream, and in a snapshot', async () => {
+  test('field expiry, producer ids and nacked entries replicate through the stream and a snapshot', async () => {
     for (const line of NEWER_VALUES) await master.must(...line.split(' '));
     await expectNewerValues();
     await master.must('DEBUG', 'CHANGE-REPL-ID');
@@ -85,7 +85,7 @@ describeWith(['redis-server'], 'newer records', () => {
     await master.must('FLUSHALL');
   });
 
-  /** Without what Redis 7.0 cannot have: the digest of a hash shows the deadlines of its fields. */
+  /** Returns the values without field expiry, which Redis 7.0 lacks. Hashes use HGETALL, because their digest includes field expiry. */
   const valuesOf = async (client: RespClient): Promise<Reply[]> => {
     const values: Reply[] = [];
     for (const key of ((await client.must('KEYS', '*')) as string[]).sort()) {
@@ -96,7 +96,7 @@ describeWith(['redis-server'], 'newer records', () => {
     return values;
   };
 
-  test('random commands of Redis 8 and Valkey 9', async () => {
+  test('random Redis 8 and Valkey 9 commands replicate to both replicas', async () => {
     const command = fc.oneof(newerCommands('redis-8.8'), newerCommands('valkey-9.1'), fromRows(NEWER_STREAMS));
     const check = async (commands: Words[]): Promise<void> => {
       await master.pipelineRaw(commands);

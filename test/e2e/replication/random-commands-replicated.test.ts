@@ -1,5 +1,5 @@
 /**
- * Replicas have the data of their master after random commands: Skein and stock Redis in both roles, and in a chain. The data is compared
+ * Replicas have the data of their master after random commands: Skein and Redis in both roles, and in a chain. The data is compared
  * after every round of about a hundred commands, because later writes and flushes would hide a difference.
  *
  *   npm run test:long -- replication-random        a million commands for each chain
@@ -23,8 +23,8 @@ const REPLAY = `PROPERTY_SEED=${SEED} REPLICATED_COMMANDS=${COMMANDS} npx vitest
 const CLIENTS = 4;
 const PIPELINE = pipelines(20);
 /**
- * Distances that a replica of Redis computes again may differ in their last digit (docs/guide/replication.md). And Redis 7.0 does not replicate the key
- * that BITFIELD makes before OVERFLOW FAIL refuses (docs/guide/differences.md).
+ * Distances that a Redis replica recomputes may differ in their last digit (docs/guide/replication.md). Also, Redis 7.0 does not replicate
+ * the key that BITFIELD creates before OVERFLOW FAIL rejects the write (docs/guide/differences.md).
  */
 const STOCK_PIPELINE = PIPELINE.map((commands) =>
   commands.filter((words) => !words.includes('STOREDIST') && !words.includes('FAIL')),
@@ -32,13 +32,13 @@ const STOCK_PIPELINE = PIPELINE.map((commands) =>
 
 /** Each server replicates the one before it. */
 const CHAINS: [string, readonly ServerCommand[]][] = [
-  ['stock follows Skein', [SKEIN, STOCK]],
-  ['Skein follows stock', [STOCK, SKEIN]],
+  ['Redis follows Skein', [SKEIN, STOCK]],
+  ['Skein follows Redis', [STOCK, SKEIN]],
   ['Skein follows Skein', [SKEIN, SKEIN]],
-  ['stock follows Skein, which follows stock', [STOCK, SKEIN, STOCK]],
+  ['Redis follows Skein, which follows Redis', [STOCK, SKEIN, STOCK]],
 ];
 
-/** The digest knows only whether a key has a deadline, not which. Skein's deadlines end at 2^53 ms (docs/guide/differences.md). */
+/** The digest covers only whether a key has an expiry, not its value. Skein caps expiry times at 2^53 ms (docs/guide/differences.md). */
 const EXPIRIES = `local found = {}
 for _, db in ipairs(ARGV) do
   redis.call('SELECT', db)
@@ -54,7 +54,7 @@ afterEach(() => servers.removeAll());
 async function startChain(commands: readonly ServerCommand[]): Promise<ServerProcess[]> {
   const chain: ServerProcess[] = [];
   for (const command of commands) {
-    // expired keys are removed soon, so a comparison need not wait long for that
+    // A high hz removes expired keys quickly, so a comparison does not wait long for that.
     const options = { 'enable-debug-command': 'yes', hz: 100 };
     const server = await servers.start({ command, options, skeinOptions: { workers: 2, shards: 4 } });
     if (chain.length > 0) {
@@ -78,7 +78,7 @@ async function stateOf(client: RespClient) {
   return { digest, deadlines, libraries };
 }
 
-/** The keys whose values differ, each with the commands of the round that name it. */
+/** Lists the keys whose values differ, each with the commands of the round that mention it. */
 async function differences(master: RespClient, replica: RespClient, sent: Words[][]): Promise<string> {
   const ask = (...command: Words) => Promise.all([master.must(...command), replica.must(...command)]);
   const lines: string[] = [];
@@ -94,7 +94,7 @@ async function differences(master: RespClient, replica: RespClient, sent: Words[
   return lines.map((line) => line.slice(0, 600)).join('\n');
 }
 
-/** Asks the master each time, too: its keys go on expiring. */
+/** Rereads the master on each attempt too, because its keys keep expiring. */
 async function expectSameState(master: RespClient, replica: RespClient, sent: Words[][]): Promise<void> {
   const states = () => Promise.all([stateOf(master), stateOf(replica)]);
   try {
@@ -127,7 +127,7 @@ describeWith(['redis-server'], `replicas have the data of their master after ${C
       }
       for (const replica of chain.slice(1)) expect(replica.log(), REPLAY).not.toContain('CRITICAL');
     }
-    // another full sync would have repaired a difference
+    // A second full sync would have hidden a difference.
     for (const server of chain.slice(0, -1)) expect(await infoNumber(server, 'sync_full'), REPLAY).toBe(1);
   });
 });

@@ -1,4 +1,4 @@
-/** A replica has exactly the data of its master, whatever happens on the way. */
+/** A replica has exactly the data of its master, whatever happens during replication. */
 import { afterEach, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
 import type { RespClient } from '../../support/resp-client.ts';
@@ -25,7 +25,7 @@ describeWith(['redis-server'], 'Skein as a replica', () => {
     ['Skein follows Redis', STOCK, SKEIN],
     ['Redis follows Skein', SKEIN, STOCK],
   ] as const)(
-    '%s, which is a replica itself: new keys go into the database of the master',
+    '%s, which is itself a replica: new keys go into the database that the master selected',
     async (_, second, third) => {
       const master = await start(STOCK);
       const writer = await master.connect();
@@ -41,7 +41,7 @@ describeWith(['redis-server'], 'Skein as a replica', () => {
     },
   );
 
-  test('evicts nothing, and takes what its own limits would refuse', async () => {
+  test('evicts nothing, and applies writes that exceed its own memory limits', async () => {
     const master = await start(STOCK);
     const limits = { maxmemory: '5mb', 'maxmemory-policy': 'allkeys-lru' };
     const reader = await (await start(SKEIN, following(master, limits))).connect();
@@ -54,7 +54,7 @@ describeWith(['redis-server'], 'Skein as a replica', () => {
     expect(await reader.call('DBSIZE')).toBe(6001);
   });
 
-  test('takes stream commands of Redis 7.0 that it would refuse from a client', async () => {
+  test('applies Redis 7.0 stream commands that it would reject from a client', async () => {
     const master = await start(STOCK);
     const reader = await (await start(SKEIN, following(master, { 'enable-debug-command': 'yes' }))).connect();
     await isUp(reader);
@@ -70,7 +70,7 @@ describeWith(['redis-server'], 'Skein as a replica', () => {
     expect(String(await reader.call('XINFO', 'GROUPS', 'read'))).toContain('last-delivered-id,2-0');
   });
 
-  test('was a master for a moment, and loses what it got then', async () => {
+  test('discards the writes that it accepted while it was briefly a master', async () => {
     const master = await start(STOCK);
     await (await master.connect()).must('SET', 'a', '1');
     const reader = await (await start(SKEIN, following(master))).connect();
@@ -88,7 +88,7 @@ describeWith(['redis-server'], 'Skein as a replica', () => {
     }
   });
 
-  test('a long command comes behind slow ones', async () => {
+  test('applies a 30 MB command that is queued behind slow commands', async () => {
     const master = await start(STOCK);
     const writer = await master.connect();
     await writer.must('EVAL', "for i = 1, 60000 do redis.call('SADD', 'set', i) end", 0);
@@ -115,7 +115,7 @@ describeWith(['redis-server'], 'Skein as a replica', () => {
     expect(await offset(reader)).toBe(await offset(writer));
   });
 
-  test('a host that cannot exist is refused', async () => {
+  test('rejects an invalid master host', async () => {
     const client = await (await start(SKEIN)).connect();
     expect((await client.callRaw(['REPLICAOF', 'a b', '6379'])).toString()).toBe('-ERR Invalid master host\r\n');
   });

@@ -6,7 +6,7 @@ import { SORTS } from '../differential/sort-arbitraries.ts';
 
 export const DATABASES = ['0', '1', '2', '15'];
 
-/** Runs the commands in `args`, each behind its number of words. */
+/** Runs the commands in `args`. Each is preceded by its word count. */
 const RUN_ALL = `local at = 1
 while at <= #args do
   redis.pcall(unpack(args, at + 1, at + args[at]))
@@ -38,7 +38,7 @@ const byTimeOrChance = fromRows([
 ]);
 
 const plain: fc.Arbitrary<Words> = fc.oneof(
-  // with many large values the digests would take most of the time
+  // With many large values, the digests would take most of the time.
   { weight: 150, arbitrary: ANY_COMMAND.filter((words) => words.length < 100) },
   { weight: 30, arbitrary: ANY_COMMAND },
   { weight: 12, arbitrary: byTimeOrChance },
@@ -50,7 +50,7 @@ const plain: fc.Arbitrary<Words> = fc.oneof(
 const scriptArguments = fc
   .array(plain, { minLength: 1, maxLength: 5 })
   .map((commands) => commands.flatMap((words) => [String(words.length), ...words]));
-/** They use keys that they do not declare, so they are undone and run again when another client has the latch. */
+/** These scripts use undeclared keys, so they are rolled back and rerun when another client holds the latch. */
 const script = fromRows([
   ['EVAL', word(`local args = ARGV ${RUN_ALL}`), word('1'), key, scriptArguments],
   ['EVAL', word(`local args = ARGV ${RUN_ALL} error('after its writes')`), word('0'), scriptArguments],
@@ -64,7 +64,7 @@ const unit = fc.oneof(
   { weight: 1, arbitrary: transaction },
 );
 
-/** What one client sends at once: at least `length` commands. */
+/** Generates what one client sends at once: at least `length` commands. */
 export function pipelines(length: number): fc.Arbitrary<Words[]> {
   return fc.array(unit, { minLength: length, maxLength: length }).map((units) => units.flat());
 }

@@ -37,7 +37,7 @@ describeWith(['redis-server'], 'roles', () => {
   test.each([
     ['stock', STOCK],
     ['Skein', SKEIN],
-  ])('a promoted Skein keeps the history: another replica (%s) continues with it', async (_, command) => {
+  ])('a promoted Skein keeps the replication history: another replica (%s) resyncs partially', async (_, command) => {
     const master = await start(STOCK);
     const options = { replicaof: ['127.0.0.1', String(master.port)] };
     const [next, other] = [await start(SKEIN, options), await start(command, options)];
@@ -59,7 +59,7 @@ describeWith(['redis-server'], 'roles', () => {
     expect(await field(promoted, 'sync_full')).toBe('0');
   });
 
-  test('clients that wait for elements are told when their server becomes a replica', async () => {
+  test('blocked clients get UNBLOCKED when their server becomes a replica', async () => {
     const [master, next] = [await start(STOCK), await start(SKEIN)];
     const [waiting, admin] = [await next.connect(), await next.connect()];
     const reply = waiting.callRaw(['BLPOP', 'queue', 0]);
@@ -71,7 +71,7 @@ describeWith(['redis-server'], 'roles', () => {
     await waitUntil('the element is there', async () => (await admin.call('LLEN', 'queue')) === 1);
   });
 
-  test('a replica refuses writes, keeps expired keys out of sight, and has its own journal', async () => {
+  test('a replica rejects writes, hides expired keys, and writes its own journal', async () => {
     const master = await start(STOCK);
     const writer = await master.connect();
     await writer.must('MSET', 'a', '1', 'b', '2');
@@ -95,7 +95,7 @@ describeWith(['redis-server'], 'roles', () => {
     expect(await (await alone.connect()).call('MGET', 'a', 'b', 'c')).toEqual(['1', '2', '3']);
   });
 
-  test('replica-serve-stale-data no: without its master, a replica answers only what needs no data', async () => {
+  test('replica-serve-stale-data no: without its master, a replica runs only commands that need no data', async () => {
     const master = await start(STOCK);
     const options = { replicaof: ['127.0.0.1', String(master.port)], 'replica-serve-stale-data': 'no' };
     const [skein, stock] = [await start(SKEIN, options), await start(STOCK, options)];

@@ -1,4 +1,4 @@
-/** A master whose bytes a test chooses. It answers the handshake, and leaves the connection to the test from PSYNC on. */
+/** A master that sends the bytes a test chooses. It handles the handshake, and hands the connection to the test at PSYNC. */
 import net from 'node:net';
 import { Args } from '../../../src/resp/args.ts';
 import { RequestReader } from '../../../src/resp/request-reader.ts';
@@ -9,7 +9,7 @@ import { waitUntil } from '../../support/wait-until.ts';
 export const HISTORY = 'a'.repeat(40);
 export const MARK = 'm'.repeat(40);
 
-/** A snapshot with strings in database 0. */
+/** Builds a snapshot with strings in database 0. */
 export function snapshotOf(strings: Record<string, string>, libraries: string[] = []): Buffer {
   const pieces: Buffer[] = [];
   const output = new RdbOutput({ write: (bytes) => void pieces.push(Buffer.from(bytes)) }, false, true);
@@ -38,11 +38,11 @@ export function infoBecomes(client: RespClient, name: string, value: string | nu
 
 export class ScriptedLink {
   readonly socket: net.Socket;
-  /** Arguments of PSYNC. */
+  /** The arguments of the replica's PSYNC. */
   request: string[] = [];
-  /** Behind the last command that was sent. */
+  /** The offset after the last command that was sent. */
   offset = 0;
-  /** Of the last ACK. */
+  /** The offset in the replica's last ACK. */
   acked = -1;
   synced = -1;
 
@@ -50,7 +50,7 @@ export class ScriptedLink {
     this.socket = socket;
   }
 
-  /** Everything before the bytes of a snapshot. Without `length`, MARK must follow them. */
+  /** Sends everything that precedes the snapshot bytes. Without `length`, MARK must follow the snapshot. */
   announce(id = HISTORY, length?: number): void {
     this.offset = 1000;
     this.socket.write(`+FULLRESYNC ${id} ${this.offset}\r\n\n$${length ?? `EOF:${MARK}`}\r\n`);
@@ -104,7 +104,7 @@ export class ScriptedMaster {
     return ['127.0.0.1', (this.server.address() as net.AddressInfo).port];
   }
 
-  /** The next connection that has sent PSYNC. */
+  /** Returns the next connection that has sent PSYNC. */
   async next(): Promise<ScriptedLink> {
     await waitUntil('PSYNC', () => this.waiting.length > 0);
     return this.waiting.shift()!;

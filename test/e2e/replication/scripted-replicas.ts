@@ -1,4 +1,4 @@
-/** For each test of a file: a scripted master, and Skeins that follow it. */
+/** Gives each test of a file a scripted master, and starts Skein replicas of it. */
 import { afterEach, beforeEach } from 'vitest';
 import { SKEIN } from '../../support/server-command.ts';
 import { type Options, ServerGroup } from '../../support/server-process.ts';
@@ -18,7 +18,7 @@ export class ScriptedReplicas {
     });
   }
 
-  /** A replica that has loaded `snapshot`. */
+  /** Starts a replica and waits until it has loaded `snapshot`. */
   async start(options: Options = {}, snapshot = snapshotOf({})) {
     const all = { workers: 2, shards: 4, 'enable-debug-command': 'yes', replicaof: this.master.address, ...options };
     const replica = await this.servers.start({ command: SKEIN, options: all });

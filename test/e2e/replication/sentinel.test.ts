@@ -1,4 +1,4 @@
-/** Stock Sentinels watch Skeins and Redis servers in one group, and replace a master that has ended. */
+/** Redis Sentinels monitor a mixed group of Skein and Redis servers, and replace a master that has crashed. */
 import { afterEach, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
 import { type ServerCommand, SKEIN, STOCK } from '../../support/server-command.ts';
@@ -6,7 +6,7 @@ import { type Options, ServerGroup, type ServerProcess } from '../../support/ser
 import { waitUntil } from '../../support/wait-until.ts';
 import { Sentinels } from '../server/sentinels.ts';
 
-/** It looks at a server that has come back every ten seconds, and waits eight more. */
+/** Sentinel checks a returned server every ten seconds, and then waits eight more. */
 const SENTINEL_MS = 30_000;
 const POLL_MS = 200;
 
@@ -20,7 +20,7 @@ describeWith(['redis-server'], 'Sentinel', () => {
   test.each([
     ['Skein', 'Skein and Redis', SKEIN, [SKEIN, STOCK]],
     ['Redis', 'two Skeins', STOCK, [SKEIN, SKEIN]],
-  ] as const)('a master (%s) ends, and one of %s takes over', async (_master, _replicas, command, others) => {
+  ] as const)('a master (%s) dies, and one of %s takes over', async (_master, _replicas, command, others) => {
     const master = await start(command);
     const replicaof = ['127.0.0.1', String(master.port)];
     const replicas: ServerProcess[] = [];
@@ -44,7 +44,7 @@ describeWith(['redis-server'], 'Sentinel', () => {
   });
 });
 
-/** Asks by a connection of its own, because a Sentinel closes all when it changes the role of a server. */
+/** Uses a new connection each time, because Sentinel closes all connections when it changes the role of a server. */
 async function follows(server: ServerProcess): Promise<boolean> {
   const client = await server.connect();
   const [[role], value] = (await client.pipeline([['ROLE'], ['GET', 'after']]).catch(() => [['?'], null])) as [

@@ -1,10 +1,10 @@
-/** A master and its replica that live through many faults. Clients use Unix sockets, so faults of the link do not hit them. */
+/** A master and its replica that are reused across many faults. Clients use Unix sockets, so link faults do not affect them. */
 import { join } from 'node:path';
 import { RespClient } from '../../support/resp-client.ts';
 import type { Options, ServerGroup, ServerProcess, StartOptions } from '../../support/server-process.ts';
 import { eventually, untilShown } from './info-waits.ts';
 
-/** More than the buffers of two sockets hold, so a master cannot finish a transfer that its replica does not read. */
+/** This data exceeds the buffers of two sockets, so a master cannot finish a transfer that its replica does not read. */
 export const BALLAST_KEYS = Array.from({ length: 500 }, (_, n) => `ballast:${n}`);
 const BALLAST = Buffer.alloc(16 * 1024, 'ballast');
 const BACKLOG_BYTES = 2 ** 20;
@@ -14,7 +14,7 @@ export const NOWHERE: Address = ['127.0.0.1', 1];
 
 const OPTIONS: Options = {
   appendonly: 'yes',
-  // with everysec Redis may answer before it has written
+  // With everysec, Redis may reply before it has written the AOF.
   appendfsync: 'no',
   rdbcompression: 'no',
   unixsocket: SOCKET,
@@ -26,11 +26,11 @@ const OPTIONS: Options = {
 
 export type Address = readonly [host: string, port: number];
 
-/** What lies between the two servers. */
+/** The network path between the two servers. */
 export interface Link {
-  /** How to start the server at one end. */
+  /** Returns the options for starting the server at one end. */
   place(end: number, start: StartOptions): StartOptions;
-  /** Where the other server finds this one. */
+  /** Returns the address at which the other server reaches this one. */
   routeTo(end: number, port: number): Address;
   heal(): void;
   close(): void;
@@ -53,7 +53,7 @@ export class Member {
     return this.options.command.kind === 'stock';
   }
 
-  /** The second time on the files of the first. */
+  /** Starts the server. Later starts reuse the files of the first. */
   async start(more: Options = {}): Promise<void> {
     this.process = await this.group.start({
       ...this.options,
@@ -92,7 +92,7 @@ export class ServerPair<L extends Link = Link> {
   }
 
   async start(): Promise<void> {
-    // both get the ballast, so that it is in every state that either has ever had on disk
+    // Both servers get the ballast, so that it is part of every state that either has ever had on disk.
     for (const member of [this.master, this.replica]) {
       await member.start();
       await member.write(BALLAST_KEYS);
@@ -101,7 +101,7 @@ export class ServerPair<L extends Link = Link> {
     await untilShown(this.replica.admin, /master_link_status:up/);
   }
 
-  /** The ends of both logs. */
+  /** Returns the ends of both logs. */
   describe(): string {
     return `master, ${this.master.describe()}\nreplica, ${this.replica.describe()}`;
   }
@@ -114,17 +114,17 @@ export class ServerPair<L extends Link = Link> {
     await this.replica.admin.must('REPLICAOF', ...this.route());
   }
 
-  /** The replica misses more than the backlog holds, so `attach` begins a full sync. */
+  /** Makes the replica miss more than the backlog holds, so that `attach` starts a full sync. */
   async detach(): Promise<void> {
     await this.replica.admin.must('REPLICAOF', ...NOWHERE);
     await untilShown(this.master.admin, /connected_slaves:0/);
     await this.master.write(Array((2 * BACKLOG_BYTES) / BALLAST.length).fill('filler'));
   }
 
-  /** The replica becomes the master. The old master does not know that before `attach`. */
+  /** Promotes the replica. The old master does not learn of it until `attach`. */
   async promote(): Promise<void> {
     const { admin } = this.replica;
-    // it may refuse while it loads
+    // The replica may reject the command while it is loading.
     await eventually('the promotion', async () => (await admin.call('REPLICAOF', 'NO', 'ONE')) === 'OK');
     await untilShown(admin, /^loading:0/m);
     [this.master, this.replica] = [this.replica, this.master];

@@ -59,7 +59,7 @@ test('commands wait for a small snapshot, and get LOADING only if it takes long'
   expect(slow).toEqual(new Set([':100', '-LOADING', ':300']));
 });
 
-test('swapdb serves the old data until the swap, which breaks watches and caches, and uses no file', async () => {
+test('swapdb serves the old data until the swap, which invalidates watches and caches, and uses no file', async () => {
   const { client, replica, link: first } = await group.start(SWAPDB, OLD);
   const link = await halfSent(first);
   await infoBecomes(client, 'async_loading', 1);
@@ -82,7 +82,7 @@ test('swapdb serves the old data until the swap, which breaks watches and caches
   expect(results.map(([, result]) => result)).toEqual([null, null, []]);
 });
 
-test('swapdb hides data of another history, and has it back with its offset if the link is cut', async () => {
+test('swapdb hides data from another replication id, and restores it with its offset if the link breaks', async () => {
   const { client, link: first } = await group.start(SWAPDB, OLD);
   const link = await halfSent(first, 'b'.repeat(40));
   await infoBecomes(client, 'loading', 1);
@@ -111,7 +111,7 @@ test.each([
   expect(await stateOf(client)).toEqual(STATES.new);
 });
 
-test('a replica that has lost its data in a failed load does not ask to continue', async () => {
+test('a replica that lost its data in a failed load does not request a partial resync', async () => {
   const { client, link } = await group.start({}, OLD);
   (await reconnected(link)).sendSnapshot(NEW.subarray(0, HALF));
   expect((await group.master.next()).request[0]).not.toBe(HISTORY);
@@ -134,7 +134,7 @@ test('on-empty-db uses a file only if there is data; it becomes dump.rdb unless 
   expect(await stateOf(client)).toEqual(STATES.new);
 });
 
-test('values that are longer than the pipe arrive, and serve blocked readers', async () => {
+test('values larger than the pipe are loaded, and blocked readers are served', async () => {
   let { client, link, replica } = await group.start({ ...SWAPDB, rdbcompression: 'no' });
   const elements = Array.from({ length: 6000 }, (_, i) => String(i).padEnd(1000));
   await link.apply(['SADD', 'set', ...elements], ['SETRANGE', 'text', 5e6, 'x'], ['XADD', 's', '1-1', 'f', 'v']);
@@ -148,10 +148,10 @@ test('values that are longer than the pipe arrive, and serve blocked readers', a
   expect(await client.must('DEBUG', 'DIGEST')).toEqual(digest);
 });
 
-test('an entry that is too large for the socket comes through a file', async () => {
+test('an entry that is too large for a diskless load is loaded from a file on the next attempt', async () => {
   const { client, link } = await group.start({ ...SWAPDB, shards: 1, 'rdb-del-sync-files': 'yes' });
   const bytes = 0x0810_0000;
-  // without a checksum
+  // This snapshot has no checksum.
   const parts = ['REDIS0010\0\x01k\x80\x08\x10\0\0', '\xff\0\0\0\0\0\0\0\0'].map((text) => Buffer.from(text, 'latin1'));
   const snapshot = Buffer.concat([parts[0], Buffer.alloc(bytes), parts[1]]);
   (await reconnected(link)).sendSnapshot(snapshot);
@@ -162,7 +162,7 @@ test('an entry that is too large for the socket comes through a file', async () 
 test.each([
   ['BGSAVE', 'rdb_bgsave_in_progress'],
   ['BGREWRITEAOF', 'aof_rewrite_in_progress'],
-])('a synchronization stops %s', async (command, field) => {
+])('a full sync aborts %s', async (command, field) => {
   const { client, link: first } = await group.start({ ...SWAPDB, appendonly: 'yes' }, OLD);
   await client.must('CONFIG', 'SET', 'rdb-key-save-delay', 1_000_000);
   await client.must(command);
@@ -176,7 +176,7 @@ test.each([
   expect(await stateOf(client)).toEqual(STATES.new);
 });
 
-test.each(['swapdb', 'disabled'])('%s: the journal is whole after kill -9 in each phase', async (mode) => {
+test.each(['swapdb', 'disabled'])('%s: the journal is intact after kill -9 in each phase', async (mode) => {
   let { client, link, replica } = await group.start({ 'repl-diskless-load': mode, appendonly: 'yes' }, OLD);
   const crash = async (): Promise<void> => {
     await replica.kill();

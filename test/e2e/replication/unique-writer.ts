@@ -1,6 +1,6 @@
 /**
- * A client that appends unique values to two lists in one transaction, and asks WAIT whether a replica has them. Lists show values that are
- * missing, doubled or out of order, and transactions that are torn.
+ * A client that appends unique values to two lists in one transaction, and uses WAIT to learn whether a replica has them. The lists reveal
+ * missing, duplicated or reordered values, and partly applied transactions.
  */
 import { ReplyError } from '../../support/reply-reader.ts';
 import { type Command, ConnectionLost, type RespClient } from '../../support/resp-client.ts';
@@ -8,18 +8,18 @@ import { pauseFor } from '../../support/wait-until.ts';
 
 const VALUES_PER_WAIT = 4;
 const WAIT_MS = 50;
-/** Leaves the cores to the servers. */
+/** This pause leaves CPU time for the servers. */
 const PAUSE_MS = 5;
-/** A master that has become a replica answers like this. */
+/** A master that has become a replica replies with these errors. */
 const DEMOTED = /^(READONLY|UNBLOCKED|LOADING|EXECABORT|ERR WAIT cannot be used with replica)/;
 
-/** Which values must exist: all that the master has answered, those that a replica has acknowledged, or none. */
+/** Selects which values must exist: those that the master has acknowledged, those that a replica has acknowledged, or none. */
 export type Promised = 'answered' | 'replicated' | 'none';
 
 export class UniqueWriter {
-  /** In different shards, also if there are only two. */
+  /** The keys are in different shards, even if there are only two. */
   readonly keys: readonly string[];
-  /** Numbers of values. */
+  /** These fields count values. */
   answered = 0;
   replicated = 0;
   private sent = 0;
@@ -27,7 +27,7 @@ export class UniqueWriter {
   private isStopped = false;
   private readonly failure: Promise<Error | null>;
 
-  /** Writes until `stop`, or until the server is gone or no master any more. */
+  /** Writes until `stop` is called, the connection is lost, or the server is no longer a master. */
   constructor(client: RespClient, name: string) {
     this.name = name;
     this.keys = [`{a}${name}`, `{b}${name}`];
@@ -63,7 +63,10 @@ export class UniqueWriter {
     if (failure !== null) throw failure;
   }
 
-  /** Throws unless both lists hold the same beginning of what was sent, with all promised values. Returns how many answered values they lack. */
+  /**
+   * Throws unless both lists hold the same prefix of what was sent, with all guaranteed values. Returns how many acknowledged values they
+   * lack.
+   */
   async check(client: RespClient, promised: Promised): Promise<number> {
     const { name } = this;
     const lists = (await Promise.all(this.keys.map((key) => client.must('LRANGE', key, 0, -1)))) as string[][];

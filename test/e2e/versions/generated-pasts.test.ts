@@ -1,6 +1,6 @@
 /**
- * Random commands of all types change the data. A past must go on giving the replies that the present gave at its moment, and a version must
- * change whenever its key does.
+ * Random commands of all types change the data. A snapshot or history must keep giving the replies that the live data gave at that time,
+ * and a version must change whenever its key does.
  *
  *   PROPERTY_SEED=random PAST_ROUNDS=3000 npx vitest run test/e2e/versions/generated-pasts
  */
@@ -20,7 +20,7 @@ const ROUNDS = Number(process.env['PAST_ROUNDS'] ?? 120);
 const SEED = seedOf('PAST_SEED');
 const REPLAY = `PAST_SEED=${SEED} PAST_ROUNDS=${ROUNDS} npx vitest run test/e2e/versions/generated-pasts`;
 const READERS = 5;
-/** Their replies depend on chance, on the use of a key, or on how its elements are stored. */
+/** The replies of these commands depend on randomness, on key access, or on how the elements are stored. */
 const UNSTABLE = /rand|scan|^dump|^memory|^object/;
 
 const CONTENT: Record<string, (key: string) => Words> = {
@@ -85,9 +85,9 @@ function scanAll(reader: Caller): string[] {
   return keys.sort();
 }
 
-/** What the present replies now. */
+/** Records the replies that the live data gives now. */
 function remember(present: Caller, reads: Words[]): [Words, Buffer][] {
-  // PFCOUNT changes bytes, and look-ups remove expired keys
+  // The reads run once beforehand, because PFCOUNT changes bytes and lookups delete expired keys.
   for (const words of reads) present.raw(words);
   const all = [...reads, ...keysOf(present).flatMap((key) => readsOfKey(present, key))];
   return all.map((words) => [words, present.raw(words)]);
@@ -120,7 +120,7 @@ test.each([true, false])('snapshots keep their replies; compact encodings: %s', 
     rig.nowMs += roll(8);
     if (roll(3) === 0) rig.settle();
     if (roll(4) === 0) switchFileSnapshot(rig, roll(2) === 0);
-    // the last readers live longest
+    // Readers with a higher index are replaced less often, so they live longest.
     const reader = readers[roll(1 + roll(READERS))];
     reader.check();
     const replies = remember(writer, [...Array.from({ length: 60 }, () => READS[roll(READS.length)]), ['DBSIZE']]);
@@ -142,16 +142,16 @@ test.each([true, false])('snapshots keep their replies; compact encodings: %s', 
   expect(rig.outside.liveBytes()).toBe(0);
   for (const { blocks } of rig.outside.versions) {
     expect([blocks.readers, blocks.neededBytes, blocks.live.capturing()]).toEqual([0, 0, false]);
-    // root and page of the empty table
+    // Only the root and one page of the empty table remain.
     expect(blocks.store.liveBlocks()).toBeLessThanOrEqual(2);
   }
 });
 
-test('histories give the replies of each moment', () => {
+test('histories reproduce the replies of each point in time', () => {
   const rig = rigWith(true);
   const [writer, reader] = [rig.caller(), rig.caller()];
   const roll = dice(SEED);
-  // the first two take histories with them; the others change bytes that are no part of the value
+  // FLUSH and SWAPDB also remove or move histories. The other commands change bytes that are not part of the value.
   const isLeftOut = (word: string) => /^(FLUSH|SWAPDB|PFCOUNT|XREADGROUP|XCLAIM|XAUTOCLAIM)/i.test(word);
   const reads = READS.filter((words) => !/^(KEYS|DBSIZE|OBJECT|PFCOUNT)$/i.test(words[0]));
   rig.keepHistory('db:0 1h');
@@ -197,7 +197,7 @@ test('one version never stands for two values of a key', () => {
   expect(repeats).toBeGreaterThan(values.size);
 });
 
-test.each(['CLIENT ONCE', 'CLIENT SNAPSHOT'])('with %s, writes do what they do without it', (mode) => {
+test.each(['CLIENT ONCE', 'CLIENT SNAPSHOT'])('writes give the same results with and without %s', (mode) => {
   const [plain, moded] = [rigWith(true).caller(), rigWith(true).caller()];
   const isWrite = (words: Words) =>
     commandOf(words)?.isWrite &&

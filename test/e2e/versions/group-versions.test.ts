@@ -1,4 +1,6 @@
-/** The same features in a Raft group: through followers, over changes of the leader, and with several regions. */
+/**
+ * Tests CLIENT ONCE, versions, snapshots and histories in a Raft group: through followers, across leader changes, and with several regions.
+ */
 import { afterEach, expect, test } from 'vitest';
 import { ReplyError } from '../../support/reply-reader.ts';
 import type { RespClient } from '../../support/resp-client.ts';
@@ -13,7 +15,7 @@ const STEADY = { 'raft-election-timeout': 4000 };
 const group = new RaftGroup();
 afterEach(() => group.removeAll());
 
-/** Repeats a request until it has an answer, as docs/guide/transactions.md tells clients to. */
+/** Retries a request until it has a definite reply, as docs/guide/transactions.md tells clients to. */
 async function countSurely(client: RespClient, session: string, number: number): Promise<void> {
   await group.until(`request ${number} has an answer`, async () => {
     const reply = await countOnce(client, session, number);
@@ -23,7 +25,7 @@ async function countSurely(client: RespClient, session: string, number: number):
   });
 }
 
-test('through followers, and over the loss of the leader', async () => {
+test('sessions, versions, snapshots and histories work through followers and across a leader change', async () => {
   const nodes = await group.start(3, { ...STEADY, 'history-rule': ['k', '1h'] });
   const races = [snapshotBank, versionCounter, doubledRequests].map((race) => race(nodes, 'race', 12));
   expect(await Promise.all(races)).toEqual([null, null, null]);

@@ -38,7 +38,7 @@ describe('CLIENT ONCE', () => {
     ['MULTI; CLIENT ONCE s x; INCR k; EXEC', 'ERR The request has not run'],
     ['CLIENT ONCE s 6; PUBLISH c m', 'ERR CLIENT ONCE must'],
     ['CLIENT ONCE s 6; GET k', 'ERR CLIENT ONCE must'],
-  ])('%s is refused', (line, error) => {
+  ])('%s is rejected', (line, error) => {
     a.line('CLIENT ONCE s 1; INCR k; CLIENT ONCE s 5; INCR k');
     if (line.startsWith('HELLO')) b.worker.reply.resp = 3;
     expect(b.line(line.replace('HELLO 3; ', ''))).toMatchObject(failure(error));
@@ -55,7 +55,7 @@ describe('CLIENT ONCE', () => {
     },
   );
 
-  test('a session lapses', () => {
+  test('a session expires after an hour', () => {
     a.line('CLIENT ONCE s 1; INCR k; CLIENT ONCE s 2; INCR k');
     rig.nowMs += 3_599_999;
     expect(a.line('CLIENT ONCE s 2; INCR k')).toBe(2);
@@ -63,7 +63,7 @@ describe('CLIENT ONCE', () => {
     expect(a.line('CLIENT ONCE s 2; INCR k')).toMatchObject(failure('NOSESSION'));
   });
 
-  test('EVAL repeats EVALSHA, and NOSCRIPT uses no number', () => {
+  test('EVAL counts as a retry of EVALSHA, and NOSCRIPT does not use up the request number', () => {
     const sha = a.call('SCRIPT', 'LOAD', INCREMENT);
     expect(a.line(`CLIENT ONCE s 1; EVALSHA ${'0'.repeat(40)} 0`)).toMatchObject(failure('NOSCRIPT'));
     expect(a.line(`CLIENT ONCE s 1; EVALSHA ${sha} 1 k`)).toBe(1);
@@ -85,7 +85,7 @@ describe('CLIENT ONCE', () => {
     expect(a.line('CLIENT ONCE s 2; GETDEL tooLong')).toMatchObject(failure('NOREPLY'));
   });
 
-  test('a request that waits for a latch sees the repetition that overtook it', () => {
+  test('a request that waits for a latch returns the result of a retry that overtook it', () => {
     a.line('CLIENT ONCE s 1');
     for (const latch of rig.outside.latches) latch.tryAcquire();
     expect(a.worker.send(a.client, 'INCR', 'k')).toBe(null);
@@ -94,7 +94,7 @@ describe('CLIENT ONCE', () => {
     expect(decodeReply(a.nextReply())).toBe(1);
   });
 
-  test('a replica stores no session, also for a script that only reads', () => {
+  test('a replica stores no session, even for a read-only script', () => {
     rig.outside.setState(STATE.readOnly, true);
     expect(a.line('CLIENT ONCE s 1; EVAL return(1) 0')).toMatchObject(failure('READONLY'));
   });
@@ -110,13 +110,13 @@ describe('OBJECT VERSION', () => {
     },
   );
 
-  test.each(['GET k', 'SET j 1', 'SET k 2 IFEQ 0', 'DELEX k IFEQ 0', 'COPY k j'])('stays with %s', (line) => {
+  test.each(['GET k', 'SET j 1', 'SET k 2 IFEQ 0', 'DELEX k IFEQ 0', 'COPY k j'])('does not change with %s', (line) => {
     const before = a.line('SET k 1; OBJECT VERSION k');
     b.line(line);
     expect(a.line("EVAL return(redis.call('OBJECT','VERSION',KEYS[1])) 1 k")).toBe(before);
   });
 
-  test('changes at the deadline, also on a replica, which keeps the key', () => {
+  test('changes at the expiry time, even on a replica, which keeps the key', () => {
     const before = a.line('SET k 1 PX 5; OBJECT VERSION k');
     rig.outside.setState(STATE.replica, true);
     rig.nowMs += 5;
@@ -129,7 +129,7 @@ describe('OBJECT VERSION', () => {
     expect(a.line('RPUSH from e; OBJECT VERSION to')).not.toBe(before);
   });
 
-  test('an old value never has the present version', () => {
+  test('an old value never has the current version', () => {
     a.line('SET k 1; CLIENT SNAPSHOT ON');
     expect(a.line('OBJECT VERSION k')).toBe(b.line('OBJECT VERSION k'));
     expect(b.line('INCR k; OBJECT VERSION k')).not.toBe(a.line('OBJECT VERSION k'));
@@ -167,12 +167,12 @@ describe('CLIENT SNAPSHOT ON', () => {
     `EVAL ${INCREMENT} 1 k`,
     'MULTI; INCR k; FLUSHALL; EXEC',
     "MULTI; EVAL redis.call('INCR','k') 0; EXEC",
-  ])('%s is refused', (line) => {
+  ])('%s is rejected', (line) => {
     expect([a.line(`SET k 1; CLIENT SNAPSHOT ON; ${line}`)].flat()).toMatchObject([failure('SNAPSHOT')]);
     expect(b.line('GET k')).toBe('1');
   });
 
-  test('a long reader keeps one version while short ones come and go', () => {
+  test('a long-lived snapshot retains only one version while short ones open and close', () => {
     const { pasts } = a.worker.server;
     a.line('SET k 1000; CLIENT SNAPSHOT ON');
     const commit = () => b.line('CLIENT SNAPSHOT ON; MULTI; INCR k; EXEC');
@@ -190,7 +190,7 @@ describe('CLIENT SNAPSHOT ON', () => {
     ["'RPUSH','k',string.rep(i,9)", 'LPOP k', 'LINDEX k 19000', 'LLEN k'],
     ["'XADD','k',i,'f',i", 'XDEL k 7', 'XRANGE k 7 7', 'XLEN k'],
     ["'APPEND','k',string.rep(i,9)", 'SETRANGE k 0 x', 'GETRANGE k 0 99', 'BITCOUNT k'],
-  ])('a large value is copied while writers go on: %s', (fill, change, read, count) => {
+  ])('a large value is copied while writes continue: %s', (fill, change, read, count) => {
     a.call('EVAL', `for i = 1, ${ELEMENTS} do redis.call(${fill}) end`, 1, 'k');
     const wanted = [a.line(read), a.line(count)];
     a.line('CLIENT SNAPSHOT ON');
@@ -202,7 +202,7 @@ describe('CLIENT SNAPSHOT ON', () => {
     expect([decodeReply(a.nextReply()), a.line(count)]).toEqual(wanted);
   });
 
-  test('a snapshot that ends during a copy answers with an error', () => {
+  test('a snapshot that ends during a copy replies with an error', () => {
     a.call('EVAL', "for i = 1, 5000 do redis.call('SADD', 'k', i) end", 0);
     a.line('CLIENT SNAPSHOT ON');
     b.line('SPOP k');
@@ -214,7 +214,7 @@ describe('CLIENT SNAPSHOT ON', () => {
 });
 
 describe('histories', () => {
-  test('are streams of replaced values, which end after their time', () => {
+  test('are streams of replaced values, which expire after the retention time', () => {
     const start = rig.nowMs;
     a.line('SET user:1 old');
     rig.keepHistory('user:* 10s');
@@ -237,7 +237,7 @@ describe('histories', () => {
     expect(a.line('KEYS *')).toEqual(['user:1']);
   });
 
-  test('the present millisecond can be read, and stays as it is', () => {
+  test('the current millisecond can be read, and later writes do not change the result', () => {
     rig.keepHistory('* 1h');
     a.line(`SET k 1; CLIENT SNAPSHOT AT ${rig.nowMs}`);
     b.line('SET k 2');

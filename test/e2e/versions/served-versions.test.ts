@@ -1,4 +1,7 @@
-/** The same features in real servers: races, crashes, replicas, users and memory limits. Each planted fault must turn a check red. */
+/**
+ * Tests CLIENT ONCE, versions, snapshots and histories in real servers: races, crashes, replicas, users and memory limits. Each planted
+ * fault must make a check fail.
+ */
 import { afterEach, expect, test } from 'vitest';
 import { type Plant, planted } from '../../support/planted-server.ts';
 import { ConnectionLost } from '../../support/resp-client.ts';
@@ -32,7 +35,7 @@ async function crashedRequests(first: ServerProcess): Promise<string | null> {
       for (; violation === null; numbers[n]++) {
         const reply = await countOnce(clients[n], `s${n}`, numbers[n]);
         if (reply !== numbers[n]) violation = `request ${numbers[n]} got ${JSON.stringify(reply)}`;
-        // this client acts as if the reply had been lost
+        // This client acts as if the reply had been lost.
         if (++answers === 200 + crash) return server.signal('SIGKILL');
       }
     };
@@ -43,7 +46,7 @@ async function crashedRequests(first: ServerProcess): Promise<string | null> {
   return null;
 }
 
-test('races beside saves and rewrites', async () => {
+test('racing clients see no violation during BGSAVE and BGREWRITEAOF', async () => {
   const server = await start(JOURNAL);
   const admin = await server.connect();
   await line(admin, 'DEBUG POPULATE 300; CONFIG SET rdb-key-save-delay 1000');
@@ -57,7 +60,7 @@ test('races beside saves and rewrites', async () => {
   expect(await line(admin, 'DEBUG LOADAOF; DEBUG DIGEST')).toBe(digest);
 });
 
-test('100 snapshot transactions on one key lose no increment, and leave nothing behind', async () => {
+test('100 snapshot transactions on one key lose no increment, and leak no snapshot memory', async () => {
   const server = await start();
   await withClients([server], 100, async (client) => {
     for (let reply: unknown = null; reply === null; )
@@ -72,11 +75,11 @@ test('100 snapshot transactions on one key lose no increment, and leave nothing 
   await untilShown(admin, /client_snapshots:0\s+client_snapshot_memory:0/);
 });
 
-test('requests run once over crashes', async () => {
+test('requests run exactly once across crashes', async () => {
   expect(await crashedRequests(await start(JOURNAL))).toBe(null);
 });
 
-test('a replica gets sessions and histories; syncs and reloads end snapshots and versions', async () => {
+test('a replica gets sessions and histories; syncs and reloads invalidate snapshots and versions', async () => {
   const nodes = await Promise.all(
     [0, 1].map(() => start({ ...JOURNAL, 'history-rule': ['k', '1h'], 'repl-diskless-sync-delay': 0 })),
   );
@@ -108,7 +111,7 @@ test('a replica gets sessions and histories; syncs and reloads end snapshots and
   expect(await line(restarted, `CLIENT SNAPSHOT AT ${atMs}; GET k`)).toBe('1');
 });
 
-test('users have their own sessions, and no past gives them more rights', async () => {
+test('users have separate sessions, and neither sessions nor snapshots bypass ACLs', async () => {
   const server = await start();
   const [admin, user] = [await server.connect(), await server.connect(3)];
   await line(admin, 'ACL SETUSER u on nopass ~u:* +@all; SET u:k secret; CLIENT ONCE s 1; GETDEL u:k');
@@ -124,7 +127,7 @@ test('users have their own sessions, and no past gives them more rights', async 
   );
 });
 
-test('sessions get around neither the rights of a reader nor maxmemory', async () => {
+test('sessions bypass neither read-only ACLs nor maxmemory', async () => {
   const server = await start();
   const [admin, user] = [await server.connect(), await server.connect()];
   for (const rights of ['%R~* +@all', '~* +@all -@write']) {
@@ -142,7 +145,7 @@ test('sessions get around neither the rights of a reader nor maxmemory', async (
   expect(await line(admin, 'CLIENT ONCE 9 3; LPOP jobs; CLIENT ONCE 9 3; LPOP jobs')).toBe('job');
 });
 
-test('the journal repeats commands that change both a key and its history', async () => {
+test('the journal replays commands that change both a key and its history', async () => {
   const server = await start({ appendonly: 'yes', 'enable-debug-command': 'yes' });
   const client = await server.connect();
   await client.must('CONFIG', 'SET', 'history-rule', '* 1h');
@@ -152,7 +155,7 @@ test('the journal repeats commands that change both a key and its history', asyn
   expect(await client.must('DEBUG', 'DIGEST')).toBe(digest);
 });
 
-test('at snapshot-memory the oldest reader ends, and sessions and histories are not evicted', async () => {
+test('at the snapshot-memory limit the oldest snapshot ends; sessions and histories are not evicted', async () => {
   const server = await start({ 'snapshot-memory': '2mb' });
   const [writer, older, newer] = await Promise.all([0, 1, 2].map(() => server.connect()));
   const fill = (letter: string) =>

@@ -8,7 +8,7 @@ import { dice } from '../checkers/concurrent-clients.ts';
 const ACCOUNTS = 6;
 const BALANCE = 1000;
 
-/** Commands, separated by semicolons, in one pipeline. Returns the last reply. */
+/** Sends semicolon-separated commands in one pipeline. Returns the last reply. */
 export async function line(client: RespClient, text: string): Promise<Reply> {
   return (await client.pipeline(text.split('; ').map((command) => command.split(' ')))).at(-1)!;
 }
@@ -59,7 +59,7 @@ export const SET_IF_VERSION = `if redis.call('OBJECT', 'VERSION', KEYS[1]) ~= AR
 redis.call('SET', KEYS[1], ARGV[2])
 return 1`;
 
-/** Clients count by compare-and-set on versions. */
+/** Clients increment a counter with compare-and-set on versions. */
 export async function versionCounter(
   servers: readonly ServerProcess[],
   key: string,

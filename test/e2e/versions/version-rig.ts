@@ -36,7 +36,7 @@ export class Caller {
     return decodeReply(this.raw(words));
   }
 
-  /** Commands, separated by semicolons. Returns the last reply. */
+  /** Runs semicolon-separated commands. Returns the last reply. */
   line(text: string): Reply {
     return text
       .split('; ')
@@ -53,7 +53,7 @@ export class VersionRig extends WorkerRig {
     super({ workers: 2, shards: 3 });
   }
 
-  /** The low bits of the rig's own numbers repeat so soon that SRANDMEMBER would never draw some members. */
+  /** The low bits of the rig's own random numbers repeat so soon that SRANDMEMBER would never draw some members. */
   override random32(): number {
     return this.roll(2 ** 32);
   }
@@ -82,5 +82,5 @@ export class VersionRig extends WorkerRig {
   }
 }
 
-/** For `toMatchObject`. */
+/** Returns a `toMatchObject` pattern for an error reply that begins with `start`. */
 export const failure = (start: string) => ({ message: { asymmetricMatch: (text: string) => text?.startsWith(start) } });

@@ -10,11 +10,14 @@ import { pick } from './run-plan.ts';
 import { addressOf } from './switched-network.ts';
 
 const NO_EFFECT = /^(TRYAGAIN|CLUSTERDOWN|MOVED|LOADING|EXECABORT|UNBLOCKED|SNAPSHOT) |^ERR Skein is shutting down/;
-/** The model checks these. */
+/** These errors are normal results, which the model checks. */
 const RESULTS = /^ERR (no such key|value is not an integer)/;
 const CLOSED = new ReplyError('CLOSED by the server');
 const LINEARIZABLE = ['LOG', 'INDEX', 'LEASE'];
-/** A machine with this many open requests gets further ones slowly. They must go on: a stale read is sent after another leader's write. */
+/**
+ * A machine with this many open requests gets new ones at a lower rate. They must not stop, because a stale read shows only in a request
+ * sent after another leader's write.
+ */
 const CROWD = 16;
 const CROWDED_PAUSE_MS = 100;
 const MAX_OPEN = 60;
@@ -40,11 +43,11 @@ interface Pool {
 }
 
 export class GroupClients {
-  /** By their first word. */
+  /** Counts the errors by their first word. */
   readonly errors: Record<string, number> = {};
   private readonly pools: Pool[];
   private readonly roll: Roll;
-  /** By area of keys: where the last MOVED pointed. */
+  /** Holds the target of the last MOVED for each area of keys. */
   private readonly hints: (Pool | undefined)[] = [];
 
   constructor(machines: readonly GroupMachine[], roll: Roll) {
@@ -58,7 +61,7 @@ export class GroupClients {
     return this.pools.filter((pool) => pool.machine.isUp && hasCapacity(pool));
   }
 
-  /** Runs `work` on a connection to some machine, in a linearizable read mode or in `mode`. Undefined: there was no connection. */
+  /** Runs `work` on a connection to some machine, in `mode` or a linearizable read mode. Returns undefined if there was no connection. */
   async use<T>(area: number, work: (send: Send) => Promise<T>, mode?: Command): Promise<T | undefined> {
     const { usable, roll } = this;
     if (usable.length === 0) return undefined;
@@ -70,7 +73,7 @@ export class GroupClients {
       while (pool.idle.at(-1)?.isLost) pool.idle.pop();
       const connection = pool.idle.pop() ?? (await pool.machine.connect());
       if (connection === null) return void (await pauseFor(CROWDED_PAUSE_MS));
-      // without waiting, so that the commands behind it reach a frozen server
+      // This call is not awaited, so that the commands after it reach a frozen server.
       void connection.callRaw(['CLIENT', 'CONSISTENCY', ...(mode ?? [pick(roll, LINEARIZABLE)])]).then(
         (reply) => reply[0] === 43 || connection.close(),
         () => {},
@@ -92,7 +95,7 @@ export class GroupClients {
       const [code, , address] = (reply as ReplyError).message.split(/[ :]/);
       this.errors[code] = (this.errors[code] ?? 0) + 1;
       if (code === 'MOVED') this.hints[area] = this.pools.find(({ machine }) => addressOf(machine.host) === address);
-      // the connection would keep its snapshot
+      // After a failed CLIENT SNAPSHOT OFF, the connection would keep its snapshot.
       if (commands[i][2] === 'OFF') connection.close();
     }
     return replies;

@@ -1,4 +1,4 @@
-/** What can happen to a group. A fault begins, and returns its repair. To add one, add an entry to FAULTS. */
+/** The faults that can hit a group. Each function starts a fault and returns its repair. To add one, add an entry to FAULTS. */
 import { spawnSync } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import type { Roll } from '../../checkers/list-append-clients.ts';
@@ -11,7 +11,7 @@ export interface Scene {
   readonly group: MachineGroup;
   readonly plan: RunPlan;
   readonly roll: Roll;
-  /** A member that no other fault has taken. */
+  /** A member that no other fault is affecting. */
   readonly victim: GroupMachine;
 }
 
@@ -45,7 +45,7 @@ async function endProcess(machine: GroupMachine, signal: 'SIGKILL' | 'SIGTERM'):
   return () => machine.start();
 }
 
-/** All processes stop first, so that none sees a disk fail. */
+/** Kills all processes before it cuts the power, so that none of them sees a disk fail. */
 async function cutPower(machines: GroupMachine[]): Promise<Repair> {
   const restart = await together(machines.map((machine) => endProcess(machine, 'SIGKILL')));
   for (const { disk } of machines) disk.cutPower();
@@ -56,7 +56,7 @@ async function failDisk({ victim }: Scene): Promise<Repair> {
   victim.isTaken = true;
   victim.disk.cutPower();
   return async () => {
-    // a member ends if it must read its files and cannot
+    // A member exits if it must read its files and cannot.
     await victim.end('SIGKILL', /(Raft cannot go on|The data cannot be loaded): .*(EIO|EROFS)/);
     await victim.disk.restore();
     await victim.start();
@@ -66,7 +66,7 @@ async function failDisk({ victim }: Scene): Promise<Repair> {
 async function fillDisk({ victim }: Scene): Promise<Repair> {
   victim.isTaken = true;
   const filler = `${victim.disk.directory}/filler`;
-  // it fails, and keeps all blocks that it got
+  // fallocate fails, but keeps all blocks that it has allocated.
   spawnSync('fallocate', ['--length', `${DISK_MEGABYTES}M`, filler]);
   return async () => rmSync(filler);
 }
@@ -77,7 +77,7 @@ async function freeze({ victim }: Scene): Promise<Repair> {
   return async () => victim.signal('SIGCONT');
 }
 
-/** An operator's command. Another fault may make it fail. */
+/** Sends an operator's command. Another fault may make it fail. */
 async function order({ group }: Scene, machine: GroupMachine, ...command: string[]): Promise<Repair> {
   void machine
     .ask(...command)
@@ -94,7 +94,7 @@ async function addMember({ group, victim }: Scene, spare: GroupMachine): Promise
 async function removeMember(scene: Scene): Promise<Repair> {
   const { group, victim } = scene;
   let name = '';
-  // it may still be starting
+  // The victim may still be starting.
   await group.until(`the id of host ${victim.host}`, async () => {
     name = String(await victim.ask('CLUSTER', 'MYID'));
     return /^(?!0{8})\w{40}$/.test(name);
@@ -110,7 +110,7 @@ async function removeMember(scene: Scene): Promise<Repair> {
   };
 }
 
-/** Its repair waits for the group, so it begins before other faults and ends after them. */
+/** The repair of this fault waits for the group, so the fault begins before other faults and ends after them. */
 export const MEMBERSHIP = 'change of members';
 export const SPLIT = 'split';
 

@@ -18,7 +18,7 @@ export class GroupMachine {
   readonly host: number;
   readonly disk = new LoopDisk(DISK_MEGABYTES);
   isMember = false;
-  /** A fault has its process or its disk. */
+  /** True while a fault affects this machine's process or disk. */
   isTaken = false;
   private readonly directory = `${this.disk.directory}/data`;
   private readonly network: SwitchedNetwork;
@@ -34,7 +34,7 @@ export class GroupMachine {
     this.plan = plan;
   }
 
-  /** Starts on an empty directory. Without `member` it makes the group. */
+  /** Starts on an empty directory. Without `member`, it creates the group. */
   join(member?: GroupMachine): Promise<void> {
     rmSync(this.directory, { recursive: true, force: true });
     mkdirSync(this.directory);
@@ -79,7 +79,7 @@ export class GroupMachine {
     this.current?.signal(signal);
   }
 
-  /** `excuse`: a line of the log with which the server may have ended before. */
+  /** Stops the server. It may already have exited with status 1 if its log matches `excuse`. */
   async end(signal: 'SIGKILL' | 'SIGTERM', excuse?: RegExp): Promise<void> {
     const server = this.current!;
     this.current = null;
@@ -90,7 +90,7 @@ export class GroupMachine {
       throw new Error(`the server of host ${this.host} ended with ${JSON.stringify(exit)}`);
   }
 
-  /** Null: nothing listens. */
+  /** Returns null if nothing is listening. */
   async connect(): Promise<RespClient | null> {
     const socket = net.connect({ host: addressOf(this.host), port: PORT, timeout: 2 * TIMEOUT_MS });
     socket.on('timeout', () => socket.destroy(new Error('silent')));
@@ -109,7 +109,7 @@ export class GroupMachine {
     return reply;
   }
 
-  /** The lines of INFO raft for each region, with `node_id`. None if the server does not answer. */
+  /** Returns the INFO raft fields of each region, plus `node_id`. The list is empty if the server does not reply. */
   async regions(): Promise<Record<string, string>[]> {
     const info = String(await this.ask('INFO', 'raft'));
     return Array.from(info.matchAll(/^raft_region\d+:(.*)$/gm), ([, fields]) => ({

@@ -7,11 +7,11 @@ const USES = 40;
 const MAX_UNDECIDED = 6;
 
 export interface KeySet {
-  /** The part of the slots that has all its keys. No split divides it. */
+  /** The slot range that contains all keys of this set. No region split divides it. */
   readonly area: number;
   readonly keys: readonly string[];
   uses: number;
-  /** Commands that are under way, or whose effect is unknown. */
+  /** The number of commands that are in flight or have an unknown outcome. */
   undecided: number;
 }
 

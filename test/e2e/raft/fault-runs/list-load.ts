@@ -28,11 +28,11 @@ const asScript = (steps: Steps): Command[] => [
 
 export class ListLoad implements CheckedLoad {
   readonly sets: KeySets;
-  /** Transactions that took effect, by kind. */
+  /** Counts the transactions that took effect, by kind. */
   readonly kinds: Record<string, number> = {};
   answered = 0;
   private readonly history: ListTransaction[] = [];
-  /** By area: sessions of CLIENT ONCE without an open request. */
+  /** Holds the idle CLIENT ONCE sessions of each area. */
   private readonly sessions: { name: string; number: number }[][];
   private readonly clients: GroupClients;
   private readonly roll: Roll;
@@ -54,7 +54,7 @@ export class ListLoad implements CheckedLoad {
       () => this.plain('MULTI', set, steps, asMulti),
       () => this.plain('script', set, steps, asScript),
       () => this.optimistic('WATCH', set, [readOf(key)], steps),
-      // snapshot isolation is serializable if a transaction writes what it has read, or nothing
+      // Snapshot isolation is serializable if a transaction writes what it has read, or writes nothing.
       () => this.optimistic('snapshot', set, [readOf(key)], [this.appendTo(key)]),
       () => this.optimistic('snapshot', set, set.keys.map(readOf), []),
       () => this.once(set, [...steps, this.appendTo(key)]),
@@ -67,7 +67,7 @@ export class ListLoad implements CheckedLoad {
     return { kind: 'append', key, value: String(this.values++) };
   }
 
-  /** `reply`: the replies of the steps, null for a conflict, or an error. Returns whether the transaction took effect. */
+  /** `reply` holds the replies of the steps, null for a conflict, or an error. Returns whether the transaction took effect. */
   private record(kind: string, callMs: number, steps: Steps, reply: Reply): boolean {
     const outcome = reply === null ? 'fail' : outcomeOf(reply);
     const operations = outcome === 'ok' ? steps.map((step, i) => withReply(step, (reply as Reply[])[i])) : steps;
@@ -79,7 +79,7 @@ export class ListLoad implements CheckedLoad {
     return true;
   }
 
-  /** The last reply. Null: nothing was sent. */
+  /** Returns the last reply, or null if nothing was sent. */
   private async send(set: KeySet, commands: Command[], mode?: Command): Promise<Reply> {
     return (await this.clients.use(set.area, (send) => send(...commands), mode))?.at(-1) ?? null;
   }
@@ -99,7 +99,7 @@ export class ListLoad implements CheckedLoad {
     return this.clients.use(set.area, async (send) => {
       const callMs = performance.now();
       const seen = await send(begin, commandOf(reads[0]));
-      // now and then long enough for a change of leader
+      // Occasionally the transaction pauses long enough for the leader to change.
       if (this.roll(40) === 0) await pauseFor(this.roll(1500));
       for (const read of reads.slice(1)) seen.push(...(await send(commandOf(read))));
       if (allOk(seen)) {

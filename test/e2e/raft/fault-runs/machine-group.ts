@@ -9,9 +9,9 @@ const POLL_MS = 100;
 export class MachineGroup {
   readonly network = new SwitchedNetwork();
   readonly machines: GroupMachine[] = [];
-  /** What the run did, with times as in the logs of the servers. */
+  /** Lists what the run did, with timestamps in the format of the server logs. */
   readonly events: string[] = [];
-  /** By region, as `untilLed` saw them last. */
+  /** The leader of each region, as `untilLed` last saw it. */
   leaders: GroupMachine[] = [];
   leaderChanges = 0;
   private failure: Error | null = null;
@@ -34,7 +34,7 @@ export class MachineGroup {
     this.events.push(`${new Date().toISOString().slice(11, 23)} [${performance.now().toFixed(0)}] ${text}`);
   }
 
-  /** The next wait throws the error. */
+  /** Makes the next wait throw the error. */
   fail(error: Error): void {
     this.failure ??= error;
   }
@@ -53,7 +53,7 @@ export class MachineGroup {
     return Promise.all(this.members.map((member) => member.regions()));
   }
 
-  /** All members answer, and each region has one leader. */
+  /** Waits until all members reply and each region has one leader. */
   untilLed(): Promise<void> {
     return this.until('a leader for each region', async () => {
       const views = await this.views();
@@ -68,7 +68,7 @@ export class MachineGroup {
     });
   }
 
-  /** Each member knows for each region that the members vote, and no others. */
+  /** Returns whether every member sees as many voters in each region as there are members. */
   async allVote(): Promise<boolean> {
     const count = String(this.members.length);
     return (await this.views()).every((view) => view.length > 0 && view.every(({ voters }) => voters === count));
@@ -85,7 +85,7 @@ export class MachineGroup {
     });
   }
 
-  /** For the report of a failed run. */
+  /** Returns the events, states and logs for the report of a failed run. */
   async describe(): Promise<string> {
     const parts = this.machines.map(async (machine) => {
       machine.signal('SIGCONT');

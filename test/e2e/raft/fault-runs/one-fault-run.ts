@@ -24,14 +24,14 @@ const group = new MachineGroup();
 const faults: string[] = [];
 let deck: string[] = [];
 
-/** Each kind comes once before any comes again. */
+/** Draws a kind of fault. No kind repeats until all have been drawn. */
 function drawKind(): string {
   if (deck.length === 0) deck = [...(plan.kinds ?? [...Object.keys(FAULTS), MEMBERSHIP])];
   const [kind] = deck.splice(roll(deck.length), 1);
   return kind === SPLIT && plan.regions === 1 ? drawKind() : kind;
 }
 
-/** Null: other faults have taken all members. */
+/** Returns null if other faults already affect all members. */
 async function begin(kind: string): Promise<Repair | null> {
   const free = group.members.filter(({ isTaken }) => !isTaken);
   const leaders = free.filter((member) => group.leaders.includes(member));
@@ -42,7 +42,7 @@ async function begin(kind: string): Promise<Repair | null> {
   return FAULTS[kind]({ group, plan, roll, victim });
 }
 
-/** One or two faults that overlap, their repair, and proof that the group works again. */
+/** Starts one or two overlapping faults, repairs them, and checks that the group works again. */
 async function episode(load: PacedLoad): Promise<void> {
   const kinds = [...new Set(Array.from({ length: 1 + roll(2) }, drawKind))];
   const repairs: (Repair | null)[] = [];
@@ -67,7 +67,7 @@ async function run(load: PacedLoad): Promise<RunResult> {
   const startMs = performance.now();
   const elapsed = () => (performance.now() - startMs) / 1000;
   const hasTime = () => elapsed() >= plan.seconds && load.answered >= MIN_RATE * plan.seconds;
-  // a planted fault can keep the others from winning an election
+  // A planted fault can keep the other members from winning an election.
   const hasNewLeader = () => group.leaderChanges > 0 || plan.plants !== undefined;
   const isEnough = () => hasTime() && faults.length >= plan.faults && hasNewLeader();
   await untilWorking(load);
@@ -83,7 +83,7 @@ async function run(load: PacedLoad): Promise<RunResult> {
   return { ...totals, counts: { ...load.lists.kinds, ...load.clients.errors, ...Object.fromEntries(effects) } };
 }
 
-// the disks must be unmounted
+// A signal must not exit the process at once, because the disks must be unmounted.
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => group.fail(new Error(`ended by ${signal}`)));
 process.on('uncaughtException', (error) => group.fail(error));
 

@@ -1,4 +1,4 @@
-/** Starts requests at a fixed pace, whether earlier ones have ended or not. */
+/** Starts requests at a fixed rate, whether or not earlier ones have finished. */
 import { randomBytes } from 'node:crypto';
 import type { Roll } from '../../checkers/list-append-clients.ts';
 import { GroupClients } from './group-clients.ts';
@@ -16,10 +16,10 @@ const NOISE = randomBytes(1_200_000);
 
 export interface CheckedLoad {
   readonly sets: KeySets;
-  /** Operations with a result that the check uses. */
+  /** The number of operations with a result that the check uses. */
   readonly answered: number;
   step(): Promise<unknown>;
-  /** The last read of these keys. False: try again. */
+  /** Performs the final read of these keys. Returns false if it must be retried. */
   readAll(set: KeySet): Promise<boolean>;
   /** Throws at a violation. */
   check(): void;
@@ -74,7 +74,7 @@ export class PacedLoad {
     }
   }
 
-  /** Tries again at once after MOVED. */
+  /** Retries immediately, because the first attempts may get MOVED. */
   private async readAll(load: CheckedLoad, set: KeySet): Promise<boolean> {
     return (await load.readAll(set)) || (await load.readAll(set)) || load.readAll(set);
   }

@@ -6,7 +6,7 @@ import { canMakeDisks } from '../../crash/loop-disk.ts';
 import type { RunPlan } from './run-plan.ts';
 import { canMakeBridges } from './switched-network.ts';
 
-/** Operations a second. */
+/** The minimum number of operations per second in a valid run. */
 export const MIN_RATE = 100;
 
 export interface PassedRun {
@@ -31,7 +31,7 @@ export async function runInNamespace(plan: RunPlan): Promise<RunResult> {
   return JSON.parse(stdout);
 }
 
-/** A run with less than this proves too little. */
+/** Returns whether the run had enough operations, faults and leader changes to be meaningful. */
 export function isValid({ operations, seconds, faults, leaderChanges }: PassedRun): boolean {
   return operations >= MIN_RATE * seconds && faults.length >= 10 && leaderChanges >= 1;
 }

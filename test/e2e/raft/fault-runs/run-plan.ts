@@ -9,24 +9,24 @@ export const SHARDS = 8;
 
 export interface RunPlan {
   readonly seed: number;
-  /** A run goes on until it has had this time, these faults and a change of leader. */
+  /** A run continues until it has lasted this long, had this many faults, and seen a leader change. */
   readonly seconds: number;
   readonly faults: number;
   readonly machines: number;
-  /** At the start. */
+  /** The number of members at the start. */
   readonly members: number;
-  /** Splits during the run can make this many. */
+  /** Splits during the run can create up to this many regions. */
   readonly regions: number;
   readonly electionMs: number;
   readonly settings: Options;
-  /** Only these kinds of faults. */
+  /** Restricts the run to these kinds of faults. */
   readonly kinds?: readonly string[];
   readonly plants?: readonly Plant[];
 }
 
 export const pick = <T>(roll: Roll, items: readonly T[]): T => items[roll(items.length)];
 
-/** Neighbouring seeds of `dice` give the same or similar numbers. */
+/** Hashes the seed, because neighbouring seeds of `dice` give the same or similar numbers. */
 export function diceFor(seed: number, purpose: string): Roll {
   return dice(createHash('sha1').update(`${seed} ${purpose}`).digest().readInt32LE());
 }

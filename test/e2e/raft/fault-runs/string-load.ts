@@ -52,7 +52,7 @@ export class StringLoad implements CheckedLoad {
         this.answered++;
         history.operations.push({ client, callMs, returnMs: performance.now(), input, output: replies[i] });
       } else if (outcome === 'info') {
-        // as another client, because the commands behind it can run without it
+        // The command is recorded under a new client, because later commands can run even if this one does not.
         set.undecided++;
         history.operations.push({ client: history.newClient(), callMs, returnMs: Infinity, input, output: undefined });
       }

@@ -1,6 +1,6 @@
 /**
- * Network namespaces on one bridge. The bridge is in the namespace of this process, which must be a new one (`unshare --net`). Nothing has a
- * way out, and the kernel removes everything when the process ends. Faults hit the traffic between hosts, not that with this process.
+ * Network namespaces on one bridge. The bridge is in the namespace of this process, which must be a new one (`unshare --net`). There is no
+ * outside route, and the kernel removes everything when the process exits. Faults affect only the traffic between hosts.
  */
 import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -12,7 +12,7 @@ const run = promisify(execFile);
 
 export type Repair = () => Promise<unknown>;
 
-/** Reserved for documentation (RFC 5737). */
+/** These addresses are reserved for documentation (RFC 5737). */
 export const addressOf = (host: number): string => `192.0.2.${host + 1}`;
 const OWN_ADDRESS = addressOf(99);
 
@@ -27,7 +27,7 @@ export class SwitchedNetwork {
   async open(hosts: number): Promise<void> {
     if (Object.keys(networkInterfaces()).length > 0) throw new Error('this process needs a new network namespace');
     await run('sh', ['-ec', `ip link add hub up type bridge; ip address add ${OWN_ADDRESS}/24 dev hub`]);
-    // by default a bridge changes its address when it gets a port
+    // By default, a bridge changes its MAC address when a port is added.
     await run('ip', ['link', 'set', 'hub', 'address', '02:00:00:00:00:01']);
     await Promise.all(Array.from({ length: hosts }, (_, host) => this.addHost(host)));
   }
@@ -40,7 +40,7 @@ export class SwitchedNetwork {
     await this.runAt(host, `ip address add ${addressOf(host)}/24 dev wire; ip link set wire up; ip link set lo up`);
   }
 
-  /** Arguments of nsenter. */
+  /** Returns the nsenter arguments for the host's namespace. */
   entering(host: number): string[] {
     return ['--target', String(this.owners[host].pid), '--net'];
   }
@@ -49,7 +49,7 @@ export class SwitchedNetwork {
     return run('nsenter', [...this.entering(host), 'sh', '-ec', script]);
   }
 
-  /** Applies the end of an nftables rule to the packets from `senders`, as they arrive at `receivers`. */
+  /** Applies an nftables `action` to the packets from `senders` as they arrive at `receivers`. */
   async filter(senders: readonly number[], receivers: readonly number[], action = 'drop'): Promise<Repair> {
     const table = `ip fault${this.tables++}`;
     const atReceivers = (rules: string) => Promise.all(receivers.map((host) => this.runAt(host, `nft '${rules}'`)));
