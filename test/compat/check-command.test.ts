@@ -1,4 +1,4 @@
-/** `skein check`: tells whole files from damaged ones, whoever wrote them, and cuts torn ends where it may. */
+/** `skein check` detects damage in files of Skein and of Redis, and truncates torn writes when allowed to. */
 import { spawnSync } from 'node:child_process';
 import { appendFileSync, cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -57,7 +57,7 @@ describeWith(['redis-server'], 'skein check', () => {
     return join(directory, 'appendonlydir', String(names.find((name) => name.endsWith('.incr.aof'))));
   };
 
-  test("takes a server's folder, and refuses a folder without data", () => {
+  test("accepts a server's directory, and rejects a directory without data", () => {
     for (const directory of [own, stock]) {
       const { status, text } = check([directory]);
       expect(status, text).toBe(0);
@@ -66,7 +66,7 @@ describeWith(['redis-server'], 'skein check', () => {
     expect(check([home])).toEqual({ status: 1, text: expect.stringContaining('no manifest and no RDB file') });
   });
 
-  test('whole files are valid', () => {
+  test('intact files are valid', () => {
     for (const directory of [own, stock]) {
       const { status, text } = check([manifestOf(directory), join(directory, 'dump.rdb')]);
       expect(text).toMatch(/keys: 4[0-9], with a deadline: 1, databases: 2/);
@@ -79,7 +79,7 @@ describeWith(['redis-server'], 'skein check', () => {
     expect(check([home]).status).toBe(1);
   });
 
-  test.each([['skein'], ['redis']])('a torn end is told, and cut when that is agreed to: %s', (name) => {
+  test.each([['skein'], ['redis']])('a torn write is reported, and truncated after confirmation: %s', (name) => {
     const directory = join(home, name);
     const path = incrementOf(directory);
     const before = readFileSync(path);
@@ -101,7 +101,7 @@ describeWith(['redis-server'], 'skein check', () => {
     writeFileSync(path, before);
   });
 
-  test('damage is told by file and offset, and never cut', () => {
+  test('damage is reported with its offset, and never truncated', () => {
     const path = incrementOf(own);
     flipBit(path, Math.floor(fileBytes(path) / 2));
     const damaged = readFileSync(path);
@@ -120,7 +120,7 @@ describeWith(['redis-server'], 'skein check', () => {
     expect(check([manifestOf(own)]).text).toMatch(/NOT VALID: byte 0: it is not a manifest/);
   });
 
-  test('what is no file of data, and wrong arguments', () => {
+  test('files that are not data files, and wrong arguments, are errors', () => {
     const other = join(home, 'other');
     writeFileSync(other, 'hello\n');
     expect(check([other])).toMatchObject({ status: 1 });

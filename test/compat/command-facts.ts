@@ -1,4 +1,4 @@
-/** What COMMAND INFO and COMMAND DOCS say about commands, in a form that can be compared. */
+/** Converts the output of COMMAND INFO and COMMAND DOCS to a form that can be compared. */
 import { expect } from 'vitest';
 import { decodeReply, type Reply } from '../support/reply-reader.ts';
 import { InProcess } from '../unit/commands/in-process.ts';
@@ -51,7 +51,7 @@ function docFacts(name: string, docs: Record<string, unknown>, byName: Map<strin
     arguments: list?.map(argumentFacts),
   });
   expect(docs['summary'], name).toBeTypeOf('string');
-  // stock Redis tells none for these
+  // Redis documents no complexity for these commands.
   if (!['monitor', 'lolwut', 'psync', 'sync'].includes(name)) expect(docs['complexity'], name).toBeTypeOf('string');
   const subcommands = (docs['subcommands'] ?? {}) as Record<string, Record<string, unknown>>;
   for (const [subcommand, inner] of Object.entries(subcommands)) docFacts(subcommand, inner, byName);
@@ -70,7 +70,7 @@ export async function allFacts(
   return byName;
 }
 
-/** The same of this server. */
+/** Returns the same facts for Skein. */
 export function ownFacts(names: string[]): Promise<Map<string, Facts>> {
   const server = new InProcess();
   server.run('HELLO', 3);

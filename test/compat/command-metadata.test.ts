@@ -1,6 +1,6 @@
 /**
- * COMMAND INFO and COMMAND DOCS of every command against stock redis-server 7.0: arity, flags, keys, ACL categories, tips,
- * versions, and the shape of the arguments. Texts for people are our own. Where Redis 7.2 differs, `REDIS_7_2` says how.
+ * Compares COMMAND INFO and COMMAND DOCS of every command with Redis 7.0: arity, flags, keys, ACL categories, tips, versions and argument
+ * structure. The descriptions are our own. `REDIS_7_2` lists where Redis 7.2 differs.
  */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { COMMANDS } from '../../src/features/list.ts';
@@ -10,7 +10,7 @@ import { ServerProcess } from '../support/server-process.ts';
 import { allFacts, type Facts, ownFacts } from './command-facts.ts';
 import { isNewerThanStock } from './newer-commands.ts';
 
-/** What differs from 7.0.15 on purpose, being as 7.2 has it (MAXAGE, IFEQ, DIFF … even later): properties that are not compared. */
+/** These properties are not compared, because they follow Redis 7.2 or later (MAXAGE, IFEQ, DIFF …) rather than 7.0.15. */
 const REDIS_7_2: Readonly<Record<string, readonly string[]>> = {
   'acl|deluser': ['tips'],
   'acl|load': ['tips'],
@@ -26,14 +26,14 @@ const REDIS_7_2: Readonly<Record<string, readonly string[]>> = {
   'cluster|meet': ['arguments'],
   'cluster|reset': ['arguments'],
   'cluster|setslot': ['arguments'],
-  // answer while the data is loaded
+  // These commands are allowed while the data is loading.
   'cluster|info': ['flags'],
   'cluster|links': ['flags'],
   'cluster|myid': ['flags'],
   'cluster|nodes': ['flags'],
   'cluster|shards': ['flags'],
   'cluster|slots': ['flags'],
-  // may be called by scripts, where they do not wait
+  // Scripts may call these commands, which then do not block.
   blpop: ['flags'],
   brpop: ['flags'],
   blmove: ['flags'],
@@ -109,7 +109,7 @@ const REDIS_7_2: Readonly<Record<string, readonly string[]>> = {
   'xinfo|consumers': ['arguments', 'history'],
 };
 
-describeWith(['redis-server'], 'what COMMAND tells about each command', () => {
+describeWith(['redis-server'], 'command metadata matches Redis', () => {
   let stock: ServerProcess;
   let ours: Map<string, Facts>;
   let theirs: Map<string, Facts>;

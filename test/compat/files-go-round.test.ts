@@ -1,6 +1,6 @@
 /**
- * Files go round: stock → Skein → stock, as an RDB file and as append-only files, with values of every type and form, deadlines, several
- * databases and functions: the same digest at each stop.
+ * Round trips from Redis to Skein and back, as an RDB file and as append-only files. The data has every type and encoding, expiry times,
+ * several databases and functions. The digest must be the same at each step.
  */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,7 +16,7 @@ import { digestOf, fill } from './sample-values.ts';
 const LIBRARY = `#!lua name=goround
 redis.register_function('nine', function() return 9 end)`;
 
-/** Forms that a server makes only with other limits than the usual ones. */
+/** These commands create unusual encodings, some of which need non-default limits. */
 const ODD_FORMS: Command[] = [
   ['CONFIG', 'SET', 'list-max-listpack-size', '3'],
   ['RPUSH', 'many nodes', ...Array.from({ length: 50 }, (_, i) => (i % 3 === 0 ? i : `element ${i}`))],
@@ -49,7 +49,7 @@ const ODD_FORMS: Command[] = [
   ['FUNCTION', 'LOAD', LIBRARY],
 ];
 
-describeWith(['redis-server'], 'files go round', () => {
+describeWith(['redis-server'], 'files survive a round trip from Redis to Skein and back', () => {
   const servers = new ServerGroup();
   afterEach(() => servers.removeAll());
 
@@ -76,14 +76,14 @@ describeWith(['redis-server'], 'files go round', () => {
   async function fillAll(server: ServerProcess): Promise<void> {
     await fill(server);
     await run(server, ODD_FORMS);
-    // Redis has nodes of one element only above a limit that tests can lower
+    // Redis creates plain list nodes only above a threshold, which tests can lower.
     const client = await server.connect();
     await client.must('DEBUG', 'QUICKLIST-PACKED-THRESHOLD', '100b');
     await client.must('RPUSH', 'plain nodes', 'short', 'l'.repeat(300), 'short', 'm'.repeat(9000));
     client.close();
   }
 
-  /** Everything that a stop can be told by: data, deadlines in each database, libraries. */
+  /** Returns the state that is compared at each step: data, expiry times in each database, and libraries. */
   async function stateOf(server: ServerProcess): Promise<unknown> {
     const client = await server.connect();
     const deadlines: string[] = [];
@@ -96,7 +96,7 @@ describeWith(['redis-server'], 'files go round', () => {
     const nine = await client.call('FCALL', 'nine', 0);
     const groups = await client.must('XINFO', 'STREAM', 'stream', 'FULL');
     client.close();
-    // times of last use are of the server that runs; Redis 7.0 does not know idempotent producers and nacked entries
+    // Last-use times depend on the running server. Redis 7.0 has neither idempotent producers nor nacked entries.
     const timeless = JSON.stringify(groups).replace(
       /"(seen-time|active-time|radix-tree-\w+|idmp-\w+|pids-tracked|iids-\w+|nacked-count)",-?\d+,?/g,
       '',
@@ -138,7 +138,7 @@ describeWith(['redis-server'], 'files go round', () => {
     const expected = await stateOf(second);
     await second.kill();
 
-    // the directory of the only shard is an append-only directory of Redis
+    // The directory of the only shard is a valid append-only directory for Redis.
     const directory = join(first.directory, 'appendonlydir');
     expect(readdirSync(directory)).toContain('shard-0');
     const third = await stock({ appendonly: 'yes', appenddirname: 'shard-0' }, directory);
@@ -146,7 +146,7 @@ describeWith(['redis-server'], 'files go round', () => {
   });
 });
 
-/** Records behind a base: of every type, over several keys, in another database. */
+/** These commands are logged after the base file. They cover every type, several keys and another database. */
 const LATER: Command[] = [
   ['APPEND', 'text', 'more'],
   ['INCRBYFLOAT', 'number', '0.5'],

@@ -1,6 +1,6 @@
 /**
- * Files of other servers as people bring them: what must load does, and `skein check` says the same
- * as the start. The samples are other projects' test files, which lie outside of this one; the RDB files among them are loaded in test/unit/storage/files/foreign-rdb.test.ts.
+ * Files written by other servers must load, and `skein check` must agree with the loader. The samples are test files of other projects and
+ * are stored outside this repository. test/unit/storage/files/foreign-rdb.test.ts loads the RDB files among them.
  */
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -45,7 +45,7 @@ const skein = (directory: string, options: Options = {}) => ({
 });
 
 describe.runIf(ARE_THERE)(`files of other projects${WITHOUT}`, () => {
-  test('skein check accepts what loads', () => {
+  test('skein check accepts all RDB and AOF samples', () => {
     const paths = readdirSync(SAMPLES).filter((name) => /\.(rdb|aof)$/.test(name));
     expect(check(...paths.map(sample))).toMatchObject({
       status: 0,
@@ -55,7 +55,7 @@ describe.runIf(ARE_THERE)(`files of other projects${WITHOUT}`, () => {
 });
 
 describeWith(['redis-server'], `an append-only file of another project${WITHOUT}`, () => {
-  test.runIf(ARE_THERE)('gives the same contents as in stock Redis, and the same failures', async () => {
+  test.runIf(ARE_THERE)('gives the same contents and the same failures as in Redis', async () => {
     const directory = directoryWith('appendonly.aof', readFileSync(sample('appendonly-with-ts.aof')));
     const copy = directoryWith('appendonly.aof', '');
     copyFileSync(join(directory, 'appendonly.aof'), join(copy, 'appendonly.aof'));
@@ -63,7 +63,7 @@ describeWith(['redis-server'], `an append-only file of another project${WITHOUT}
     const stock = await servers.start({ command: STOCK, directory: copy, options });
     const server = await servers.start(skein(directory));
     expect(await digestOf(server)).toBe(await digestOf(stock));
-    // a replay accepts the deletion of a library that is missing
+    // Replay accepts the deletion of a missing library.
     const failures = stock.log().match(/== CRITICAL ==(?!.*'Library not found')/g)!;
     expect(server.log().match(/ failed: /g)).toHaveLength(failures.length);
   });
@@ -76,7 +76,7 @@ describe('an append-only file of a server before Redis 7', () => {
   const COPIES = "for _, m in ipairs(redis.call('smembers', KEYS[1])) do redis.call('rpush', KEYS[2], m) end";
   const DRAWS = "redis.call('set', KEYS[1], math.random(1000000)) redis.call('expire', KEYS[1], 100)";
 
-  test('runs its scripts again, to the same result, over all shards', async () => {
+  test('replays its scripts with the same result, across shards', async () => {
     const directory = directoryWith(
       'appendonly.aof',
       [
@@ -92,10 +92,10 @@ describe('an append-only file of a server before Redis 7', () => {
     let server = await servers.start(skein(directory));
     for (const round of ['taken over', 'from its own journal']) {
       const client = await server.connect();
-      // as old servers sorted it for scripts
+      // Old servers sorted the reply of SMEMBERS for scripts.
       expect(await client.must('LRANGE', 'list', 0, -1), round).toEqual([...'abckmxyz']);
       await client.must('SELECT', 3);
-      // the first number that lrand48 gives after srand48(0)
+      // This is the first number that lrand48 returns after srand48(0).
       expect(await client.must('GET', 'drawn'), round).toBe('170829');
       expect(await client.must('TTL', 'drawn'), round).toBeGreaterThan(50);
       expect(await client.must('GET', 'undeclared'), round).toBe('1');
@@ -104,7 +104,7 @@ describe('an append-only file of a server before Redis 7', () => {
     }
   });
 
-  test('goes on behind records that fail, or refuses them where that is wished', async () => {
+  test('skips failing records, or is rejected with propagation-error-behavior panic', async () => {
     const failing = [
       record('RENAME', 'nokey', 'b'),
       record('EXEC'),
@@ -124,7 +124,7 @@ describe('an append-only file of a server before Redis 7', () => {
     expect(server.log()).toMatch(/records that failed, as they would in Redis: 4/);
   });
 
-  test('with a command that is not known is refused, by the start and by skein check, with advice', async () => {
+  test('with an unknown command is rejected at startup and by skein check, with advice', async () => {
     const directory = directoryWith('appendonly.aof', record('SET', 'a', 1) + record('JSON.SET', 'doc', '$', '{}'));
     await expectRefused(
       directory,
@@ -137,12 +137,12 @@ describe('an append-only file of a server before Redis 7', () => {
     );
   });
 
-  test('with an option that only newer servers know is refused, for they have written what it says', async () => {
+  test('with an option that only newer servers know is rejected, not skipped', async () => {
     const directory = directoryWith('appendonly.aof', record('SET', 'a', 1) + record('SET', 'a', 2, 'NEWER'));
     await expectRefused(directory, /cannot be loaded at byte 27: SET: ERR syntax error. Let the server that wrote it/);
   });
 
-  test('with a write into a database that is missing here is refused, and not skipped', async () => {
+  test('with a write to a database that is out of range is rejected, not skipped', async () => {
     const directory = directoryWith('appendonly.aof', record('SET', 'a', 1) + record('MOVE', 'a', 20));
     await expectRefused(directory, /MOVE: ERR DB index is out of range. Use the settings databases/);
   });

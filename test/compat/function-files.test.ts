@@ -1,4 +1,4 @@
-/** Libraries of functions belong to the data: they go through files and dumps, here and to stock Redis and back. */
+/** Function libraries are part of the data: files and dumps carry them from Skein to Redis and back. */
 import { afterEach, expect, test } from 'vitest';
 import { describeWith } from '../support/describe-with.ts';
 import type { RespClient } from '../support/resp-client.ts';
@@ -13,7 +13,7 @@ redis.register_function{function_name='adds', callback=function(keys, args) retu
 redis.register_function{function_name='reads', callback=function(keys) return redis.call('get', keys[1]) end, flags={'no-writes'}}`;
 const OTHER = "#!lua name=other\nredis.register_function('one', function() return 1 end)";
 
-describeWith(['redis-server'], 'libraries of functions', () => {
+describeWith(['redis-server'], 'function libraries', () => {
   const servers = new ServerGroup();
   afterEach(() => servers.removeAll());
 
@@ -60,7 +60,7 @@ describeWith(['redis-server'], 'libraries of functions', () => {
     await expectLibrary(await start(to, first.directory));
   });
 
-  test('outlive a kill and a rewrite of the journal', async () => {
+  test('survive a kill and a rewrite of the journal', async () => {
     const first = await start(SKEIN, undefined, { appendonly: 'yes' });
     await load(first);
     await expectLibrary(first);
@@ -79,23 +79,20 @@ describeWith(['redis-server'], 'libraries of functions', () => {
     await expectLibrary(await start(SKEIN, first.directory, { appendonly: 'yes' }));
   });
 
-  test.each([false, true])(
-    'in the append-only file of stock Redis are taken over (rewritten: %s)',
-    async (rewritten) => {
-      const first = await start(STOCK, undefined, { appendonly: 'yes' });
-      const client = await load(first);
-      if (rewritten) {
-        await client.must('BGREWRITEAOF');
-        await waitUntil('the file is rewritten', async () => {
-          const info = String(await client.must('INFO', 'persistence'));
-          return info.includes('aof_rewrite_in_progress:0') && info.includes('aof_rewrite_scheduled:0');
-        });
-      }
-      first.signal('SIGTERM');
-      await first.exit();
-      await expectLibrary(await start(SKEIN, first.directory, { appendonly: 'yes' }));
-    },
-  );
+  test.each([false, true])('are imported from the append-only file of Redis (rewritten: %s)', async (rewritten) => {
+    const first = await start(STOCK, undefined, { appendonly: 'yes' });
+    const client = await load(first);
+    if (rewritten) {
+      await client.must('BGREWRITEAOF');
+      await waitUntil('the file is rewritten', async () => {
+        const info = String(await client.must('INFO', 'persistence'));
+        return info.includes('aof_rewrite_in_progress:0') && info.includes('aof_rewrite_scheduled:0');
+      });
+    }
+    first.signal('SIGTERM');
+    await first.exit();
+    await expectLibrary(await start(SKEIN, first.directory, { appendonly: 'yes' }));
+  });
 
   test.each([
     ['stock Redis', 'Skein', STOCK, SKEIN],

@@ -1,4 +1,4 @@
-/** The fields of INFO and MEMORY STATS, which tools and tests of other projects read by name: all that stock has, but for those named here. */
+/** Other projects read the fields of INFO and MEMORY STATS by name. Skein has all fields of Redis except those listed here. */
 import { afterAll, expect, test } from 'vitest';
 import { describeWith } from '../support/describe-with.ts';
 import { decodeReply } from '../support/reply-reader.ts';
@@ -10,12 +10,12 @@ import { InProcess } from '../unit/commands/in-process.ts';
 const servers = new ServerGroup();
 afterAll(() => servers.removeAll());
 
-/** How Redis was built, and what it is built upon. */
+/** These fields describe how Redis was built. */
 const OF_ITS_BUILD = [
   ...['atomicvar_api', 'gcc_version', 'monotonic_clock', 'multiplexing_api'],
   ...['redis_build_id', 'redis_git_dirty', 'redis_git_sha1'],
 ];
-/** Nothing here knows their value, or it would mean something else. */
+/** Skein has no value for these fields, or the value would have another meaning. */
 const LEFT_OUT = [
   ...['aof_last_cow_size', 'aof_rewrites_consecutive_failures', 'current_cow_peak', 'current_cow_size_age'],
   ...['clients_in_timeout_table', 'dump_payload_sanitizations', 'reply_buffer_expands', 'reply_buffer_shrinks'],
@@ -23,7 +23,7 @@ const LEFT_OUT = [
   ...['used_cpu_sys_main_thread', 'used_cpu_user_main_thread'],
 ];
 
-/** What redis_exporter 1.8x turns into metrics (its maps of gauges and counters), without fields of modules, Sentinel and other servers. */
+/** redis_exporter 1.8x turns these fields into gauges and counters. Fields of modules, Sentinel and other servers are omitted. */
 const EXPORTER = `
   uptime_in_seconds process_id io_threads_active connected_clients blocked_clients maxclients tracking_clients clients_in_timeout_table
   pubsub_clients watching_clients total_watched_keys total_blocking_keys total_blocking_keys_on_nokey client_recent_max_output_buffer
@@ -60,7 +60,7 @@ const ANOTHER_REDIS_DESKTOP_MANAGER = `
   redis_version os process_id used_memory_human used_memory_peak_human used_memory_lua connected_clients
   total_connections_received total_commands_processed db0`;
 
-/** Fields of newer servers that those tools read: nothing here knows their value. They leave out what is missing. */
+/** These tools also read these fields of newer servers. Skein has no value for them, and the tools skip missing fields. */
 const NEWER_LEFT_OUT = [
   ...['eventloop_cycles', 'eventloop_duration_cmd_sum', 'eventloop_duration_sum'],
   ...['instantaneous_eventloop_cycles_per_sec', 'instantaneous_eventloop_duration_usec'],
@@ -72,8 +72,8 @@ const fieldsOf = (info: string): string[] =>
     .map(([, name]) => name)
     .filter((name) => !/^(cmdstat|latency_perc|errorstat)_/.test(name));
 
-describeWith([STOCK.program], 'names that others read', () => {
-  test('INFO, MEMORY STATS and a line of INFO keyspace', async () => {
+describeWith([STOCK.program], 'field names that other tools read', () => {
+  test('INFO, MEMORY STATS and INFO keyspace have the fields of Redis', async () => {
     const stock = await (await servers.start({ command: STOCK })).connect();
     const skein = new InProcess();
     const ask = async (...words: string[]) =>
@@ -86,7 +86,7 @@ describeWith([STOCK.program], 'names that others read', () => {
     const stats = (await ask('MEMORY', 'STATS')).map((flat) => (flat as string[]).filter((_, i) => i % 2 === 0));
     expect(stats[1].filter((name) => !stats[0].includes(name))).toEqual([]);
 
-    // as in Redis 8 there is one more: hashes with deadlines of fields
+    // As in Redis 8, one more field counts the hashes that have expiring fields.
     const lines = (await ask('INFO', 'keyspace')).map((info) => String(info).replace(/=\d+/g, ''));
     expect(lines[0].replace(',subexpiry', '')).toBe(lines[1]);
   });
@@ -104,12 +104,12 @@ test.each([
   expect(missing.filter((name) => !LEFT_OUT.includes(name) && !NEWER_LEFT_OUT.includes(name))).toEqual([]);
 });
 
-test('what is left out is missing', () => {
+test('the fields listed as omitted are really absent', () => {
   const found = fieldsOf(new InProcess().run('INFO', 'everything'));
   expect([...LEFT_OUT, ...NEWER_LEFT_OUT].filter((name) => found.includes(name))).toEqual([]);
 });
 
-test('figures follow what happens', async () => {
+test('stats track script memory, expired hash fields and watched keys', async () => {
   const server = await servers.start({ command: SKEIN, skeinOptions: { workers: 2, shards: 2 } });
   const client = await server.connect();
   const figure = async (name: string) =>

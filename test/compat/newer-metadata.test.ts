@@ -1,4 +1,4 @@
-/** COMMAND INFO of commands that Redis 7.0 lacks, against the newer servers that have them. Their COMMAND DOCS differ from each other. */
+/** Compares COMMAND INFO of commands that Redis 7.0 lacks with newer servers. Their COMMAND DOCS disagree, so those are skipped. */
 import { afterAll, expect, test } from 'vitest';
 import type { Command } from '../../src/engine/api/command.ts';
 import { COMMANDS } from '../../src/features/list.ts';
@@ -12,7 +12,7 @@ afterAll(() => servers.removeAll());
 
 const COMPARED = ['arity', 'flags', 'legacyKeys', 'acl', 'tips', 'keys'];
 
-test('is that of Redis 8.8, or of Valkey 9.1 where only that has the command', async ({ skip }) => {
+test('COMMAND INFO matches Redis 8.8, or Valkey 9.1 for commands that only Valkey has', async ({ skip }) => {
   const hasNewer = (one: Command) => isNewerThanStock(one) || one.shownSubcommands().some(isNewerThanStock);
   const names = COMMANDS.topLevel.filter(hasNewer).map((one) => one.fullName);
   const theirs = new Map<string, Facts>();

@@ -1,6 +1,6 @@
 /**
- * Streams with what Redis 8 added go from Redis 8.8 to Skein and back, in every kind of file. What Redis 7.0 can express of them is journalled so
- * that it loads it.
+ * Streams that use Redis 8 features survive a round trip from Redis 8.8 to Skein and back, in every kind of file. Changes that Redis 7.0
+ * can express are journalled in a form that it can load.
  */
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
@@ -14,14 +14,14 @@ import { waitUntil } from '../support/wait-until.ts';
 
 const REDIS_8 = referenceServer('redis-8.8');
 const KEYS = ['s:1', 's:2', 's:3'];
-/** When consumers asked is in no journal, and how nodes are cut is no part of the state. */
+/** No journal records when consumers were last seen, and the node layout is not part of the state. */
 const LEFT_OUT: readonly Reply[] = ['seen-time', 'active-time', 'radix-tree-keys', 'radix-tree-nodes'];
-/** How often producers have repeated themselves is not told by commands that Redis 8.8 reads or writes. */
+/** The commands that Redis 8.8 logs do not carry the count of producer duplicates. */
 const IN_COMMANDS: readonly Reply[] = [...LEFT_OUT, 'iids-duplicates'];
-/** What Redis 7.0 does not show, or counts worse. */
+/** Redis 7.0 lacks these fields, or computes them less accurately. */
 const NOT_IN_7: readonly Reply[] = [...LEFT_OUT, ...FIELDS_OF_REDIS_8, 'lag'];
 
-/** Entries 1-0 … 8-0; group g has got seven of them, group h three. */
+/** Adds entries 1-0 … 8-0. Group g has read seven of them, and group h three. */
 const filled = (key: string): Command[] => [
   ...Array.from({ length: 8 }, (_, i): Command => ['XADD', key, `${i + 1}-0`, 'f', 'v']),
   ['XGROUP', 'CREATE', key, 'g', 0],
@@ -29,7 +29,7 @@ const filled = (key: string): Command[] => [
   ['XREADGROUP', 'GROUP', 'g', 'alice', 'COUNT', 7, 'STREAMS', key, '>'],
   ['XREADGROUP', 'GROUP', 'h', 'alice', 'COUNT', 3, 'STREAMS', key, '>'],
 ];
-/** What comes of these can be said in commands of Redis 7.0. */
+/** The effects of these commands can be expressed in commands of Redis 7.0. */
 const PLAIN = KEYS.flatMap((key): Command[] => [
   ...filled(key),
   ['XACKDEL', key, 'g', 'DELREF', 'IDS', 2, '2-0', '7-0'],
@@ -62,7 +62,7 @@ function withoutFields(reply: Reply, names: readonly Reply[]): Reply {
   return kept.map((item) => withoutFields(item, names));
 }
 
-/** Everything that is known of the streams, but these fields. */
+/** Returns the full state of the streams, without the fields in `leftOut`. */
 async function statesIn(client: RespClient, keys = KEYS, leftOut = LEFT_OUT): Promise<Reply[]> {
   const replies = await client.pipeline(keys.map((key) => ['XINFO', 'STREAM', key, 'FULL', 'COUNT', 0]));
   return replies.map((reply) => withoutFields(reply, leftOut));
@@ -99,7 +99,7 @@ describe.skipIf(REDIS_8 === null)('streams of Redis 8.8', () => {
       options: { save: '', ...options },
     });
 
-  test.each(['yes', 'no'])('its append-only files, aof-use-rdb-preamble %s', async (preamble) => {
+  test.each(['yes', 'no'])('Skein loads its append-only files, aof-use-rdb-preamble %s', async (preamble) => {
     const server = await redis({ appendonly: 'yes', 'aof-use-rdb-preamble': preamble });
     const client = await server.connect();
     await client.pipeline(NEW_STATES);
@@ -112,7 +112,7 @@ describe.skipIf(REDIS_8 === null)('streams of Redis 8.8', () => {
     expect(await statesIn(await loaded.connect(), KEYS, leftOut)).toEqual(expected);
   });
 
-  test('its RDB file, and the one that Skein writes', async () => {
+  test('Skein loads its RDB file, and it loads the one that Skein writes', async () => {
     const server = await redis({});
     const client = await server.connect();
     await client.pipeline([...NEW_STATES, ...MORE]);
@@ -140,7 +140,7 @@ describe.skipIf(REDIS_8 === null)('streams of Redis 8.8', () => {
   });
 });
 
-/** The streams that another server finds in the directories of the shards. */
+/** Returns the streams that another server loads from the shard directories. */
 async function loadedByShard(server: ServerProcess, command: ServerCommand, leftOut = LEFT_OUT): Promise<Reply[]> {
   const found = new Map<string, Reply>();
   for (let shard = 0; shard < SHARDS; shard++) {
@@ -162,7 +162,7 @@ async function loadedByShard(server: ServerProcess, command: ServerCommand, left
 }
 
 describeWith(['redis-server'], 'the journal of newer stream commands', () => {
-  test('is loaded by Redis 7.0, with everything that is pending', async () => {
+  test('is loaded by Redis 7.0, with all pending entries', async () => {
     const server = await skein({ appendonly: 'yes' });
     const client = await server.connect();
     expect((await client.pipeline(PLAIN)).filter((reply) => reply instanceof ReplyError)).toEqual([]);

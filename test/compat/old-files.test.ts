@@ -1,4 +1,4 @@
-/** RDB files as servers from Redis 2.6 to 6.2 wrote them: loaded here and by stock Redis 7.0 to the same digest. */
+/** Skein and Redis 7.0 load RDB files in the formats of Redis 2.6 to 6.2 to the same digest. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,7 +12,7 @@ import { ServerGroup } from '../support/server-process.ts';
 import { ziplistOf, zipmapOf } from './old-forms.ts';
 import { digestOf } from './sample-values.ts';
 
-/** The future, in unix ms: a deadline of these files. */
+/** An expiry time in the far future, in unix ms. */
 const DEADLINE_MS = 4_000_000_000_123;
 const LONG = 'a long text that is packed, packed, packed, packed. '.repeat(20);
 
@@ -29,7 +29,7 @@ function intset(width: 2 | 4 | 8, values: readonly bigint[]): Buffer {
   return out;
 }
 
-/** A score as versions before 8 write it: length and text, or one of three bytes. */
+/** Writes a score as RDB versions before 8 do: length and text, or one of three special bytes. */
 function oldScore(out: RdbWriter, score: number): void {
   if (Number.isNaN(score)) return out.byte(253);
   if (score === Number.POSITIVE_INFINITY) return out.byte(254);
@@ -39,7 +39,7 @@ function oldScore(out: RdbWriter, score: number): void {
 }
 
 interface Form {
-  /** The first version of the files that has it. */
+  /** The first RDB version that has this encoding. */
   readonly since: number;
   readonly type: number;
   readonly write: (out: RdbWriter) => void;
@@ -143,7 +143,7 @@ const FORMS: Readonly<Record<string, Form>> = {
   },
 };
 
-/** A file of version `version` with every form that it has, and deadlines in seconds and milliseconds. */
+/** Returns an RDB file with every encoding that `version` has, and with expiry times in seconds and milliseconds. */
 function fileOf(version: number): Buffer {
   const out = new RdbWriter();
   out.text(`REDIS${String(version).padStart(4, '0')}`);
@@ -193,7 +193,7 @@ function fileOf(version: number): Buffer {
   return Buffer.from(out.buf.subarray(0, out.pos));
 }
 
-describeWith(['redis-server'], 'files of old servers', () => {
+describeWith(['redis-server'], 'RDB files of old servers load as in Redis', () => {
   const servers = new ServerGroup();
   const directories: string[] = [];
   afterEach(async () => {

@@ -1,11 +1,11 @@
-/** Encodes values as servers before Redis 7 did, ziplists and zipmaps (src/storage/types/ziplist.ts says how they look), and listpacks. */
+/** Encodes listpacks, and the ziplists and zipmaps of servers before Redis 7 (src/storage/types/ziplist.ts has the formats). */
 
 const END = 0xff;
 const LONG = 0xfe;
 
 type Element = string | number;
 
-/** Strings as strings, numbers in the shortest of the integer forms. */
+/** Encodes a string as a string, and a number in the shortest integer encoding. */
 function encoded(element: Element): Buffer {
   if (typeof element === 'number') return integerOf(element);
   const bytes = Buffer.from(element, 'latin1');
@@ -48,7 +48,7 @@ export function ziplistOf(elements: readonly Element[]): Buffer {
   return Buffer.concat([header, ...parts, Buffer.from([END])]);
 }
 
-/** `texts`: field, value, field, value …; `spare` unused bytes stand behind each value. */
+/** `texts` alternates fields and values. Each value is followed by `spare` unused bytes. */
 export function zipmapOf(texts: readonly string[], spare = 0): Buffer {
   const parts: Buffer[] = [Buffer.from([Math.min(texts.length >> 1, LONG)])];
   texts.forEach((text, i) => {
@@ -63,7 +63,7 @@ export function zipmapOf(texts: readonly string[], spare = 0): Buffer {
   return Buffer.concat([...parts, Buffer.from([END])]);
 }
 
-/** A listpack; numbers that are small take one byte, others eight. Strings have fewer than 64 bytes. */
+/** Encodes a listpack. Small numbers take one byte, others eight. Strings must be shorter than 64 bytes. */
 export function listpackOf(elements: readonly Element[]): Buffer {
   const parts = elements.map((element) => {
     const body = typeof element === 'number' ? listpackInteger(element) : listpackString(element);

@@ -1,4 +1,4 @@
-/** Files go round: what stock Redis saves is loaded here to the same digest, and the other way, for values of every type and form. */
+/** Saving and loading of RDB files, with values of every type and encoding. */
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
@@ -21,8 +21,8 @@ describeWith(['redis-server'], 'RDB files', () => {
       ...(command === SKEIN ? { skeinOptions: { workers: 2, shards: 3 } } : {}),
     });
 
-  // the other way round, and twice: files-go-round.test.ts
-  test('that Skein saves are loaded by stock Redis to the same digest', async () => {
+  // files-go-round.test.ts tests the other direction and the full round trip.
+  test('that Skein saves are loaded by Redis to the same digest', async () => {
     const first = await start(SKEIN);
     await fill(first);
     const expected = await digestOf(first);
@@ -34,12 +34,12 @@ describeWith(['redis-server'], 'RDB files', () => {
     expect(await digestOf(second)).toBe(expected);
   });
 
-  test('show one moment, whatever is written while they are made', async () => {
+  test('hold a point-in-time snapshot despite concurrent writes', async () => {
     const server = await start(SKEIN);
     await fill(server);
     const client = await server.connect();
     const expected = await digestOf(server);
-    // a transaction over many shards right before: the file must hold all of it
+    // The file must hold everything that was written before BGSAVE, on all shards.
     expect(await client.must('BGSAVE')).toBe('Background saving started');
     for (let round = 0; round < 20; round++) {
       await client.pipeline(
@@ -65,7 +65,7 @@ describeWith(['redis-server'], 'RDB files', () => {
     expect(await digestOf(second)).toBe(expected);
   });
 
-  test('are made at the end where save points ask for it, and not with NOSAVE', async () => {
+  test('are saved at shutdown if save points are set, but not with NOSAVE', async () => {
     const first = await start(SKEIN, undefined, { save: [3600, 1000] });
     await fill(first);
     const expected = await digestOf(first);
@@ -81,7 +81,7 @@ describeWith(['redis-server'], 'RDB files', () => {
     expect(await digestOf(third)).toBe(expected);
   });
 
-  test('take as long as is wished, and end with the server; BGREWRITEAOF waits for them', async () => {
+  test('obey rdb-key-save-delay, delay BGREWRITEAOF, and are aborted at shutdown', async () => {
     const server = await start(SKEIN, undefined, { 'rdb-key-save-delay': 10_000_000 });
     const client = await server.connect();
     await client.must('MSET', 'a', 1, 'b', 2);
@@ -93,7 +93,7 @@ describeWith(['redis-server'], 'RDB files', () => {
     await client.must('CONFIG', 'SET', 'rdb-key-save-delay', 0);
     await waitUntil('both are done', async () => /aof_rewrites:1\r\n/.test(await info()));
     expect(await info()).toMatch(/rdb_saves:1/);
-    // the journal is off: what was written is there for a start with it
+    // The journal is off, but a start with appendonly yes must find the files of the rewrite.
     await client.must('CONFIG', 'SET', 'rdb-key-save-delay', 10_000_000);
     await client.must('BGSAVE');
     const working = join(server.directory, `temp-${server.pid}.rdb`);
@@ -105,7 +105,7 @@ describeWith(['redis-server'], 'RDB files', () => {
     expect(await (await again.connect()).must('DBSIZE')).toBe(2);
   });
 
-  test('of other servers that are damaged stop the start with file and offset', async () => {
+  test('that are damaged abort startup, with file name and offset', async () => {
     const server = await start(SKEIN);
     await fill(server);
     const client = await server.connect();

@@ -1,4 +1,4 @@
-/** A server that is started where stock Redis has run goes on with its data, and leaves its files as they are. */
+/** Skein, started in a directory of Redis, imports the data and leaves the files of Redis unchanged. */
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
@@ -9,7 +9,7 @@ import { type Options, ServerGroup, ServerProcess } from '../support/server-proc
 import { waitUntil } from '../support/wait-until.ts';
 import { digestOf, fill } from './sample-values.ts';
 
-/** Records that concern several keys, and so several shards. */
+/** These records touch several keys, and therefore several shards. */
 const CROSSING: Command[] = [
   ['SELECT', 0],
   ['RENAME', 'text', 'renamed'],
@@ -28,7 +28,7 @@ const CROSSING: Command[] = [
   ['SWAPDB', 7, 8],
 ];
 
-describeWith(['redis-server'], 'the files of a Redis server', () => {
+describeWith(['redis-server'], 'importing the files of a Redis server', () => {
   const servers = new ServerGroup();
   afterEach(() => servers.removeAll());
 
@@ -46,7 +46,7 @@ describeWith(['redis-server'], 'the files of a Redis server', () => {
     skeinOptions: { workers: 2, shards: 3 },
   });
 
-  /** A Redis server with data in base and increments, stopped. Its directory, and the digest of what it held. */
+  /** Runs Redis until it has data in a base and an increment, then kills it. Returns the server and the digest of its data. */
   async function redisData(options: Options = {}): Promise<{ server: ServerProcess; digest: string }> {
     const server = await startStock({ appendonly: 'yes', ...options });
     await fill(server);
@@ -74,7 +74,7 @@ describeWith(['redis-server'], 'the files of a Redis server', () => {
     return files;
   }
 
-  /** Starts Skein there twice: both hold what Redis held, and Redis's files are what they were. */
+  /** Starts Skein twice in the directory, and checks that it has the data of Redis and has not changed the files of Redis. */
   async function expectTakenOver(directory: string, digest: string): Promise<void> {
     const before = redisFiles(directory);
     const server = await servers.start(skein(directory));
@@ -99,7 +99,7 @@ describeWith(['redis-server'], 'the files of a Redis server', () => {
     await expectTakenOver(server.directory, digest);
   });
 
-  test('the single file of servers before Redis 7: records behind an RDB preamble', async () => {
+  test('the single file of servers before Redis 7: records after an RDB preamble', async () => {
     const { server, digest } = await redisData();
     const part = (end: string): Buffer => {
       const name = readdirSync(join(server.directory, 'appendonlydir')).find((file) => file.endsWith(end));
@@ -110,7 +110,7 @@ describeWith(['redis-server'], 'the files of a Redis server', () => {
     await expectTakenOver(server.directory, digest);
   });
 
-  test('a snapshot, where there is no append-only file', async () => {
+  test('a snapshot, if there is no append-only file', async () => {
     const server = await startStock({ appendonly: 'no' });
     await fill(server);
     const digest = await digestOf(server);
@@ -119,7 +119,7 @@ describeWith(['redis-server'], 'the files of a Redis server', () => {
     await expectTakenOver(server.directory, digest);
   });
 
-  test('a torn end is left out with a warning, or refused; damage is refused; nothing is changed', async () => {
+  test('a torn write is skipped with a warning or rejected, damage is rejected, and no file is changed', async () => {
     const { server, digest } = await redisData();
     const directory = join(server.directory, 'appendonlydir');
     const increment = join(directory, String(readdirSync(directory).find((name) => name.endsWith('.incr.aof'))));
@@ -147,7 +147,7 @@ describeWith(['redis-server'], 'the files of a Redis server', () => {
     expect(redisFiles(server.directory)).toEqual(before);
   });
 
-  test('that have changed since they were taken over stop the start, or are loaded anew where that is wished', async () => {
+  test('files that changed after the import abort startup, or are reloaded with changed-redis-files load', async () => {
     const { server, digest } = await redisData();
     const first = await servers.start(skein(server.directory));
     await (await first.connect()).must('SET', 'of skein', '1');
@@ -167,7 +167,7 @@ describeWith(['redis-server'], 'the files of a Redis server', () => {
     );
   });
 
-  test('stay where the journal is switched on beside them', async () => {
+  test('the files stay unchanged when the journal is enabled at run time', async () => {
     const { server } = await redisData();
     const before = redisFiles(server.directory);
     const without = await servers.start(skein(server.directory, { appendonly: 'no' }));

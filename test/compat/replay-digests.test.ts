@@ -1,6 +1,6 @@
 /**
- * Whatever random commands of all types leave behind, the journal holds: a restart after kill -9, a rewrite of the journal, and a
- * stock redis-server that loads each shard's directory come to the same digests.
+ * The journal captures the effects of random commands of all types. The digests must be the same after kill -9 and a restart, after a
+ * rewrite of the journal, and in a Redis server that loads each shard's directory.
  */
 import { join } from 'node:path';
 import fc from 'fast-check';
@@ -21,7 +21,7 @@ const DATABASES = 16;
 const options = { appendonly: 'yes', appendfsync: 'always', 'enable-debug-command': 'yes' };
 const seeds = [Number(process.env['REPLAY_SEED'] ?? Math.floor(Math.random() * 2 ** 31))];
 
-/** What the generators leave out because two servers would do different things: here only what is journalled counts. */
+/** The generators omit these commands because two servers would diverge. Here only the journal is compared, so they can run. */
 const RANDOM: Command[] = [
   ['SADD', 's:1', 'a', 'b', 'c', 1, 2, 3, 4],
   ['SPOP', 's:1'],
@@ -46,7 +46,7 @@ const RANDOM: Command[] = [
   ['GET', 'dead'],
 ];
 
-/** Streams in odd states, each under a key of its own. */
+/** Returns commands that create streams in unusual states, each under its own key. */
 function oddStreams(seed: number): Command[] {
   const states = fc.sample(stateCommands(1, { newerCommands: true, newerStates: false }), { numRuns: STREAMS, seed });
   return [EMPTIED_NODE, ...states.filter(([first]) => first?.[1] === 'x:1')].flatMap((commands, i) =>
@@ -61,12 +61,12 @@ function commandsOf(seed: number): Command[] {
       ...steps.flatMap((step): Command[] => (step.kind === 'command' ? [step.words] : [])),
       ...RANDOM,
     ]);
-  // no FLUSHDB at the end: something shall be left
+  // Drop flushes in the second half, so that some data remains.
   const kept = commands.filter((words, i) => !/^flush/i.test(String(words[0])) || i < commands.length / 2);
   return [...kept, ...oddStreams(seed)];
 }
 
-/** The type, digest and deadline of every key of every database. */
+/** Returns the type, digest and expiry time of every key in every database. */
 async function digestsOf(server: ServerProcess): Promise<Map<string, string>> {
   const client = await server.connect();
   const digests = new Map<string, string>();
@@ -85,7 +85,7 @@ async function digestsOf(server: ServerProcess): Promise<Map<string, string>> {
   return digests;
 }
 
-/** The digest of everything, after what has lapsed is gone: it counts until somebody comes by. */
+/** Returns the digest of all data. It first waits until expired keys are deleted, because they count until then. */
 async function digestOf(client: RespClient): Promise<string> {
   for (let db = 0; db < DATABASES; db++) {
     await client.must('SELECT', db);
@@ -97,11 +97,11 @@ async function digestOf(client: RespClient): Promise<string> {
   return String(await client.must('DEBUG', 'DIGEST'));
 }
 
-describeWith(['redis-server'], 'what random commands leave behind', () => {
+describeWith(['redis-server'], 'the data that random commands leave', () => {
   const servers = new ServerGroup();
   afterEach(() => servers.removeAll());
 
-  test.each(seeds)('is loaded again to the same digests (seed %i)', async (seed) => {
+  test.each(seeds)('is reloaded to the same digests (seed %i)', async (seed) => {
     let server = await servers.start({ command: SKEIN, options, skeinOptions: { workers: 2, shards: SHARDS } });
     const commands = commandsOf(seed);
     const client = await server.connect();
@@ -111,7 +111,7 @@ describeWith(['redis-server'], 'what random commands leave behind', () => {
     expect([...types].sort()).toEqual(['hash', 'list', 'set', 'stream', 'string', 'zset']);
     const whole = await digestOf(client);
     expect(await client.must('DEBUG', 'LOADAOF')).toBe('OK');
-    // the digests of the keys say more than that of the whole
+    // The digests of single keys give a more useful failure than the total digest.
     expect(await digestsOf(server)).toEqual(expected);
     expect(await digestOf(client)).toBe(whole);
 

@@ -1,4 +1,4 @@
-/** Values of every type, in every form that it has, and the digest of what a server holds. */
+/** Sample values of every type and encoding, and the digest of a server's data. */
 import { ReplyError } from '../support/reply-reader.ts';
 import type { Command } from '../support/resp-client.ts';
 import type { ServerProcess } from '../support/server-process.ts';
@@ -6,7 +6,7 @@ import type { ServerProcess } from '../support/server-process.ts';
 const many = (count: number, make: (i: number) => (string | number)[]): (string | number)[] =>
   Array.from({ length: count }, (_, i) => make(i)).flat();
 
-/** Values of every type, in every form that it has. */
+/** These commands create values of every type and encoding. */
 const FILL: Command[] = [
   ['SET', 'text', 'value'],
   ['SET', 'number', 12345],
@@ -34,7 +34,7 @@ const FILL: Command[] = [
   ['XACK', 'stream', 'group', '2-0'],
 ];
 
-/** Writes them, and something into another database. */
+/** Writes the sample values, and one key in another database. */
 export async function fill(server: ServerProcess): Promise<void> {
   const client = await server.connect();
   const replies = await client.pipeline([...FILL, ['SELECT', 5], ['SET', 'other', 'database']]);

@@ -1,5 +1,5 @@
 /**
- * Numbers beyond 32 bits in scripts: an expression, and what stock redis-server 7.0 answers. Any engine must answer the same.
+ * Numbers beyond 32 bits in scripts. Each row has an expression and the reply of Redis 7.0, which any engine must match.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { describeWith } from '../support/describe-with.ts';
@@ -137,5 +137,5 @@ function compare(command: ServerCommand): void {
   });
 }
 
-describe('scripts count beyond 32 bits', () => compare(serverUnderTest()));
-describeWith(['redis-server'], 'stock redis-server gives the same answers', () => compare(STOCK));
+describe('scripts handle numbers beyond 32 bits', () => compare(serverUnderTest()));
+describeWith(['redis-server'], 'Redis gives the same replies', () => compare(STOCK));

@@ -1,6 +1,6 @@
 /**
- * Scripts answer as in stock Redis, byte for byte: conversions between Lua and both protocols, errors, the redis table, and the libraries.
- * What differs on purpose stands in docs/guide/differences.md and is not asked here.
+ * Scripts reply as in Redis, byte for byte: conversions between Lua and both protocols, errors, the redis table and the libraries. Intended
+ * differences are listed in docs/guide/differences.md and are not tested here.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { describeWith } from '../support/describe-with.ts';
@@ -215,7 +215,7 @@ const LIBRARIES = [
   'local function f() return f() + 1 end return f()',
 ];
 
-describeWith(['redis-server'], 'scripts answer as in stock Redis', () => {
+describeWith(['redis-server'], 'scripts reply as in Redis', () => {
   const servers = new ServerGroup();
   const clients: [RespClient, RespClient][] = [];
   const start = (command: ServerCommand) =>
@@ -228,7 +228,7 @@ describeWith(['redis-server'], 'scripts answer as in stock Redis', () => {
   beforeAll(async () => {
     const pair = [await start(SKEIN), await start(STOCK)];
     for (const resp of [2, 3] as const) clients[resp] = [await pair[0].connect(resp), await pair[1].connect(resp)];
-    // scripts may ask for samples of each kind of reply
+    // This lets scripts call DEBUG PROTOCOL for a sample of each reply type.
     for (const client of clients[2]) await client.must('DEBUG', 'SET-DISABLE-DENY-SCRIPTS', 1);
   });
   afterAll(() => servers.removeAll());
@@ -259,13 +259,13 @@ describeWith(['redis-server'], 'scripts answer as in stock Redis', () => {
     'debug digest',
     'auth x',
     'watch k',
-  ])('%s is not for scripts', async (command) => {
+  ])('%s is not allowed in scripts', async (command) => {
     for (const client of clients[2]) await client.must('DEBUG', 'SET-DISABLE-DENY-SCRIPTS', 0);
     await both(2, 'EVAL', 'return redis.call(unpack(ARGV))', 0, ...command.split(' '));
     await both(2, 'EVAL', 'return redis.pcall(unpack(ARGV))', 0, ...command.split(' '));
   });
 
-  test('keys, arguments and replies are bytes', async () => {
+  test('keys, arguments and replies are binary-safe', async () => {
     const longKey = Buffer.concat([ALL_BYTES, ALL_BYTES]);
     for (const resp of [2, 3] as const) {
       await both(resp, 'EVAL', 'return {KEYS, ARGV}', 2, ALL_BYTES, longKey, ALL_BYTES, '', Buffer.alloc(100_000, 7));
@@ -359,7 +359,7 @@ describeWith(['redis-server'], 'scripts answer as in stock Redis', () => {
   ] as [Command][])('%j', async ([...command]) => both(2, ...command));
 });
 
-/** One function a library, so that the order of FUNCTION LIST is the same. */
+/** The library has only one function, so that the order of FUNCTION LIST is the same on both servers. */
 function LIBRARY(): string {
   return `#!lua name=lib
 local calls = 0

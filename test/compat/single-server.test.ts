@@ -1,4 +1,4 @@
-/** Commands of users, modules, replication and cluster, as a server answers that uses none of them: byte for byte as stock does. */
+/** A server without users, modules, replicas or cluster mode replies to their commands byte for byte as Redis does. */
 import { afterAll, expect, test } from 'vitest';
 import { describeWith } from '../support/describe-with.ts';
 import { STOCK } from '../support/server-command.ts';
@@ -38,12 +38,12 @@ describeWith([STOCK.program], 'a single server', () => {
     }
   });
 
-  test('native modules are refused', () => {
+  test('native modules are rejected', () => {
     const skein = new InProcess({ settings: { 'enable-module-command': 'yes' } });
     expect(skein.run('MODULE', 'LOAD', '/x.so')).toContain('native modules are not supported');
   });
 
-  test('passwords, categories, version', () => {
+  test('ACL GENPASS, ACL CAT and LOLWUT reply in the expected form', () => {
     const skein = new InProcess();
     expect(skein.run('ACL', 'GENPASS')).toMatch(/^\$64\r\n[0-9a-f]{64}\r\n$/);
     expect(skein.run('ACL', 'GENPASS', 5)).toMatch(/^\$2\r\n[0-9a-f]{2}\r\n$/);

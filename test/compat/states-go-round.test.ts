@@ -1,6 +1,6 @@
 /**
- * Skein loads every state that random commands leave behind in a stock server, from its file; and stock loads the file that Skein makes of what the
- * same commands leave behind there. Skein runs in this process.
+ * Random commands run on Redis and on Skein, and each server must load the RDB file of the other to the same state. Skein runs in this
+ * process.
  *
  *   PROPERTY_SEED=random STORED_STATE_RUNS=5000 npx vitest run test/compat/states-go-round.test.ts     longer, with other commands
  */
@@ -31,12 +31,12 @@ import {
 const RUNS = Number(process.env['STORED_STATE_RUNS'] ?? 40);
 const MAX_COMMANDS = 40;
 const WITH_DEBUG = { 'enable-debug-command': 'yes' };
-/** 7.2 knows better how far a group is behind. */
+/** These fields are not compared. Redis 7.2 computes the lag of a group more accurately than 7.0. */
 const OPEN_FIELDS: ReadonlySet<Reply> = new Set([...LEFT_OUT, 'lag', ...FIELDS_OF_REDIS_8]);
-/** Skein counts deliveries up to 2^48 - 1, where those of Redis become negative beyond 2^63, and keeps times up to 2^53. */
+/** Skein counts deliveries up to 2^48 - 1 and stores times up to 2^53. The delivery counts of Redis overflow beyond 2^63. */
 const LARGE_NUMBERS = /(?<!\w)"?-?\d{15,}"?(?!\w)/g;
 
-/** `answers` to the questions about these keys, in their order. */
+/** Records the state of each key. `answers` has the replies to the queries about `keys`, in the same order. */
 function noteStates(states: Map<string, string>, db: number, keys: readonly string[], answers: readonly Reply[]): void {
   const each = answers.length / keys.length;
   keys.forEach((key, i) => {
@@ -103,10 +103,10 @@ describeWith(['redis-server'], 'files of random states', () => {
     return states;
   }
 
-  test('go from stock to Skein and from Skein to stock', { timeout: 3_600_000 }, async () => {
+  test('load from Redis into Skein and from Skein into Redis', { timeout: 3_600_000 }, async () => {
     const commands = stateCommands(MAX_COMMANDS, { newerCommands: false, newerStates: false });
     const property = fc.asyncProperty(commands, fc.constantFrom(...LIMITS), async (words, limits) => {
-      // one at a time: 7.0 does not know all of them
+      // Set them one at a time, because Redis 7.0 does not know all of them.
       await client.pipeline(limits.flatMap((name, i) => (i % 2 === 0 ? [['CONFIG', 'SET', name, limits[i + 1]]] : [])));
       must(skein, 'CONFIG', 'SET', ...limits);
       await client.pipeline([['FLUSHALL'], ...words, ['SELECT', 0], ['SAVE']]);

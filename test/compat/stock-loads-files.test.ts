@@ -1,4 +1,4 @@
-/** The promise of docs/internals/formats.md: a shard's directory is an append-only directory that stock Redis loads and its tools accept. */
+/** As docs/internals/formats.md promises, a shard's directory is an append-only directory that Redis and its tools accept. */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
@@ -12,11 +12,11 @@ import { ServerGroup, type ServerProcess } from '../support/server-process.ts';
 const CLIENTS = 3;
 const SHARDS = 3;
 
-describeWith(['redis-server', 'redis-check-aof'], 'stock Redis and the files of a data set', () => {
+describeWith(['redis-server', 'redis-check-aof'], 'Redis reads the journal files of Skein', () => {
   const servers = new ServerGroup();
   afterEach(() => servers.removeAll());
 
-  test('each shard loads, and together they hold everything', async () => {
+  test('each shard loads, and together they hold all data', async () => {
     const options = { appendonly: 'yes', appendfsync: 'always' };
     const server = await servers.start({ command: SKEIN, options, skeinOptions: { workers: 2, shards: SHARDS } });
     await runLoad(server, { clients: CLIENTS, seed: 1, pipelines: 30, maxDepth: 20 });
@@ -53,7 +53,7 @@ describeWith(['redis-server', 'redis-check-aof'], 'stock Redis and the files of 
   });
 });
 
-/** Every key of every database with its value and the time it dies. */
+/** Returns every key of every database with its value and expiry time. */
 async function contentsOf(server: ServerProcess): Promise<Map<string, string>> {
   const client = await server.connect();
   const contents = new Map<string, string>();

@@ -1,5 +1,5 @@
 /**
- * Makes X.509 certificates for tests of TLS, without a program: Node.js reads certificates, but does not write them.
+ * Creates X.509 certificates for TLS tests without an external program. Node.js can read certificates, but cannot write them.
  *
  * A certificate is a tree of DER values: a tag, the length, the content (RFC 5280).
  */
@@ -38,7 +38,7 @@ const YEAR_MS = 365 * 86_400_000;
 const nameOf = (name: string): Buffer =>
   sequence(der(TAG.set, sequence(der(TAG.oid, COMMON_NAME), der(TAG.utf8, name))));
 
-/** As 20250102030405Z. */
+/** Encodes a time in the form 20250102030405Z. */
 const timeOf = (ms: number): Buffer => der(TAG.time, `${new Date(ms).toISOString().replace(/\D/g, '').slice(0, 14)}Z`);
 
 const extension = (oid: readonly number[], content: Buffer): Buffer =>
@@ -50,8 +50,8 @@ function pem(title: string, bytes: Buffer): string {
 }
 
 /**
- * A certificate for localhost. `issuer`: the authority that signs it; without one it is an authority itself. `kind`: of its key; RSA is
- * what most servers have, and slower.
+ * Creates a certificate for localhost, signed by `issuer`. Without an issuer it is a CA certificate. `kind` is the key type: RSA is more
+ * common on servers, but slower.
  */
 export function makeCertificate(name: string, issuer?: Certificate, kind: 'ec' | 'rsa' = 'ec'): Certificate {
   const { publicKey, privateKey } =

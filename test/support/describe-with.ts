@@ -2,7 +2,7 @@ import { describe, test } from 'vitest';
 import { isInstalled } from './server-command.ts';
 
 /**
- * `describe` for tests that need these programs. Without them the tests are skipped, and the reason stands in the report;
+ * `describe` for tests that need these programs. Without them the tests are skipped, and the report shows the reason;
  * with CI=true a missing program is a failure.
  */
 export function describeWith(programs: readonly string[], title: string, body: () => void): void {

@@ -1,8 +1,8 @@
 /**
- * Ports for the servers of tests. A port must stay free while its server starts or restarts, and clients of an ended server must not reach
- * the server of another test. A port that the system chooses gives neither: any process may get it next.
+ * Allocates ports for test servers. A port must stay free while its server starts or restarts, and clients of a stopped server must not
+ * reach the server of another test. Ephemeral ports guarantee neither, because any process may get them next.
  *
- * So the ports lie below those that the system chooses, in blocks. A process owns a block while it listens on the block's first port.
+ * So the ports lie below the ephemeral range, in blocks. A process owns a block while it listens on the block's first port.
  */
 import net from 'node:net';
 
@@ -12,7 +12,7 @@ const BLOCKS = 100;
 /** A process that has used all ports of this many blocks begins again with its first port. */
 const MAX_OWN_BLOCKS = 4;
 
-/** Null: the port is taken. */
+/** Returns null if the port is in use. */
 function listen(port: number): Promise<net.Server | null> {
   const server = net.createServer((socket) => socket.destroy());
   return new Promise((resolve) =>
@@ -35,7 +35,7 @@ async function claimBlock(): Promise<number> {
 const ownBlocks: Promise<number>[] = [];
 let tried = 0;
 
-/** A port on which nobody listens, and which no other test process gets. */
+/** Returns a port on which nobody listens, and which no other test process gets. */
 export async function freePort(): Promise<number> {
   for (let i = 0; i < MAX_OWN_BLOCKS * BLOCK_PORTS; i++) {
     const place = tried++;
@@ -49,7 +49,7 @@ export async function freePort(): Promise<number> {
   throw new Error('all ports of this process are taken');
 }
 
-/** The first of `count` such ports in a row. */
+/** Returns the first of `count` consecutive free ports. */
 export async function freePorts(count: number): Promise<number> {
   let first = await freePort();
   for (let last = first, i = 0; i < MAX_OWN_BLOCKS * BLOCK_PORTS; i++) {

@@ -1,7 +1,7 @@
 /** The tests that take too long for CI: `npm run test:long` lists them, and `npm run test:long -- <name>` runs one. */
 import { type NamedRuns, runNamed } from './named-runs.ts';
 
-/** A long run goes to new places, so it has a random seed. What fails prints the seed. */
+/** A long run uses a random seed to explore new cases. A failure prints the seed. */
 function vitest(...paths: string[]): string {
   return `PROPERTY_SEED=\${PROPERTY_SEED:-random} vitest run --testTimeout=3600000 ${paths.map((path) => `test/${path}`).join(' ')}`;
 }

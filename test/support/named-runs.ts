@@ -1,4 +1,4 @@
-/** Lists shell commands by name, or runs one of them. `npm run test:long` and `npm run bench` are made of it. */
+/** Lists named shell commands, or runs one of them. `npm run test:long` and `npm run bench` use it. */
 import { spawnSync } from 'node:child_process';
 import { PROJECT_DIRECTORY } from './server-command.ts';
 

@@ -1,7 +1,7 @@
 /**
- * Runs tests with servers on the versions of Node.js that package.json promises: the oldest one, and the newest of each line with long-term
- * support. The server is the built package, for the oldest ones cannot run TypeScript. The tests themselves run on the version that runs
- * this script; it is left out, for `npm test` uses it.
+ * Runs tests with servers on the Node.js versions that package.json supports: the oldest one, and the newest of each LTS line. The server
+ * is the built package, because the oldest versions cannot run TypeScript. The tests themselves run on the current version, which is
+ * skipped as a server version because `npm test` covers it.
  *
  * `node test/support/node-versions.ts [--short | FILE…]`. With `--short`, only the oldest version gets all files.
  */
@@ -12,7 +12,7 @@ import { bundleServer } from './server-bundle.ts';
 
 const PROJECT = join(import.meta.dirname, '../..');
 const INSTALLED = join(PROJECT, 'node_modules/.cache/node-versions');
-/** Start, data of all types through a save, a rewrite and a restart, and what uses internals of Node.js: passing sockets, a Unix socket's mode. */
+/** These files cover startup, saving and loading all types, and uses of Node.js internals: socket passing and Unix socket modes. */
 const SHORT_FILES = [
   'test/compat/states-go-round.test.ts',
   'test/e2e/server/socket-passage.test.ts',
@@ -40,7 +40,7 @@ function testedVersions(versions: readonly string[]): string[] {
   return [...new Set([versions[0], ...supported.map(([, version]) => version)])];
 }
 
-/** The path of a program. */
+/** Installs this version of Node.js if necessary, and returns the path of its executable. */
 function install(version: string): string {
   const directory = join(INSTALLED, version);
   const program = join(directory, 'node_modules/.bin/node');

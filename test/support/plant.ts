@@ -1,10 +1,10 @@
 /**
- * Gives a server that runs from its sources other texts for some of its modules, without a switch in the product: in the main thread and in
- * the workers, which inherit node's own options (planted-server.ts says which texts).
+ * Replaces the source of some modules in a server that runs from its sources, so that the product needs no test switch. It applies to the
+ * main thread and to the workers, which inherit node's options. planted-server.ts supplies the replacements.
  *
  *   'SKEIN_PLANTED src/engine/dispatch/executor.ts'='…' node --import /absolute/path/of/test/support/plant.ts src/main.ts
  *
- * The path must be absolute, for the server changes its directory before it starts threads.
+ * The path must be absolute, because the server changes its directory before it starts threads.
  */
 import { registerHooks } from 'node:module';
 

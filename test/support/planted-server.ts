@@ -1,4 +1,4 @@
-/** Start options of a server with planted faults: texts of its sources are replaced before it loads them (plant.ts). */
+/** Start options for a server with planted faults: parts of its sources are replaced before it loads them (plant.ts). */
 import { readFileSync } from 'node:fs';
 import { stripTypeScriptTypes } from 'node:module';
 import { tmpdir } from 'node:os';
@@ -7,37 +7,37 @@ import { fileURLToPath } from 'node:url';
 import { PROJECT_DIRECTORY, SKEIN, SKEIN_FROM_SOURCE } from './server-command.ts';
 import type { StartOptions } from './server-process.ts';
 
-/** A fault: `text`, which stands exactly once in a source file, gives way to `replacement`. */
+/** A fault replaces `text`, which must occur exactly once in the source file, with `replacement`. */
 export interface Plant {
-  /** From the project's directory. */
+  /** The path is relative to the project directory. */
   readonly file: string;
   readonly text: string;
   readonly replacement: string;
 }
 
-/** Lets this thread work for nothing: makes the window of a race wide enough to be hit within seconds. */
+/** Returns code that busy-waits, to widen a race window enough to be hit within seconds. */
 export function busy(microseconds: number): string {
   return `{ const until = performance.now() + ${microseconds / 1000}; while (performance.now() < until); }`;
 }
 
-// A compile cache of its own: entries are checked against the source, so planted code is never taken for the real one, nor the
-// other way round; but the real server's cache should not be filled with it.
+// Planted servers have their own compile cache. Entries are validated against the source, so sharing would be safe, but planted code should
+// not fill the real server's cache.
 export const PLANTED_CODE_CACHE = join(tmpdir(), 'skein-planted-code');
 
 function replaced(source: string, { file, text, replacement }: Plant): string {
   const parts = source.split(text);
-  // a fault that is not planted must not look like one that was not found
+  // A fault that was never planted must not look like one that the tests missed.
   if (parts.length !== 2) throw new Error(`plant: ${file} has ${parts.length - 1} times the text: ${text}`);
   return parts.join(replacement);
 }
 
-/** The module with its faults, as JavaScript: else each thread of each server would load the compiler for it, which takes it longest. */
+/** Returns the planted module as JavaScript. Otherwise every server thread would load the TypeScript compiler, which is slow. */
 function plantedModule(file: string, plants: readonly Plant[]): [string, string] {
   const source = readFileSync(join(PROJECT_DIRECTORY, file), 'utf8');
   return [`SKEIN_PLANTED ${file}`, stripTypeScriptTypes(plants.reduce(replaced, source))];
 }
 
-/** Skein with these plants, whatever the server under test is. Without plants it is as quick to start as any other. */
+/** Returns start options for Skein with these plants, whatever the server under test is. Without plants it uses the fast bundle. */
 export function planted(plants: readonly Plant[], env: Readonly<Record<string, string>> = {}) {
   if (plants.length === 0) return { command: SKEIN, nodeOptions: [], env } satisfies StartOptions;
   const modules = Map.groupBy(plants, ({ file }) => file);

@@ -1,5 +1,5 @@
 /**
- * One seed for every property of fast-check, so that `npm test` says the same of the same sources each time. The long runs go to new places:
+ * Sets one seed for all fast-check properties, so that `npm test` is reproducible. The long runs use other seeds:
  *
  *   PROPERTY_SEED=random npx vitest run …    or a number; what fails prints seed and path
  */
@@ -8,7 +8,7 @@ import fc from 'fast-check';
 const wanted = process.env['PROPERTY_SEED'] ?? '20261121';
 if (wanted !== 'random') fc.configureGlobal({ seed: Number(wanted) });
 
-/** The seed of a test that rolls its own dice: that of the environment variable `name`, else it follows PROPERTY_SEED. */
+/** Returns the seed for a test with its own random generator: the environment variable `name`, or else one based on PROPERTY_SEED. */
 export function seedOf(name: string): number {
   return Number(process.env[name] ?? (wanted === 'random' ? Date.now() : Number(wanted)) % 100_000);
 }

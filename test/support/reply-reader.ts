@@ -1,9 +1,9 @@
 /**
- * RESP2 and RESP3 replies as bytes arrive: where a reply ends, and what it says.
+ * Finds the boundaries of RESP2 and RESP3 replies in a byte stream, and decodes them.
  * The ends are found without decoding, so that tests can compare replies byte for byte.
  */
 
-/** An error reply. A value, not an exception: tests look at it. */
+/** An error reply. It is a value rather than an exception, so that tests can inspect it. */
 export class ReplyError {
   readonly message: string;
   constructor(message: string) {
@@ -30,7 +30,7 @@ function lineEnd(buf: Buffer, pos: number): number {
   return end < 0 ? NOT_YET : end;
 }
 
-/** Position after the reply that starts at `pos`, or -1 while bytes are missing. Throws on what is no reply. */
+/** Returns the offset after the reply that starts at `pos`, or -1 if it is incomplete. Throws on malformed input. */
 export function replyEnd(buf: Buffer, pos: number): number {
   if (pos >= buf.length) return NOT_YET;
   const line = lineEnd(buf, pos);

@@ -28,13 +28,13 @@ interface Waiting {
 export class RespClient {
   /** Out-of-band pushes in the order they came. */
   readonly pushes: ReplyPush[] = [];
-  /** Settles when the connection is gone, whoever ended it. */
+  /** Settles when either side has closed the connection. */
   readonly closed: Promise<void>;
   private readonly socket: net.Socket;
   private readonly waiting: Waiting[] = [];
   private unread: Buffer = Buffer.alloc(0);
   private lost: ConnectionLost | null = null;
-  /** Replies nobody asked for (after raw bytes), in order. */
+  /** Holds replies that arrived before anyone waited for them (after `send`), in order. */
   private readonly early: Buffer[] = [];
 
   private constructor(socket: net.Socket) {
@@ -71,7 +71,7 @@ export class RespClient {
     return reply;
   }
 
-  /** The connection is gone; replies that are still owed were rejected. */
+  /** True once the connection is closed and all pending replies have been rejected. */
   get isLost(): boolean {
     return this.lost !== null;
   }
@@ -82,7 +82,7 @@ export class RespClient {
     return reply;
   }
 
-  /** One write, all replies. */
+  /** Sends all commands in one write, and returns all replies. */
   async pipeline(commands: readonly Command[]): Promise<Reply[]> {
     return (await this.pipelineRaw(commands)).map(decodeReply);
   }
@@ -91,29 +91,29 @@ export class RespClient {
     return Promise.all(this.pipelineEach(commands));
   }
 
-  /** One write; each reply as soon as it is there. */
+  /** Sends all commands in one write, and returns a promise for each reply. */
   pipelineEach(commands: readonly Command[]): Promise<Buffer>[] {
     const replies = commands.map(() => this.nextReply());
     this.send(Buffer.concat(commands.map(frame)));
     return replies;
   }
 
-  /** Any bytes, well-formed or not. Replies are fetched by `nextReply`. */
+  /** Sends raw bytes, well-formed or not. `nextReply` fetches the replies. */
   send(bytes: Buffer | string): void {
     this.socket.write(typeof bytes === 'string' ? Buffer.from(bytes, 'latin1') : bytes);
   }
 
-  /** The bytes of the next reply that nobody waits for yet. */
+  /** Returns the bytes of the next reply that no other caller is waiting for. */
   nextReply(): Promise<Buffer> {
     const early = this.early.shift();
     if (early) return Promise.resolve(early);
     if (this.lost) return Promise.reject(this.lost);
     const reply = new Promise<Buffer>((resolve, reject) => this.waiting.push({ resolve, reject }));
-    reply.catch(() => {}); // whoever awaits it still sees the rejection; whoever gave up does not stop the process
+    reply.catch(() => {}); // This avoids an unhandled rejection. A caller that awaits the reply still sees it.
     return reply;
   }
 
-  /** Stops reading, so that the server meets a full socket. */
+  /** Stops reading, so that the server's socket buffer fills up. */
   pause(): void {
     this.socket.pause();
   }

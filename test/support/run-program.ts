@@ -20,7 +20,7 @@ export function run(
   const err: Buffer[] = [];
   child.stdout.on('data', (chunk: Buffer) => out.push(chunk));
   child.stderr.on('data', (chunk: Buffer) => err.push(chunk));
-  child.stdin.on('error', () => {}); // a program that ends without reading its input
+  child.stdin.on('error', () => {}); // The program may exit without reading its input.
   child.stdin.end(input);
   const finished = new Promise<Finished>((resolve, reject) => {
     child.on('error', reject);

@@ -1,6 +1,6 @@
 /**
- * The server as the package has it (build.ts), for tests start hundreds of servers. Made once per run from the sources as they are, and
- * started by whatever tests do not plant faults (those name texts of the sources) or are told another server (server-command.ts).
+ * Bundles the server as the package does (build.ts), because the tests start hundreds of servers. The bundle is built once per run from the
+ * current sources. All tests use it unless they plant faults, which need the sources, or select another server (server-command.ts).
  *
  * `node test/support/server-bundle.ts` makes it and prints the path of its entry.
  */
@@ -14,11 +14,11 @@ import { SKEIN_FROM_SOURCE } from './server-command.ts';
 import { ServerProcess, type StartOptions } from './server-process.ts';
 
 const PROJECT = fileURLToPath(new URL('../../', import.meta.url));
-/** Below node_modules, so that packages are found from there. One directory per content: runs at the same time may differ. */
+/** Bundles live under node_modules, so that imports resolve. Each content hash has its own directory, because concurrent runs may differ. */
 const HOME = join(PROJECT, 'node_modules/.cache/skein-bundles');
 const KEPT_MS = 24 * 3600 * 1000;
 
-/** The entry's path. */
+/** Builds the bundle and returns the path of its entry point. */
 export async function bundleServer(): Promise<string> {
   const files = [...(await bundle()), { name: 'package.json', text: '{ "type": "module" }\n' }];
   const directory = join(HOME, createHash('sha256').update(JSON.stringify(files)).digest('hex').slice(0, 16));
@@ -27,7 +27,7 @@ export async function bundleServer(): Promise<string> {
   return join(directory, 'src/main.js');
 }
 
-/** As a whole, or somebody else has been faster. */
+/** Creates the directory atomically. Another process may have created it first. */
 function place(directory: string, files: readonly BuiltFile[]): void {
   const making = `${directory}.${process.pid}`;
   writeBundle(making, files);
@@ -49,8 +49,8 @@ function dropOld(used: string): void {
 }
 
 /**
- * For vitest, before the first test. A server that ends in order leaves its compiled code for those after it; most servers of the tests
- * are killed, and on a fresh machine each of them would compile everything anew.
+ * Vitest calls this before the first test, to fill the compile cache. Only a server that exits cleanly writes that cache, and most test
+ * servers are killed, so on a fresh machine each of them would compile everything again.
  */
 export async function setup(): Promise<void> {
   if (process.env['SERVER_UNDER_TEST'] !== undefined) return;

@@ -1,7 +1,7 @@
 /**
- * Which programs the process tests start: the server under test, and stock redis-server as the oracle.
+ * Selects the programs that the process tests start: the server under test, and Redis as the oracle.
  *
- * `SERVER_UNDER_TEST='redis-server'` runs every test against stock itself: the tests must be green then, too.
+ * `SERVER_UNDER_TEST='redis-server'` runs every test against Redis itself, where the tests must pass too.
  * `SERVER_UNDER_TEST='node src/main.ts'` starts every server from its sources, as tests with planted faults always do.
  */
 import { spawnSync } from 'node:child_process';
@@ -23,21 +23,21 @@ export const STOCK: ServerCommand = { kind: 'stock', program: 'redis-server', ar
 
 export type ReferenceName = 'redis-7.2' | 'redis-8.8' | 'valkey-9.1';
 
-/** A newer server that test/compat/install-references.sh installs, or null where it is missing: tests that need it are skipped then. */
+/** Returns a newer server that test/compat/install-references.sh installs, or null if it is missing. Its tests are then skipped. */
 export function referenceServer(name: ReferenceName): ServerCommand | null {
   const cache = process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache');
   const program = join(process.env['SKEIN_REFERENCES'] || join(cache, 'skein-references'), name, 'bin/redis-server');
   return existsSync(program) ? { kind: 'stock', program, args: [] } : null;
 }
 
-/** As in `npm start`. */
+/** Starts Skein as `npm start` does. */
 export const SKEIN_FROM_SOURCE: ServerCommand = {
   kind: 'skein',
   program: process.execPath,
   args: [`${PROJECT_DIRECTORY}src/main.ts`],
 };
 const bundle = process.env['SKEIN_BUNDLE'];
-/** From the same sources, put together for this run (server-bundle.ts). */
+/** Starts Skein from the bundle that was built for this run (server-bundle.ts). */
 export const SKEIN: ServerCommand = bundle ? { ...SKEIN_FROM_SOURCE, args: [bundle] } : SKEIN_FROM_SOURCE;
 
 /** The server under test: Skein, unless the environment names another one. */

@@ -1,6 +1,6 @@
 /**
- * Starts a server on a free port in a directory of its own, waits until it serves, and never leaves it behind:
- * it dies with the test process, whichever way that ends.
+ * Starts a server on a free port in its own directory, and waits until it is ready. The server is killed when the test process exits,
+ * however that happens.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -14,14 +14,14 @@ import { TIMEOUT_MS, within } from './wait-until.ts';
 
 export { freePort };
 
-/** Values of several words are lists. */
+/** A value of several words is given as a list. */
 export type Options = Readonly<Record<string, string | number | readonly (string | number)[]>>;
 
 export interface StartOptions {
   readonly command: ServerCommand;
   /** Settings as `--name value`, for either server. Persistence is off unless they say otherwise. */
   readonly options?: Options;
-  /** Settings only Skein knows (`workers`, `shards`, `cross-shard`, …); stock does not get them. */
+  /** Settings that only Skein knows (`workers`, `shards`, `cross-shard`, …). Redis does not get them. */
   readonly skeinOptions?: Options;
   /** Contents of a configuration file given as first argument. */
   readonly config?: string;
@@ -32,7 +32,7 @@ export interface StartOptions {
   /** Options of node itself (`--import …`), before the program's first argument. Skein only. */
   readonly nodeOptions?: readonly string[];
   readonly readyWithinMs?: number;
-  /** Skein prepares its environment by itself and starts over, as it does for a user; otherwise it finds that done. */
+  /** If true, Skein sets up its environment and re-executes itself, as it does for a user. Otherwise the environment is prepared for it. */
   readonly startsOver?: boolean;
 }
 
@@ -48,7 +48,7 @@ const QUIET: Options = { save: '', appendonly: 'no', 'repl-diskless-sync-delay':
  * vitest, and get the default.
  */
 const SPREAD: Options = process.env['VITEST'] === undefined ? {} : { 'connection-routing': 'even' };
-/** What src/main.ts would put there. */
+/** src/main.ts would set these environment variables itself. */
 const PREPARED: Readonly<Record<string, string>> = {
   NODE_COMPILE_CACHE: join(tmpdir(), 'node-compile-cache'),
   ...(hugePagesOnRequest() ? { GLIBC_TUNABLES: 'glibc.malloc.hugetlb=1' } : {}),
@@ -60,14 +60,14 @@ process.on('exit', () => {
   for (const child of alive) child.kill('SIGKILL');
 });
 
-// Linux ends the child when this process is killed hard and no exit handler runs
+// With setpriv, Linux kills the child even if this process is killed and no exit handler runs.
 const DEATH_WRAP =
   existsSync('/usr/bin/setpriv') && spawnSync('/usr/bin/setpriv', ['--pdeathsig', 'KILL', 'true']).status === 0;
 
 export class ServerProcess {
   readonly port: number;
   readonly directory: string;
-  /** Milliseconds from the start to `Ready to accept`; 0 while it did not come. */
+  /** Milliseconds from the start to `Ready to accept`, or 0 until then. */
   readyMs = 0;
   private readonly start: StartOptions;
   private readonly child: ChildProcess;
@@ -102,7 +102,7 @@ export class ServerProcess {
     this.child.stderr?.on('data', (chunk) => this.collect(String(chunk)));
   }
 
-  /** Starts and waits for `Ready to accept`. A port that was taken meanwhile is given up for another one. */
+  /** Starts a server and waits for `Ready to accept`. If the port has been taken meanwhile, it retries with another one. */
   static async start(start: StartOptions): Promise<ServerProcess> {
     for (let attempt = 1; ; attempt++) {
       const server = await ServerProcess.spawn(start);
@@ -120,7 +120,7 @@ export class ServerProcess {
     return new ServerProcess(start, start.port ?? (await freePort()), directory);
   }
 
-  /** False: it ended, or did not say `Ready to accept` in time. */
+  /** Returns false if the server exited, or did not log `Ready to accept` in time. */
   async ready(): Promise<boolean> {
     const began = performance.now();
     const ready = new Promise<boolean>((resolve) => {
@@ -149,7 +149,7 @@ export class ServerProcess {
     return alive.has(this.child);
   }
 
-  /** What it wrote to stdout and stderr so far (the last megabytes). */
+  /** Returns the last megabytes of the server's stdout and stderr. */
   log(): string {
     return this.output;
   }
@@ -163,7 +163,7 @@ export class ServerProcess {
     return within(`end of the server\n${this.output.slice(-2000)}`, this.ended, withinMs);
   }
 
-  /** SIGTERM, a clean end, and the directory removed if it was made here. */
+  /** Sends SIGTERM, waits for the exit, and removes the directory if it was created here. */
   async stop(): Promise<Exit> {
     this.child.kill('SIGTERM');
     try {
@@ -173,13 +173,13 @@ export class ServerProcess {
     }
   }
 
-  /** SIGKILL; the directory stays, for a restart. */
+  /** Sends SIGKILL, and keeps the directory for a restart. */
   async kill(): Promise<Exit> {
     this.child.kill('SIGKILL');
     return this.exit();
   }
 
-  /** Nobody reads its standard output and error any more. */
+  /** Closes the reading ends of the server's stdout and stderr. */
   closeOutput(): void {
     this.child.stdout?.destroy();
     this.child.stderr?.destroy();
@@ -189,7 +189,7 @@ export class ServerProcess {
     this.child.kill(signal);
   }
 
-  /** A new process on the same directory and port with the same options, some of them changed. */
+  /** Starts a new process with the same directory, port and options, except for `changes`. */
   restart(changes: Partial<StartOptions> = {}): Promise<ServerProcess> {
     return ServerProcess.start({ ...this.start, directory: this.directory, port: this.port, ...changes });
   }
@@ -206,7 +206,7 @@ export class ServerProcess {
   }
 }
 
-/** Server processes of one test file; `removeAll` belongs into `afterAll` or `afterEach`. */
+/** Tracks the server processes of one test file. Call `removeAll` in `afterAll` or `afterEach`. */
 export class ServerGroup {
   private readonly servers: ServerProcess[] = [];
 
@@ -224,7 +224,7 @@ export class ServerGroup {
   }
 }
 
-/** Not those settings of the C library that are meant for the processes of the tests. */
+/** Returns the server's environment, without the glibc settings that are meant for the test processes. */
 function environmentOf({ command, env, startsOver }: StartOptions): NodeJS.ProcessEnv {
   const { GLIBC_TUNABLES: _, ...inherited } = process.env;
   const prepared = command.kind === 'skein' && startsOver !== true;
@@ -246,7 +246,7 @@ function commandLine(start: StartOptions, port: number, directory: string): [str
   return DEATH_WRAP ? ['/usr/bin/setpriv', ['--pdeathsig', 'KILL', command.program, ...args]] : [command.program, args];
 }
 
-/** The process runs in its own directory: files of the project are named from the project's directory. */
+/** Makes paths of project files absolute, because the server runs in its own directory. */
 function fromProject(arg: string): string {
   const inProject = join(PROJECT_DIRECTORY, arg);
   return !arg.startsWith('-') && existsSync(inProject) ? inProject : arg;

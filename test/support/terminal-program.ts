@@ -1,4 +1,4 @@
-/** A program on a terminal of the test's own. Python owns the terminal, because Node.js cannot create one. */
+/** Runs a program on a pseudo-terminal. Python owns the terminal, because Node.js cannot create one. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { waitUntil } from './wait-until.ts';
 
@@ -31,7 +31,7 @@ export class TerminalProgram {
     this.exit = new Promise((resolve) => this.child.on('close', resolve));
   }
 
-  /** Types text, and waits for `expected` behind it. Returns what the program wrote. */
+  /** Types text, and waits for `expected` to follow. Returns the program's output. */
   type(text: string, expected: string): Promise<string> {
     this.output = '';
     this.child.stdin?.write(text);

@@ -18,9 +18,9 @@ export const FILES = {
   authority: writeCertificate(directory, AUTHORITY),
   client: writeCertificate(directory, CLIENT),
   server: writeCertificate(directory, makeCertificate('server', AUTHORITY)),
-  /** For servers with RSA keys. */
+  /** This certificate has an RSA key. */
   rsa: writeCertificate(directory, makeCertificate('rsa', AUTHORITY, 'rsa')),
-  /** Another authority, which the servers do not know. */
+  /** This certificate is from another CA, which the servers do not trust. */
   stranger: writeCertificate(directory, makeCertificate('stranger')),
 };
 

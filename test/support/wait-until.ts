@@ -1,9 +1,9 @@
 /**
- * The one place of the tests that lets time pass: everything else waits for a condition.
+ * This is the only test module that sleeps. All other test code waits for a condition.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 
-/** How long tests wait for what must come. On a busy machine even the start of a server can take 15 s. */
+/** The default timeout for an expected event. On a busy machine even the start of a server can take 15 s. */
 export const TIMEOUT_MS = 45_000;
 
 /** Resolves once `condition` holds; throws with `what` after `withinMs`. Asks again every `everyMs`. */
@@ -25,7 +25,7 @@ export async function waitForClock(unixMs: number): Promise<void> {
   for (let left = unixMs - Date.now(); left > 0; left = unixMs - Date.now()) await pause(left);
 }
 
-/** The promise's value, or a rejection that names `what` after `withinMs`. The promise itself goes on. */
+/** Returns the promise's value, or rejects with `what` after `withinMs`. The promise itself is not cancelled. */
 export async function within<T>(what: string, promise: Promise<T>, withinMs: number): Promise<T> {
   const stop = new AbortController();
   const late = pause(withinMs, undefined, { signal: stop.signal, ref: true }).then(
@@ -41,7 +41,7 @@ export async function within<T>(what: string, promise: Promise<T>, withinMs: num
   }
 }
 
-/** For clients that are slow on purpose. A test that waits for something uses `waitUntil`. */
+/** Sleeps, for clients that are slow on purpose. A test that waits for something uses `waitUntil`. */
 export async function pauseFor(ms: number): Promise<void> {
   await pause(ms);
 }

@@ -20,11 +20,11 @@ export function untilRetired(client: RespClient): Promise<void> {
 }
 
 export class WorkerChurn {
-  /** As INFO showed them last. */
+  /** The number of shard moves that INFO last reported. */
   moves = 0;
-  /** Threads that have started and ended again. */
+  /** The number of threads that have started and exited again. */
   endedThreads = 0;
-  /** Rejects if a change fails. Resolves after `stop`, or when the server has gone. */
+  /** Rejects if a change fails. Resolves after `stop`, or when the server has exited. */
   readonly done: Promise<void>;
   private stops = false;
 
@@ -54,7 +54,7 @@ export class WorkerChurn {
     };
     while (!this.stops) {
       await serveWith(MAX_WORKERS);
-      // workers that have just begun to retire return to service
+      // This makes workers that have just begun to retire return to service.
       await client.must('CONFIG', 'SET', 'workers', 1);
       await serveWith(MAX_WORKERS);
       const fewer = 1 + roll(MAX_WORKERS - 1);

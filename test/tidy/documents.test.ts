@@ -18,7 +18,7 @@ function wrong(pattern: RegExp, isRight: (text: string, document: string) => boo
   );
 }
 
-test('links lead to files', () => {
+test('links point to existing files', () => {
   expect(wrong(/\]\(([\w./-]+)(?:#[^)]*)?\)/g, (path, document) => exists(dirname(document), path))).toEqual([]);
 });
 
@@ -28,7 +28,7 @@ test('paths of sources exist', () => {
   );
 });
 
-test('npm scripts exist, and there are few', () => {
+test('the npm scripts in the documents exist, and there are at most 15 scripts', () => {
   const { scripts } = JSON.parse(read('package.json')) as { scripts: Record<string, string> };
   expect(Object.keys(scripts).length).toBeLessThanOrEqual(15);
   expect(wrong(/npm run ([\w:-]+)/g, (name) => name in scripts)).toEqual([]);

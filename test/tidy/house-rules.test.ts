@@ -14,11 +14,11 @@ describe('the project', () => {
     expect(sources.flatMap(upwardImports)).toEqual([]);
   });
 
-  test('clock, randomness, timers, files and sockets stay at the edges; no any, no barrels', () => {
+  test('clock, randomness, timers, files and sockets are used only in I/O modules; no any, no barrels', () => {
     expect(sources.flatMap(banned)).toEqual([]);
   });
 
-  test('files have one subject, a telling name and a size that fits', () => {
+  test('files have valid names and are not too long', () => {
     expect(sources.flatMap(misshapen)).toEqual([]);
   });
 
@@ -35,7 +35,7 @@ describe('the project', () => {
     expect(starting.filter(({ path }) => !/stock|closed-servers|embedded-server/.test(path))).toEqual([]);
   });
 
-  test('no other directories at the top', () => {
+  test('there are no unexpected top-level directories', () => {
     const directories = readdirSync(PROJECT_DIRECTORY, { withFileTypes: true })
       .filter((entry) => entry.isDirectory() && !entry.name.startsWith('.'))
       .map((entry) => entry.name);
@@ -45,7 +45,7 @@ describe('the project', () => {
   });
 });
 
-describe('the rules see', () => {
+describe('the checks detect', () => {
   test.each([
     ['native-free-shm/a.ts', "import { b } from '../src/resp/b.ts';"],
     ['src/resp/a.ts', "import type { B } from '../commands/b.ts';"],
@@ -71,7 +71,7 @@ describe('the rules see', () => {
     expect(banned(code(path, text))).toHaveLength(1);
   });
 
-  test('rules that nobody wrote down', () => {
+  test('citations of rules that do not exist', () => {
     const names = ruleNames('### Wait without latches\n');
     const text = '// rule "wait without latches", rule "wait and see", (R3)';
     expect(unknownRules(code('src/server/net/a.ts', text), names)).toEqual([
@@ -80,11 +80,11 @@ describe('the rules see', () => {
     ]);
   });
 
-  test('comments are no code', () => {
+  test('nothing in comments', () => {
     expect(banned(code('src/resp/a.ts', '// never Date.now()\n/* nor Math.random */ f(any(1));'))).toEqual([]);
   });
 
-  test('names and sizes', () => {
+  test('bad file names and long files', () => {
     expect(misshapen(code('src/resp/utils.ts', ''))).toHaveLength(1);
     expect(misshapen(code('src/resp/ReplyWriter.ts', ''))).toHaveLength(1);
     expect(misshapen(code('src/resp/long.ts', '\n'.repeat(800)))).toHaveLength(1);

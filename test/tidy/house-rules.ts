@@ -1,9 +1,9 @@
-/** The rules of the house as functions from source text to complaints. They read lines, for TypeScript 7 has no stable compiler API. */
+/** The project's code rules, as functions from source text to violations. They scan text, because TypeScript 7 has no stable compiler API. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 
 export interface Source {
-  /** From the project's directory, with `/`. */
+  /** The path is relative to the project directory, and uses `/`. */
   readonly path: string;
   readonly text: string;
 }
@@ -20,7 +20,7 @@ export function projectSources(root: string): Source[] {
   );
 }
 
-/** The text without comments and without prose in strings; lines keep their numbers. */
+/** Returns the text without comments and without strings that contain spaces. Line numbers are preserved. */
 export function codeOf(text: string): string {
   const tokens = /\/\*[\s\S]*?\*\/|\/\/[^\n]*|'(?:\\.|[^'\\\n])*'|"(?:\\.|[^"\\\n])*"|`(?:\\.|[^`\\])*`/g;
   return text.replace(tokens, (token) => {
@@ -60,9 +60,9 @@ const BANS: readonly Ban[] = [
   { what: 'an event emitter inside', pattern: /extends EventEmitter\b/, allowed: nowhere },
 ];
 
-/** Constructs that do not belong where they stand. */
+/** Returns the uses of constructs that are banned in this file. */
 export function banned(source: Source): string[] {
-  if (source.path.startsWith('test/tidy/')) return []; // its samples are what it looks for
+  if (source.path.startsWith('test/tidy/')) return []; // These files contain banned constructs as samples.
   const code = codeOf(source.text);
   return BANS.filter((ban) => !ban.allowed(source.path) && ban.pattern.test(code)).map((ban) => {
     const line = code.slice(0, code.search(ban.pattern)).split('\n').length;
@@ -70,7 +70,7 @@ export function banned(source: Source): string[] {
   });
 }
 
-/** Names and sizes of single files. */
+/** Returns violations of the rules for file names and sizes. */
 export function misshapen(source: Source): string[] {
   const complaints: string[] = [];
   const name = basename(source.path);
@@ -87,7 +87,7 @@ export function ruleNames(rules: string): Set<string> {
   return new Set([...rules.matchAll(/^### (.+)$/gm)].map(([, name]) => name.toLowerCase()));
 }
 
-/** Citations of rules that do not exist, by name or by the numbers of old design papers. */
+/** Returns citations of rules that do not exist, by name or by an obsolete rule number. */
 export function unknownRules(source: Source, names: ReadonlySet<string>): string[] {
   const cited = [...source.text.matchAll(/\brule "([^"\n]+)"/g)].map(([, name]) => name);
   const numbers = [...source.text.matchAll(/\(R\d{1,2}\b/g)].map(([number]) => number);

@@ -12,13 +12,13 @@ const PLANT = new RegExp(String.raw`file: ${VALUE},\s+text:\s+${VALUE},`, 'g');
 
 const read = (path: string): string => readFileSync(join(PROJECT_DIRECTORY, path), 'utf8');
 
-/** The text of a literal, or of a constant in `source`. */
+/** Returns the value of a string literal, or of a constant in `source`. */
 function textOf(value: string, source: string): string | undefined {
   const literal = /^['"]/.test(value) ? value : new RegExp(`const ${value} =\\s+(${LITERAL});`).exec(source)?.[1];
   return literal && runInNewContext(literal);
 }
 
-test('the text of each planted fault is in its file, once', () => {
+test('the text of each planted fault occurs exactly once in its file', () => {
   const names = readdirSync(join(PROJECT_DIRECTORY, 'test'), { recursive: true, encoding: 'utf8' });
   const plants = names
     .filter((name) => name.endsWith('.ts'))
@@ -28,6 +28,6 @@ test('the text of each planted fault is in its file, once', () => {
     });
   expect(plants.length).toBeGreaterThan(50);
   const outdated = plants.filter(([, file, text]) => file && text && read(file).split(text).length !== 2);
-  // this one is wrong on purpose
+  // This plant is wrong on purpose.
   expect(outdated).toEqual([['e2e/faults/planted-faults.test.ts', 'src/engine/dispatch/executor.ts', 'no such text']]);
 });

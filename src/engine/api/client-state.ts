@@ -49,15 +49,15 @@ export abstract class ClientState {
   /** Sends a last error after the missing replies. It is called only while `isBusy`. */
   failLast(_error: string): void {}
 
-  /** Is called when the client has taken output. */
+  /** Runs when output has been sent to the client. */
   onOutputSent(): void {}
 
-  /** Is called when the client's watches end. */
+  /** Runs when the client's watches end. */
   endWatch(): void {}
 
-  /** Is called for the command RESET. */
+  /** Runs on the RESET command. */
   reset(): void {}
 
-  /** Is called when the connection closes, or leaves this worker. */
+  /** Runs when the connection closes, or leaves this worker. */
   close(): void {}
 }

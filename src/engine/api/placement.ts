@@ -39,7 +39,7 @@ export abstract class Placement {
   /** Sees a waiting command before each attempt. Returns RUN, BUSY, CONFIRM, REDIRECT or RETRY. */
   abstract resume(session: Session, command: Command, args: Args, bits: number): Verdict;
 
-  /** Is called under the latches after the verdict CONFIRM. Returns RUN, BUSY or REDIRECT. */
+  /** Runs under the latches after the verdict CONFIRM. Returns RUN, BUSY or REDIRECT. */
   confirm(_session: Session, _command: Command, _args: Args): Verdict {
     return RUN;
   }
@@ -63,7 +63,7 @@ export abstract class Placement {
     return null;
   }
 
-  /** Is called between commands, when the worker has been woken. */
+  /** Runs between commands, when the worker has been woken. */
   poll(): void {}
 
   // ---- data

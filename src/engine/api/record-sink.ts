@@ -58,10 +58,10 @@ export abstract class RecordSink {
     return true;
   }
 
-  /** Is called when SWAPDB is recorded and has exchanged databases `a` and `b` of this shard. A sink that leaves out keys corrects its copy. */
+  /** Runs when SWAPDB is recorded and has exchanged databases `a` and `b` of this shard. A sink that leaves out keys corrects its copy. */
   swapped(_ctx: CommandContext, _ks: Keyspace, _a: number, _b: number): void {}
 
-  /** Is called when a command has ended, but only while durability rules exist. The operation may have more commands. */
+  /** Runs when a command has ended, but only while durability rules exist. The operation may have more commands. */
   endCommand(_ctx: CommandContext): void {}
 
   /** Returns true if the sink is too slow, so that writes to this shard must wait. It is also called without latches. The time is monotonic. */

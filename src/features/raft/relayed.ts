@@ -14,7 +14,7 @@ export interface Relayed {
   endWatch(): void;
   /** Sends an error after the missing replies. */
   failLast(error: string): void;
-  /** Is called when the client has taken output. */
+  /** Runs when output has been sent to the client. */
   onOutputSent(): void;
   /** Closes the client's links. */
   end(): void;

@@ -16,7 +16,7 @@ export interface ReplicaFeedLink {
   continue(): void;
   /** Handles REPLCONF ACK. `synced` is the offset on the replica's disk, or -1 if it did not tell. `hasStopped` says it cannot apply what follows. */
   acknowledge(offset: number, synced: number, hasStopped: boolean): void;
-  /** Is called when the connection has closed. */
+  /** Runs when the connection has closed. */
   end(): void;
 }
 

@@ -1,5 +1,5 @@
 /**
- * Random ACL rules and random commands: Skein and Redis describe the user with the same words, and allow and refuse the same.
+ * With random ACL rules, Skein and Redis describe the user identically, and allow and reject the same random commands.
  *
  *   ACL_RULE_SETS=5000 PROPERTY_SEED=random npx vitest run test/e2e/differential/acl-rules.test.ts        longer, with other rules
  */
@@ -13,7 +13,7 @@ import { KEYS, type Words } from './arbitrary-parts.ts';
 import { COMMANDS_OF_FAMILIES } from './command-arbitraries.ts';
 
 const RULE_SETS = Number(process.env['ACL_RULE_SETS'] ?? 400);
-/** Commands that are tried for each user. */
+/** The number of commands that are tried for each user. */
 const COMMANDS = 50;
 
 const redis = referenceServer('redis-7.2');
@@ -29,7 +29,7 @@ async function replies(client: RespClient, commands: readonly Words[]): Promise<
   return (await client.pipelineRaw(commands)).map((bytes) => plain(decodeReply(bytes)));
 }
 
-/** Rules about `names`, and keys and channels that the commands use. Some are not valid. */
+/** Generates rules for the commands in `names`, and for the keys and channels that they use. Some rules are invalid. */
 function ruleSets(names: readonly string[], categories: readonly string[]): fc.Arbitrary<string[]> {
   const name = fc.constantFrom(...names);
   const pattern = fc.oneof(
@@ -105,14 +105,14 @@ describe.skipIf(redis === null)('random users', () => {
   });
   afterAll(() => servers.removeAll());
 
-  test('may do the same', async () => {
+  test('have the same permissions as in Redis', async () => {
     const command = fc.oneof(...COMMANDS_OF_FAMILIES, fc.constantFrom(...CHANNELS, ...OTHERS));
     const commands = fc.array(command, { minLength: COMMANDS, maxLength: COMMANDS });
     await fc.assert(
       fc.asyncProperty(ruleSets(names, categories), commands, async (rules, lines) => {
         const burst: Words[] = [
           ['ACL', 'SETUSER', 'u', 'reset', 'clearselectors', ...rules],
-          // what a rule set with an error leaves
+          // Also apply the rules one by one, because one invalid rule rejects the whole set.
           ...rules.map((rule) => ['ACL', 'SETUSER', 'u', rule]),
           ['ACL', 'GETUSER', 'u'],
           ['ACL', 'LIST'],

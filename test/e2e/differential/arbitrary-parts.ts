@@ -1,4 +1,4 @@
-/** What arbitraries of commands are made of: keys, numbers, texts, optional and repeated parts, rows of a command and its arguments. */
+/** Building blocks of the command generators: keys, numbers, strings, optional and repeated parts, and command rows. */
 import fc from 'fast-check';
 
 export type Words = readonly string[];
@@ -8,7 +8,7 @@ export type Part = fc.Arbitrary<string | Words>;
 /** A command and its arguments. */
 export type Row = readonly [string, ...Part[]];
 
-// some of them share a hash tag, the others are spread over the shards
+// Some keys share a hash tag, and the others are spread over the shards.
 export const KEYS: Words = [
   'a',
   'b',
@@ -24,7 +24,7 @@ export const KEYS: Words = [
   '*',
   'h?llo',
 ];
-// mostly a few, so that commands meet keys that exist
+// Prefer a few keys, so that commands often hit existing ones.
 export const key = fc.oneof(
   { weight: 3, arbitrary: fc.constantFrom(...KEYS.slice(0, 4)) },
   { weight: 1, arbitrary: fc.constantFrom(...KEYS) },
@@ -65,7 +65,7 @@ export const word = (text: string) => fc.constant(text);
 export const oneOf = (...texts: string[]) => fc.constantFrom(...texts);
 export const maybe = (part: Part): Part => fc.option(part, { nil: [] });
 
-/** Some of these options, in any order. */
+/** Generates a subset of these options, in any order. */
 export function options(...parts: Part[]): fc.Arbitrary<Words> {
   const chosen = fc.shuffledSubarray(parts, { maxLength: Math.min(3, parts.length) });
   return chosen.chain((some) => fc.tuple(...some)).map((found): Words => found.flat());

@@ -27,12 +27,12 @@ import { SETS } from './set-arbitraries.ts';
 import { SORTED_SETS } from './sorted-set-arbitraries.ts';
 import { STREAMS } from './stream-arbitraries.ts';
 
-/** One step of a run: who sends it, and what. */
+/** One step of a run: a client and what it sends. */
 export type Step =
   | { readonly kind: 'command'; readonly client: number; readonly words: Words }
   /** A whole SCAN from cursor 0 to its end, with these options. */
   | { readonly kind: 'scan'; readonly client: number; readonly words: Words }
-  /** Sets a key that lives for some milliseconds, and waits until it is dead. */
+  /** Sets a key with a TTL of a few milliseconds, and waits until it has expired. */
   | { readonly kind: 'lapse'; readonly client: number; readonly words: Words; readonly lifeMs: number };
 
 const value: fc.Arbitrary<string> = fc.oneof(
@@ -43,11 +43,11 @@ const value: fc.Arbitrary<string> = fc.oneof(
   { weight: 1, arbitrary: fc.constantFrom('x'.repeat(44), 'x'.repeat(45), 'ohmytext', 'mynewtext', 'abcabcabc') },
 );
 
-// far enough away that the two servers need not read the clock at the same moment, or in the past
+// These times are in the past, or so far ahead that the servers need not read the clock at the same moment.
 const ODD_TIMES = ['0', '-1', '9223372036854775807', '9223372036854775', 'x', ''];
 const seconds = fc.constantFrom('100', '1000', '1000000', ...ODD_TIMES);
 const milliseconds = fc.constantFrom('100000', '1000000', '1000000000', ...ODD_TIMES);
-// where times from now are compared, equal ones would differ by when the command came
+// These TTLs rarely repeat, because a comparison of equal TTLs would depend on when the command arrived.
 const unequalSeconds = fc.integer({ min: 1, max: 5000 }).map((n) => String(n * 1009));
 const unequalMilliseconds = unequalSeconds.map((text) => `${text}000`);
 const unixSeconds = fc.constantFrom('33000000000', '33000000001', '1', '0', '-5', '9223372036854775', '1.5');
@@ -163,10 +163,10 @@ const SELDOM: readonly Row[] = [
   ['OBJECT', oneOf('NOSUCH', 'ENCODING')],
 ];
 
-/** Now and then one argument too few, one too many, or the name in small letters. */
+/** Occasionally drops an argument, adds one, or writes the name in lower case. */
 function distorted(words: fc.Arbitrary<Words>): fc.Arbitrary<Words> {
   return fc.tuple(words, fc.nat(40)).map(([text, how]) => {
-    // without its count SPOP takes one by chance, and the two servers go different ways
+    // Without its count, SPOP removes a random member, and the two servers would diverge.
     if (how === 0) return text.length > 1 && text[0] !== 'SPOP' ? text.slice(0, -1) : text;
     if (how === 1) return [...text, 'extra'];
     if (how < 5) return [text[0].toLowerCase(), ...text.slice(1)];
@@ -174,7 +174,7 @@ function distorted(words: fc.Arbitrary<Words>): fc.Arbitrary<Words> {
   });
 }
 
-/** All rows, and how often each family comes. */
+/** The rows of each command family, with the family's weight. */
 const FAMILIES: readonly (readonly [weight: number, rows: readonly Row[]])[] = [
   [10, STRINGS],
   [5, BITMAPS],
@@ -189,12 +189,12 @@ const FAMILIES: readonly (readonly [weight: number, rows: readonly Row[]])[] = [
   [4, EXPIRY],
   [1, SELDOM],
 ];
-/** Names of the commands that a run may contain, in capital letters. */
+/** The upper-case names of the commands that a run may contain. */
 export const COMMANDS_OF_RUNS: ReadonlySet<string> = new Set(
   FAMILIES.flatMap(([, rows]) => rows.map(([name]) => name)),
 );
 
-/** Commands of one family each, as their rows say. */
+/** One generator for each command family, without distortions. */
 export const COMMANDS_OF_FAMILIES: readonly fc.Arbitrary<Words>[] = FAMILIES.map(([, rows]) => fromRows(rows));
 
 export const ANY_COMMAND = distorted(
@@ -207,7 +207,7 @@ const scanOptions = options(
   pair('TYPE', oneOf('string', 'STRING', 'list')),
 );
 
-/** Runs of up to `maxSteps` steps by `clients` clients, who tend to send several commands in a row. `command`: what they send. */
+/** Generates runs of up to `maxSteps` steps from `command`. Each of the `clients` clients tends to send several in a row. */
 export function runs(
   maxSteps: number,
   clients: number,

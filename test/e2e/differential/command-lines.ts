@@ -1,4 +1,4 @@
-/** Command lines made of the command table, in which one argument has a value that is out of the ordinary. */
+/** Builds command lines from the command table in which one argument has an extreme value. */
 
 import type { Command } from '../../../src/engine/api/command.ts';
 import type { CommandDocArgument } from '../../../src/engine/api/spec.ts';
@@ -6,7 +6,7 @@ import { COMMANDS } from '../../../src/features/list.ts';
 
 const VALUES = ['-9223372036854775808', '-1', '0', '9007199254740993', '9223372036854775807', '9223372036854775808'];
 
-/** Nobody would be left to compare with, or nothing to compare. */
+/** These commands are skipped, because they would stop the server or have no comparable reply. */
 const LEFT_OUT: Readonly<Record<string, string>> = {
   shutdown: 'ends the server',
   debug: 'for tests of each server',
@@ -21,22 +21,22 @@ const LEFT_OUT: Readonly<Record<string, string>> = {
   waitaof: 'is newer than stock',
 };
 
-/** Command lines that stock 7.0 answers in another way on purpose: docs/guide/differences.md. */
+/** Skein intentionally replies to these command lines differently from Redis 7.0 (docs/guide/differences.md). */
 export const OTHER_IN_STOCK = [
-  // the digits of scores
+  // Scores are formatted with different digits.
   /^zincrby /,
-  // places in each server's own table
+  // Cursors are positions in each server's own hash table.
   /^s?scan( set)? \S+$/,
   /^lpos .* RANK -9223372036854775808/,
-  // it makes room for them all, and there is none
+  // Redis tries to allocate memory for the whole count, and fails.
   /^xautoclaim .* COUNT 9007199254740993/,
-  // 8.2 and later have more fields
+  // Redis 8.2 and later have more fields.
   /^xinfo stream/,
-  // 7.2 adds the present time
+  // Redis 7.2 adds the current time.
   /^xread.* BLOCK 9223372036854775807/,
 ];
 
-/** One key of each type, called by it. */
+/** These commands create one key of each type, named after the type. */
 export const SEED: string[][] = [
   ['SET', 'string', '12'],
   ['RPUSH', 'list', '3', '1', '2'],
@@ -48,9 +48,9 @@ export const SEED: string[][] = [
   ['GEOADD', 'geo', '1', '1', 'a'],
 ];
 
-/** What stands for an argument that is not the one in question, by its name and its type. */
+/** Default values for the arguments that are not under test, by name and type. */
 const BY_NAME: Readonly<Record<string, string>> = {
-  // what there is already, so that nothing waits
+  // This id selects existing entries, so that no command blocks.
   id: '0',
   start: '0',
   end: '1',
@@ -79,7 +79,7 @@ function keyOf(command: Command): string {
   return group;
 }
 
-/** The words of an argument; `path` leads to the one that gets the value. */
+/** Returns the words of an argument. `path` leads to the nested argument that gets `value`. */
 function wordsOf(
   command: Command,
   argument: CommandDocArgument,
@@ -104,16 +104,16 @@ function wordsOf(
 
 type Types = readonly CommandDocArgument['type'][];
 
-/** The ways to the arguments of these types. */
+/** Yields the paths to all nested arguments of these types. */
 function* pathsIn(argument: CommandDocArgument, types: Types): Generator<CommandDocArgument[]> {
   if (types.includes(argument.type)) yield [argument];
   for (const inner of argument.arguments ?? []) for (const path of pathsIn(inner, types)) yield [argument, ...path];
 }
 
-/** A command line for each whole number among the arguments of each command, and for each value. */
+/** Yields a command line for each integer argument of each command, with each value. */
 export const integerLines = (): Generator<string[]> => commandLines(['integer', 'unix-time'], VALUES);
 
-/** The same for arguments of any types. */
+/** Yields a command line for each argument of these types, with each of `values`. */
 export function* commandLines(types: Types, values: readonly string[]): Generator<string[]> {
   for (const command of COMMANDS.byId) {
     if (Object.keys(LEFT_OUT).some((name) => command.fullName === name || command.fullName.startsWith(`${name}|`)))

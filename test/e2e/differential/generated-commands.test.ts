@@ -1,4 +1,4 @@
-/** Every command on data occurs in the random commands that are compared with stock Redis, or stands here with a reason. */
+/** Every data command occurs in the random commands that are compared with Redis, or is listed here with a reason. */
 import { expect, test } from 'vitest';
 import { COMMANDS } from '../../../src/features/list.ts';
 import { isNewerThanStock } from '../../compat/newer-commands.ts';
@@ -27,7 +27,7 @@ const REASONS: Readonly<Record<string, string>> = {
   PFSELFTEST: 'changes nothing and answers OK',
 };
 
-test('no command is forgotten', () => {
+test('every data command is generated, or listed with a reason', () => {
   const generated = new Set([...COMMANDS_OF_RUNS, ...SORTS.map(([name]) => name)]);
   const data = COMMANDS.topLevel
     .filter((command) => DATA_GROUPS.includes(command.spec.group) && !isNewerThanStock(command))

@@ -1,4 +1,4 @@
-/** Random commands on hashes. Keys and fields are few, some values are long and some hashes large, so that both forms occur. */
+/** Random hash commands on few keys and fields. Some values are long and some hashes large, so that both encodings occur. */
 import fc from 'fast-check';
 import {
   float,

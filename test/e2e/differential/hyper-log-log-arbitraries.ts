@@ -20,7 +20,7 @@ const madeUp = fc.constantFrom(
   `${header('\x01')}${'\x3f'.repeat(255)}\x3e\xfc`,
   `${header('\x00')}${'\0'.repeat(12288)}`,
   `${header('\x00')}${'\x41'.repeat(12288)}`,
-  // damaged ones: other lengths, encodings, words
+  // These values are damaged: they have a wrong length, encoding or header.
   `${header('\x00')}${'\0'.repeat(12287)}`,
   `${header('\x02')}\x7f\xff`,
   'HYLL',
@@ -44,7 +44,7 @@ export const HYPER_LOG_LOGS: readonly Row[] = [
   ['DEL', ownKey],
 ];
 
-/** Is this one of the keys that hold HyperLogLogs? */
+/** Returns true for the keys that hold HyperLogLogs. */
 export function isHyperLogLogKey(name: string): boolean {
   return name.includes('hll');
 }

@@ -1,6 +1,6 @@
 /**
- * Whole numbers at their limits: every argument that the command table calls an integer or a time gets values up to ±2^63, and the reply must
- * be stock's. A double, which is what numbers are here, holds 53 bits.
+ * Every integer or time argument in the command table gets values up to ±2^63, and the reply must match Redis. This needs a test because
+ * JavaScript numbers hold only 53 bits.
  */
 import { afterAll, expect, test } from 'vitest';
 import { COMMANDS } from '../../../src/features/list.ts';
@@ -11,16 +11,16 @@ import { ServerGroup } from '../../support/server-process.ts';
 import { InProcess } from '../../unit/commands/in-process.ts';
 import { integerLines, OTHER_IN_STOCK, SEED } from './command-lines.ts';
 
-/** Options that stock 7.0 does not know. */
+/** Redis 7.0 does not know these options. */
 const HAS_NEWER_OPTION = /^(client (list|kill) |xreadgroup .* CLAIM )/;
-/** The order of keys is each server's own. */
+/** Each server returns keys in its own order. */
 const sorted = (reply: string | undefined) => reply?.split('\r\n').sort().join(' ');
 
 const servers = new ServerGroup();
 afterAll(() => servers.removeAll());
 
-describeWith([STOCK.program], 'whole numbers at their limits', () => {
-  test('as stock answers', async () => {
+describeWith([STOCK.program], 'integer arguments at their limits', () => {
+  test('get the same replies as in Redis', async () => {
     const options = { 'slowlog-log-slower-than': '-1' };
     const stock = await (await servers.start({ command: STOCK, options })).connect();
     const skein = new InProcess({ settings: options });

@@ -1,6 +1,6 @@
 /**
- * Random commands on lists. Keys are few, so that lists meet; elements are few, so that they are found, and some are as long as a
- * node or longer, or come in hundreds, so that both forms and every change between them occur.
+ * Random list commands. There are few keys and few distinct elements, so that commands hit existing data. Some elements fill a whole node,
+ * and some come in hundreds, so that both encodings and all conversions occur.
  */
 import fc from 'fast-check';
 import { integer, key, maybe, oneOf, options, type Part, pair, type Row, type Words, word } from './arbitrary-parts.ts';
@@ -37,7 +37,7 @@ const oddSources: Part = fc
   .tuple(oneOf('0', '-1', 'x', '1', '2', '4', '100'), fc.array(ownKey, { maxLength: 3 }))
   .map(([n, some]): Words => [n, ...some]);
 
-/** Short, or refused: nobody else pushes while a client of a run waits. */
+/** Timeouts are short or invalid, because no other client pushes while a client is blocked. */
 export const timeout = oneOf('0.001', '0.002', '1e-3', '-1', 'x', '');
 const blockKeys: Part = fc.array(readKey, { minLength: 1, maxLength: 3 });
 

@@ -1,8 +1,8 @@
-/** Lua code as a tree that can be made smaller: the smallest program that two servers still run differently is the one to read. */
+/** Represents Lua code as a tree that can be shrunk, to find the smallest program on which two servers differ. */
 
 export type Code = string | Expression | Block | readonly Code[];
 
-/** May be replaced by a constant, or by an expression inside of it. */
+/** Shrinking may replace an expression with a constant or with one of its subexpressions. */
 export class Expression {
   readonly code: Code;
 
@@ -11,7 +11,7 @@ export class Expression {
   }
 }
 
-/** Statements, any of which may be left out. */
+/** Shrinking may remove any statement of a block. */
 export class Block {
   readonly statements: readonly Code[];
 
@@ -20,7 +20,7 @@ export class Block {
   }
 }
 
-/** One statement a line. */
+/** Returns the source text, with one statement per line. */
 export function sourceOf(code: Code): string {
   if (typeof code === 'string') return code;
   if (code instanceof Expression) return sourceOf(code.code);
@@ -28,12 +28,12 @@ export function sourceOf(code: Code): string {
   return (code as readonly Code[]).map(sourceOf).join('');
 }
 
-/** Smaller programs, those that leave out most first. */
+/** Yields smaller programs, starting with the largest reductions. */
 export function* smaller(code: Code): Generator<Code> {
   if (typeof code === 'string') return;
   if (code instanceof Expression) {
     yield* inner(code.code, Expression);
-    // a variable that is not used can go
+    // Replacing a variable with nil lets its declaration be removed later.
     if (typeof code.code !== 'string' || /^[a-z]+\d+$/.test(code.code)) yield 'nil';
     for (const one of smaller(code.code)) yield new Expression(one);
   } else if (code instanceof Block) {
@@ -50,7 +50,7 @@ function* shorter(statements: readonly Code[]): Generator<readonly Code[]> {
       yield [...statements.slice(0, at), ...statements.slice(at + size)];
   }
   for (const [at, statement] of statements.entries()) {
-    // what a loop or a function does, without it
+    // Replace a loop or a function with its body.
     for (const block of inner(statement, Block)) yield statements.toSpliced(at, 1, ...(block as Block).statements);
   }
   yield* withOneSmaller(statements);
@@ -62,7 +62,7 @@ function* withOneSmaller(parts: readonly Code[]): Generator<readonly Code[]> {
   }
 }
 
-/** The outermost parts of a kind. */
+/** Yields the outermost nodes of the given kind. */
 function* inner(code: Code, kind: typeof Expression | typeof Block): Generator<Code> {
   if (typeof code === 'string') return;
   if (code instanceof kind) yield code;
@@ -71,9 +71,9 @@ function* inner(code: Code, kind: typeof Expression | typeof Block): Generator<C
   else for (const one of code as readonly Code[]) yield* inner(one, kind);
 }
 
-/** Small steps from one smaller program to the next, as long as `isKept` says yes. */
+/** Shrinks the program step by step, as long as `isKept` accepts the result. */
 export async function reduced(code: Code, isKept: (smaller: Code) => Promise<boolean>, maxTries = 3000): Promise<Code> {
-  // what did not work for the larger program is tried again only when nothing else is left
+  // Reductions that failed on a larger program are retried only when no others are left.
   let [tries, failed, from] = [0, 0, 0];
   while (tries < maxTries) {
     const next: Code | undefined = smaller(code).drop(from).next().value;

@@ -1,7 +1,7 @@
 /**
- * Calls of Lua's library functions, made by stock Redis and by src/lua, with results as text that can be compared.
+ * Calls Lua library functions in Redis and in src/lua, and formats the results as comparable text.
  *
- * In the text, tables have their entries in the order of their bytes, and numbers their 8 bytes.
+ * In that text, table entries are sorted bytewise, and numbers appear as their 8 bytes.
  */
 
 import { JSON_NULL } from '../../../src/lua/library/json-library.ts';
@@ -17,7 +17,7 @@ export interface Call {
   readonly isUnordered?: boolean;
 }
 
-/** Calls what each argument says, with a cjson that no script has changed. Returns a list of texts. */
+/** This script runs each argument as a chunk, with a fresh cjson, and returns a list of strings. */
 export const CALLS_SCRIPT = `
 local function text(value)
   local kind = type(value)
@@ -43,12 +43,12 @@ for i, source in ipairs(ARGV) do answers[i] = texts(assert(loadstring(source))(j
 return answers
 `;
 
-/** A chunk that makes the call. */
+/** Returns a Lua chunk that makes the call. */
 export function chunkOf({ library, name, args }: Call): string {
   return `local cjson = ... return pcall(${[`${library}.${name}`, ...args.map(sourceOf)].join(', ')})`;
 }
 
-/** An expression of Lua with this value. */
+/** Returns a Lua expression with this value. */
 export function sourceOf(value: LuaValue): string {
   if (value === undefined) return 'nil';
   if (value === JSON_NULL) return 'cjson.null';
@@ -68,18 +68,18 @@ function escaped(letter: string): string {
 function sourceOfNumber(n: number): string {
   if (Number.isNaN(n)) return '0/0';
   if (!Number.isFinite(n)) return n > 0 ? '1/0' : '-1/0';
-  // the compiler of Lua makes 0 of -0 where it has met 0 before
+  // Lua's compiler turns the constant -0 into 0 if it has seen 0 before.
   return Object.is(n, -0) ? "tonumber('-0')" : `${n}`;
 }
 
-/** What src/lua answers. */
+/** Returns the result of the call in src/lua. */
 export function answerOf(libraries: Record<Call['library'], LuaTable>, { library, name, args }: Call): string {
   const called = libraries[library].get(name) as LuaFunction;
   try {
     return ['true', ...all(called(...args)).map(textOf)].join(' ');
   } catch (error) {
     if (!(error instanceof LuaError)) throw error;
-    // functions that pcall calls have no name
+    // Functions that pcall calls have no name in error messages.
     const { value } = error;
     return `false ${textOf(typeof value === 'string' ? value.replace(/^(bad argument #\d+ to )'\w+'/, "$1'?'") : value)}`;
   }

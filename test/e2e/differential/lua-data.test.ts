@@ -1,4 +1,4 @@
-/** The data libraries of Lua against stock Redis: random calls, with equal results and errors. */
+/** Random calls of Lua's data libraries must give the same results and errors as in Redis. */
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { bitLibrary } from '../../../src/lua/library/bit-library.ts';
@@ -19,11 +19,11 @@ const MAX_CALLS = 100;
 
 const stock = referenceServer('redis-7.2') ?? STOCK;
 
-describeWith([stock.program], "the data libraries of Lua answer like stock Redis's", () => {
+describeWith([stock.program], "Lua's data libraries give the same results as in Redis", () => {
   const servers = new ServerGroup();
   let client: RespClient;
   beforeAll(async () => {
-    // tables are compared in the order of their bytes
+    // The C locale makes Redis sort table entries bytewise.
     const server = await servers.start({ command: stock, env: { LC_ALL: 'C' } });
     client = await server.connect();
   });
@@ -49,7 +49,7 @@ describeWith([stock.program], "the data libraries of Lua answer like stock Redis
     3_600_000,
   );
 
-  test('the length of an unpacked list with nil in it', async () => {
+  test('an unpacked list that contains nil has the same length', async () => {
     const list = fc.array(fc.constantFrom('\x01', '\xc0'), { minLength: 1, maxLength: 13, size: 'max' });
     const lists = fc.array(list, { minLength: 1, maxLength: MAX_CALLS, size: 'max' });
     const script = 'local n = {} for i, list in ipairs(ARGV) do n[i] = #cmsgpack.unpack(list) end return n';

@@ -1,4 +1,4 @@
-/** Random expressions over the variables that are visible. */
+/** Generates random expressions over the variables in scope. */
 import { type Code, Expression, sourceOf } from './lua-code.ts';
 import { ENDS, EXPRESSIONS, type Kind, MAY_FAIL, PATTERN_SETS, QUOTED, WRONG } from './lua-grammar.ts';
 import { SeededChoice } from './seeded-choice.ts';
@@ -6,7 +6,7 @@ import { SeededChoice } from './seeded-choice.ts';
 export interface Variable {
   readonly name: string;
   readonly kind: Kind | 'function';
-  /** Of functions. */
+  /** Only functions have parameters and a result. */
   readonly parameters?: readonly Kind[];
   readonly result?: Kind;
 }
@@ -26,7 +26,7 @@ const MAX_DEPTH = 3;
 export class LuaExpressions {
   protected readonly choice: SeededChoice;
   protected variables: readonly Variable[] = [];
-  /** How likely a part is of a wrong kind. */
+  /** The probability that a subexpression has the wrong type. */
   protected risk = 0;
 
   constructor(seed: number) {
@@ -46,7 +46,7 @@ export class LuaExpressions {
     return this.rightExpression(kind, depth);
   }
 
-  /** For what lasts: strings that were put together are cut, also those in tables. */
+  /** Generates a value that will be stored. Concatenated strings are truncated, also inside tables, so that they cannot keep growing. */
   protected stored(kind: Kind, depth = 0): Code {
     const value = this.expression(kind, depth);
     return ['string', 'strings', 'record', 'any'].includes(kind) ? ['cut(', value, ')'] : value;
@@ -56,7 +56,7 @@ export class LuaExpressions {
     return Array.from({ length: this.choice.between(0, max) }, () => this.expression('any', 1));
   }
 
-  /** The template with expressions in its holes. */
+  /** Fills the placeholders of the template with expressions. */
   protected filled(template: string, depth = 1): Code {
     const parts = template.split(/(\$[a-z]+!?)/);
     return parts.map((part, at) => {
@@ -77,7 +77,7 @@ export class LuaExpressions {
     const isEnd = depth >= MAX_DEPTH || EXPRESSIONS[kind] === undefined || this.choice.chance(0.2 + depth * 0.15);
     const template = isEnd ? this.choice.one(ENDS[kind]) : this.template(kind);
     const code = this.filled(template, depth + 1);
-    // without parentheses it may be read in another way, which is right, too
+    // Without parentheses the expression may parse differently, but it is still valid.
     const isBare = isEnd || depth === 0 || (kind === 'number' && this.choice.chance(0.5));
     return new Expression(isBare || !template.includes(' ') ? code : ['(', code, ')']);
   }

@@ -1,14 +1,14 @@
 /**
- * Expressions of Lua 5.1 by what they give.
+ * Templates of Lua 5.1 expressions, grouped by result type.
  *
- * `$number` stands for another expression of that kind. With `!` it is never replaced by one of a wrong kind: the lengths of tables with holes
- * must not show.
+ * `$number` stands for another expression of that kind. With `!` it is never replaced by one of a wrong kind, because the length of a table
+ * with holes must not affect the result.
  * `numbers` and `strings` are lists without holes. A `record` has fields named by their kind: n and m numbers, s and t strings, l a list of
  * numbers, r a record. An `object` has a metatable.
  */
 export type Kind = 'number' | 'string' | 'boolean' | 'numbers' | 'strings' | 'record' | 'object' | 'any';
 
-/** Between them stand ` | ` or the end of the line. */
+/** Splits the text into alternatives at ` | ` and at line ends. */
 function alternatives({ raw: [text] }: TemplateStringsArray): string[] {
   const all = text.split(/ \| |\n/).map((one) => one.trim());
   return all.filter((one) => one !== '');
@@ -53,7 +53,7 @@ export const EXPRESSIONS: Readonly<Record<string, readonly string[]>> = {
     {n = $number, s = $string} | {n = $number, l = $numbers, r = {n = $number, s = $string}} | {}
     {$any, n = $number} | {['s'] = $string; [$number] = $any, [-1] = 2,} | {t = $string, m = $number, [true] = $any}
     ($record.r or {n = $number})`,
-  // what else there is, some of it several values
+  // These are all other expressions. Some of them return several values.
   anything: alternatives`
     $object + $number | $number - $object | $object * $object | $object / 2 | $object % 3 | 2 ^ $object | - $object
     $object .. $string | $number .. $object | $object .. $object | $object() | $object($any, $any) | $object.n
@@ -68,7 +68,7 @@ export const EXPRESSIONS: Readonly<Record<string, readonly string[]>> = {
     setmetatable($any, $any) | $any.n | $any.n.s | $any:n() | nonesuch | $any()`,
 };
 
-/** Instead of those above where an error is wanted. */
+/** These templates replace those above when an error is wanted. */
 export const MAY_FAIL: Readonly<Record<string, readonly string[]>> = {
   number: alternatives`
     $string + 1 | $numbers[1] | $record.n | $record.m | $record.r.n | #$string | $string * $number | - $string`,
@@ -85,7 +85,7 @@ export const MAY_FAIL: Readonly<Record<string, readonly string[]>> = {
     $record.r | $record.l | $any`,
 };
 
-/** Expressions that have no others inside. */
+/** These expressions have no subexpressions. */
 export const ENDS: Readonly<Record<string, readonly string[]>> = {
   number: alternatives`
     0 | 1 | 2 | 3 | 7 | 10 | -1 | -3 | 0.5 | .25 | 3. | 1e3 | 0xff | 1e15 | 1e16 | 0.1 | 0 | 1 | 2 | 3 | 4 | 5 | 100
@@ -114,7 +114,7 @@ export const ENDS: Readonly<Record<string, readonly string[]>> = {
 export const WRONG = alternatives`
   nil | nil | nil | true | 'x' | {} | 12 | show | string | '5'`;
 
-/** Texts between quotes. */
+/** These strings are inserted between quotes. */
 export const QUOTED: Readonly<Record<string, readonly string[]>> = {
   format: alternatives`
     %d | %5d | %-5d. | %05d | %+d | % d | %.3d | %i | %u | %x | %X | %#x | %o | %c | %f | %.2f | %10.3f | %.0f | %e

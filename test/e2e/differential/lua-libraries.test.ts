@@ -1,5 +1,5 @@
 /**
- * Random calls of Lua's basic functions, of `table` and of `math`: ours do what those of Redis 7.2 do, errors included.
+ * Random calls of Lua's basic functions, `table` and `math` give the same results and errors as in Redis 7.2.
  *
  *   PROPERTY_SEED=random LUA_RUNS=10000 npx vitest run test/e2e/differential/lua-libraries.test.ts       a million calls
  */
@@ -37,7 +37,7 @@ const servers = new ServerGroup();
 afterAll(() => servers.removeAll());
 
 describe.skipIf(reference === null)('the basic functions, table and math', () => {
-  test('do what those of Redis do', async () => {
+  test('behave as in Redis', async () => {
     const client = await (await servers.start({ command: reference! })).connect();
     const statements = fc.array(someStatement, { minLength: 1, maxLength: CALLS, size: 'max' });
     const property = fc.asyncProperty(statements, async (chosen) => {

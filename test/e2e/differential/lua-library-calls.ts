@@ -1,7 +1,7 @@
-/** Random calls of the basic functions and of the libraries table and math, as Lua source: the chunk returns what they did as one text. */
+/** Generates Lua chunks with random calls of the basic functions, `table` and `math`. A chunk returns all results as one string. */
 import fc from 'fast-check';
 
-/** Writes any value as text. Tables have no addresses then, and their keys are sorted. */
+/** The prelude formats any value as text. Tables appear without addresses and with sorted keys. */
 const PRELUDE = `
 local log = {}
 local function show(v, depth)
@@ -96,7 +96,7 @@ const atom = fc.constantFrom(
     '{err = {}}',
   ],
 );
-/** A loop over billions of places takes Redis long, too. */
+/** These indexes never span a huge range, because a loop over billions of them is slow in Redis too. */
 const place = fc.constantFrom('nil', '0', '1', '2', '3', '4', '5', '-1', '2.9', "'2'", '7', "'x'", '{}', '2^32+1');
 
 const list = (element: fc.Arbitrary<string>, maxLength: number) =>
@@ -113,7 +113,7 @@ const objects = list(
   fc.integer({ min: 0, max: 5 }).map((n) => `setmetatable({n = ${n}}, comparable)`),
   10,
 );
-/** No gaps: there Redis finds the length by how its table has grown. */
+/** These tables have no holes, because with holes the length in Redis depends on how the table has grown. */
 const table = fc.oneof(
   ...[
     numbers,
@@ -161,7 +161,7 @@ const someCall = fc.oneof(
     table,
     args,
   ),
-  // the array of a long constructor has a few more places, which are keys for `next`
+  // The array of a long constructor has spare capacity, and `next` accepts those indexes as keys.
   call(['next'], fc.oneof(numbers, mixed), places),
   call(['table.foreach', 'table.foreachi'], fc.oneof(numbers, mixed), fc.constantFrom(', note', ', id', ', 5', '')),
   call(
@@ -180,7 +180,7 @@ const someCall = fc.oneof(
   ),
 );
 
-/** A statement that calls a function: by itself or by pcall, and with a table that is looked at afterwards. */
+/** Generates a statement that calls a function, directly or through pcall, and then logs its table argument. */
 export const someStatement = fc.tuple(someCall, fc.boolean()).map(([{ name, args }, byItself]) => {
   const [, table, rest] = /^(\{(?:[^{}]|\{[^{}]*\})*\})?(.*)$/s.exec(args)!;
   const passed = table === undefined ? args : `t${rest}`;

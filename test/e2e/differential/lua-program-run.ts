@@ -1,4 +1,4 @@
-/** Runs a program with EVAL on two servers, and finds the smallest one that they still run differently. */
+/** Runs a program with EVAL on two servers, and shrinks it to the smallest program on which they differ. */
 import type { Command, RespClient } from '../../support/resp-client.ts';
 import { type Code, reduced, sourceOf } from './lua-code.ts';
 import type { LuaProgram } from './lua-programs.ts';
@@ -6,7 +6,7 @@ import type { LuaProgram } from './lua-programs.ts';
 const KEYS = ['{p}log', '{p}string', '{p}hash', '{p}list'];
 const ARGUMENTS = ['first', '2', '', '\x00\xff'];
 
-/** What a program did: its log line by line, the reply, and what it left in its keys. */
+/** The outcome of a program: its log lines, its reply and the final contents of its keys. */
 export type Outcome = readonly string[];
 
 export interface Difference {
@@ -15,10 +15,10 @@ export interface Difference {
   readonly tested: Outcome;
 }
 
-/** Two clients for each version of RESP: of stock, and of the server under test. */
+/** Each RESP version has two clients: one for Redis and one for the server under test. */
 export type Pairs = Readonly<Record<2 | 3, readonly [stock: RespClient, tested: RespClient]>>;
 
-/** Empties the data set, too. */
+/** Returns the commands that flush the data, run the program and read its results. */
 function commandsFor(source: string): Command[] {
   const [log, string, hash, list] = KEYS;
   return [
@@ -40,8 +40,8 @@ async function outcome(client: RespClient, source: string): Promise<Outcome> {
 }
 
 /**
- * What such a line leads to is not compared: the sign of "not a number" is the processor's and that of 0 depends on the constants around, addresses
- * are the process's, and nested calls may end a little earlier.
+ * The comparison stops at a line that matches. The sign of NaN depends on the CPU, the sign of 0 depends on nearby constants, addresses
+ * differ between processes, and the stack may overflow a little earlier.
  */
 const UNSETTLED = /\bnan\b|(table|function|thread|userdata): |stack overflow|(^|[ =:])-0(?![.\d])/;
 
@@ -52,7 +52,7 @@ function firstDifference(stock: Outcome, tested: Outcome): number {
 }
 
 export class LuaComparison {
-  /** Of logs. Programs that soon fail compare little. */
+  /** Counts the compared log lines, because programs that fail early test little. */
   linesCompared = 0;
   private readonly pairs: Pairs;
 
@@ -60,10 +60,10 @@ export class LuaComparison {
     this.pairs = pairs;
   }
 
-  /** Null: both do the same. */
+  /** Returns the shrunk difference, or null if both servers behave the same. */
   async difference({ code, resp }: LuaProgram): Promise<Difference | null> {
     if ((await this.compare(code, resp)) === null) return null;
-    // without some of its statements a program may be none any more, or end with what it lacks
+    // A shrunk program may no longer compile, or may use a variable that was removed.
     const isStillDifferent = async (smaller: Code) => {
       const found = await this.compare(smaller, resp);
       return found !== null && !found.stock.some((line) => /Error compiling|nonexistent global/.test(line));

@@ -1,6 +1,6 @@
 /**
- * Generated programs of Lua do the same on stock and on the server under test: what they log line by line, their replies and error texts, and what
- * they leave in the data set.
+ * Generated Lua programs behave the same on Redis and on the server under test: the same log lines, replies, error messages and resulting
+ * data.
  *
  *   PROPERTY_SEED=random LUA_PROGRAMS=100000 npx vitest run test/e2e/differential/lua-programs.test.ts
  */
@@ -19,7 +19,7 @@ function report(seed: number, { program, stock, tested }: Difference): string {
   return `${again}\n${program}\nstock:  ${JSON.stringify(stock[0])}\ntested: ${JSON.stringify(tested[0])}\n`;
 }
 
-/** Its scripts write numbers as the server under test does; 7.0 has more digits. */
+/** Scripts in Redis 7.2 format numbers as Skein does, while 7.0 prints more digits. */
 const stockOf72 = referenceServer('redis-7.2');
 
 describe.skipIf(stockOf72 === null)('generated Lua programs', () => {
@@ -27,7 +27,7 @@ describe.skipIf(stockOf72 === null)('generated Lua programs', () => {
   afterAll(() => servers.removeAll());
 
   test(
-    `${PROGRAMS} of them do the same as on stock`,
+    `${PROGRAMS} of them behave as on Redis`,
     async () => {
       const stock = await servers.start({ command: stockOf72! });
       const tested = await servers.start({ command: serverUnderTest() });

@@ -1,11 +1,10 @@
-/** Programs of Lua 5.1 for EVAL, made from a seed. They end, and tell nothing that may differ: addresses, the order of `pairs`, times. */
+/** Generates Lua 5.1 programs for EVAL from a seed. They terminate, and never output addresses, times or the order of `pairs`. */
 import { Block, type Code } from './lua-code.ts';
 import { RESULTS } from './lua-grammar.ts';
 import { LuaStatements } from './lua-statements.ts';
 
 /**
- * `show` writes values to the log, tables in the order of their keys. `cut` keeps strings from growing for ever, and `tick` ends functions that
- * do so.
+ * `show` logs values, and tables in key order. `cut` limits the length of strings, and `tick` stops endless recursion.
  */
 const PRELUDE = `local LOG, shown, ticks, call = KEYS[1], 0, 0, redis.call
 local cut
@@ -46,20 +45,20 @@ end
 
 export class LuaProgram extends LuaStatements {
   readonly code: Code;
-  /** What the client speaks. */
+  /** The protocol version of the client. */
   readonly resp: 2 | 3;
 
   constructor(seed: number) {
     super(seed);
     this.resp = this.choice.chance(0.2) ? 3 : 2;
     const statements = Array.from({ length: this.choice.between(4, 14) }, () => this.part());
-    // an error here ends the program
+    // An error in this block ends the program.
     const last = this.choice.chance(0.3) ? [['do', this.atRisk(0.3, () => this.block(3)), 'end']] : [];
     const result = this.atRisk(0.02, () => ['return ', this.filled(this.choice.one(RESULTS))]);
     this.code = [PRELUDE, new Block([...statements, ...last, result])];
   }
 
-  /** Half of them are full of mistakes, under pcall. */
+  /** Generates one part of the program. Half of the parts are prone to errors and run under pcall. */
   private part(): Code {
     if (this.choice.chance(0.5)) return this.statement();
     const body = this.atRisk(0.06, () => this.functionBody([]));

@@ -1,4 +1,4 @@
-/** Sources of Lua that are nearly right: real scripts with small faults, and random tokens. */
+/** Generates almost valid Lua sources: real scripts with small mutations, and random tokens. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
@@ -65,7 +65,7 @@ const faultyScript = fc
     return tokens.join('');
   });
 
-/** Expressions that contain another one, by what stands before and behind it. */
+/** Each of these expressions wraps another one. A space separates the prefix from the suffix. */
 const NESTS = [
   ...[
     '( )',
@@ -101,7 +101,7 @@ const NESTS = [
   ],
 ].map((nest) => nest.split(' ').map((part) => part.replaceAll('_', ' ')));
 
-/** Many variables and much nesting: near the limits of registers and levels. */
+/** Generates sources with many variables and deep nesting, near the limits for registers and nesting levels. */
 const crowdedSource = fc
   .tuple(
     fc.nat(200),
@@ -119,7 +119,7 @@ const crowdedSource = fc
     return `${declared}${statement}(${before}a${behind})`;
   });
 
-/** A first line with #! would name the engine. */
+/** No source starts with #!, because such a line would select the engine. */
 export const luaSource = fc
   .oneof(
     { weight: 4, arbitrary: faultyScript },

@@ -1,4 +1,4 @@
-/** Random statements: loops end, and functions that call each other run out of ticks. */
+/** Generates random statements. Loops always terminate, and a tick limit stops recursion. */
 import { Block, type Code } from './lua-code.ts';
 import { LuaExpressions, PLAIN, separated, type Variable } from './lua-expressions.ts';
 import { COMMANDS, type Kind, METAMETHODS } from './lua-grammar.ts';
@@ -6,7 +6,7 @@ import { COMMANDS, type Kind, METAMETHODS } from './lua-grammar.ts';
 const MAX_NESTING = 3;
 
 export class LuaStatements extends LuaExpressions {
-  /** The code is that of a function with `...`. */
+  /** True while generating the body of a function with `...`. */
   protected hasVarargs = true;
   private mayYield = false;
   private nesting = 0;
@@ -14,7 +14,7 @@ export class LuaStatements extends LuaExpressions {
   private names = 0;
   private labels = 0;
 
-  /** Its variables are its own. */
+  /** Generates a block with its own scope. */
   protected block(max: number): Block {
     this.nesting++;
     const statements = this.scoped(() => Array.from({ length: this.choice.between(1, max) }, () => this.statement()));
@@ -29,7 +29,7 @@ export class LuaStatements extends LuaExpressions {
     return this.choice.one(this.nesting < MAX_NESTING && this.choice.chance(0.4) ? nested : simple).call(this);
   }
 
-  /** It begins with a tick that stays: smaller programs must end, too. */
+  /** Generates a body that starts with a tick. Shrinking keeps the tick, because smaller programs must terminate too. */
   protected functionBody(results: readonly Kind[], hasVarargs = true): Code {
     const { hasVarargs: before, loops } = this;
     this.hasVarargs = hasVarargs;
@@ -43,7 +43,7 @@ export class LuaStatements extends LuaExpressions {
     return [' tick()', new Block([...statements, ['return ', ...separated(values)]])];
   }
 
-  /** So that a difference tells where it began. */
+  /** Logs values with a label, so that a difference can be traced to its statement. */
   protected show(...code: readonly Code[]): Code {
     return [`show(${++this.labels}, `, ...code, ')'];
   }
@@ -59,7 +59,7 @@ export class LuaStatements extends LuaExpressions {
     return `${this.choice.one(['a', 'b', 'x', 'value', 'i'])}${++this.names}`;
   }
 
-  /** From here on; it may hide another one. */
+  /** Declares a variable for the rest of the scope. It may shadow another one. */
   private newVariable(kind: Kind): string {
     const hides = this.variables.length > 0 && this.choice.chance(0.1);
     const name = hides ? this.choice.one(this.variables).name : this.name();
@@ -85,13 +85,13 @@ export class LuaStatements extends LuaExpressions {
     return [`${chosen.map(({ name }) => name).join(', ')} = `, ...separated(values)];
   }
 
-  /** Where mistakes are wanted: a variable may get another type than it had. */
+  /** When errors are wanted, sometimes returns another type than the variable had. */
   private changed(kind: Kind): Kind {
     const scalars: readonly Kind[] = ['number', 'string', 'boolean'];
     return scalars.includes(kind) && this.choice.chance(this.risk * 2) ? this.choice.one(scalars) : kind;
   }
 
-  /** Of a table. Lists stay without holes. */
+  /** Generates a change to a table. Lists never get holes. */
   private change(): Code {
     const table = this.variables.findLast(({ kind }) => ['numbers', 'strings', 'record', 'object'].includes(kind));
     if (table === undefined) return this.local();
@@ -190,7 +190,7 @@ export class LuaStatements extends LuaExpressions {
     return [`for ${names} in `, source, ' do tick()', this.loopBlock(), 'end'];
   }
 
-  /** Each turn has variables of its own. */
+  /** Generates a loop whose closures capture the variables of each iteration. */
   private closureLoop(): Code {
     const [functions, each] = [this.name(), this.name()];
     const value = this.stored('number', 1);
@@ -202,11 +202,11 @@ export class LuaStatements extends LuaExpressions {
   private localFunction(): Code {
     const parameters = Array.from({ length: this.choice.between(0, 3) }, () => this.choice.one(PLAIN));
     const f: Variable = { name: this.name(), kind: 'function', parameters, result: this.choice.one(PLAIN) };
-    this.variables = [...this.variables, f]; // it may call itself
+    this.variables = [...this.variables, f]; // The function may call itself.
     return [`local function ${f.name}`, ...this.parametersAndBody(parameters, this.choice.chance(0.3), f.result!)];
   }
 
-  /** Of a table, and a call of it. */
+  /** Generates a method of a table, and a call of it. */
   private method(): Code {
     const table = this.variables.findLast(({ kind }) => kind === 'record' || kind === 'object');
     if (table === undefined) return this.localFunction();
@@ -262,7 +262,7 @@ export class LuaStatements extends LuaExpressions {
     return [`local ${name} = coroutine.${make}(function`, ...body, ')', new Block([resumed(), resumed(), resumed()])];
   }
 
-  /** What goes wrong in it is shown. */
+  /** Generates a protected call whose errors are logged. */
   private guarded(): Code {
     const thrown = [
       '$string',

@@ -1,4 +1,4 @@
-/** Random calls of Lua's string library with hostile arguments, as Lua source for Redis and as calls of ours. Both give their results as one text. */
+/** Generates calls of Lua's string library with hostile arguments, for Redis and for src/lua. Both format their results as text. */
 import fc from 'fast-check';
 import { stringLibrary } from '../../../src/lua/library/string-library.ts';
 import { LuaError } from '../../../src/lua/runtime/lua-errors.ts';
@@ -222,7 +222,7 @@ const anything: fc.Arbitrary<Argument> = fc.oneof(
   fc.constant(new Shared('fields')),
 );
 
-/** Mostly what the functions expect. */
+/** Generates a call whose arguments usually have the expected types. */
 function call(name: string, ...expected: fc.Arbitrary<Argument>[]): fc.Arbitrary<Call> {
   const args = expected.map((one) => fc.oneof({ arbitrary: one, weight: 24 }, { arbitrary: anything, weight: 1 }));
   const given = fc.oneof(
@@ -232,7 +232,7 @@ function call(name: string, ...expected: fc.Arbitrary<Argument>[]): fc.Arbitrary
   return fc.tuple(given, ...args).map(([count, ...values]) => ({ name, args: values.slice(0, count) as Argument[] }));
 }
 
-/** For what only these tests call. */
+/** Generates a call with exactly these arguments, none of them dropped or replaced. */
 function exactCall(name: string, ...args: fc.Arbitrary<Argument>[]): fc.Arbitrary<Call> {
   return fc.tuple(...args).map((values) => ({ name, args: values }));
 }
@@ -254,7 +254,7 @@ export const someCall: fc.Arbitrary<Call> = fc.oneof(
   call('lower', subject),
   call('upper', subject),
   call('reverse', subject),
-  // a count that is large by chance would take gigabytes there
+  // The counts are fixed, because a large random count would use gigabytes in Redis.
   exactCall(
     'rep',
     fc.oneof(subject, small),
@@ -352,7 +352,7 @@ const OWN: Readonly<Record<string, LuaFunction>> = {
     base === undefined || base === 10 ? numberOf(text) : parseInteger(text as string, base as number),
 };
 
-/** What `show` makes of a call. */
+/** Runs the call in src/lua, and formats the result as `show` does. */
 export function resultOf({ name, args }: Call): string {
   const f = OWN[name] ?? (stringLibrary.field(name) as LuaFunction);
   try {
@@ -372,7 +372,7 @@ function show(mark: string, results: LuaResults): string {
   return [mark, ...shown].join(' ');
 }
 
-/** %.17g */
+/** Formats a number with %.17g. */
 function exactText(n: number): string {
   return (stringLibrary.field('format') as LuaFunction)('%.17g', n) as string;
 }

@@ -1,5 +1,5 @@
 /**
- * Random calls of Lua's string library, and conversions between numbers and text: ours give what Redis 7.2 gives, errors included.
+ * Random calls of Lua's string library and conversions between numbers and strings give the results and errors of Redis 7.2.
  *
  *   PROPERTY_SEED=random LUA_RUNS=10000 npx vitest run test/e2e/differential/lua-strings.test.ts       a million calls
  */
@@ -11,12 +11,12 @@ import { type Call, resultOf, scriptOf, someCall } from './lua-string-calls.ts';
 
 const RUNS = Number(process.env['LUA_RUNS'] ?? 60);
 const CALLS = 100;
-/** Where the script called: ours run without one. */
+/** Errors of Redis start with the position in the script. Our calls run without a script. */
 const PLACE = /^- 'user_script:\d+: /;
 
 /**
- * Differences that stay. Where two shortest texts are equally near, Redis takes either, and ours the even one. And glibc forgets the zeros of
- * %#g where rounding adds a digit.
+ * Returns true for known differences. If two shortest representations are equally close, Redis picks either and Skein picks the even one.
+ * Also, glibc drops the zeros of %#g when rounding adds a digit.
  */
 function isForgiven({ name, args }: Call, ours: string, theirs: string): boolean {
   if (name === 'format') return /#.*g/i.test(String(args[0])) && /1\.e\+/i.test(theirs);
@@ -29,7 +29,7 @@ const servers = new ServerGroup();
 afterAll(() => servers.removeAll());
 
 describe.skipIf(reference === null)('the string library', () => {
-  test('gives what Redis gives', async () => {
+  test('gives the same results as in Redis', async () => {
     const client = await (await servers.start({ command: reference! })).connect();
     const property = fc.asyncProperty(
       fc.array(someCall, { minLength: 1, maxLength: CALLS, size: 'max' }),

@@ -1,5 +1,5 @@
 /**
- * The parser accepts the sources that stock Redis accepts, and refuses the others with the same words.
+ * The parser accepts the sources that Redis accepts, and rejects the others with the same message.
  *
  *   LUA_SOURCES=100000 PROPERTY_SEED=random npx vitest run test/e2e/differential/lua-syntax.test.ts
  */
@@ -12,7 +12,7 @@ import { ServerGroup } from '../../support/server-process.ts';
 import { luaSource } from './lua-sources.ts';
 
 const SOURCES = Number(process.env['LUA_SOURCES'] ?? 4_000);
-/** What one write to stock carries. */
+/** The number of sources in one pipeline to Redis. */
 const PORTION = 500;
 const SEED = fc.readConfigureGlobal()?.seed ?? Date.now() % 1_000_000;
 
@@ -24,7 +24,7 @@ function verdict(source: string): string {
     parse(source, 'user_script');
     return 'accepted';
   } catch (error) {
-    // a reply has no line breaks
+    // An error reply cannot contain line breaks.
     return (error as Error).message.replace(/[\r\n]/g, ' ').trimEnd();
   }
 }
@@ -37,7 +37,7 @@ function verdictOfStock(reply: Buffer): string {
 }
 
 describeWith([STOCK.program], 'syntax of Lua', () => {
-  test('sources are accepted or refused as stock does', { timeout: 240_000 + SOURCES * 10 }, async () => {
+  test('sources are accepted or rejected as in Redis', { timeout: 240_000 + SOURCES * 10 }, async () => {
     const stock = await (await servers.start({ command: STOCK })).connect();
     const different: { source: string; mine: string; theirs: string }[] = [];
     const verdicts = new Set<string>();

@@ -1,9 +1,9 @@
-/** The programs whose results are known give the same in Lua itself, compiled to WebAssembly. */
+/** The programs with known results give the same results in the reference Lua, compiled to WebAssembly. */
 import { LuaWasmEngine } from 'lua-redis-wasm';
 import { expect, test } from 'vitest';
 import { PROGRAMS } from '../../unit/lua/compiler/programs.ts';
 
-/** Results as text: the engine replies as Redis does, without fractions. */
+/** Makes a program return its results as text, because the engine drops fractions from replies, as Redis does. */
 const described = (source: string): string => `
 local function text(...)
   local found = {}
@@ -19,7 +19,7 @@ const textOf = (value: unknown): string => {
   return value === Number.POSITIVE_INFINITY ? 'inf' : String(value);
 };
 
-test('programs give the same in lua-redis-wasm', async () => {
+test('programs give the same results in lua-redis-wasm', async () => {
   const engine = await LuaWasmEngine.createStandalone({});
   for (const [name, source, expected] of PROGRAMS) {
     if (typeof expected === 'string') continue;

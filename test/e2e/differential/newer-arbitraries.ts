@@ -22,7 +22,7 @@ const hash = oneOf('h:1', 'h:2', '{t}h');
 const set = oneOf('set:1', 'set:2', '{t}set', 'z:1');
 const sorted = oneOf('z:1', 'z:2', '{t}z', 'set:1');
 const geo = oneOf('geo:1', 'geo:2');
-/** Seldom a key of another type. */
+/** Occasionally picks a key of another type. */
 const odd = (key: fc.Arbitrary<string>) =>
   fc.oneof({ weight: 12, arbitrary: key }, { weight: 1, arbitrary: oneOf('s:1', 'h:1', 'set:1', 'z:1') });
 
@@ -40,14 +40,14 @@ const digest = fc.oneof(
 );
 const upper = digest.map((digits) => digits.toUpperCase());
 
-// far enough away that the servers need not read the clock at the same moment
+// These times are so far ahead that the servers need not read the clock at the same moment.
 const LIFETIMES = [
   pair('EX', oneOf('100', '1000000', '0', 'x')),
   pair('PX', oneOf('1000000', '-1')),
   pair('EXAT', oneOf('33000000000', '0')),
   pair('PXAT', oneOf('33000000000000', 'x')),
 ];
-/** Valkey looks at the key before it looks at the time. */
+/** These times are all valid, because Valkey checks the key before it validates the time. */
 const GOOD_LIFETIMES = [pair('EX', oneOf('100', '1000000')), pair('PXAT', word('33000000000000'))];
 const keeps = word('KEEPTTL');
 const persists = word('PERSIST');
@@ -141,12 +141,12 @@ const VALKEY: readonly Row[] = [
   ['GEOSEARCHSTORE', oneOf('geo:2'), word('geo:1'), polygon, order],
 ];
 
-/** The number of keys is half of that of the words. */
+/** Corrects the key count to half the number of words, because each key has a value. */
 function perPair([count, ...words]: Words): Words {
   return [Number(count) === words.length ? String(words.length / 2) : count, ...words];
 }
 
-/** Commands that this server has. */
+/** Generates commands that this server supports. */
 export function newerCommands(server: ReferenceName): fc.Arbitrary<Words> {
   const own = server === 'valkey-9.1' ? VALKEY : REDIS;
   return fc.oneof(

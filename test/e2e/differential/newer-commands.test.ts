@@ -1,4 +1,4 @@
-/** Random commands that Redis 7.0 lacks: the server under test replies as Redis 8.8 and Valkey 9.1 do. `DIFFERENTIAL_RUNS`: how many runs. */
+/** Random commands that Redis 7.0 lacks get the replies of Redis 8.8 and Valkey 9.1. `DIFFERENTIAL_RUNS` sets the number of runs. */
 import fc from 'fast-check';
 import { afterAll, describe, expect, test } from 'vitest';
 import { type ReferenceName, referenceServer, serverUnderTest } from '../../support/server-command.ts';
@@ -16,12 +16,12 @@ const WITH_DEBUG = { 'enable-debug-command': 'yes' };
 
 const MINUS = 45;
 
-/** What OBJECT ENCODING says is compared with Redis 7: newer servers have other forms. */
+/** Ignores OBJECT ENCODING, which is compared with Redis 7, because newer servers have other encodings. */
 function agreeWithRedis(words: Words, expected: Buffer, actual: Buffer): boolean {
   return words[0] === 'OBJECT' || repliesAgree(words, expected, actual);
 }
 
-/** Where both servers have a command, the errors are those of Redis. */
+/** Accepts any pair of errors, because Skein uses the messages of Redis for commands that both servers have. */
 function agreeWithValkey(words: Words, expected: Buffer, actual: Buffer): boolean {
   return (expected[0] === MINUS && actual[0] === MINUS) || agreeWithRedis(words, expected, actual);
 }

@@ -1,9 +1,9 @@
-/** When replies to stream commands of Redis 8.8 and Skein count as equal: when they are the same but for times, and for listed differences. */
+/** Compares stream replies of Redis 8.8 and Skein, ignoring times and documented differences. */
 import { decodeReply, type Reply, ReplyError } from '../../support/reply-reader.ts';
 import type { Words } from './arbitrary-parts.ts';
 import { repliesAgree } from './reply-agreement.ts';
 
-/** Times; and what Skein counts better: docs/guide/differences.md. */
+/** These fields hold times, or values that Skein computes more accurately (docs/guide/differences.md). */
 const OPEN_FIELDS: readonly Reply[] = [
   ...['idle', 'inactive', 'seen-time', 'active-time'],
   ...['lag', 'entries-read', 'max-deleted-entry-id'],
@@ -19,10 +19,10 @@ function withoutTime(items: readonly Reply[]): readonly Reply[] {
   return isPending ? items.with(-2, Number(items.at(-2)) < 0 ? 'none' : 'some') : items;
 }
 
-/** `sorts`: entries of one millisecond come in any order. */
+/** With `sorts`, the order is ignored, because entries of the same millisecond may come in any order. */
 function comparable(reply: Reply, sorts: boolean): unknown {
   if (reply instanceof Map) return comparable([...reply].flat(), sorts);
-  // counts of deliveries near 2^63
+  // Delivery counts near 2^63 are not compared.
   if (typeof reply === 'bigint') return 'large';
   if (!Array.isArray(reply)) return reply;
   const items = withoutTime(reply)

@@ -1,8 +1,8 @@
 /**
  * Random commands on streams for a comparison with Redis 8.8: what 8.2 to 8.8 added, and the older commands that change the same data.
  *
- * Two servers do not share a clock. So idle times that are compared with are nothing or far away; CLAIM comes without COUNT, because the order
- * of entries that were delivered in one millisecond is open; and ids of producers are used where the last id lies in a far future, so that `*`
+ * The two servers do not share a clock, so idle thresholds are zero or very large. CLAIM has no COUNT, because the order of entries
+ * delivered in the same millisecond is unspecified. Producer ids are used only on a stream whose last id is in the far future, so that `*`
  * gives the same id on both servers.
  */
 import fc from 'fast-check';

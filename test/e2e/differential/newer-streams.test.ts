@@ -19,9 +19,9 @@ const ORACLE = referenceServer('redis-8.8');
 const WITH_DEBUG = { 'enable-debug-command': 'yes' };
 
 const step = (...words: string[]): Step => ({ kind: 'command', client: 0, words });
-/** What the commands have left. */
+/** These steps read the final state of the streams. */
 const LOOKS = ['s:1', 's:2', '{t}s', '{t}future'].map((key) => step('XINFO', 'STREAM', key, 'FULL', 'COUNT', '0'));
-/** Streams with entries, and a group that has got some of them. */
+/** These steps create streams with entries, and a group that has read some of them. */
 const FILLED = ['s:1', '{t}s'].flatMap((key) => [
   ...Array.from({ length: 8 }, (_, i) => step('XADD', key, `${i + 1}-0`, 'f', 'v')),
   step('XGROUP', 'CREATE', key, 'g', '0'),

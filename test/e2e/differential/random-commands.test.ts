@@ -1,5 +1,5 @@
 /**
- * The same random commands to stock Redis and to the server under test: every reply must be the same.
+ * Sends the same random commands to Redis and to the server under test. Every reply must be the same.
  *
  *   PROPERTY_SEED=random DIFFERENTIAL_RUNS=500 npx vitest run test/e2e/differential        longer, with other commands each time
  *   DIFFERENTIAL_SEED=… DIFFERENTIAL_PATH=… npx vitest run …      one failure again, as the failing test prints it
@@ -18,10 +18,10 @@ const RUNS = Number(process.env['DIFFERENTIAL_RUNS'] ?? 30);
 const SEED = process.env['DIFFERENTIAL_SEED'];
 const CLIENTS = 3;
 const STEPS = 90;
-/** Contents are compared by their digests, too. */
+/** DEBUG is enabled because the data is also compared by digest. */
 const WITH_DEBUG = { 'enable-debug-command': 'yes' };
 
-describeWith(['redis-server'], 'random commands get the replies of stock Redis', () => {
+describeWith(['redis-server'], 'random commands get the replies of Redis', () => {
   const servers = new ServerGroup();
   let oracle: ServerProcess;
   beforeAll(async () => {
@@ -59,7 +59,7 @@ describeWith(['redis-server'], 'random commands get the replies of stock Redis',
   });
 });
 
-/** Other commands for each of the servers, where one seed is set for all properties. */
+/** Derives a different seed for each server configuration when one global seed is set. */
 function ownSeed(summand: number): { seed?: number } {
   const { seed } = fc.readConfigureGlobal();
   return seed === undefined ? {} : { seed: seed + summand };
@@ -76,7 +76,7 @@ function report(result: fc.RunDetails<[Step[]]>, name: string): string {
   return `${cause}\n  after ${steps?.slice(0, 3000)}\n  again: ${again}`;
 }
 
-test('what agreement forgives, and what not', () => {
+test('the reply comparison tolerates only the intended differences', () => {
   const agree = (words: string[], a: string, b: string) => repliesAgree(words, Buffer.from(a), Buffer.from(b));
   expect(agree(['GET', 'k'], '$1\r\na\r\n', '$1\r\nb\r\n')).toBe(false);
   expect(agree(['GET', 'k'], '$-1\r\n', '_\r\n')).toBe(false);

@@ -1,6 +1,6 @@
 /**
- * When two servers' replies count as equal: byte for byte, except where Redis itself promises less:
- * orders it leaves open, a random choice, and remaining times that depend on when the command arrived.
+ * Compares the replies of two servers byte for byte, except where Redis guarantees less: unspecified order, random choices, and TTLs that
+ * depend on when the command arrived.
  */
 import { decodeReply, type Reply, ReplyError } from '../../support/reply-reader.ts';
 import type { Words } from './arbitrary-parts.ts';
@@ -9,11 +9,11 @@ import { isSetKey } from './set-arbitraries.ts';
 import { isSortKey } from './sort-arbitraries.ts';
 import { sameGroups, sameStreamErrors } from './stream-agreement.ts';
 
-/** How far apart remaining times may lie: the two servers get a command one after the other, on a busy machine. */
+/** TTLs may differ by this much, because the two servers get a command at different times on a busy machine. */
 const TOLERANCE_SECONDS = 3;
 
 const UNORDERED = new Set(['keys', 'hkeys', 'hvals', 'smembers', 'sinter', 'sunion', 'sdiff', 'spop']);
-/** Latest time of death that Skein keeps, in unix ms; stock keeps later ones. */
+/** The latest expiry time that Skein stores, in unix ms. Redis stores later ones. */
 const LATEST_MS = 2 ** 53;
 interface TimeReply {
   readonly perSecond: number;
@@ -28,45 +28,45 @@ const TIME_REPLIES: Readonly<Record<string, TimeReply>> = {
 
 function sameTime(a: Reply, b: Reply, { perSecond, isRemaining }: TimeReply): boolean {
   const latest = ((LATEST_MS - (isRemaining ? Date.now() : 0)) / 1000) * perSecond;
-  const left = Math.min(Number(a), latest); // a 64-bit one may be rounded: by far less than the tolerance
+  const left = Math.min(Number(a), latest); // Rounding a 64-bit value stays far within the tolerance.
   const right = Number(b);
   return left >= 0 && right >= 0 && Math.abs(left - right) <= TOLERANCE_SECONDS * perSecond;
 }
 
-/** Differences from stock 7.0.15 that are meant: each stands in docs/guide/differences.md. `left` is stock's reply. */
+/** Returns true for intended differences from Redis 7.0.15 (docs/guide/differences.md). `left` is the reply of Redis. */
 function isListed(name: string, words: Words, left: Reply, right: Reply): boolean {
-  // 7.2 looks at the arguments before it looks at the key
+  // Redis 7.2 validates the arguments before it looks up the key.
   if (name === 'bitcount' || name === 'bitpos') {
     return (left === 0 || left === -1 || left instanceof ReplyError) && right instanceof ReplyError;
   }
-  // 7.2 refuses a rank that has no opposite
+  // Redis 7.2 rejects a rank that cannot be negated.
   if (name === 'lpos' && words.includes('-9223372036854775808')) return right instanceof ReplyError;
-  // WITHSCORE came with 7.2
+  // WITHSCORE was added in Redis 7.2.
   if ((name === 'zrank' || name === 'zrevrank') && words.length > 3) {
     return left instanceof ReplyError && right instanceof ReplyError;
   }
-  // what Redis looks at as a HyperLogLog it keeps as it could be changed
+  // Redis converts a string to the raw encoding when it reads it as a HyperLogLog.
   if (name === 'object' && left === 'raw' && right === 'embstr') return isHyperLogLogKey(words[2]);
-  // 7.2 keeps small sets and small lists as listpacks
+  // Redis 7.2 stores small sets and small lists as listpacks.
   if (name === 'object' && right === 'listpack') {
     if (left === 'quicklist') return true;
-    // and SORT of stock gives a sorted set its large form
+    // Also, SORT in Redis converts a sorted set to a skiplist.
     return left === 'hashtable'
       ? isSetKey(words[2]) || isSortKey(words[2])
       : left === 'skiplist' && isSortKey(words[2]);
   }
-  // the result of INCRBYFLOAT, where it is a whole number
+  // Skein stores the result of INCRBYFLOAT as an int if it is an integer.
   if (name === 'object' && words[1]?.toLowerCase() === 'encoding') return left === 'embstr' && right === 'int';
   return false;
 }
 
-/** The same cursor and the same pairs, in any order. */
+/** Returns true if the cursors are equal and the pairs are equal in any order. */
 function samePairs(left: Reply, right: Reply): boolean {
   if (!Array.isArray(left) || !Array.isArray(right) || left[0] !== right[0]) return false;
   return pairsOf(left[1]) === pairsOf(right[1]);
 }
 
-/** The same cursor and the same members, in any order. */
+/** Returns true if the cursors are equal and the members are equal in any order. */
 function sameMembers(left: Reply, right: Reply): boolean {
   if (!Array.isArray(left) || !Array.isArray(right) || left[0] !== right[0]) return false;
   return JSON.stringify([...(left[1] as Reply[])].sort()) === JSON.stringify([...(right[1] as Reply[])].sort());
@@ -78,16 +78,16 @@ function pairsOf(reply: Reply): string {
   return pairs.sort().join(' ');
 }
 
-/** The same fields and values, in any order. */
+/** Returns true if the fields and values are equal in any order. */
 function sameFields(left: Reply, right: Reply): boolean {
   const text = (reply: Reply) => pairsOf(reply instanceof Map ? [...reply].flat() : reply);
   return left !== null && right !== null && text(left) === text(right);
 }
 
-/** How far apart two doubles may be that both servers computed: their sines may differ in the last digit. */
+/** Computed doubles may differ by this much, because the servers' sine functions may differ in the last digit. */
 const SCORE_TOLERANCE = 1e-12;
 
-/** The same but for the digits of doubles: 7.0 writes 17 of them, 7.2 as few as tell the number. */
+/** Ignores the formatting of doubles: Redis 7.0 prints 17 digits, and 7.2 the shortest exact form. */
 function sameScores(left: Reply, right: Reply): boolean {
   if (Array.isArray(left) && Array.isArray(right)) {
     return left.length === right.length && left.every((item, i) => sameScores(item, right[i]));
@@ -98,15 +98,15 @@ function sameScores(left: Reply, right: Reply): boolean {
   return !Number.isInteger(a) && Math.abs(a - b) <= SCORE_TOLERANCE * Math.abs(a);
 }
 
-/** Nothing in both, or as many elements in both. */
+/** Returns true if both replies are null, or both have the same number of elements. */
 function sameShape(left: Reply, right: Reply): boolean {
   if (Array.isArray(left) && Array.isArray(right)) return left.length === right.length;
   return (left === null) === (right === null) && Array.isArray(left) === Array.isArray(right);
 }
 
 /**
- * Places that are equally far away: their order is open, and with COUNT which of them come, too. Redis sorts them with an unstable sort
- * of its own; seven and more of them leave it in another order than they entered.
+ * Points at the same distance come in unspecified order, and with COUNT their selection is unspecified too. Redis uses an unstable sort,
+ * which reorders seven or more of them.
  */
 function sameNearness(words: Words, left: Reply, right: Reply): boolean {
   if (!Array.isArray(left) || !Array.isArray(right) || left.length !== right.length || left.length === 0) return false;
@@ -136,9 +136,9 @@ export function repliesAgree(words: Words, a: Buffer, b: Buffer): boolean {
   if (name === 'sscan') return sameMembers(left, right);
   if (name === 'hgetall') return sameFields(left, right);
   if (name === 'randomkey') return left !== null && right !== null;
-  // Redis shares the objects of small integers, and with them the time of the last access
+  // Redis shares the objects of small integers, and therefore their last access time.
   if (name === 'object' && words[1]?.toLowerCase() === 'idletime') return Number(left) >= 0 && Number(right) >= 0;
-  // those of hash fields (HTTL) are arrays
+  // The commands for hash fields (HTTL) return arrays of times.
   const time = TIME_REPLIES[name.replace(/^h/, '')];
   if (time === undefined) return false;
   if (!Array.isArray(left) || !Array.isArray(right)) return sameTime(left, right, time);

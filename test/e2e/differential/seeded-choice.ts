@@ -1,4 +1,4 @@
-/** Choices that a seed repeats. */
+/** Makes random choices that are reproducible from a seed. */
 export class SeededChoice {
   private state: number;
 
@@ -7,7 +7,7 @@ export class SeededChoice {
     this.fraction();
   }
 
-  /** From 0 to below 1 (mulberry32). */
+  /** Returns a number in [0, 1), using mulberry32. */
   fraction(): number {
     this.state = (this.state + 0x6d2b79f5) >>> 0;
     let mixed = Math.imul(this.state ^ (this.state >>> 15), this.state | 1);
@@ -19,7 +19,7 @@ export class SeededChoice {
     return this.fraction() < likelihood;
   }
 
-  /** Both are possible. */
+  /** Returns an integer from `min` to `max`, inclusive. */
   between(min: number, max: number): number {
     return min + Math.floor(this.fraction() * (max - min + 1));
   }

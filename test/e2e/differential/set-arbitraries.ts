@@ -1,6 +1,6 @@
 /**
- * Random commands on sets. Keys and members are few, so that sets meet; some members are long or many, so that all forms occur. What
- * takes members out by chance takes all or none: otherwise the two servers would go different ways.
+ * Random set commands. There are few keys and members, so that sets overlap. Some members are long or numerous, so that all encodings
+ * occur. Random removals take all members or none, because otherwise the two servers would diverge.
  */
 import fc from 'fast-check';
 import { integer, key, maybe, oneOf, options, type Part, pair, type Row, type Words, word } from './arbitrary-parts.ts';
@@ -55,7 +55,7 @@ export const SETS: readonly Row[] = [
   ['DEL', ownKey],
 ];
 
-/** Is this one of the keys that only commands on sets fill? */
+/** Returns true for the keys that only set commands write. */
 export function isSetKey(name: string): boolean {
   return name.startsWith('s:') || name === '{t}s';
 }

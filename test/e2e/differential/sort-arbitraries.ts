@@ -1,6 +1,6 @@
 /**
- * Random SORTs over lists, sets and sorted sets of few elements, by and with what lies at keys made out of them. Where Redis leaves
- * an order open (equal weights as text; sets that keep their own order) nothing is asked that would show it.
+ * Random SORTs of small lists, sets and sorted sets, with BY and GET patterns. No command depends on an order that Redis leaves unspecified
+ * (equal text weights, or the internal order of sets).
  */
 import fc from 'fast-check';
 import { key, oneOf, options, type Part, pair, type Row, several, type Words, word } from './arbitrary-parts.ts';
@@ -56,7 +56,7 @@ export const SORTS: readonly Row[] = [
   ['DEL', fc.oneof(target, weightKey)],
 ];
 
-/** Is this one of the keys that only these commands fill? */
+/** Returns true for the keys that only these commands write. */
 export function isSortKey(name: string): boolean {
   return name.includes('so:');
 }

@@ -1,6 +1,6 @@
 /**
- * Random SORTs to stock Redis and to the server under test: every reply must be the same. They are apart from the other commands,
- * because stock 7.0 refuses a SORT by numbers behind a command whose number was too large for a double (errno of strtod stays).
+ * Random SORTs must get the same replies from Redis and from the server under test. They run apart from the other commands, because Redis
+ * 7.0 rejects a numeric SORT after a command whose number overflowed a double (errno of strtod stays set).
  */
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -14,7 +14,7 @@ import { Twins } from './twin-run.ts';
 const RUNS = Number(process.env['DIFFERENTIAL_RUNS'] ?? 40);
 const STEPS = 60;
 
-describeWith(['redis-server'], 'random SORTs get the replies of stock Redis', () => {
+describeWith(['redis-server'], 'random SORTs get the replies of Redis', () => {
   const servers = new ServerGroup();
   let oracle: ServerProcess;
   let tested: ServerProcess;

@@ -1,6 +1,7 @@
 /**
- * Random commands on sorted sets. Scores are sums of few powers of two: 7.0 writes all others with 17 digits. Keys and members are few, so that sets meet; some members are long or many, so that both forms
- * occur. Ranges by bytes mostly ask for sets of equal scores, for others promise nothing.
+ * Random sorted set commands. Scores are sums of a few powers of two, because Redis 7.0 prints all others with 17 digits. There are few
+ * keys and members, so that sets overlap. Some members are long or numerous, so that both encodings occur. Lexicographic ranges mostly use
+ * sets with equal scores, because the result is unspecified for others.
  */
 import fc from 'fast-check';
 import {
@@ -20,7 +21,7 @@ import {
 import { timeout } from './list-arbitraries.ts';
 
 const setKey = fc.oneof({ weight: 6, arbitrary: oneOf('z:1', 'z:2', '{t}z', 'z:3') }, { weight: 1, arbitrary: key });
-/** Sets of equal scores. */
+/** All members of these sets have the same score. */
 const lexKey = oneOf('lex:1', 'lex:2', '{t}lex');
 const member = fc.oneof(
   { weight: 8, arbitrary: oneOf('a', 'b', 'c', 'd', 'e', 'foo', 'bar', '1', '-5', '10000', '', 'ab', '\xff\x00') },
@@ -66,7 +67,7 @@ const manyPairs: Part = fc
   );
 const addOptions = options(oneOf('NX', 'XX'), oneOf('GT', 'LT'), word('CH'), oneOf('INCR', 'nx'));
 const fewOptions = options(oneOf('NX', 'XX', 'GT', 'LT'), word('CH'));
-/** Sets count as sorted sets of scores 1. */
+/** Plain sets count as sorted sets whose scores are 1. */
 const input = fc.oneof({ weight: 5, arbitrary: setKey }, { weight: 2, arbitrary: oneOf('s:1', 's:2') });
 const inputs: Part = fc
   .array(input, { minLength: 1, maxLength: 3 })

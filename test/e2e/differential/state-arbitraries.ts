@@ -1,13 +1,13 @@
 /**
- * Random commands that are made to leave odd states behind: few keys of one or two types, streams whose few ids are added, deleted and
- * trimmed over and over, hashes whose fields expire. For tests of what stores and copies values.
+ * Random commands that leave unusual states, for tests of code that stores or copies values. They use few keys of one or two types, streams
+ * whose few ids are repeatedly added, deleted and trimmed, and hashes whose fields expire.
  */
 import fc from 'fast-check';
 import { fromRows, maybe, oneOf, type Part, pair, type Row, type Words, word } from './arbitrary-parts.ts';
 import { COMMANDS_OF_FAMILIES } from './command-arbitraries.ts';
 
 const stream = word('x:1');
-// mostly those that a run begins with
+// Prefer the ids that a run starts with.
 const id = fc.oneof(
   { weight: 9, arbitrary: oneOf('1-0', '2-0', '3-0') },
   { weight: 1, arbitrary: oneOf('0-0', '7-0') },
@@ -77,7 +77,7 @@ const references = oneOf('KEEPREF', 'DELREF', 'ACKED');
 const counted: Part = fc
   .array(id, { minLength: 1, maxLength: 3 })
   .map((some): Words => ['IDS', String(some.length), ...some]);
-/** Commands of Redis 8.2 to 8.8 whose results Redis 7.0 knows. */
+/** These commands of Redis 8.2 to 8.8 leave states that Redis 7.0 can represent. */
 const NEWER_STREAMS: readonly Row[] = [
   ['XDELEX', stream, references, counted],
   ['XACKDEL', stream, group, references, counted],
@@ -112,7 +112,7 @@ const PRODUCERS: readonly Row[] = [
 
 const streams = fromRows(STREAMS);
 const removals = fromRows(REMOVALS);
-/** Entries and a group with which a run on streams begins, so that there is something to remove. */
+/** A stream run starts with these entries and a group, so that there is something to remove. */
 const openingEntries = fc
   .tuple(stream, fc.array(entry, { minLength: 2, maxLength: 3 }))
   .map(([key, entries]): Words[] => [
@@ -141,17 +141,17 @@ const WAITS = /^b[lrz]/i;
 const mayWait = (words: Words): boolean => WAITS.test(words[0]) || words.some((text) => text.toUpperCase() === 'BLOCK');
 
 export interface StateOptions {
-  /** Commands that Redis 7.0 does not know, but whose results it does. */
+  /** Allows commands that Redis 7.0 lacks, but whose results it can represent. */
   newerCommands: boolean;
-  /** States that its files cannot have: fields with deadlines, nacked entries, ids of producers. */
+  /** Allows states that files of Redis 7.0 cannot hold: expiring fields, nacked entries and producer ids. */
   newerStates: boolean;
 }
 
-/** As many as there may be, as often as few. */
+/** Generates up to `max` commands. Long lists are as likely as short ones. */
 const manyOf = (command: fc.Arbitrary<Words>, max: number): fc.Arbitrary<Words[]> =>
   fc.array(command, { minLength: 1, maxLength: max, size: 'max' });
 
-/** Up to `max` commands; none of them waits, or depends on chance. */
+/** Generates up to `max` commands, none of which blocks or is random. */
 export function stateCommands(max: number, options: StateOptions): fc.Arbitrary<Words[]> {
   const { newerCommands, newerStates } = options;
   const onEntries = fromRows([
@@ -178,7 +178,7 @@ export function stateCommands(max: number, options: StateOptions): fc.Arbitrary<
   );
 }
 
-/** A stream whose entries are gone, and its node is not. */
+/** These commands leave a stream with no entries but one node. */
 export const EMPTIED_NODE: Words[] = [
   ['XADD', 'x:1', '1-0', 'f', 'v'],
   ['XADD', 'x:1', '2-0', 'f', 'v'],
@@ -186,14 +186,14 @@ export const EMPTIED_NODE: Words[] = [
   ['XTRIM', 'x:1', 'MINID', '2-0'],
 ];
 
-/** Settings of the sizes at which values change their form, names and values. */
+/** The names and values of the size limits at which values change their encoding. */
 export type Limits = readonly string[];
 
 const SIZES = [
   ...['stream-node-max-entries', 'stream-node-max-bytes', 'hash-max-listpack-entries', 'set-max-listpack-entries'],
   ...['list-max-listpack-size', 'set-max-intset-entries', 'zset-max-listpack-entries'],
 ];
-/** High limits; usual ones; low ones, by which small values have their large forms and several nodes. */
+/** The limits are high, default or low. Low limits give small values their large encodings and several nodes. */
 export const LIMITS: readonly Limits[] = [30_000, 128, 3, 2].map((limit) =>
   SIZES.flatMap((name) => [name, String(limit)]),
 );

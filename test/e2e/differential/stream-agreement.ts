@@ -1,6 +1,6 @@
 /**
- * When replies about groups of streams count as equal: when they are the same but for the times in them, which depend on when a
- * command came, and for consumers with nothing pending: 7.2 makes a consumer that asks whether or not it gets something.
+ * Compares replies about consumer groups. It ignores times, which depend on when a command arrived. It also ignores consumers with no
+ * pending entries, because Redis 7.2 creates a consumer even if its read returns nothing.
  */
 import type { Reply, ReplyError } from '../../support/reply-reader.ts';
 import type { Words } from './arbitrary-parts.ts';
@@ -10,14 +10,14 @@ export const FIELDS_OF_REDIS_8: readonly Reply[] = [
   ...['idmp-duration', 'idmp-maxsize', 'pids-tracked', 'iids-tracked', 'iids-added', 'iids-duplicates'],
   'nacked-count',
 ];
-/** Times; and what 7.2.7 counts better than 7.0. */
+/** These fields hold times, or values that Redis 7.2.7 computes more accurately than 7.0. */
 const OPEN_FIELDS: readonly Reply[] = [
   ...['idle', 'inactive', 'seen-time', 'active-time', 'lag', 'entries-read'],
   ...FIELDS_OF_REDIS_8,
 ];
 const ID = /^\d+-\d+$/;
 
-/** A pending entry: its id, perhaps its consumer, a time, how often it was delivered. */
+/** Recognises a pending entry: id, optional consumer, time and delivery count. */
 function isPending(items: readonly Reply[]): boolean {
   const { length } = items;
   if (length !== 3 && length !== 4) return false;
@@ -25,7 +25,7 @@ function isPending(items: readonly Reply[]): boolean {
   return typeof items[length - 1] === 'number' && typeof items[length - 2] === 'number';
 }
 
-/** What is told of a consumer that has nothing. */
+/** Recognises the description of a consumer without pending entries. */
 function isIdleConsumer(reply: Reply): boolean {
   const items = reply instanceof Map ? [...reply].flat() : reply;
   if (!Array.isArray(items) || !items.some((item) => item === 'idle' || item === 'seen-time')) return false;
@@ -46,18 +46,18 @@ function comparable(reply: Reply): unknown {
   return items.map(comparable);
 }
 
-/** 7.2 puts the command's name in quotes, and names the sign that it takes. */
+/** Redis 7.2 quotes the command name in this error, and names the expected id symbol. */
 const UNBALANCED = /^ERR Unbalanced /;
 
-/** Where the sequence of a millisecond is used up, XADD of 7.0 says one of these: which one an errno decides that something else left. */
+/** When a millisecond has no sequence numbers left, XADD of Redis 7.0 gives one of these errors, depending on a stale errno. */
 const USED_UP = /^ERR (Elements are too large|The ID specified in XADD is equal or smaller)/;
 
-/** The error texts of stream commands that 7.2 has changed. */
+/** Returns true if both errors are variants of the same stream error. */
 export function sameStreamErrors(left: ReplyError, right: ReplyError): boolean {
   return [UNBALANCED, USED_UP].some((texts) => texts.test(left.message) && texts.test(right.message));
 }
 
-/** Are these replies to a command on groups the same in what can be the same? */
+/** Returns true if the replies to a consumer group command agree in all comparable fields. */
 export function sameGroups(words: Words, left: Reply, right: Reply): boolean {
   const name = words[0].toLowerCase();
   if (name === 'xgroup') return words[1]?.toLowerCase() === 'createconsumer' && left === 1 && right === 0;

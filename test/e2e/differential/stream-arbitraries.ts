@@ -1,7 +1,6 @@
 /**
- * Random commands on streams and their groups. Ids are given, not made out of the clock, which two servers do not share; `*` is
- * only asked for where the last id lies in a far future, so that the next one is certain. Idle times that are compared with are
- * nothing or far away.
+ * Random commands on streams and their groups. Ids are explicit, because the two servers do not share a clock. `*` is used only when the
+ * last id is in the far future, so that the next id is predictable. Idle thresholds are zero or very large.
  */
 import fc from 'fast-check';
 import {
@@ -62,14 +61,14 @@ const oddId = oneOf(
   '1'.repeat(128),
 );
 const id = fc.oneof({ weight: 10, arbitrary: plainId }, { weight: 1, arbitrary: oddId });
-/** Not before what can have been deleted: 7.2 refuses that, 7.0 takes it. */
+/** These ids are above any deleted id, because Redis 7.2 rejects a lower one and 7.0 accepts it. */
 const lateId = oneOf('71-0', '72-5', '80', 'x', '-', '18446744073709551615-18446744073709551614');
-/** For new entries: mostly behind those that are there. */
+/** Generates ids for new entries, mostly above the existing ones. */
 const newId = fc.oneof(
   { weight: 8, arbitrary: fc.integer({ min: 1, max: 60 }).map((ms) => `${ms}-*`) },
   { weight: 3, arbitrary: fc.integer({ min: 1, max: 60 }).map(String) },
   { weight: 2, arbitrary: plainId },
-  // no '*' and nothing that Redis would take for one
+  // Exclude '*' and anything that Redis would treat like it.
   { weight: 1, arbitrary: oddId.filter((text) => text !== '*' && !text.startsWith('1844')) },
 );
 const end = fc.oneof(
@@ -103,14 +102,14 @@ const consumer = oneOf('alice', 'bob', 'carol', '');
 const ids = fc.array(id, { minLength: 1, maxLength: 4 });
 const minIdle = oneOf('0', '0', '0', '600000', '-5', 'x');
 const readFrom = fc.oneof({ weight: 3, arbitrary: plainId }, { weight: 1, arbitrary: oneOf('$', '>', '0', '-', 'x') });
-/** Nobody adds entries while a client of a run waits. */
+/** Timeouts are short or invalid, because no other client adds entries while a client is blocked. */
 const timeout = pair('BLOCK', oneOf('1', '2', '1', '-1', 'x', '1.5'));
 const groupFrom = fc.oneof(
   { weight: 5, arbitrary: word('>') },
   { weight: 2, arbitrary: plainId },
   { weight: 1, arbitrary: oneOf('0', '$', 'x') },
 );
-/** Keys, and an id for each. */
+/** Generates the STREAMS clause: keys, and an id for each. */
 const streamsOf = (from: fc.Arbitrary<string>): Part =>
   fc
     .array(fc.tuple(streamKey, from), { minLength: 1, maxLength: 3 })

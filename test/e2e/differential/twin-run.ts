@@ -8,17 +8,17 @@ import type { Step } from './command-arbitraries.ts';
 import { repliesAgree } from './reply-agreement.ts';
 import { type Mode, Side } from './twin-side.ts';
 
-/** Lua's numbers are doubles: of a longer integer a script keeps the first digits, and 2^63 becomes what the processor makes of it. */
+/** Lua's numbers are doubles, so a script rounds larger integers, and the conversion of 2^63 depends on the CPU. */
 const LARGEST_EXACT = 2 ** 53;
-/** A time that has passed removes the key at once; stock tells of the change first. */
+/** A time in the past deletes the key at once, but Redis first sends an event for the change. */
 const TIMES = /^(ex|px)(at)?$/i;
 
-/** Stock does not tell of the key that a BITFIELD makes whose only change fails. */
+/** Redis sends no event for a key that BITFIELD creates when its only operation fails. */
 function mayMakeSilently(words: Words): boolean {
   return /^bitfield$/i.test(words[0]) && words.some((word) => /^fail$/i.test(word));
 }
 
-/** The reply of a script without the integers that Lua has rounded, also those inside of arrays. */
+/** Replaces the integers that Lua has rounded with 0 in the reply of a script, also inside arrays. */
 function withoutRounded(reply: Buffer): Buffer {
   const text = reply.toString('latin1');
   return Buffer.from(
@@ -27,12 +27,12 @@ function withoutRounded(reply: Buffer): Buffer {
   );
 }
 
-/** Came with 7.2, and 7.0 refuses it before the transaction runs. */
+/** WITHSCORE was added in Redis 7.2, and 7.0 rejects it before the transaction runs. */
 function isRefusedByStock(words: Words): boolean {
   return words.length > 3 && /^z(rev)?rank$/i.test(words[0]);
 }
 
-/** DBSIZE counts keys whose time is over until somebody meets them: look at every key first. */
+/** DBSIZE counts expired keys until they are accessed, so this touches every key first. */
 function settled(words: Words): Words[] {
   return words[0].toUpperCase() === 'DBSIZE' ? [['EXISTS', ...KEYS], words] : [words];
 }
@@ -46,10 +46,10 @@ function dumpOf(reply: Buffer): Buffer {
 
 const SCAN_LIMIT = 10_000;
 
-/** How much two servers of different versions agree. */
+/** Defines how closely two servers of different versions must agree. */
 export interface Agreement {
   readonly agree: (words: Words, expected: Buffer, actual: Buffer) => boolean;
-  /** Each restores what the other one dumps, and digests of values are the same. */
+  /** True if each server can restore the dumps of the other, and their value digests are equal. */
   readonly sharesPayloads: boolean;
 }
 
@@ -107,7 +107,7 @@ export class Twins {
     await this.sameContents(steps.length);
   }
 
-  /** Commands in the mode of this run: the replies, and what is told of the keys. */
+  /** Runs the commands in the mode of this run, and compares replies and keyspace events. */
   private async samePlay(client: number, commands: readonly Words[]): Promise<void> {
     const { oracle, tested, mode } = this;
     const burst = mode === 'transaction' ? commands.filter((words) => !isRefusedByStock(words)) : commands;
@@ -132,7 +132,7 @@ export class Twins {
     });
   }
 
-  /** Elements may come in any order and more than once; what counts is which ones. */
+  /** Compares full scans as sets, because elements may come in any order and more than once. */
   private async sameScan(client: number, options: Words): Promise<void> {
     const [expected, actual] = await Promise.all([
       scanAll(this.oracle.clients[client], options),
@@ -141,7 +141,7 @@ export class Twins {
     if (expected !== actual) throw new Error(`SCAN ${show(options)}\n  expected ${expected}\n  got      ${actual}`);
   }
 
-  /** The reply of GET afterwards makes both servers notice the death, so that counts of keys agree again. */
+  /** Lets a key expire. The GET makes both servers delete it, so that their key counts agree again. */
   private async lapse(client: number, key: string, lifeMs: number): Promise<void> {
     await this.sameReplies(client, [['SET', key, 'short-lived', 'PX', String(lifeMs)]]);
     await waitForClock(Date.now() + lifeMs + 2);
@@ -152,7 +152,7 @@ export class Twins {
     ]);
   }
 
-  /** `turn` chooses the keys that are carried over: a third of them, for it takes long. */
+  /** Compares the data. DUMP and RESTORE are slow, so they run only on the third of the keys that `turn` selects. */
   private async sameContents(turn: number): Promise<void> {
     let areSame = true;
     for (const database of ['0', '1', '2', '15']) {
@@ -175,7 +175,7 @@ export class Twins {
     if (areSame && this.agreement.sharesPayloads) await this.sameReplies(0, [['DEBUG', 'DIGEST']]);
   }
 
-  /** False: scores that both servers computed differ in their last digit, so that the digests may, too. */
+  /** Returns false if computed scores differ in their last digit, in which case the digests may differ too. */
   private async sameDigests(keys: readonly string[]): Promise<boolean> {
     let areSame = true;
     const asked = keys.map((key) => ['DEBUG', 'DIGEST-VALUE', key]);
@@ -190,7 +190,7 @@ export class Twins {
     return areSame;
   }
 
-  /** What one server dumps the other one restores to the same value. */
+  /** Checks that each server restores the dumps of the other to the same values. */
   private async dumpedAndRestored(keys: readonly string[]): Promise<void> {
     const clients = [this.oracle, this.tested].map((side) => side.clients[0]);
     for (const [from, to] of [clients, clients.toReversed()]) {
@@ -198,7 +198,7 @@ export class Twins {
       const own = await from.pipelineRaw(
         keys.flatMap((key) => [
           ['COPY', key, RESTORED],
-          // only the fact of a deadline would count
+          // Remove the TTL, because the digest covers only whether there is one.
           ['PERSIST', RESTORED],
           ['DEBUG', 'DIGEST-VALUE', RESTORED],
           ['DEL', RESTORED],
@@ -230,7 +230,7 @@ export class Twins {
   }
 }
 
-/** The elements of a complete scan, sorted and each once; or the error that the first call gave. */
+/** Returns the sorted, distinct elements of a full scan, or the error of the first call. */
 async function scanAll(client: RespClient, options: Words): Promise<string> {
   const seen = new Set<string>();
   let cursor = '0';

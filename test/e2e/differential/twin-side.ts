@@ -1,4 +1,4 @@
-/** One of the two servers that play the same steps: its connections, how commands are sent to it, and what it tells of its keys. */
+/** One of the two servers in a comparison: its connections, how commands are sent to it, and its keyspace events. */
 import { type ReplyPush, replyEnd } from '../../support/reply-reader.ts';
 import type { RespClient } from '../../support/resp-client.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
@@ -9,13 +9,13 @@ import type { Words } from './arbitrary-parts.ts';
 export type Mode = 'plain' | 'transaction' | 'script';
 
 const STAR = 42;
-/** Scripts of 7.0 may not wait. */
+/** Scripts in Redis 7.0 may not call blocking commands. */
 const WAITS = /^b[lrz]/i;
-/** Deaths each server notices when it does; 7.2 makes a consumer where 7.0 waits until it gets something. */
+/** These events are ignored: expiry timing varies, and Redis 7.2 creates a consumer at once, while 7.0 waits for a delivery. */
 const OPEN_EVENTS = /:(expired|xgroup-createconsumer)$/;
 
 export class Side {
-  /** The steps name them by number. */
+  /** Steps refer to these clients by index. */
   readonly clients: RespClient[];
   private readonly listener: RespClient;
   private readonly mode: Mode;
@@ -40,14 +40,14 @@ export class Side {
     for (const client of [...this.clients, this.listener]) client.close();
   }
 
-  /** As on a fresh server: no keys, every connection in database 0, nothing told. */
+  /** Resets the server: it flushes all keys, selects database 0 on every connection and discards pending events. */
   async clear(): Promise<void> {
     await this.clients[0].must('FLUSHALL');
     for (const client of this.clients) await client.must('SELECT', 0);
     await this.events();
   }
 
-  /** The replies to commands of one client, one for each. */
+  /** Sends the commands of one client, and returns one reply for each. */
   async play(client: number, burst: readonly Words[]): Promise<Buffer[]> {
     const connection = this.clients[client];
     if (this.mode === 'plain') return connection.pipelineRaw(burst);
@@ -57,7 +57,7 @@ export class Side {
     return last[0] === STAR ? elementsOf(last) : replies.slice(1, -1);
   }
 
-  /** What was told of keys since this was asked last: `event key`, in order. */
+  /** Returns the keyspace events since the last call, in order, as `event key`. */
   async events(): Promise<string[]> {
     const name = String(++this.barriers);
     await this.clients[0].must('PUBLISH', 'barrier', name);

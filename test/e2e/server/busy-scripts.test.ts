@@ -1,6 +1,6 @@
 /**
- * Scripts that run on and on: whoever else comes gets BUSY, on every thread and on the script's own; SCRIPT KILL and SHUTDOWN NOSAVE work;
- * whatever a script does to its engine, the data is whole.
+ * During a long-running script, other clients get BUSY on every thread, including the script's own. SCRIPT KILL and SHUTDOWN NOSAVE still
+ * work, and the data stays intact whatever the script does to its engine.
  */
 import { afterEach, expect, test } from 'vitest';
 import { ReplyError } from '../../support/reply-reader.ts';
@@ -33,7 +33,7 @@ async function text(client: RespClient, ...command: string[]): Promise<string> {
   return reply instanceof ReplyError ? reply.message : JSON.stringify(reply);
 }
 
-/** Runs it on a connection of its own and waits until another one is told so. */
+/** Runs the command on its own connection, and waits until another connection gets BUSY. */
 async function busy(
   server: ServerProcess,
   ...command: string[]
@@ -42,17 +42,17 @@ async function busy(
   const other = await server.connect();
   const logged = server.log().length;
   const reply = runner.callRaw(command);
-  // other threads answer BUSY by the clock alone, on a busy machine even before the script has run its first line
+  // Other threads reply BUSY based on time alone, so on a busy machine they can do so before the script has started.
   await waitUntil('the script is in its loop', () => server.log().includes('A slow script is still running', logged));
   await waitUntil('others get BUSY', async () => (await text(other, 'PING')).startsWith('BUSY'));
   return { runner, reply };
 }
 
-describeSkein('a script that does not end', () => {
+describeSkein('an endless script', () => {
   test.each([
     ['on one thread', 1],
     ['on several threads', 3],
-  ])('lets others have BUSY, and ends by SCRIPT KILL: %s', async (_name, workers) => {
+  ])('makes other clients get BUSY, and is stopped by SCRIPT KILL: %s', async (_name, workers) => {
     const server = await started(workers);
     const early = await Promise.all(Array.from({ length: 6 }, () => server.connect()));
     await early[0].must('SET', 'k', 'v');
@@ -68,7 +68,7 @@ describeSkein('a script that does not end', () => {
         }
         expect(await text(client, 'FUNCTION', 'KILL')).toMatch(/^BUSY/);
       }
-      // a pipeline that comes meanwhile is answered in order
+      // A pipeline that arrives meanwhile gets its replies in order.
       const piped = await late.pipeline([['PING'], ['MULTI'], ['SET', 'k', 'y'], ['EXEC']]);
       expect(piped.map((one) => (one instanceof ReplyError ? one.message.slice(0, 9) : one))).toEqual([
         'BUSY Redi',
@@ -86,7 +86,7 @@ describeSkein('a script that does not end', () => {
   });
 
   test.each([1, 2])(
-    'and has written cannot be killed; SHUTDOWN NOSAVE leaves no trace of it (%i threads)',
+    'that has written cannot be killed, and SHUTDOWN NOSAVE discards its writes (%i threads)',
     async (workers) => {
       const server = await started(workers);
       const client = await server.connect();
@@ -105,7 +105,7 @@ describeSkein('a script that does not end', () => {
     },
   );
 
-  test('does not keep a signal from ending the server', async () => {
+  test('does not prevent a shutdown by SIGTERM', async () => {
     const server = await started(2);
     await busy(server, 'EVAL', "redis.call('set', KEYS[1], 'half') while true do end", '1', 'k');
     server.signal('SIGTERM');
@@ -114,23 +114,23 @@ describeSkein('a script that does not end', () => {
     expect(await (await again.connect()).must('EXISTS', 'k')).toBe(0);
   });
 
-  test('does not let an HTTP request end it', async () => {
+  test('cannot be killed by an HTTP request', async () => {
     const server = await started(1);
     const [browser, killer] = [await server.connect(), await server.connect()];
     const { reply } = await busy(server, 'EVAL', LOOP, '0');
     browser.send('GET / HTTP/1.1\r\nHost: x\r\nSCRIPT KILL\r\n');
-    // the first answer comes when the request has been read, the second when it would have ended the script
+    // After the first reply the request has been read. After the second it would have killed the script.
     for (let i = 0; i < 2; i++) expect(await text(killer, 'PING')).toMatch(/^BUSY/);
     expect(await text(killer, 'SCRIPT', 'KILL')).toBe('"OK"');
     await reply;
     await browser.closed;
   });
 
-  test('finds what came meanwhile served when it ends', async () => {
+  test('delays commands that must wait, and they run once it is killed', async () => {
     const server = await started(1);
     const [watcher, killer] = [await server.connect(), await server.connect()];
     const { runner, reply } = await busy(server, 'EVAL', LOOP, '0');
-    // WATCH takes a latch: it waits for the end of the script, and all behind it
+    // WATCH takes a latch, so it and all later commands wait for the script to end.
     const answers = watcher.pipeline([['PING'], ['WATCH', 'k'], ['SET', 'k', 'v'], ['GET', 'k']]);
     runner.send(frame(['SET', 'mine', 'yes']));
     const mine = runner.nextReply();
@@ -140,7 +140,7 @@ describeSkein('a script that does not end', () => {
     expect((await mine).toString()).toBe('+OK\r\n');
   });
 
-  test('while a library is loaded, is ended by itself', async () => {
+  test('in FUNCTION LOAD times out', async () => {
     const server = await started(2);
     const client = await server.connect();
     expect(await text(client, 'FUNCTION', 'LOAD', '#!lua name=endless\nwhile true do end')).toContain(
@@ -151,8 +151,8 @@ describeSkein('a script that does not end', () => {
   });
 });
 
-describeSkein('a script that takes ever more memory', () => {
-  test('fails, and the server goes on', async () => {
+describeSkein('a script with unbounded memory use', () => {
+  test('fails, and the server keeps running', async () => {
     const server = await started(2);
     const client = await server.connect();
     await client.must(
@@ -164,7 +164,7 @@ describeSkein('a script that takes ever more memory', () => {
     const hungry = "redis.call('set', KEYS[1], 'done') local s = 'x' while true do s = s .. s end";
     const said = await text(client, 'EVAL', hungry, '1', 'k');
     expect(said).toMatch(/^ERR/);
-    // as after any error of a script, what it did before stays
+    // As after any script error, earlier writes are kept.
     expect(await client.must('GET', 'k')).toBe('done');
     expect(await client.must('EVALSHA', sha, 0, 'x')).toBe('x');
     expect(await client.must('FCALL', 'f', 0)).toBe('still');

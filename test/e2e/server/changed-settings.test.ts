@@ -25,7 +25,7 @@ function keptAlive(): number {
   return sockets.filter((line) => new RegExp(`: \\w+:${port} \\S+ 01 \\S+ 02:`).test(line)).length;
 }
 
-test.skipIf(process.platform !== 'linux')('tcp-keepalive holds for new connections', async () => {
+test.skipIf(process.platform !== 'linux')('tcp-keepalive applies to new connections', async () => {
   expect(keptAlive()).toBe(0);
   await client.must('CONFIG', 'SET', 'tcp-keepalive', 100);
   const later = await server.connect();
@@ -33,7 +33,7 @@ test.skipIf(process.platform !== 'linux')('tcp-keepalive holds for new connectio
   later.close();
 });
 
-test('EXEC reports a maxclients that is not possible', async () => {
+test('EXEC reports an error for a maxclients that is too high', async () => {
   const [, , replies] = await client.pipeline([['MULTI'], ['CONFIG', 'SET', 'maxclients', 4e9], ['EXEC']]);
   expect(replies).toEqual([expect.any(ReplyError)]);
 });
@@ -44,7 +44,7 @@ test('a setting that fails after EXEC returns to its old value', async () => {
   expect(await client.must('CONFIG', 'GET', 'appendonly')).toEqual(['appendonly', 'no']);
 });
 
-test('the log names a setting without effect', async () => {
+test('the log reports a setting that has no effect', async () => {
   await client.must('CONFIG', 'SET', 'activedefrag', 'yes');
   await waitUntil('the line', () => server.log().includes('CONFIG SET activedefrag is accepted, but has no effect'));
 });

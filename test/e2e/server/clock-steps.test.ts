@@ -1,4 +1,4 @@
-/** Servers whose system clock is set back or forward. CLOCK_STEP_KEYS: how many keys a step expires. */
+/** Steps the system clock of servers back and forward. CLOCK_STEP_KEYS sets how many keys a step expires. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -60,7 +60,7 @@ async function expireByWrongClock(client: RespClient, clock: ShiftedClock): Prom
   clock.set(0);
 }
 
-test('keys that a wrong clock has expired stay gone, and new keys expire on time: on master and replica, and after a restart', async () => {
+test('keys expired by a wrong clock stay expired, and new keys expire on time: on master and replica, and after a restart', async () => {
   const [clock, replicaClock] = [new ShiftedClock(), new ShiftedClock()];
   const master = await start(clock, { appendonly: 'yes' });
   const replica = await start(replicaClock, { replicaof: ['127.0.0.1', master.port] });
@@ -124,7 +124,7 @@ test('under Raft the leader deletes what its wrong clock has expired, and keys e
   await expectPunctualExpiry(reader);
 }, 300_000);
 
-test('a step back prolongs no timeout, pause or save point, and TIME follows it', async () => {
+test('a backward clock step extends no timeout, pause or save point, and TIME follows it', async () => {
   const clock = new ShiftedClock();
   const server = await start(clock);
   const [client, blocked, idle] = [await server.connect(), await server.connect(), await server.connect()];
@@ -143,7 +143,7 @@ test('a step back prolongs no timeout, pause or save point, and TIME follows it'
   await waitUntil('the snapshot', () => server.log().includes('DB saved on disk'));
 });
 
-test('a step forward ends no timeout or pause, and makes no key, client or replica older', async () => {
+test('a forward clock step ends no timeout or pause, and ages no key, client or replica', async () => {
   const clock = new ShiftedClock();
   const master = await start(clock, { timeout: 600, 'min-replicas-max-lag': 600, 'repl-timeout': 600 });
   const replica = await start(clock, { replicaof: ['127.0.0.1', master.port], 'repl-timeout': 600 });
@@ -161,7 +161,7 @@ test('a step forward ends no timeout or pause, and makes no key, client or repli
   expect(await client.must('INFO', 'clients')).toMatch(/paused_timeout_milliseconds:[1-9]/);
   expect(await client.must('OBJECT', 'IDLETIME', 'used')).toBeLessThan(600);
   await client.must('CLIENT', 'UNPAUSE');
-  // This timeout runs the timer of all blocked clients, and outlasts a round of the periodic tasks.
+  // This timeout fires the timer of all blocked clients, and is longer than one cycle of the periodic tasks.
   await Promise.all([client.must('BLPOP', 'nothing', 1.2), (await master.connect()).must('BLPOP', 'nothing', 1.2)]);
   await client.must('RPUSH', 'list', 'x');
   expect(await popped).toEqual(['list', 'x']);

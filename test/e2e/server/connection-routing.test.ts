@@ -64,7 +64,7 @@ test('a connection keeps its id, user, name, database, protocol and flags, and C
   await reaches('worker1_clients', 0);
 });
 
-test('a connection without a password is not authenticated by a move', async () => {
+test('a move does not authenticate an unauthenticated connection', async () => {
   const { server, admin, reaches } = await start();
   await admin.must('CONFIG', 'SET', 'requirepass', 'secret');
   const client = await server.connect();
@@ -74,7 +74,7 @@ test('a connection without a password is not authenticated by a move', async () 
   await expect(client.must('GET', 'a')).rejects.toThrow('NOAUTH');
 });
 
-test('a connection moves only when it is neutral', async () => {
+test('a connection moves only when it has no state tied to its worker', async () => {
   const { server, admin, info, reaches } = await start();
   const target = await clientAfter(server);
   await clientAfter(server, ['CLIENT', 'TRACKING', 'ON', 'REDIRECT', Number(await target.must('CLIENT', 'ID'))]);
@@ -87,7 +87,7 @@ test('a connection moves only when it is neutral', async () => {
   partial.send('PING\r\n*1\r\n$4\r\nPI');
   await partial.nextReply();
   await reaches('blocked_clients', 1);
-  // one on each worker: when these have moved, the others have had their chance
+  // There is one plain client on each worker. Once these have moved, the others have had their chance.
   const plain = [await clientAfter(server), await clientAfter(server)];
   await admin.must('DEBUG', 'SHUFFLE-CLIENTS');
   await reaches('connection_moves', 2);
@@ -106,7 +106,7 @@ test('a connection moves only when it is neutral', async () => {
   expect([await blocked, String(await partial.nextReply())]).toEqual([['list', 'x'], '+PONG\r\n']);
 });
 
-test('clients that are killed, or that hang up, on their way leave nothing behind', async () => {
+test('clients that are killed or disconnect during a move are not counted any more', async () => {
   const { server, admin, reaches } = await start();
   for (let round = 0; round < 20; round++) {
     const clients = await Promise.all(Array.from({ length: 10 }, () => clientAfter(server)));
@@ -122,7 +122,7 @@ test('clients that are killed, or that hang up, on their way leave nothing behin
 
 test('connections move to the owners of their keys', async () => {
   const { server, admin, info, reaches } = await start({ 'connection-routing': 'slot', 'cross-shard': 'ring' });
-  // the first client is on worker 0, and key a in shard 1
+  // The first client is on worker 0, and key a is in shard 1.
   const work: [RespClient, Command[]][] = [];
   for (const key of ['a', 'b']) work.push([await clientAfter(server), new Array(32).fill(['INCR', key])]);
   await work[0][0].must('INCR', 'a');
@@ -132,12 +132,12 @@ test('connections move to the owners of their keys', async () => {
     for (const [client, commands] of work) await client.pipeline(commands);
     return (await info('owner_commands_perc')) === 100;
   };
-  // with pauses, because a busy worker would not take another connection
+  // Poll with pauses, because a busy worker would not accept another connection.
   await waitUntil('both are at home', areAtHome, undefined, 50);
   await reaches('worker1_clients', 1);
 });
 
-test('one worker serves a light load, and gathers the connections of the others', async () => {
+test('one worker serves a light load, and takes over the connections of the others', async () => {
   const { server, admin, info, reaches } = await start({ 'connection-routing': 'slot' });
   const clients = await Promise.all(Array.from({ length: 6 }, () => clientAfter(server)));
   expect(await info('worker1_clients')).toBe(0);
@@ -150,7 +150,7 @@ test('one worker serves a light load, and gathers the connections of the others'
   await reaches('serving_workers', 1);
 });
 
-test('where Node.js cannot move connections, all workers serve', async () => {
+test('if Node.js cannot move connections, all workers serve clients', async () => {
   const { server, admin, info } = await start(
     { 'connection-routing': 'slot' },
     { env: { SKEIN_SOCKETS: 'descriptor' } },

@@ -45,7 +45,7 @@ test('a pattern that matches only the name of a history gives no access to it', 
   }
 });
 
-test('a history has the rights of its key, for reading and for writing', async () => {
+test('a history has the read and write permissions of its key', async () => {
   const reader = await connectWith('%R~billing:*');
   for (const name of [CARD_HISTORY, '{billing:plan}:history']) {
     expect(await reader.call('XLEN', name)).toBe(2);
@@ -53,7 +53,7 @@ test('a history has the rights of its key, for reading and for writing', async (
   }
 });
 
-test("an application's own key of that form is an ordinary key until a rule covers it, and stays protected after the rule", async () => {
+test('a key named like a history is ordinary until a rule covers it, and stays protected after the rule is removed', async () => {
   const client = await connectWith('~{chat:*');
   expect(await client.call('EXISTS', '{chat:1}:history')).toBe(0);
   await admin.must('CONFIG', 'SET', 'history-rule', 'billing:* 1h chat:* 1h');
@@ -73,7 +73,7 @@ test('the stored replies of CLIENT ONCE need a pattern for all keys', async () =
   expect(await reader.call('EXISTS', name)).toBe(1);
 });
 
-test('versions, snapshots and the feed need the rights of their keys', async () => {
+test('versions, snapshots and the feed need permissions for their keys', async () => {
   const tenant = await connectWith('~{acme}:*');
   expect(await raw(tenant, 'OBJECT', 'VERSION', 'billing:plan')).toBe(NO_KEY_RIGHTS);
   expect(await raw(tenant, 'FEED', 'READ', '-', 'MATCH', '{acme}:*')).toMatch(/^-NOPERM FEED READ needs/);

@@ -1,11 +1,11 @@
-/** Arguments that would not fit into a string or a small heap. The server answers, and lives. */
+/** Sends arguments that do not fit into a string or a small heap. The server must reply and keep running. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { RespClient } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
 
 const servers = new ServerGroup();
-/** As a string this is more than the heap. HUGE_ARGUMENT_MIB=512 is beyond V8's longest string. */
+/** As a string, this is larger than the heap. HUGE_ARGUMENT_MIB=512 exceeds V8's max string length. */
 const HUGE = Buffer.alloc(Number(process.env['HUGE_ARGUMENT_MIB'] ?? 100) << 20, 'X');
 let server: ServerProcess;
 let admin: RespClient;
@@ -17,7 +17,7 @@ beforeAll(async () => {
 });
 afterAll(() => servers.removeAll());
 
-test('a user without rights gets an error for a huge option of HELLO', async () => {
+test('a user without permissions gets an error for a huge option of HELLO', async () => {
   await admin.must('ACL', 'SETUSER', 'nobody', 'on', 'nopass');
   const client = await server.connect();
   await client.must('AUTH', 'nobody', 'any');

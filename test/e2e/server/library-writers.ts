@@ -1,4 +1,4 @@
-/** Client libraries that add numbers to sets until they are ended. Each has a set of its own, and goes on after an error. */
+/** Client libraries that add numbers to sets until they are stopped. Each has its own set, and continues after an error. */
 import { spawn, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -14,7 +14,7 @@ interface Waiter {
 }
 
 export class LibraryWriters {
-  /** By the key of a writer's set. */
+  /** Maps the key of each writer's set to its acknowledged members. */
   readonly acknowledged = new Map<string, string[]>();
   readonly endings: (() => unknown)[] = [];
 

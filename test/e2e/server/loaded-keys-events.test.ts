@@ -1,4 +1,4 @@
-/** Keys that are loaded are not new: nobody is told of them. */
+/** Loading keys from files sends no keyspace events. */
 import { afterEach, expect, test } from 'vitest';
 import { frame } from '../../support/resp-client.ts';
 import { serverUnderTest } from '../../support/server-command.ts';
@@ -10,10 +10,10 @@ const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 const OPTIONS = { appendonly: 'yes', 'notify-keyspace-events': 'EAn', 'enable-debug-command': 'yes' };
 
-/** The events of one SET of a new key, with all that came before it. */
+/** Sets a new key, and returns all events received up to that of the SET. */
 async function eventsOfOneSet(server: ServerProcess, key: string): Promise<string[]> {
   const listener = await server.connect(3);
-  // answered by a push
+  // The reply is a push message.
   listener.send(frame(['PSUBSCRIBE', '__keyevent@*']));
   await waitUntil('the subscription', () => listener.pushes.length === 1);
   const client = await server.connect();
@@ -27,7 +27,7 @@ async function eventsOfOneSet(server: ServerProcess, key: string): Promise<strin
 }
 
 describeSkein('events of new keys', () => {
-  test('after DEBUG RELOAD and after a start only of keys that are set from then on', async () => {
+  test('are sent only for later writes, not for keys loaded by DEBUG RELOAD or at startup', async () => {
     const server = await servers.start({
       command: serverUnderTest(),
       options: OPTIONS,

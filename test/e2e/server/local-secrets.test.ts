@@ -1,4 +1,4 @@
-/** What other users of the machine can see of a server, or do to it. */
+/** Other users of the machine must not be able to read a server's secrets or take control of it. */
 import { spawn } from 'node:child_process';
 import { chmodSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,7 +9,7 @@ import { PROJECT_DIRECTORY, SKEIN, serverUnderTest } from '../../support/server-
 import { freePort, ServerGroup, type ServerProcess } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 
-/** test/support/node-versions.ts names a Skein on another version of Node.js. */
+/** test/support/node-versions.ts sets the server under test to a Skein on another version of Node.js. */
 const command = serverUnderTest().kind === 'skein' ? serverUnderTest() : SKEIN;
 const servers = new ServerGroup();
 const directory = mkdtempSync(join(tmpdir(), 'skein-test-'));
@@ -69,7 +69,7 @@ test.each([
   }
 });
 
-test('a Raft member takes the rights of other users from the identity file of an earlier version', async () => {
+test('a Raft member restricts an identity file of an earlier version to mode 600', async () => {
   const member = await servers.start({
     command,
     skeinOptions: { workers: 1, shards: 1, raft: 'yes', 'raft-port': await freePort() },
@@ -87,7 +87,7 @@ test('the log warns that passwords do not protect the cluster bus', async () => 
 
 test('SIGUSR1 opens no debugger', async () => {
   server.signal('SIGUSR1');
-  // The main thread has handled the signal when it has answered a later command.
+  // Once the main thread has replied to a later command, it has handled the signal.
   for (let i = 0; i < 3; i++) await client.must('SAVE');
   await server.stop();
   expect(server.log()).not.toMatch(/debugger|inspector/i);

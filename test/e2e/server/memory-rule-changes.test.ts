@@ -1,4 +1,4 @@
-/** The bytes of memory rules stay exact while several workers write and the rules change, and after a restart. */
+/** The byte counts of memory rules stay exact while several workers write and the rules change, and after a restart. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -19,7 +19,7 @@ const RULES = ['cache:*', '300kb', 'allkeys-lru', 'queue:*', '0', 'noeviction', 
 const OTHER_RULES = 'db:1 0 noeviction *:1* 500kb allkeys-lru cache:* 0 noeviction';
 const ROUNDS = 60;
 
-/** The used bytes of all rules, when nothing is left to evict and everything that was deleted is free. */
+/** Waits until eviction and lazy freeing have finished, and returns the used bytes of each rule. */
 async function used(client: RespClient): Promise<number[]> {
   let rules: number[][] = [];
   await waitUntil('the rules keep their limits, and deleted values are free', async () => {
@@ -35,7 +35,7 @@ async function setRules(client: RespClient, rules: string): Promise<void> {
   await client.must('CONFIG', 'SET', 'memory-rule', rules);
 }
 
-/** Strings, and lists that move between the rules. */
+/** Writes strings, and lists that move between the rules. */
 async function write(client: RespClient, number: number): Promise<void> {
   for (let round = 0; round < ROUNDS; round++) {
     await client.must('SELECT', round % 2);
@@ -54,7 +54,7 @@ async function write(client: RespClient, number: number): Promise<void> {
   }
 }
 
-test('bytes by rule, with writes during changes of the rules, after DEBUG RELOAD and after a restart', async () => {
+test('bytes per rule stay exact with writes during rule changes, after DEBUG RELOAD and after a restart', async () => {
   const start = {
     command: SKEIN,
     directory,
@@ -69,7 +69,7 @@ test('bytes by rule, with writes during changes of the rules, after DEBUG RELOAD
     isWriting = false;
   });
   const rules = RULES.join(' ');
-  // each change counts all keys under all latches, so endless changes leave the writers little time
+  // Each change recounts all keys under all latches, so unlimited changes would starve the writers.
   for (let round = 0; isWriting && round < ROUNDS; round++)
     for (const text of [OTHER_RULES, '', rules]) await setRules(admin, text);
   await writes;

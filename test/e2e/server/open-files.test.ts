@@ -1,4 +1,4 @@
-/** A system that gives the process few open files: clients leave the server what it needs, and what fails for want of them fails alone. */
+/** With a low limit of open files, clients cannot use up the descriptors that the server needs, and EMFILE fails only one operation. */
 import { execFileSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
@@ -17,15 +17,15 @@ const options = { appendonly: 'yes' };
 const skeinOptions = { workers: 2, shards: 2 };
 const CANNOT_START = /the background thread cannot start/;
 
-/** The process may have so many open files in all. */
+/** Sets the process's limit of open files. */
 const allow = (server: ServerProcess, files: number): unknown =>
   execFileSync('prlimit', ['--pid', String(server.pid), `--nofile=${files}:20000`]);
 
 const refusal = (reply: Reply): string => (reply instanceof ReplyError ? reply.message : `no error: ${reply}`);
 
-describeSkein('few open files', () => {
-  describeWith(['prlimit'], 'by ulimit', () => {
-    test('bound the clients, and snapshots and rewrites still have what they need', async () => {
+describeSkein('a low limit of open files', () => {
+  describeWith(['prlimit'], 'set by ulimit', () => {
+    test('reduces maxclients, and snapshots and rewrites still work', async () => {
       const command = { ...SKEIN, program: 'prlimit', args: ['--nofile=200', SKEIN.program, ...SKEIN.args] };
       const server = await servers.start({ command, options, skeinOptions });
       const client = await server.connect();
@@ -35,7 +35,7 @@ describeSkein('few open files', () => {
       const others = await Promise.all(Array.from({ length: 250 }, () => server.connect().catch(() => null)));
       const answers = await Promise.all(others.map((one) => one?.call('PING').catch(() => null) ?? null));
       expect(answers.filter((answer) => answer === 'PONG').length).toBe(max - 1);
-      // who was turned away is gone, although it does not close its end
+      // The server closes rejected connections, even if the client keeps its side open.
       const open = (): number => readdirSync(`/proc/${server.pid}/fd`).length;
       await waitUntil('free file numbers', () => open() < 200 - 16);
       await client.must('BGREWRITEAOF');
@@ -52,7 +52,7 @@ describeSkein('few open files', () => {
       const server = await servers.start({ command: SKEIN, options, skeinOptions });
       const client = await server.connect();
       await client.must('SET', 'k', 'v');
-      // the journal thread runs: it needs files while it starts
+      // Wait until the journal thread runs, because it needs file descriptors to start.
       expect(await client.call('WAITAOF', 1, 0, 0)).toEqual([1, 0]);
       allow(server, readdirSync(`/proc/${server.pid}/fd`).length);
       expect(await client.call('INFO', 'memory')).toMatch(/used_memory_rss:\d/);

@@ -1,6 +1,6 @@
 /**
- * Loaded before the server (`--import`): the process believes that it runs on the system OTHER_SYSTEM, and lacks what only Linux has. This
- * shows which paths the server takes there. It cannot show how that system's own calls behave.
+ * Preloaded with `--import`, this makes the process report the platform OTHER_SYSTEM and removes Linux-only features. It tests the code
+ * paths that the server takes on that platform, but not the platform's own system calls.
  */
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';

@@ -1,4 +1,4 @@
-/** The server without what only Linux has: see other-system.ts, which says what that proves. */
+/** Runs the server without Linux-only features. other-system.ts explains what this does and does not prove. */
 import { fileURLToPath } from 'node:url';
 import { afterEach, expect, test } from 'vitest';
 import { serverUnderTest } from '../../support/server-command.ts';
@@ -12,7 +12,7 @@ describeSkein('on a system without /proc, execve and abstract sockets', () => {
   test.each([
     ['darwin', 'descriptor'],
     ['win32', 'relay'],
-  ])('%s: starts, saves and comes back', async (system, sockets) => {
+  ])('%s: starts, saves and restarts', async (system, sockets) => {
     const server = await servers.start({
       command: serverUnderTest(),
       options: { appendonly: 'yes', appendfsync: 'always' },

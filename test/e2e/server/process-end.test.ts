@@ -1,4 +1,4 @@
-/** How the process ends when its end is not easy: threads that are stuck or die, a disk that refuses. */
+/** Tests shutdown under difficult conditions: stuck or crashing threads, and a disk that rejects writes. */
 import { execFileSync } from 'node:child_process';
 import { afterEach, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
@@ -27,7 +27,7 @@ async function sayWhen(server: ServerProcess, text: string | RegExp): Promise<vo
   await waitUntil(`${text} in the log`, () => server.log().search(text) >= 0);
 }
 
-/** A server whose worker sleeps for so long that nobody would wait for it. */
+/** Starts a server and blocks one of its workers for a minute. */
 async function stuckServer(): Promise<ServerProcess> {
   const server = await started();
   const client = await server.connect();
@@ -36,7 +36,7 @@ async function stuckServer(): Promise<ServerProcess> {
   return server;
 }
 
-describeSkein('an end', () => {
+describeSkein('shutdown', () => {
   test.each(['SIGTERM', 'SIGINT'] as const)('that waits for a thread is forced by a second %s', async (signal) => {
     const server = await stuckServer();
     server.signal(signal);
@@ -48,7 +48,7 @@ describeSkein('an end', () => {
     expect(await (await again.connect()).call('GET', 'kept')).toBe('yes');
   });
 
-  test('SIGHUP is no reason to end', async () => {
+  test('is not triggered by SIGHUP', async () => {
     const server = await started();
     server.signal('SIGHUP');
     const client = await server.connect();
@@ -73,7 +73,7 @@ describeSkein('an end', () => {
         replacement: 'finish(): boolean { throw new Error("planted");',
       },
     ],
-  ])('in which %s dies is loud', async (_name, plant) => {
+  ])('in which %s crashes exits with status 1 and logs a bug', async (_name, plant) => {
     const server = await started([plant]);
     const client = await server.connect();
     await client.must('SET', 'kept', 'yes');
@@ -84,7 +84,7 @@ describeSkein('an end', () => {
     expect(await (await again.connect()).call('GET', 'kept')).toBe('yes');
   });
 
-  test('before there are threads comes at once', async () => {
+  test('before the threads have started is immediate', async () => {
     const pauseBefore: Plant = {
       file: 'src/server/main/acceptor.ts',
       text: '    await this.startThreads(staticReader);',
@@ -97,14 +97,14 @@ describeSkein('an end', () => {
     expect(await server.exit()).toEqual(CLEAN);
   });
 
-  test('shutdown-on-sigterm says how', async () => {
+  test('saves a snapshot with shutdown-on-sigterm save', async () => {
     const server = await servers.start({ ...START, options: { ...START.options, 'shutdown-on-sigterm': 'save' } });
     expect(await server.stop()).toEqual(CLEAN);
     expect(server.log()).toContain('Saving the final RDB snapshot');
   });
 });
 
-test('files that one thread has opened are closed by another one, and nobody wonders', async () => {
+test('logs no warning for files that one thread opened and another one closed', async () => {
   const server = await started();
   const client = await server.connect();
   await client.must('SET', 'k', 'v');
@@ -116,7 +116,7 @@ test('files that one thread has opened are closed by another one, and nobody won
   expect(server.log()).not.toContain('Warning:');
 });
 
-describeSkein('with a disk that takes nothing more', () => {
+describeSkein('with a disk that rejects writes', () => {
   describeWith(['prlimit'], 'SHUTDOWN', () => {
     async function brokenServer() {
       const options = { ...START.options, appendfsync: 'always' };
@@ -130,7 +130,7 @@ describeSkein('with a disk that takes nothing more', () => {
       return { server, client };
     }
 
-    test('is refused, FORCE ends it although replies wait for the disk', async () => {
+    test('is rejected, but FORCE exits although replies are waiting for the disk', async () => {
       const { server } = await brokenServer();
       const asker = await server.connect();
       expect(await asker.call('SHUTDOWN')).toEqual(new ReplyError('ERR Errors trying to SHUTDOWN. Check logs.'));
@@ -141,7 +141,7 @@ describeSkein('with a disk that takes nothing more', () => {
       expect(await (await again.connect()).call('GET', 'kept')).toBe('yes');
     });
 
-    test('DEBUG RELOAD is refused and loses nothing: what is not in the files stays in memory', async () => {
+    test('DEBUG RELOAD is rejected, and unwritten data stays in memory', async () => {
       const { server } = await brokenServer();
       const asker = await server.connect();
       expect(await asker.call('DEBUG', 'RELOAD')).toEqual(new ReplyError('ERR the journal cannot be written'));
@@ -152,7 +152,7 @@ describeSkein('with a disk that takes nothing more', () => {
       expect(await asker.call('DBSIZE')).toBe(3);
     });
 
-    test('a signal is refused as well, the next one is not', async () => {
+    test('the first SIGTERM is rejected too, and the second one forces the exit', async () => {
       const { server } = await brokenServer();
       server.signal('SIGTERM');
       await sayWhen(server, 'shutdown is refused');
@@ -160,7 +160,7 @@ describeSkein('with a disk that takes nothing more', () => {
       expect(await server.exit()).toEqual(LOUD);
     });
 
-    test('a refused signal is forgotten when the disk takes writes again: the next one ends it in order', async () => {
+    test('after a rejected SIGTERM and the recovery of the disk, the next SIGTERM exits cleanly', async () => {
       const { server, client } = await brokenServer();
       server.signal('SIGTERM');
       await sayWhen(server, 'shutdown is refused');

@@ -1,4 +1,4 @@
-/** A server whose data is still being loaded: what it answers, and how it ends. */
+/** Tests the replies and the shutdown of a server that is still loading its data. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
@@ -22,14 +22,14 @@ const START: StartOptions = {
 
 const started = (plants: readonly Plant[] = []) => servers.start({ ...START, ...planted(plants) });
 
-/** All bytes of a data set. */
+/** Returns the contents of all journal files and manifests. */
 function contents(directory: string): Record<string, string> {
   const root = join(directory, 'appendonlydir');
   const names = readdirSync(root, { recursive: true, encoding: 'utf8' }).filter((name) => /\.aof|manifest/.test(name));
   return Object.fromEntries(names.map((name) => [name, readFileSync(join(root, name), 'latin1')]));
 }
 
-/** Data of some keys, killed; then a server that takes its time to load them. */
+/** Writes some keys, kills the server, and starts another one that loads them slowly. */
 async function loadingServer(plants: readonly Plant[] = []): Promise<ServerProcess> {
   const first = await started();
   const client = await first.connect();
@@ -49,9 +49,9 @@ async function earlyClient(server: ServerProcess): Promise<RespClient> {
   return client!;
 }
 
-describeSkein('while the data is loaded', () => {
+describeSkein('while the data is loading', () => {
   test.each(['SIGTERM', 'SIGINT', 'SHUTDOWN'] as const)(
-    '%s ends it cleanly, the files stay as they are',
+    '%s exits cleanly and leaves the files unchanged',
     async (how) => {
       const server = await loadingServer();
       const client = await earlyClient(server);
@@ -70,7 +70,7 @@ describeSkein('while the data is loaded', () => {
     },
   );
 
-  test('also while the files are checked: nothing is cut before all of them are', async () => {
+  test('SIGTERM during the check of the files also leaves them unchanged', async () => {
     const slowScan: Plant = {
       file: 'src/storage/files/scan.ts',
       text: '    this.take(header!);',
@@ -85,11 +85,11 @@ describeSkein('while the data is loaded', () => {
     expect(contents(server.directory)).toEqual(before);
   });
 
-  test('clients are answered: LOADING for data, INFO tells how far it is', async () => {
+  test('data commands get LOADING, and INFO shows the progress', async () => {
     const server = await loadingServer();
     const client = await earlyClient(server);
     const loading = new ReplyError('LOADING Redis is loading the dataset in memory');
-    // as in Redis even PING; what tells about the server is answered
+    // As in Redis, even PING gets LOADING, but commands about the server itself work.
     expect(await client.call('TIME')).toHaveLength(2);
     for (const command of [
       ['PING'],
@@ -120,7 +120,7 @@ describeSkein('while the data is loaded', () => {
     expect(String(await client.call('INFO', 'persistence'))).not.toMatch(/loading_total_bytes/);
   });
 
-  test.each([1, 2])('keys of an RDB file wait, too: each once, with %i workers', async (workers) => {
+  test.each([1, 2])('key-load-delay applies to each key of an RDB file, with %i workers', async (workers) => {
     const [keys, delayMicros] = [2000, 300];
     const options = { ...START.options, appendonly: 'no', save: '' };
     const start = { ...START, skeinOptions: { workers, shards: 2 } };

@@ -1,4 +1,4 @@
-/** Starts that cannot go on: one line that says why, exit status 1, and nothing touched. */
+/** A failed startup prints one line with the reason, exits with status 1 and changes no files. */
 import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
@@ -14,8 +14,8 @@ afterEach(() => servers.removeAll());
 const command = serverUnderTest();
 const AOF: StartOptions = { command, options: { appendonly: 'yes' }, skeinOptions: { workers: 2, shards: 2 } };
 
-describeSkein('a start that is refused', () => {
-  /** Its output without the time and the lines that every start has. */
+describeSkein('startup fails', () => {
+  /** Returns the output of a failed start, without timestamps and the usual startup lines. */
   async function refusal(start: Partial<StartOptions>): Promise<string[]> {
     const server = servers.add(await ServerProcess.spawn({ ...AOF, ...start }));
     expect(await server.exit()).toEqual({ code: 1, signal: null });
@@ -26,7 +26,7 @@ describeSkein('a start that is refused', () => {
     return lines.map((line) => line.replace(/^\d+:M .*?\.\d\d\d [*#] /, ''));
   }
 
-  test('folders and files that are in the way', async () => {
+  test('if a configured path is unusable', async () => {
     const directory = (await servers.start({ command })).directory;
     writeFileSync(join(directory, 'a-file'), '');
     mkdirSync(join(directory, 'a-folder'));
@@ -42,7 +42,7 @@ describeSkein('a start that is refused', () => {
     }
   });
 
-  test('a worker that cannot load its modules', async () => {
+  test('if a worker cannot load its modules', async () => {
     const plant = {
       file: 'src/server/worker/worker-thread.ts',
       text: 'const LONGEST_TIMER_MS = 2 ** 30;',
@@ -53,7 +53,7 @@ describeSkein('a start that is refused', () => {
     expect(server.log()).toContain('Error: planted');
   });
 
-  test('another number of shards than the data has', async () => {
+  test('if the shards setting does not match the data', async () => {
     const first = await servers.start(AOF);
     await first.kill();
     const lines = await refusal({ directory: first.directory, skeinOptions: { workers: 2, shards: 3 } });
@@ -62,7 +62,7 @@ describeSkein('a start that is refused', () => {
     ]);
   });
 
-  test('damage is found by the workers, and named', async () => {
+  test('if a journal file is damaged, and names the file', async () => {
     const first = await servers.start(AOF);
     const client = await first.connect();
     await client.pipeline(Array.from({ length: 50 }, (_, i) => ['SET', `k:${i}`, i]));
@@ -73,11 +73,11 @@ describeSkein('a start that is refused', () => {
     expect(lines).toEqual([expect.stringContaining(`The data cannot be loaded: ${path} is damaged at byte 0`)]);
   });
 
-  test('a second server on the same port and folder does not touch the files of the first', async () => {
+  test('for a second server on the same port and directory, without touching the files of the first', async () => {
     const first = await servers.start(AOF);
     await (await first.connect()).must('SET', 'k', 'v');
     const path = lastIncrement(first.directory, 0);
-    // what a write in progress looks like to others
+    // This is how a write in progress looks to another process.
     appendFileSync(path, '#SKEIN-B');
     const before = readFileSync(path);
     const lines = await refusal({ directory: first.directory, port: first.port });

@@ -27,7 +27,7 @@ test.each(SAMPLES)('%j decodes, and ends exactly at its last byte', (text, value
   expect(replyEnd(Buffer.concat([bytes, Buffer.from('+next')]), 0)).toBe(bytes.length);
 });
 
-test('what is no reply is refused', () => {
+test('malformed replies are rejected', () => {
   expect(() => replyEnd(Buffer.from('?1\r\n'), 0)).toThrow('not a reply');
   expect(() => replyEnd(Buffer.from('$1\r\nabc\r\n'), 0)).toThrow('does not end');
 });

@@ -1,4 +1,4 @@
-/** Scripts that use up stack or memory end with an error, and the server goes on. */
+/** A script that exhausts the stack or memory fails with an error, and the server keeps running. */
 import { afterEach, expect, test } from 'vitest';
 import { serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
@@ -7,13 +7,13 @@ import { describeSkein } from '../crash/data-files.ts';
 const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 
-/** Most of the stack goes to long lists of arguments, so that the small calls after them end it inside of a command. */
+/** Long argument lists fill most of the stack, so that the small calls after them overflow it inside a command. */
 const FULL_STACK = `
 local values = {} for i = 1, 7100 do values[i] = i end
 local function small(n) redis.call('HSET', 'h' .. n % 7, n, n) small(n + 1) return 1 end
 local function large(n, ...) if n == 0 then small(1) return 1 end large(n - 1, ...) return 1 end
 large(576, unpack(values, 1, ARGV[1]))`;
-/** Few calls with very long lists fill the stack. Then each try of a command has a little more room than the one before. */
+/** A few calls with very long lists fill the stack. Each attempt at a command then has a little more stack than the last. */
 const FULL_STACK_OF_FEW_CALLS = `
 local values = {} for i = 1, 5000 do values[i] = i end
 local function long(n) if n == 0 then return end return ${'1, '.repeat(200)}long(n - 1) end
@@ -35,7 +35,7 @@ local texts = {} for i = 1, 12 do texts[i] = ('x'):rep(5e8) end
 for i = 1, 12 do texts[i]:byte(-1) end`;
 
 describeSkein('limits of scripts', () => {
-  test('a full stack leaves no command half done', async () => {
+  test('a stack overflow leaves no command half done', async () => {
     const client = await (await servers.start({ command: serverUnderTest() })).connect();
     for (let count = 7000; count < 7005; count++) {
       const reply = await client.call('EVAL', FULL_STACK, '0', `${count}`);
@@ -44,17 +44,17 @@ describeSkein('limits of scripts', () => {
     expect(await client.call('PING')).toBe('PONG');
   });
 
-  test('nor does a stack that few calls have filled', async () => {
+  test('a stack overflow from a few large calls leaves no command half done', async () => {
     const client = await (await servers.start({ command: serverUnderTest() })).connect();
     const reply = await client.call('EVAL', FULL_STACK_OF_FEW_CALLS, '0');
     const written = await client.must('HLEN', 'h');
-    // a look at the clock ends the script if it finds the stack full
+    // The periodic timeout check aborts the script if it finds the stack full.
     expect([[written, []], 'ERR stack overflow']).toContainEqual(
       Array.isArray(reply) ? reply : (reply as { message: string }).message.replace(/ script: .*/, ''),
     );
   });
 
-  test('a full heap ends the script', async () => {
+  test('a full heap aborts the script', async () => {
     const client = await (await servers.start({ command: serverUnderTest() })).connect();
     expect(await client.call('EVAL', FULL_HEAP, '0')).toMatchObject({
       message: expect.stringContaining('not enough memory'),

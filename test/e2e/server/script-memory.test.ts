@@ -1,4 +1,4 @@
-/** No script can fill a small heap or take the place of the keys. One server meets all inputs, so what one leaves behind meets the next. */
+/** No script can fill a small heap or cause keys to be evicted. All tests share one server, so that leaks add up. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { RespClient } from '../../support/resp-client.ts';
 import { serverUnderTest } from '../../support/server-command.ts';
@@ -13,7 +13,7 @@ const SHARED = 'local t = {} for i = 1, 40 do t = {t, t} end';
 const LONG = "local s = ('x'):rep(2e7)";
 const each = (count: number, code: (i: number) => string): string =>
   Array.from({ length: count }, (_, i) => code(i + 1)).join(' ');
-/** Makes 30 strings, and then reads them without a loop, in which a look at the heap would come. */
+/** Creates 30 strings, then reads them without a loop, because a loop would trigger a heap check. */
 const readAtOnce = (make: string): string =>
   `${LONG} local t = {} for i = 1, 30 do t[i] = ${make} end ${each(30, (i) => `string.byte(t[${i}], -1)`)}`;
 
@@ -87,13 +87,13 @@ describeSkein('memory of scripts', () => {
     await expectUnharmed();
   });
 
-  test('compiled code is dropped when it takes too much, and compiled again', async () => {
+  test('compiled code is dropped when it uses too much memory, and recompiled on demand', async () => {
     const source = (i: number): string => `local f = type ${'f(KEYS.a) '.repeat(5000)} return ${i}`;
     const names: string[] = [];
     for (let i = 0; i < 20; i++) names.push(String(await client.must('SCRIPT', 'LOAD', source(i))));
     const library = (i: number): string =>
       `#!lua name=l${i}\nlocal s = ('x'):rep(2e7) redis.register_function('f${i}', function() return #s + ${i} end)`;
-    // a busy machine may need more than the 500 ms that a load has
+    // A busy machine may exceed the 500 ms timeout of FUNCTION LOAD.
     for (let i = 0; i < 15; i++) while (/timeout/.test(await errorOf('FUNCTION', 'LOAD', library(i))));
     expect(await client.call('EVALSHA', names[0], '0')).toBe(0);
     for (let i = 0; i < 15; i++) expect(await client.call('FCALL', `f${i}`, '0')).toBe(2e7 + i);
@@ -123,7 +123,7 @@ describeSkein('memory of scripts', () => {
       () =>
         `local function f(${each(190, (i) => `${'a'.repeat(1000)}${i},`)} z) ${'do return f() end '.repeat(5000)} end`,
     ],
-  ])('a source that is too large is an error at every entrance: %s', async (_, make) => {
+  ])('an oversized source is an error in EVAL, FUNCTION LOAD and loadstring: %s', async (_, make) => {
     const source = make();
     expect(await errorOf('EVAL', source, '0')).toMatch(TOO_LARGE);
     expect(await errorOf('FUNCTION', 'LOAD', `#!lua name=l\n${source}`)).toMatch(TOO_LARGE);
@@ -154,7 +154,7 @@ describeSkein('memory of scripts', () => {
     ['a table that grows', 'local t = {} for i = 1, 1e9 do t[i] = i end'],
     ['closures', 'local f while true do local g = f f = function() return g end end'],
     ['an error that is caught', 'local t = {} while true do pcall(function() while true do t = {t} end end) end'],
-  ])('it ends with an error: %s', async (_, source) => {
+  ])('a script fails with an out-of-memory error: %s', async (_, source) => {
     expect(await errorOf('EVAL', source, '0')).toContain(NO_MEMORY);
     await expectUnharmed();
   });
@@ -164,7 +164,7 @@ describeSkein('memory of scripts', () => {
     await expectUnharmed();
   });
 
-  test('garbage does not count', async () => {
+  test('garbage does not count toward the limit', async () => {
     expect(await client.call('EVAL', `${LONG} for i = 1, 30 do local t = s .. i end return 1`, '0')).toBe(1);
   });
 });

@@ -13,7 +13,7 @@ afterEach(() => servers.removeAll());
 const TWO_TIMES = "local before = redis.call('TIME') for i = 1, 1e6 do end return {before, redis.call('TIME')}";
 
 describeSkein('time and log of scripts', () => {
-  test('TIME stands still in a script and in EXEC, and moves between them', async () => {
+  test('TIME is frozen within a script and within EXEC, and advances between them', async () => {
     const client = await (await servers.start({ command: serverUnderTest() })).connect();
     const [first, second] = (await client.must('EVAL', TWO_TIMES, '0')) as unknown[];
     expect(second).toEqual(first);
@@ -27,7 +27,7 @@ describeSkein('time and log of scripts', () => {
     expect(await client.must('TIME')).not.toEqual(outer);
   });
 
-  test('redis.log obeys loglevel, and cuts long lines', async () => {
+  test('redis.log obeys loglevel, and truncates long lines', async () => {
     const server = await servers.start({ command: serverUnderTest() });
     const client = await server.connect();
     const logged = async (word: string): Promise<string[]> => {
@@ -44,7 +44,7 @@ describeSkein('time and log of scripts', () => {
     await waitUntil('the long line', () => server.log().includes(`# ${'y'.repeat(1023)}\n`));
   });
 
-  test('a library that fails at the start is logged, named, and saved again', async () => {
+  test('a library that fails to load at startup is logged, named in errors, and saved again', async () => {
     const options = { rdbchecksum: 'no', rdbcompression: 'no' };
     const first = await servers.start({ command: serverUnderTest(), options });
     const writer = await first.connect();
@@ -53,7 +53,7 @@ describeSkein('time and log of scripts', () => {
     await first.kill();
     const path = join(first.directory, 'dump.rdb');
     const file = Buffer.from(readFileSync(path, 'latin1').replace('redis.register', 'redos.register'), 'latin1');
-    // a checksum of zero is not checked
+    // A checksum of zero is not verified.
     writeFileSync(path, file.fill(0, file.length - 8));
     const server = await servers.start({ command: serverUnderTest(), options, directory: first.directory });
     await waitUntil('the warning', () => server.log().includes("The function library 'broken' could not be loaded"));

@@ -1,4 +1,4 @@
-/** Stock Sentinels that watch one master, each with its own configuration file, which it rewrites. */
+/** Starts Redis Sentinels that monitor one master. Each has its own configuration file, which it rewrites. */
 import type { RespClient } from '../../support/resp-client.ts';
 import { STOCK } from '../../support/server-command.ts';
 import { type ServerGroup, ServerProcess } from '../../support/server-process.ts';
@@ -23,7 +23,7 @@ export class Sentinels {
     this.clients = clients;
   }
 
-  /** Resolves when all know each other and `replicas` replicas. The group ends their processes. */
+  /** Resolves when all Sentinels know each other and `replicas` replicas. `group` stops their processes. */
   static async start(group: ServerGroup, masterPort: number, replicas: number): Promise<Sentinels> {
     const clients: RespClient[] = [];
     const ports: number[] = [];
@@ -46,7 +46,7 @@ export class Sentinels {
     return new Sentinels(ports, clients);
   }
 
-  /** Port of the master, as the first Sentinel says. */
+  /** Returns the port of the master according to the first Sentinel. */
   async masterPort(): Promise<number> {
     const [, port] = (await this.clients[0].call('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', MASTER)) as string[];
     return Number(port);

@@ -7,10 +7,10 @@ const command = serverUnderTest();
 const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 
-/** The server under test, and as a user starts it. */
+/** Skein is tested both as the tests start it and as a user starts it. */
 const ways = command === SKEIN ? [{ command }, { command: SKEIN_FROM_SOURCE, startsOver: true }] : [{ command }];
 
-test.each(ways)('starts, answers in both protocols, stops cleanly on SIGTERM: %j', async (way) => {
+test.each(ways)('starts, replies in both protocols, stops cleanly on SIGTERM: %j', async (way) => {
   const server = await servers.start(way);
   const two = await server.connect(2);
   const three = await server.connect(3);

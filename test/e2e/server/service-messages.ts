@@ -1,4 +1,4 @@
-/** A NOTIFY_SOCKET of the test's own. Python owns it, because Node.js has no Unix datagram sockets. */
+/** A NOTIFY_SOCKET for tests. Python owns it, because Node.js has no Unix datagram sockets. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { waitUntil } from '../../support/wait-until.ts';
 
@@ -25,7 +25,7 @@ export class NotifySocket {
     });
   }
 
-  /** `name`: a path, or `@` and an abstract name. */
+  /** `name` is a path, or `@` followed by an abstract name. */
   static async open(name: string): Promise<NotifySocket> {
     const socket = new NotifySocket(name);
     await waitUntil('the notify socket', () => socket.output.startsWith('bound\n'));

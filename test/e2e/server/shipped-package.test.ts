@@ -1,4 +1,4 @@
-/** What `npm pack` ships: built from a copy of the sources, unpacked beside nothing but what it says it depends on, and started as a user does. */
+/** Builds the package with `npm pack` from a copy of the sources, unpacks it with only its declared dependencies, and runs it. */
 import { spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -16,7 +16,7 @@ interface PackageJson {
   scripts: Record<string, string>;
 }
 
-/** Of the project nothing is copied that was made by use, and no tests: the package needs neither. */
+/** Generated files and tests are not copied, because the package needs neither. */
 const LEFT_OUT = ['node_modules', 'dist', 'data', 'appendonlydir', 'test', 'bench'];
 
 function run(program: string, args: readonly string[], cwd: string): void {
@@ -60,7 +60,7 @@ describeSkein('the package', () => {
     rmSync(home, { recursive: true, force: true });
   });
 
-  test('is a few files', () => {
+  test('contains only the expected files', () => {
     const code = readdirSync(join(installed, 'dist'), { recursive: true, encoding: 'utf8' });
     expect(code.filter((name) => name.endsWith('.js')).length).toBeLessThan(64);
     expect(readdirSync(installed).sort()).toEqual([
@@ -76,7 +76,7 @@ describeSkein('the package', () => {
     ]);
   });
 
-  test('has the dashboard, which needs no bundler any more', async () => {
+  test('serves the dashboard without a bundler', async () => {
     const port = await freePort();
     await servers.start({ ...start, skeinOptions: { ...start.skeinOptions, 'http-port': port } });
     for (const name of ['', 'dashboard.js', 'dashboard.css', 'icon.svg']) {
@@ -84,12 +84,12 @@ describeSkein('the package', () => {
     }
   });
 
-  test('runs nothing when it is installed', () => {
+  test('has no install scripts', () => {
     const { scripts } = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8')) as PackageJson;
     expect(Object.keys(scripts).filter((name) => /install|^prepare$/.test(name))).toEqual([]);
   });
 
-  test('serves with all its threads, and comes back', async () => {
+  test('runs scripts, snapshots, cli and check, and keeps its data across a restart', async () => {
     const server = await servers.start(start);
     const client = await server.connect();
     await client.must('SET', 'kept', 'yes');
@@ -108,12 +108,12 @@ describeSkein('the package', () => {
     expect(await (await again.connect()).call('GET', 'kept')).toBe('yes');
   });
 
-  test('has the tuner with its load generator', () => {
+  test('includes the tuner and its load generator', () => {
     const fixed = '--workers 1 --shards 1 --compare-fsync none --keys 10 --clients 1 --seconds 1 --rounds 3';
     run(process.execPath, [...start.command.args, 'tune', ...fixed.split(' ')], home);
   });
 
-  test('names the sources where it crashes', async () => {
+  test('shows source files and lines in the stack trace of a crash', async () => {
     const server = await servers.start(start);
     const client = await server.connect();
     client.call('DEBUG', 'PANIC').catch(() => {});

@@ -1,4 +1,4 @@
-/** What a snapshot keeps for itself is bounded. At the bound writes wait, reads do not, and the snapshot ends. */
+/** The memory of a snapshot is limited. At the limit, writes wait, reads continue, and the snapshot still finishes. */
 import { afterEach, expect, test } from 'vitest';
 import type { RespClient } from '../../support/resp-client.ts';
 import { serverUnderTest } from '../../support/server-command.ts';
@@ -11,7 +11,7 @@ afterEach(() => servers.removeAll());
 
 const KEYS = 6_000;
 const BOUND_BYTES = 1.5 * 2 ** 20;
-/** Units that had begun, notes, the tables that find them. */
+/** The limit may be exceeded by work that had already begun, and by the snapshot's bookkeeping. */
 const OVERRUN_BYTES = 2 ** 20;
 const WRITERS = 6;
 const value = (key: number, round: number) => `${round}:${key}:`.padEnd(600, 'x');
@@ -28,7 +28,7 @@ async function fill(client: RespClient): Promise<void> {
     );
 }
 
-/** Writes every key of its share again and again until `stop` says so. */
+/** Writes its share of the keys repeatedly until `stop` returns true. */
 async function writeStorm(server: ServerProcess, share: number, stop: () => boolean): Promise<void> {
   const client = await server.connect();
   for (let round = 1; !stop(); round++)
@@ -38,7 +38,7 @@ async function writeStorm(server: ServerProcess, share: number, stop: () => bool
 }
 
 describeSkein('the memory of a snapshot', () => {
-  test('a storm of writes meets the bound: it waits, reads are served, the file shows one moment', async () => {
+  test('at the limit writes wait, reads are served, and the file is a point-in-time snapshot', async () => {
     const start = {
       command: serverUnderTest(),
       options: { save: '' },
@@ -75,7 +75,7 @@ describeSkein('the memory of a snapshot', () => {
     for (let key = 0; key < KEYS; key += 7) expect(await reader.call('GET', `k:${key}`)).toBe(value(key, 0));
   });
 
-  test('a snapshot that is ended lets the writes go on', async () => {
+  test('aborting a snapshot resumes the waiting writes', async () => {
     const start = {
       command: serverUnderTest(),
       options: { save: '', appendonly: 'yes' },

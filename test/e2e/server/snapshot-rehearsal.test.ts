@@ -1,4 +1,4 @@
-/** With much data the background thread practises before it is needed; nothing of that is seen, and a snapshot does not wait for its end. */
+/** With a large data set, the background thread warms up in advance. This has no visible effect and does not delay a snapshot. */
 import { existsSync, readdirSync } from 'node:fs';
 import { afterAll, expect, test } from 'vitest';
 import { serverUnderTest } from '../../support/server-command.ts';
@@ -13,8 +13,8 @@ const LARGE_BYTES = 70 * 2 ** 20;
 
 const threads = ({ pid }: ServerProcess): number => readdirSync(`/proc/${pid}/task`).length;
 
-describeSkein('the rehearsal of a snapshot', () => {
-  test.skipIf(!existsSync('/proc/self/task'))('comes with much data, before the first snapshot', async () => {
+describeSkein('snapshot warm-up', () => {
+  test.skipIf(!existsSync('/proc/self/task'))('starts with a large data set, before the first snapshot', async () => {
     const start = { command: serverUnderTest(), options: { save: '' }, skeinOptions: { workers: 1, shards: 2 } };
     const server = await servers.start(start);
     const client = await server.connect();

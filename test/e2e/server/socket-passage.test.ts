@@ -1,4 +1,4 @@
-/** Each way in which sockets get to the workers (src/server/net/socket-passage.ts): older versions of Node.js, and Windows, need the others. */
+/** Tests each way of passing sockets to workers (src/server/net/socket-passage.ts). Older Node.js and Windows need the fallbacks. */
 import { once } from 'node:events';
 import net from 'node:net';
 import { networkInterfaces } from 'node:os';
@@ -37,7 +37,7 @@ describeSkein('sockets reach the workers', () => {
     const connectedClients = async (): Promise<number> =>
       Number(/connected_clients:(\d+)/.exec(String(await admin.call('INFO', 'clients')))![1]);
 
-    test('with their addresses, as many to each worker', async () => {
+    test('with their addresses, evenly distributed', async () => {
       const socket = net.connect(server.port, '127.0.0.1');
       await once(socket, 'connect');
       const client = await RespClient.speak(socket);
@@ -46,7 +46,7 @@ describeSkein('sockets reach the workers', () => {
       const secure = await tlsClient(tlsPort);
       expect(String(await secure.call('CLIENT', 'INFO'))).toContain(` laddr=127.0.0.1:${tlsPort} `);
       const others = await Promise.all(Array.from({ length: 2 * WORKERS - 3 }, () => server.connect()));
-      // a client with a long script holds up its worker, and so one other client
+      // A client with a long script blocks its worker, and therefore one other client.
       const sleeper = others.pop()!;
       const asleep = sleeper.call('EVAL', 'local n = 0 while n < 1e9 do n = n + 1 end', 0);
       const clients = [admin, client, secure, ...others];
@@ -59,12 +59,12 @@ describeSkein('sockets reach the workers', () => {
       await waitUntil('all have gone', async () => (await connectedClients()) === 1);
     });
 
-    test('large values in both directions, and the end of either side', async () => {
+    test('with large values in both directions, and a close by either side', async () => {
       const socket = net.connect({ port: server.port, host: '127.0.0.1', allowHalfOpen: true });
       const value = Buffer.alloc(8 << 20, 'skein ');
       let bytes = 0;
       socket.on('data', (chunk) => (bytes += chunk.length));
-      // the client closes its side before it has read a reply
+      // The client closes its side before it has read a reply.
       socket.end(Buffer.concat([frame(['SET', 'large', value]), ...Array(4).fill(frame(['GET', 'large']))]));
       await once(socket, 'end');
       expect(bytes).toBe(5 + 4 * (value.length + `$${value.length}\r\n\r\n`.length));
@@ -92,7 +92,7 @@ describeSkein('sockets reach the workers', () => {
       expect(await (await server.connect()).call('PING')).toBe('PONG');
     });
 
-    test('from another port, once it is set', async () => {
+    test('from the new port after CONFIG SET port', async () => {
       const port = await freePort();
       await admin.must('CONFIG', 'SET', 'port', port);
       expect(await (await RespClient.connect(port)).call('PING')).toBe('PONG');

@@ -1,4 +1,4 @@
-/** Threads whose event loops stand still: for long work, for a slow disk, or for good. */
+/** Tests threads whose event loops are blocked, temporarily or forever. */
 import { afterEach, expect, test } from 'vitest';
 import { type Plant, planted } from '../../support/planted-server.ts';
 import { frame } from '../../support/resp-client.ts';
@@ -25,7 +25,7 @@ describeSkein('a worker that is stuck', () => {
     const other = await server.connect();
     const sleeper = await server.connect();
     sleeper.send(frame(['DEBUG', 'SLEEP', 60]));
-    // its heartbeat must grow old first
+    // Wait until the worker's heartbeat is stale.
     const since = performance.now();
     await waitUntil('an old heartbeat', () => performance.now() - since > 1500);
     const late = await Promise.all(Array.from({ length: 6 }, () => server.connect()));
@@ -41,14 +41,14 @@ describeSkein('a long command', () => {
     replacement: 'const FIRST_REPORT_MS = 200;',
   };
   const nap = (ms: number) => `Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ${ms});`;
-  /** DEBUG DIGEST holds all latches; it takes half a second for a key, and for ever with a key in database 3. */
+  /** DEBUG DIGEST holds all latches. With this plant it takes half a second per key, or ten minutes if database 3 has a key. */
   const slowDigest: Plant = {
     file: 'src/commands/server/debug-digest.ts',
     text: '      const digest = Buffer.alloc(DIGEST_BYTES);\n',
     replacement: `${nap(500).replace('500', 'ks.count(3) > 0 ? 600000 : 500')} const digest = Buffer.alloc(DIGEST_BYTES);\n`,
   };
 
-  test('is slow, not fatal: it is named in the log, and signals end the server meanwhile', async () => {
+  test('is logged but not fatal, and signals can still stop the server', async () => {
     const server = await started([earlyReport, slowDigest]);
     const client = await server.connect();
     await client.must('SET', 'k', 'v');
@@ -70,7 +70,7 @@ describeSkein('a long command', () => {
     expect(server.log()).not.toContain('SKEIN BUG');
   });
 
-  test('a latch that was not released ends the process', async () => {
+  test('a latch that was not released crashes the process', async () => {
     const forgets: Plant = {
       file: 'src/engine/dispatch/executor.ts',
       text: '    this.latching.release();\n    if (this.large.active)',

@@ -1,4 +1,4 @@
-/** `supervised`: what the init system hears from the server. */
+/** Tests the notifications that the `supervised` setting sends to the init system. */
 import { mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -25,7 +25,7 @@ async function open(name: string): Promise<NotifySocket> {
   return socket;
 }
 
-/** As Debian's unit starts redis-server. */
+/** Starts the server as Debian's unit starts redis-server. */
 function startUnit(env: Record<string, string>) {
   const options = { supervised: 'systemd', daemonize: 'no', save: '3600 1' };
   return servers.start({ command, config: '# settings\n', options, env, startsOver: true });
@@ -57,7 +57,7 @@ test.each([
   expect(socket.messages().slice(loaded.length)).toEqual(stopped);
 });
 
-test.skipIf(stock)('the log says why systemd is not notified, and the server serves', async () => {
+test.skipIf(stock)('the log says why systemd is not notified, and the server still runs', async () => {
   const closed = await startUnit({ NOTIFY_SOCKET: join(directory, 'missing') });
   expect(closed.log()).toContain('systemd cannot be notified: ');
   expect(await (await closed.connect()).call('PING')).toBe('PONG');

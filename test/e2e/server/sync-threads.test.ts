@@ -12,7 +12,7 @@ afterEach(() => servers.removeAll());
 const nameOf = (pid: number) => (thread: string) => readFileSync(`/proc/${pid}/task/${thread}/comm`, 'utf8').trim();
 
 test.skipIf(serverUnderTest().kind === 'stock' || process.platform !== 'linux')(
-  'threads that sync files at the same time are started when there are such files',
+  'sync threads start only when several files need a sync at the same time',
   async () => {
     const server = await startShape(servers, SHAPES[0], { options: { appendonly: 'yes', appendfsync: 'always' } });
     const threads = () => readdirSync(`/proc/${server.pid}/task`).map(nameOf(server.pid)).sort();

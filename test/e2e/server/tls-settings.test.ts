@@ -1,4 +1,4 @@
-/** Settings for TLS while the server runs, and clients that are refused or do not finish their handshake. */
+/** Tests changes of TLS settings at run time, and clients that are rejected or do not finish their handshake. */
 import { once } from 'node:events';
 import { copyFileSync, readFileSync } from 'node:fs';
 import net from 'node:net';
@@ -32,7 +32,7 @@ beforeAll(async () => {
   admin = await server.connect();
 });
 
-/** What a client gets for PING. */
+/** Returns the reply to PING over TLS, or 'disconnected'. */
 async function ping(options: tls.ConnectionOptions = {}): Promise<string> {
   const client = await tlsClient(port, options).catch(() => null);
   const reply = await client?.call('PING').catch(() => 'disconnected');
@@ -53,7 +53,7 @@ async function certificateName(): Promise<string> {
 }
 
 describe('certificates', () => {
-  test('a new certificate is used at once; a bad one is refused, and the old one stays', async () => {
+  test('a new certificate is used at once; a bad one is rejected, and the old one stays', async () => {
     expect(await certificateName()).toBe('server');
     expect(await set('tls-cert-file', FILES.client.cert)).toBe(refusalOf('tls-cert-file'));
     expect(await set('tls-cert-file', '/missing')).toBe(refusalOf('tls-cert-file'));
@@ -63,8 +63,8 @@ describe('certificates', () => {
     expect(await certificateName()).toBe('rsa');
   });
 
-  // Redis takes the pair, and then refuses every client
-  test.skipIf(IS_STOCK)('a key of another kind than the certificate is refused', async () => {
+  // Redis accepts the pair, and then rejects every client.
+  test.skipIf(IS_STOCK)('a key of another type than the certificate is rejected', async () => {
     expect(await set('tls-cert-file', FILES.server.cert)).toBe(refusalOf('tls-cert-file'));
   });
 
@@ -87,7 +87,7 @@ describe('certificates', () => {
     ['tls-ca-cert-file', '/missing'],
     ['tls-ca-cert-file', ''],
     ['tls-dh-params-file', FILES.server.cert],
-  ])('%s "%s" is refused', async (name, value) => {
+  ])('%s "%s" is rejected', async (name, value) => {
     const before = await admin.call('CONFIG', 'GET', name);
     expect(await set(name, value)).toBe(refusalOf(name));
     expect(await admin.call('CONFIG', 'GET', name)).toEqual(before);
@@ -111,7 +111,7 @@ describe('clients', () => {
     ['yes', 'disconnected', 'disconnected'],
     ['optional', 'PONG', 'disconnected'],
     ['no', 'PONG', 'PONG'],
-  ])('tls-auth-clients %s: without a certificate %s, with one of a stranger %s', async (mode, without, strange) => {
+  ])('tls-auth-clients %s: without a certificate %s, with an untrusted one %s', async (mode, without, strange) => {
     expect(await set('tls-auth-clients', mode)).toBe('OK');
     expect(await ping()).toBe('PONG');
     expect(await ping(NO_CERTIFICATE)).toBe(without);
@@ -120,7 +120,7 @@ describe('clients', () => {
     );
   });
 
-  test('text, garbage and silence on the TLS port end in a line of the log, and harm nobody', async () => {
+  test('plain text, garbage and empty connections on the TLS port are logged and harmless', async () => {
     for (const bytes of ['PING\r\n', 'GET / HTTP/1.1\r\n\r\n', Buffer.alloc(20_000, 0x16), '']) {
       const linesBefore = refusals();
       const socket = net.connect(port, '127.0.0.1');
@@ -135,13 +135,13 @@ describe('clients', () => {
     expect(await ping()).toBe('PONG');
   });
 
-  test('clients that leave in the middle of a handshake or of their replies leave nothing behind', async () => {
+  test('clients that disconnect during a handshake or during their replies leak no connections', async () => {
     const leave = async (i: number): Promise<void> => {
       const raw = net.connect(port, '127.0.0.1');
       raw.on('error', () => {});
       await once(raw, 'connect');
       if (i % 2 === 0) {
-        // the beginning of a client's first message
+        // These bytes are the start of a ClientHello.
         raw.end(Buffer.from([22, 3, 1, 2, 0, 1, 0]));
         return;
       }
@@ -155,14 +155,14 @@ describe('clients', () => {
     await waitUntil('one client is left', async () =>
       String(await admin.call('INFO', 'clients')).includes('connected_clients:1\r\n'),
     );
-    // those in a handshake count, too
+    // Connections in a handshake count toward maxclients too.
     await set('maxclients', '2');
     await waitUntil('there is room for another one', async () => (await ping()) === 'PONG');
     await set('maxclients', '1000');
   });
 
-  // Redis writes nothing to a TLS client beyond maxclients, either
-  test('protected mode and maxclients refuse TLS clients, and the server lives on', async () => {
+  // Redis also sends nothing to a TLS client beyond maxclients.
+  test('protected mode and maxclients reject TLS clients, and the server keeps running', async () => {
     const outside = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
     const host = outside.find(({ family, internal }) => family === 'IPv4' && !internal)?.address;
     if (host !== undefined) {
@@ -177,7 +177,7 @@ describe('clients', () => {
     expect(await ping()).toBe('PONG');
   });
 
-  test('a refused certificate does not become good by resuming its session', async () => {
+  test('resuming a session does not bypass the rejection of a certificate', async () => {
     await set('tls-auth-clients', 'yes');
     const stranger = { cert: readFileSync(FILES.stranger.cert), key: readFileSync(FILES.stranger.key) };
     const first = await connectTls(port, stranger);
@@ -191,7 +191,7 @@ describe('clients', () => {
     await set('tls-auth-clients', 'no');
   });
 
-  // Redis resumes sessions of clients without a certificate where one is needed
+  // Redis resumes sessions of clients without a certificate even when one is required.
   test.skipIf(IS_STOCK)(
     'sessions are resumed on all workers, but not across a change of tls-auth-clients',
     async () => {
@@ -226,7 +226,7 @@ describe('listening', () => {
     return opened;
   };
 
-  test('tls-port and port move; connections that are open stay', async () => {
+  test('tls-port and port can be changed, and open connections stay', async () => {
     const old = port;
     port = await freePort();
     expect(await set('tls-port', String(port))).toBe('OK');
@@ -241,7 +241,7 @@ describe('listening', () => {
     expect(await set('port', String(server.port))).toBe('OK');
   });
 
-  test('a port that is taken is refused, with everything else that the command changes', async () => {
+  test('a port that is in use is rejected, together with the other changes of the command', async () => {
     expect(await set('maxclients', '77', 'port', String(port))).toBe(refusalOf('port', MOVED));
     const other = net.createServer().listen(0, '127.0.0.1');
     await once(other, 'listening');
@@ -262,7 +262,7 @@ describe('listening', () => {
     expect(await ping()).toBe('PONG');
   });
 
-  test('inside MULTI the sockets follow after EXEC', async () => {
+  test('a port change inside MULTI takes effect after EXEC', async () => {
     const moved = await freePort();
     await admin.call('MULTI');
     await admin.call('CONFIG', 'SET', 'port', moved);

@@ -1,4 +1,4 @@
-/** `hz` says how often expired keys are looked for, and a change of it counts at once. */
+/** `hz` sets how often active expiry runs, and a change takes effect at once. */
 import { afterAll, expect, test } from 'vitest';
 import type { RespClient } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';
@@ -12,7 +12,7 @@ async function expiredKeys(client: RespClient): Promise<number> {
   return Number(/expired_keys:(\d+)/.exec(String(await client.must('INFO', 'stats')))?.[1]);
 }
 
-/** Milliseconds until so many keys that nobody touches have expired, one after the other. */
+/** Lets `count` untouched keys expire one after another, and returns the elapsed milliseconds. */
 async function expiries(client: RespClient, count: number): Promise<number> {
   const begun = performance.now();
   for (let i = 0; i < count; i++) {
@@ -23,10 +23,10 @@ async function expiries(client: RespClient, count: number): Promise<number> {
   return performance.now() - begun;
 }
 
-test('expiry comes round hz times a second', async () => {
+test('active expiry runs hz times a second', async () => {
   const server = await servers.start({ command: SKEIN, skeinOptions: { workers: 1, shards: 1, hz: 1 } });
   const client = await server.connect();
-  // the first comes somewhere between two rounds, each further one a round later
+  // The first key expires within one cycle, and each further key takes a whole cycle.
   expect(await expiries(client, 3)).toBeGreaterThan(1500);
   await client.must('CONFIG', 'SET', 'hz', '500');
   expect(await expiries(client, 10)).toBeLessThan(5000);

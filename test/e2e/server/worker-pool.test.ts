@@ -29,7 +29,7 @@ async function start(own: Options = {}, env = {}) {
 
 const setWorkers = (client: RespClient, workers: number) => client.must('CONFIG', 'SET', 'workers', workers);
 
-test('new threads know what the others know, and statistics and client ids outlast a thread', async () => {
+test('new workers know existing scripts and users, and stats and client ids survive a worker', async () => {
   const { server, admin } = await start({ 'cross-shard': 'ring', 'shard-balancing': 'no' });
   const sha = String(await admin.must('SCRIPT', 'LOAD', 'return redis.call("incr", KEYS[1])'));
   await admin.must('ACL', 'SETUSER', 'ann', 'on', '>secret', '~a*', '+@all');
@@ -38,7 +38,7 @@ test('new threads know what the others know, and statistics and client ids outla
   for (const round of [1, 2]) {
     await setWorkers(admin, 2);
     const given = (await shardOwners(admin)).filter((owner) => owner === 1).length;
-    // the script of the first round may have made its shard hot
+    // The script of the first round may have made its shard hot.
     expect(round === 1 ? [2] : [1, 2, 3]).toContain(given);
     moves += 2 * given;
     const client = await server.connect();
@@ -55,7 +55,7 @@ test('new threads know what the others know, and statistics and client ids outla
   }
   expect(ids.size).toBe(2);
   expect(await infoNumber(admin, 'shard_moves')).toBe(moves);
-  // only the new owner can remove these keys
+  // Only the new owner can expire these keys.
   for (let key = 0; key < 20; key++) await admin.must('SET', key, 'v', 'PX', 1);
   await eventually('the keys expire', async () => (await infoNumber(admin, 'expired_keys')) === 20);
   expect(await server.stop()).toEqual({ code: 0, signal: null });
@@ -82,7 +82,7 @@ test('a retiring worker serves its subscriber, gets no new client, and can retur
   expect(server.log()).not.toContain('Worker 1 has ended');
 });
 
-test('bad numbers are refused, and EXEC can change the workers', async () => {
+test('invalid numbers are rejected, and EXEC can change the number of workers', async () => {
   const { admin } = await start({ 'max-workers': 2 });
   await expect(setWorkers(admin, 3)).rejects.toThrow('started with max-workers 2');
   await expect(admin.must('DEBUG', 'MOVE-SHARD', 4, 0)).rejects.toThrow('no shard 4');
@@ -98,7 +98,7 @@ test('bad numbers are refused, and EXEC can change the workers', async () => {
   await eventually('two workers serve', async () => (await infoNumber(admin, 'workers')) === 2);
 });
 
-test('an embedded server refuses a second worker', () => {
+test('an embedded server rejects a second worker', () => {
   const { stdout } = spawnSync(process.execPath, ['--input-type=module', '-e', EMBEDDED], { encoding: 'utf8' });
   expect(stdout).toContain('this server was started with max-workers 1');
 });
@@ -132,17 +132,17 @@ test('a replica loads all keys although its workers change during the load', asy
 });
 
 test('a hot shard gets its own worker, unless balancing is off', async () => {
-  // the one that is off starts first and gets the same load
+  // The server without balancing starts first and gets the same load.
   const off = await start({ workers: 2, 'shard-balancing': 'no' });
   const on = await start({ workers: 2 });
   await eventually('shards move', async () => {
-    // key b is in shard 0
+    // Key b is in shard 0.
     for (const { admin } of [off, on])
       await admin.must('EVAL', 'for i = 1, 9000 do redis.call("incr", KEYS[1]) end', 1, 'b');
     return (await infoNumber(on.admin, 'shard_moves')) > 0;
   });
   expect(await shardOwners(on.admin)).toEqual([0, 1, 1, 1]);
   expect(await shardOwners(off.admin)).toEqual([0, 1, 0, 1]);
-  // so long after the start, the places of workers that do not run would count as stuck threads
+  // By now, the unused worker slots are old enough to be mistaken for stuck threads.
   expect(await off.admin.must('PING')).toBe('PONG');
 });

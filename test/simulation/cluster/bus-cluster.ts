@@ -52,7 +52,7 @@ export class BusCluster {
     return node;
   }
 
-  /** The masters come first, and get their replicas in turn. */
+  /** Forms a cluster. The masters come first, and the replicas are assigned to them round-robin. */
   form(masters: number, replicas: number, settings: Partial<BusSettings> = {}): BusNode[] {
     const nodes = Array.from({ length: masters + replicas }, () => this.addNode(settings));
     const firstSlot = (index: number) => Math.floor((SLOTS * index) / masters);
@@ -83,7 +83,7 @@ export class BusCluster {
     this.until('all agree', () => disagreement(this.nodes) === null);
   }
 
-  /** Returns how long it took. */
+  /** Advances time until `isDone` returns true, and returns the elapsed milliseconds. */
   until(what: string, isDone: () => boolean): number {
     for (let ms = 0; ms < 60_000; ms += 10) {
       if (isDone()) return ms;

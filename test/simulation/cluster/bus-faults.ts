@@ -1,4 +1,4 @@
-/** What happens to a simulated cluster: faults, and the commands of an operator. */
+/** The faults and operator commands that are injected into a simulated cluster. */
 import type { BusCommand } from '../../../src/features/cluster/bus/bus-types.ts';
 import type { BusCluster } from './bus-cluster.ts';
 import type { BusNode } from './bus-node.ts';

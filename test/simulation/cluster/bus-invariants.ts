@@ -1,4 +1,4 @@
-/** What must hold at every moment, and what must hold in the end. The checks see only outputs and disks. epoch-checks.ts has more. */
+/** Invariants for every step and for the end of a run. They see only outputs and disks. epoch-checks.ts has more. */
 import type { BusOutput } from '../../../src/features/cluster/bus/bus-types.ts';
 import { FLAG, type Header, type Packet } from '../../../src/features/cluster/bus/packet.ts';
 import { intersect, sameSlots, subtract } from '../../../src/features/cluster/bus/slot-ranges.ts';
@@ -6,7 +6,7 @@ import type { SlotRange } from '../../../src/storage/shard/topology.ts';
 import type { BusNode } from './bus-node.ts';
 import { violate } from './epoch-checks.ts';
 
-/** What one id has said, over all its restarts. */
+/** Records what one node id has announced, across all its restarts. */
 class Statements {
   currentEpoch = 0;
   epoch = 0;
@@ -57,7 +57,7 @@ export class BusInvariants {
   }
 }
 
-/** Null: the cluster is up, and each node sees each other one as that sees itself. */
+/** Returns null if the cluster is up and all nodes agree on each node's state, or else a description of the mismatch. */
 export function disagreement(nodes: readonly BusNode[]): string | null {
   for (const node of nodes) {
     const own = node.view.nodes[0];

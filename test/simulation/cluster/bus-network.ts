@@ -8,7 +8,7 @@ export interface LinkEnd {
   readonly node: BusNode;
   readonly id: LinkId;
   other: LinkEnd | null;
-  /** When the last event for this end arrives. */
+  /** The arrival time of the last event queued for this end. */
   busyUntil: number;
 }
 

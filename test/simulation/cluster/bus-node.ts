@@ -26,11 +26,11 @@ export class BusNode {
   isStuck = false;
   isPaused = false;
   following: BusNode | null = null;
-  /** A master takes one write per tick. */
+  /** A master accepts one write per tick. */
   offset = 0;
-  /** The replica hears its master, but applies nothing. */
+  /** If true, the replica stays in contact with its master but applies nothing. */
   lags = false;
-  /** Sees each output before it takes effect. */
+  /** This callback sees each output before it takes effect. */
   onOutput: ((output: BusOutput) => void) | null = null;
   readonly ends = new Map<LinkId, LinkEnd>();
   private readonly cluster: BusCluster;
@@ -72,7 +72,7 @@ export class BusNode {
     this.tick();
   }
 
-  /** A save that is under way may or may not have reached the disk. */
+  /** Crashes the node. A save in progress may or may not have reached the disk. */
   crash(): void {
     this.isRunning = false;
     for (const id of this.ends.keys()) this.cluster.network.close(this, id);

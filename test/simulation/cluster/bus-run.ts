@@ -1,4 +1,4 @@
-/** One seed: a cluster forms, suffers faults for 30 seconds, and must agree 30 seconds later. */
+/** Runs one seed: a cluster forms, suffers faults for 30 seconds, and must converge within 30 more. */
 import { formatNodesConf } from '../../../src/features/cluster/bus/nodes-conf.ts';
 import { BusCluster } from './bus-cluster.ts';
 import { BUS_FAULTS } from './bus-faults.ts';
@@ -6,7 +6,7 @@ import { disagreement } from './bus-invariants.ts';
 
 const FAULT_MS = 30_000;
 const CALM_MS = 30_000;
-/** Masters and replicas. */
+/** Each shape gives the numbers of masters and replicas. */
 const SHAPES = [
   [1, 2],
   [2, 2],
@@ -18,7 +18,7 @@ const SHAPES = [
   [4, 5],
 ];
 
-/** Shows that the runs reach what they are meant to check. */
+/** Counts events, to show that the runs reach the cases they are meant to check. */
 export class BusCoverage {
   seeds = 0;
   faults = 0;
@@ -55,7 +55,7 @@ function causeFaults(cluster: BusCluster): number {
   const { time } = cluster;
   const endMs = time.nowMs + FAULT_MS;
   const within = (ms: number) => Math.min(time.between(0, ms), endMs - time.nowMs);
-  // Each seed leaves some kinds out, so that the others meet more often.
+  // Each seed omits some kinds of fault, so that the others coincide more often.
   const names = Object.keys(BUS_FAULTS).filter((name) => name === 'crash' || time.chance(0.6));
   const gapMs = time.pick([1000, 3000, 6000]);
   let count = 0;

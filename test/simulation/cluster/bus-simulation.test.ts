@@ -5,7 +5,7 @@ import { BusCoverage, runBusSeed } from './bus-run.ts';
 const FIRST_SEED = seedOf('BUS_SEED');
 const SEEDS = 500;
 
-test(`${SEEDS} seeds of 60 seconds`, { timeout: 600_000 }, async () => {
+test(`the invariants hold for ${SEEDS} seeds of 60 seconds`, { timeout: 600_000 }, async () => {
   const coverage = new BusCoverage();
   for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
     runBusSeed(seed, coverage);
@@ -14,7 +14,7 @@ test(`${SEEDS} seeds of 60 seconds`, { timeout: 600_000 }, async () => {
   for (const [name, count] of Object.entries(coverage)) expect(count, name).toBeGreaterThanOrEqual(SEEDS);
 });
 
-test('a seed gives the same run again', () => {
+test('the same seed gives the same run', () => {
   const traces: string[][] = [[], []];
   for (const trace of traces) runBusSeed(FIRST_SEED, new BusCoverage(), (line) => trace.push(line));
   expect(traces[0].length).toBeGreaterThan(10);

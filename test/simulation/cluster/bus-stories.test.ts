@@ -1,4 +1,4 @@
-/** Single cases on the simulated cluster. All times are simulated. */
+/** Scripted scenarios on the simulated cluster. All times are simulated. */
 import { describe, expect, test } from 'vitest';
 import type { BusOutput, BusSettings } from '../../../src/features/cluster/bus/bus-types.ts';
 import { headerOf } from '../../../src/features/cluster/bus/outgoing-packets.ts';
@@ -10,7 +10,7 @@ import type { BusNode } from './bus-node.ts';
 const OK = { status: 'OK' };
 const NO_EXTENSIONS = { hostname: '', humanName: '', groupId: '', forgotten: [] };
 
-/** Masters a, b and c. `replica` belongs to a, and so does nodes[6]. */
+/** Forms a cluster with the masters a, b and c. `replica` and nodes[6] replicate a. */
 function formed(replicas = 3, settings: Partial<BusSettings> = {}) {
   const cluster = new BusCluster(1);
   const [a, b, c, replica] = cluster.form(3, replicas, settings);
@@ -45,7 +45,7 @@ describe('failures', () => {
     expect(viewsIn(outputs).some((view) => view.isUp && view.nodes[0].slots.length > 0)).toBe(false);
   });
 
-  test('a master in a minority refuses writes, also after a restart', () => {
+  test('a master in a minority rejects writes, also after a restart', () => {
     const { cluster, time, network, a } = formed(0, { nodeTimeoutMs: 15_000 });
     network.isolate(a);
     expect(cluster.until('it refuses', () => !a.takesWrites)).toBeLessThan(23_000);
@@ -64,7 +64,7 @@ describe('failures', () => {
     cluster.settle();
   });
 
-  test('neither a slow disk nor a jump of the clock raises a suspicion', () => {
+  test('neither a slow disk nor a clock jump marks a node as failing', () => {
     const { cluster, time, nodes, a, b } = formed();
     const outputs = watch(...nodes);
     a.saveMs = 20_000;
@@ -123,7 +123,7 @@ describe('manual failover', () => {
     cluster.run(replica, { name: 'failover', mode: 'default' });
     time.pass(2000);
     expect([a.takesWrites, replica.takesWrites]).toEqual([false, false]);
-    a.offset++; // a message that was published before the pause
+    a.offset++; // A message was published before the pause.
     const ofMaster = watch(a);
     replica.lags = false;
     cluster.until('the roles are swapped', () => a.following === replica);
@@ -132,7 +132,7 @@ describe('manual failover', () => {
     expect(viewsIn(outputs).every((view) => view.isUp)).toBe(true);
   });
 
-  test('it can go back and forth without a rest', () => {
+  test('it can be repeated back and forth without delay', () => {
     const { cluster, a, replica } = formed();
     for (const node of [replica, a, replica, a]) {
       cluster.run(node, { name: 'failover', mode: 'default' });
@@ -141,7 +141,7 @@ describe('manual failover', () => {
     }
   });
 
-  test('votes that come after the pause do not count', () => {
+  test('votes that arrive after the write pause has ended do not count', () => {
     const { cluster, time, a, b, c, replica } = formed(3, { nodeTimeoutMs: 15_000 });
     b.saveMs = c.saveMs = 20_000;
     cluster.run(replica, { name: 'failover', mode: 'default' });
@@ -150,7 +150,7 @@ describe('manual failover', () => {
     expect([a.takesWrites, replica.takesWrites]).toEqual([true, false]);
   });
 
-  test('a node that hears only the loser has an owner for each slot', () => {
+  test('a node that hears only from the old master keeps an owner for each slot', () => {
     const { cluster, network, c, replica } = formed();
     const outputs = watch(c);
     network.drops = (packet, from, to) => to === c && (from === replica || packet.type === 'update');
@@ -174,7 +174,7 @@ describe('epochs', () => {
   test('the votes of a master and of its successor count as one', () => {
     const { cluster, time, network, nodes, a, b, c, replica } = formed();
     const candidate = nodes[5];
-    // `replica` replaces a, but a and the candidate hear only of the new epoch
+    // `replica` replaces a, but a and the candidate learn only of the new epoch.
     const isKeptFrom = (from: BusNode, to: BusNode) => to === a || (to === candidate && from === replica);
     network.drops = ({ type }, from, to) => {
       if (type === 'auth-req') return to === b || to === c;
@@ -242,10 +242,10 @@ describe('slots', () => {
     expect(hasSlot(b.slots, 7)).toBe(true);
   });
 
-  test('the replica of a dead target inherits a claim that only the source has heard, also if it cannot hear the source', () => {
+  test('the replica of a crashed target inherits a claim that only the source received, even if cut off from the source', () => {
     const cluster = new BusCluster(1);
     const { time, network } = cluster;
-    // three of five masters elect without the source
+    // Three of the five masters can elect without the source.
     const [b, a, , , , successor] = cluster.form(5, 1);
     const [[slot]] = a.slots;
     time.pass(1000);
@@ -257,7 +257,7 @@ describe('slots', () => {
     expect(hasSlot(successor.slots, slot)).toBe(true);
   });
 
-  test('the replica of a dead target inherits its first slots, although it was away during the claim', () => {
+  test('the replica of a crashed target inherits its first slots, although it missed the claim', () => {
     const { cluster, time, network, a } = formed(0);
     const [target, successor] = [cluster.addNode(), cluster.addNode()];
     for (const node of [target, successor]) cluster.meet(node, a);
@@ -281,7 +281,7 @@ describe('slots', () => {
     expect([a.following?.ip, replica.following?.ip]).toEqual(allows ? [b.ip, b.ip] : [undefined, a.ip]);
   });
 
-  test('a refused ADDSLOTS changes nothing, and keys at the start claim free slots', () => {
+  test('a rejected ADDSLOTS changes nothing, and keys found at startup claim unassigned slots', () => {
     const { cluster, a, b } = formed(0);
     cluster.network.isolate(b);
     cluster.time.pass(10);
@@ -313,13 +313,13 @@ describe('members', () => {
     expect(a.view.nodes.length).toBe(3);
   });
 
-  test('packets cannot add nodes, bans or handshakes without end', () => {
+  test('packets cannot add an unlimited number of nodes, bans or handshakes', () => {
     const { a, b } = formed(0);
     const header = headerOf(b.state);
     const ids = (prefix: string) => Array.from({ length: 5000 }, (_, i) => prefix + String(i).padStart(39, '0'));
     const address = { ...header.address, ip: '10.9.9.9' };
     a.take({ type: 'link-up', link: -1000, remoteIp: address.ip, localIp: a.ip });
-    a.state.facts.isStuck = true; // the network does not know this link, so it must carry no pong
+    a.state.facts.isStuck = true; // The network does not know this link, so it must carry no pong.
     for (const [busPort, sender] of ids('c').slice(0, 1100).entries()) {
       const stranger = { ...header, sender, address: { ...address, busPort } };
       a.take({
@@ -335,7 +335,7 @@ describe('members', () => {
     expect([a.state.peers.size, a.state.forgotten.size]).toEqual([4096, 4096]);
   });
 
-  test('FORGET reaches all nodes, and its ban ends', () => {
+  test('FORGET reaches all nodes, and its ban expires', () => {
     const { cluster, time, a, b, c, replica } = formed(1);
     cluster.run(a, { name: 'forget', node: replica.id });
     time.pass(5000);

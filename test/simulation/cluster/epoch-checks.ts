@@ -1,13 +1,13 @@
 /**
- * How a node may get an epoch, and win or lose slots. Two owners of a slot in one epoch are two masters with one epoch, and these checks
- * allow that only where Redis's protocol does. src/features/cluster/bus/README.md has the reasons.
+ * Checks how a node gets an epoch, and how it wins or loses slots. A slot can have two owners in one epoch only if two masters share that
+ * epoch, which these checks allow only where Redis's protocol does. src/features/cluster/bus/README.md has the reasons.
  */
 import type { BusCommand, BusEvent, BusView } from '../../../src/features/cluster/bus/bus-types.ts';
 import { hasSlot, subtract } from '../../../src/features/cluster/bus/slot-ranges.ts';
 import type { SlotRange } from '../../../src/storage/shard/topology.ts';
 import type { BusNode } from './bus-node.ts';
 
-/** A node before a step. Its view hides unsaved gains, so `epoch` and `slots` come from its state. */
+/** The state of a node before a step. Its view hides unsaved gains, so `epoch` and `slots` come from its internal state. */
 export interface Before {
   epoch: number;
   slots: SlotRange[];
@@ -22,12 +22,12 @@ export function violate(node: BusNode, what: string): never {
 
 export class EpochChecks {
   wins = 0;
-  /** By candidate and epoch: the nodes whose votes have arrived. */
+  /** Maps a candidate and an epoch to the nodes whose votes have arrived. */
   private readonly votes = new Map<string, string[]>();
-  /** The epoch of each win, and the masters that its winner knew. */
+  /** Records the epoch of each election win, with the masters that the winner knew. */
   private readonly elections = new Set<string>();
 
-  /** After a step. */
+  /** Checks a node after a step. */
   check(node: BusNode, event: BusEvent, before: Before): void {
     const { epoch, slots } = node.state.myself;
     if (event.type === 'packet' && event.packet.type === 'auth-ack') {
@@ -42,7 +42,7 @@ export class EpochChecks {
     else if (epoch !== before.epoch) checkCollision(node, event, before);
   }
 
-  /** Only an election brings slots without a command. */
+  /** Checks an election win, which is the only way to gain slots without a command. */
   private checkWin(node: BusNode, { view }: Before): void {
     const { epoch } = node.state.myself;
     const masters = view.nodes.filter(({ slots }) => slots.length > 0).map(({ id }) => id);

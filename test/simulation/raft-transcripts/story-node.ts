@@ -1,4 +1,4 @@
-/** A core with the least driver that a transcript needs, and its state as text. */
+/** A Raft core with a minimal driver for transcripts, which can print its state as text. */
 import { RaftCore } from '../../../src/features/raft/core/raft-core.ts';
 import { RaftLog } from '../../../src/features/raft/core/raft-log.ts';
 import {
@@ -29,11 +29,11 @@ export class StoryNode {
   core: RaftCore;
   private head: SnapshotHead;
   private isStalled = false;
-  /** The end of the write that a stalled disk works on. */
+  /** The last log position of the write that a stalled disk is working on. */
   private writing: LogPosition | null = null;
   private starts = 0;
 
-  /** Without voters it is an empty node. */
+  /** Creates an empty node if `voters` is empty. */
   constructor(id: NodeId, voters: readonly NodeId[], nowMs: number) {
     const index = voters.length > 0 ? 1 : 0;
     this.head = headAt(index, index, { nodes: voters.map((voter) => memberWithId(voter, true)) });
@@ -84,7 +84,7 @@ export class StoryNode {
   }
 
   private start(id: NodeId, vote: Vote, entries: readonly LogEntry[], nowMs: number): RaftCore {
-    // nothing releases log entries, so the log never asks its storage
+    // Nothing evicts log entries from memory, so the log never reads from its storage.
     const log = new RaftLog({ read: () => [] });
     log.reset(this.head);
     for (const entry of entries) log.append(entry);

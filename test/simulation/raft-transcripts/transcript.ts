@@ -1,5 +1,5 @@
 /**
- * Plays a story on bare cores. A line is a comment (#), a command (see COMMANDS), or, if indented, the output of the command before it.
+ * Plays a scenario on bare Raft cores. A line is a comment (#), a command (see COMMANDS), or, if indented, the previous command's output.
  * All nodes share one clock, which only `wait` and `timeout` move. Each message carries one log entry. A log entry is written `index/term`.
  */
 import { readdirSync, readFileSync } from 'node:fs';
@@ -56,13 +56,13 @@ class Stage {
 const link = (from: number, to: number) => (message: Message) => message.from === from && message.to === to;
 
 const COMMANDS: Record<string, (stage: Stage, ...args: number[]) => unknown> = {
-  /** Voters with a snapshot at 1/1. */
+  /** Creates voters with a snapshot at 1/1. */
   group(stage, ...ids) {
     for (const id of ids) stage.nodes[id] = new StoryNode(id, ids, stage.nowMs);
   },
   wait: (stage, ms) => (stage.nowMs += ms),
   tick: (stage, id) => stage.nodes[id].core.tick(stage.nowMs),
-  /** All timers and leases run out, but only this node notices. */
+  /** Lets all timers and leases expire, but ticks only this node. */
   timeout: (stage, id) => stage.nodes[id].core.tick((stage.nowMs += 2 * STORY_TIMING.electionMs)),
   /** The first node campaigns among the named ones. Its first log entries are not delivered yet. */
   elect(stage, ...ids) {
@@ -80,7 +80,7 @@ const COMMANDS: Record<string, (stage: Stage, ...args: number[]) => unknown> = {
   'finish-write': (stage, id) => stage.nodes[id].finishWrite(),
   'fail-disk': (stage, id) => (stage.nodes[id].core.canStore = false),
 
-  /** The oldest `count` messages of a link, or all. */
+  /** Delivers the oldest `count` messages of a link, or all of them. */
   deliver(stage, from, to, count = Infinity) {
     const chosen = stage.inFlight.filter(link(from, to)).slice(0, count);
     stage.deliver(
@@ -89,7 +89,7 @@ const COMMANDS: Record<string, (stage: Stage, ...args: number[]) => unknown> = {
     );
   },
   talk: (stage, ...ids) => stage.exchange(ids, true),
-  /** As `talk`, without output. */
+  /** Works like `talk`, but prints nothing. */
   settle: (stage, ...ids) => stage.exchange(ids, false),
   'lose-all': (stage) => stage.take(() => true),
   delay: (stage, from, to) => stage.delayed.push(...stage.take(link(from, to))),
@@ -131,7 +131,7 @@ export const TRANSCRIPTS = readdirSync(import.meta.dirname).flatMap((file) => /^
 
 export const transcriptPath = (name: string): string => join(import.meta.dirname, `${name}.txt`);
 
-/** Returns the text of the file, and the same story with the output of this run. */
+/** Returns the text of the file, and the same scenario with the output of this run. */
 export function playTranscript(name: string): { expected: string; actual: string } {
   const expected = readFileSync(transcriptPath(name), 'utf8');
   const stage = new Stage();

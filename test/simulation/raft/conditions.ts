@@ -1,4 +1,4 @@
-/** The surroundings of a run. Each seed draws its own, because no single mix finds every fault. */
+/** The conditions of a run. Each seed draws its own, because no single mix finds every bug. */
 import type { VirtualTime } from './virtual-time.ts';
 
 export const CALM = {
@@ -8,7 +8,7 @@ export const CALM = {
   changesMembers: false,
   faultGapMs: 500,
   latencyMs: 1,
-  /** Shares of the messages. */
+  /** These are the fractions of messages that are lost, repeated or late. */
   lost: 0,
   repeated: 0,
   late: 0,
@@ -16,7 +16,7 @@ export const CALM = {
   syncMs: 1,
   workMs: 1,
   saveMs: 10,
-  /** The share of syncs and of orders to the data that take very long. */
+  /** The fraction of syncs and database operations that stall. */
   stalled: 0,
   snapshotAfterBytes: Infinity,
   logKeepBytes: 0,

@@ -1,4 +1,4 @@
-/** Stories for the driver that chance seldom tells. Each begins with three calm nodes, of which node 1 leads, and ends with equal data. */
+/** Driver scenarios that random runs rarely reach. Each starts with three healthy nodes, led by node 1, and ends with equal data. */
 import assert from 'node:assert/strict';
 import type { NodeId } from '../../../src/features/raft/core/raft-types.ts';
 import type { Region } from '../../../src/features/raft/region.ts';
@@ -20,7 +20,7 @@ class StoryGroup extends SimulatedGroup {
     return this.node(id).regions.get(number)!;
   }
 
-  /** Begins something at a node. The returned function waits for its result. */
+  /** Starts an action on a node. The returned function waits for its result. */
   begin<T>(id: NodeId, action: (done: (result: T) => void) => void): () => T {
     const results: T[] = [];
     this.node(id).run(() => action((result) => results.push(result)));
@@ -68,7 +68,7 @@ class StoryGroup extends SimulatedGroup {
     this.until(`nodes ${ids} to discard their data`, () => ids.every((id) => this.region(id).status.failure !== null));
   }
 
-  /** No snapshot of node 1 arrives until the returned function is called. */
+  /** Blocks all snapshot transfers from node 1 until the returned function is called. */
   holdSnapshots(): () => void {
     const { peers } = this.region(1);
     const { sendSnapshot } = peers;
@@ -83,7 +83,7 @@ class StoryGroup extends SimulatedGroup {
     return this.leader(region)!.id;
   }
 
-  /** Node 1 gets a write in each of the next milliseconds. */
+  /** Sends node 1 one write per millisecond, `count` times. */
   keepWriting(count: number): Outcome[] {
     const outcomes: Outcome[] = [];
     const node = this.node(1);
@@ -133,7 +133,7 @@ export const STORIES = {
     group.network.isolate(1);
     old.pausedUntilMs = group.time.nowMs + 10 * TIMING.electionMs;
     group.ask(group.successor(), set(0, 2));
-    // the read comes before the driver's next tick
+    // The read arrives before the driver's next tick.
     old.pausedUntilMs = 0;
     assert.equal(group.ask(1, get(0, 'lease')), 'refused', 'a stale read');
     group.network.heal();
@@ -153,7 +153,7 @@ export const STORIES = {
     group.wantedRegions = 2;
     group.until('node 2 to lead region 1', () => group.leader(1)?.id === 2);
     group.converge();
-    // node 2 never hears of its removal, and the node that should lead next is down
+    // Node 2 never learns of its removal, and the node that should lead next is down.
     group.node(3).crash();
     group.network.cut(1, 2, 4 * TIMING.electionMs);
     assert.equal(
@@ -175,7 +175,7 @@ export const STORIES = {
     assert.equal(group.ask(3, read), 7);
   },
 
-  // the invariants compare each election with the leases of the others
+  // The invariants check each election against the leases of the other nodes.
   'a lease on a slow clock ends before fast clocks elect'(group) {
     group.conditions.latencyMs = 0.1;
     for (const node of group.nodes) node.setClockRate(node.id === 1 ? 1 - TIMING.drift : 1 + TIMING.drift);
@@ -375,13 +375,13 @@ export const STORIES = {
     group.network.isolate(3);
     group.network.silenced.add(1);
     group.wantedRegions = 2;
-    // node 2 stores the split, but does not hear of its commit
+    // Node 2 stores the split, but does not learn that it is committed.
     const { log } = group.region(2).core;
     for (const before = log.lastIndex; log.lastIndex === before; ) group.time.pass(0.1);
     group.network.cut(1, 2);
     group.until('the split', () => group.region(1, 1) !== undefined);
     group.node(2).crash();
-    // a snapshot of region 0 would now replace the logs of nodes 2 and 3, and lacks the key
+    // A snapshot of region 0 would now replace the logs of nodes 2 and 3, and it lacks the key.
     group.begin(1, (done) => group.region(1).saveSnapshot(done));
     group.time.pass(50);
     group.network.heal();

@@ -1,4 +1,4 @@
-/** A database in maps that executes first and holds its replies, as the server does. It also checks that the driver keeps its side of the contract. */
+/** A map-based database that executes first and holds back its replies, as the server does. It also checks the driver's contract. */
 import type { LogEntry } from '../../../src/features/raft/core/raft-types.ts';
 import type { ApplyFailure, Done, RegionData, RegionStatus } from '../../../src/features/raft/region-ports.ts';
 import { errorOf } from '../../../src/features/raft/store/store-disk.ts';
@@ -21,12 +21,12 @@ export const MODEL_PARTS: NodeParts = {
   newDatabase: (process) => new ModelDatabase(process),
 };
 
-/** Plus the shard: a hash of all changes, so that one which was later overwritten still shows. */
+/** The key HISTORY_KEYS + shard holds a hash of all changes, so that overwritten changes still affect the digest. */
 const HISTORY_KEYS = 1 << 20;
 /** Each session has two keys in each shard: its sequence number, and its reply. */
 const SESSION_KEYS = 1 << 21;
 
-/** Log entries and snapshots are keys and values in turns. */
+/** Encodes log entries and snapshots as alternating keys and values. */
 function encodePairs(pairs: readonly number[]): Buffer {
   const bytes = Buffer.allocUnsafe(4 * pairs.length);
   for (let i = 0; i < pairs.length; i++) bytes.writeInt32LE(pairs[i], 4 * i);
@@ -219,7 +219,7 @@ class ModelRegion implements RegionData {
     answer(isFresh ? { value: this.get(key), token: { region, index: status.applied } } : 'refused');
   }
 
-  /** Returns null for a request that its session has overtaken. */
+  /** Returns null if the session has already seen a later request. */
   private write(request: Request & { kind: 'set' | 'incr' }): number | null {
     const { key } = request;
     if (request.kind === 'set') return this.change(key, request.value);

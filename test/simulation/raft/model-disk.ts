@@ -1,4 +1,4 @@
-/** A store in arrays. It also checks that the driver keeps its side of the contract. */
+/** An array-based log store. It also checks that the driver keeps its side of the contract. */
 import { sizeOfEntry } from '../../../src/features/raft/core/raft-log.ts';
 import { type LogEntry, NOBODY, type SnapshotHead, type Vote } from '../../../src/features/raft/core/raft-types.ts';
 import type { DiskState, Done, RegionStore, StoredSnapshot } from '../../../src/features/raft/region-ports.ts';

@@ -1,4 +1,4 @@
-/** What must hold after every turn. These checks see a fault long before a client would. */
+/** Invariants that are checked after every turn. They detect a bug long before a client would. */
 import { hasMajority } from '../../../src/features/raft/core/members.ts';
 import { NO_TERM } from '../../../src/features/raft/core/raft-log.ts';
 import type { Message, NodeId } from '../../../src/features/raft/core/raft-types.ts';
@@ -19,9 +19,9 @@ function hasActedAsLeader({ status, core: { log, term } }: Region): boolean {
 export class RaftInvariants {
   elections = 0;
   private readonly group: SimulatedGroup;
-  /** By region and term. */
+  /** Records the leaders, indexed by region and term. */
   private readonly leaders: NodeId[][] = Array.from({ length: SHARDS }, () => []);
-  /** By region and index. */
+  /** Records the terms of committed log entries, indexed by region and log index. */
   private readonly committedTerms: number[][] = Array.from({ length: SHARDS }, () => []);
   private readonly checkedIndex = new Map<Region, number>();
 
@@ -38,7 +38,7 @@ export class RaftInvariants {
     }
   }
 
-  /** A node promises only what its disk has. */
+  /** Checks that a node promises only what it has stored on disk. */
   checkMessage({ store }: Region, message: Message): void {
     if (message.kind === 'appended' && message.rejected === 0 && message.index > store.lastIndex)
       throw new Error(`log entry ${message.index} is acknowledged, but not stored`);

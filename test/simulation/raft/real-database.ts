@@ -26,7 +26,7 @@ import {
   shardOfKey,
 } from './simulation-parts.ts';
 
-// thousands of nodes come and go in this process
+// This process creates and discards thousands of nodes, so their memory must be released.
 giveBackPages();
 
 export const REAL_PARTS: NodeParts = {
@@ -72,7 +72,7 @@ class RealDatabase implements Database {
     return new RealRegion(this.process, this.data, this.outbox, region, shards);
   }
 
-  /** Each request is a batch on a connection of its own. */
+  /** Runs each request as a batch on its own connection. */
   execute(request: Request, answer: Answer): void {
     const { session } = this.data.client;
     const start = this.data.worker.reply.pos;
@@ -93,14 +93,14 @@ class RealDatabase implements Database {
     return digest;
   }
 
-  /** A `set` is a transaction that also adds to a list, in which a write still shows after the next one has overwritten it. */
+  /** A `set` is a transaction that also appends to a list, so that a write stays visible after it is overwritten. */
   private commandsOf(request: Request): string[] {
     const tag = `{${this.data.rig.keyOf(shardOfKey(request.key))}}`;
     const key = tag + request.key;
     if (request.kind === 'get') return [`GET ${key}`];
     if (request.kind === 'incr') return [`CLIENT ONCE ${tag}${request.session} ${request.sequence}`, `INCR ${key}`];
     const { value } = request;
-    // a second shard, while the region has one
+    // Use a second shard as long as the region has one.
     const list = this.data.raft.count > 1 ? tag : this.data.rig.keyOf(shardOfKey(request.key + 1));
     return ['MULTI', `RPUSH ${list} ${value}`, `SET ${key} ${value}`, `GET ${key}`, 'EXEC'];
   }

@@ -1,6 +1,6 @@
 /**
- * The product's cuts, log entries and RDB files behind `RegionData`. In the server, messages between threads join these parts (data-link.ts,
- * region-tasks.ts); here virtual delays do.
+ * Implements `RegionData` with the production code for cuts, log entries and RDB files. The server connects these parts with messages
+ * between threads (data-link.ts, region-tasks.ts). Here virtual delays connect them.
  */
 
 import type { LogEntry } from '../../../src/features/raft/core/raft-types.ts';
@@ -100,7 +100,7 @@ export class RealRegion implements RegionData {
     });
   }
 
-  /** Commands go on between the snapshot's moment and `begun`. */
+  /** Commands keep running between the snapshot's point in time and `begun`. */
   save(path: string, begun: () => void, done: Done): void {
     const { process } = this;
     const heads = this.own(this.data.journals).map((journal) => journal.head());

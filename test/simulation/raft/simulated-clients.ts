@@ -15,11 +15,11 @@ import {
 
 const TIMEOUT_MS = 250;
 const MAX_ATTEMPTS = 8;
-/** A key gives way to a new one after this many writes, which keeps the checker's search short. */
+/** A key is replaced by a new one after this many writes, which keeps the checker's search short. */
 const WRITES_PER_KEY = 12;
 const READ_MODES: readonly ReadMode[] = ['log', 'index', 'index', 'lease', 'lease', 'stale', 'stale'];
 
-/** By shard, because a session belongs to one region: the last request of a session that is known to have begun. */
+/** Holds the last request known to have started for a session. There is one per shard, because a session belongs to one region. */
 type Sessions = { session: number; sequence: number }[];
 type Call = Operation<Request, number>;
 
@@ -36,7 +36,7 @@ const REGISTER: Model<number, Request, number> = {
 
 export class SimulatedClients {
   readonly history: Call[] = [];
-  /** Clients that have not stopped yet. */
+  /** The number of clients that have not stopped yet. */
   active = 0;
   isStopping = false;
   private readonly group: SimulatedGroup;
@@ -52,7 +52,7 @@ export class SimulatedClients {
     this.active = count;
   }
 
-  /** Repeats each request until it has an answer. */
+  /** Retries each request until it gets a reply. */
   complete(what: string, requests: readonly Request[]): void {
     let open = requests.length;
     const attempt = (request: Request): void =>
@@ -121,8 +121,8 @@ export class SimulatedClients {
   }
 
   /**
-   * A weaker read is a linearizable read that began earlier: a stale one by its bound, one with a token right behind the write `after`.
-   * Only that pair shares a client, whose order the checker keeps.
+   * A weaker read is modelled as a linearizable read that started earlier: a stale read by its staleness bound, and a token read right
+   * after the write `after`. Only that pair shares a client, whose order the checker preserves.
    */
   private call(input: Request, after: Call | null, done: (reply: Reply, call: Call) => void): void {
     const { time } = this.group;
@@ -163,7 +163,7 @@ export class SimulatedClients {
     );
   }
 
-  /** Prefers nodes that take themselves for the leader, rightly or not. */
+  /** Prefers nodes that believe they are the leader, rightly or not. */
   private chooseNode(request: Request): SimulatedProcess {
     const { time, nodes } = this.group;
     if (request.kind === 'get' && (request.mode === 'stale' || typeof request.mode === 'object'))

@@ -1,4 +1,4 @@
-/** What goes wrong in a run, and what operators do meanwhile. To add a fault, add an entry. */
+/** The faults and operator actions of a run. To add a fault, add an entry. */
 import { NOBODY } from '../../../src/features/raft/core/raft-types.ts';
 import type { SimulatedGroup } from './simulated-group.ts';
 import type { SimulatedProcess } from './simulated-process.ts';
@@ -31,7 +31,7 @@ const FAULTS: Record<string, Fault> = {
   },
   pause({ time, network }, node, ms) {
     node.pausedUntilMs = time.nowMs + ms;
-    // it wakes, and hears nothing of a new leader
+    // The node then wakes up without learning of a new leader.
     if (time.chance(0.5)) network.isolate(node.id, ms + 100);
   },
   crash(group, node, ms) {
@@ -109,7 +109,7 @@ export function endFaults(group: SimulatedGroup): void {
   Object.assign(group.conditions, { lost: 0, late: 0, stalled: 0 });
   group.time.pass(10);
   group.network.heal();
-  // After a removal or a missed split, a bare majority may have no other copy than that of the node which has discarded it.
+  // After a removal or a missed split, the only copy in a bare majority may be the one that a node has discarded.
   const { changesMembers, regions } = group.conditions;
   const mayBeStuck = (node: SimulatedProcess): boolean => (changesMembers || regions > 1) && hasDiscardedData(node);
   for (const node of group.nodes) if (hasFailed(node) || mayBeStuck(node)) group.restart(node.id);

@@ -10,7 +10,7 @@ import { SimulatedProcess } from './simulated-process.ts';
 import { type NodeParts, SHARDS, TIMING } from './simulation-parts.ts';
 import type { VirtualTime } from './virtual-time.ts';
 
-/** The bound for liveness. */
+/** The group must make progress within this time. */
 const TIMEOUT_MS = 40 * TIMING.electionMs;
 const LOOK_MS = 10;
 
@@ -22,7 +22,7 @@ export class SimulatedGroup {
   readonly parts: NodeParts;
   readonly network = new SimulatedNetwork(this);
   readonly invariants = new RaftInvariants(this);
-  /** The newest process of each node, by id - 1. Removed nodes go on running. */
+  /** The newest process of each node, indexed by id - 1. Removed nodes keep running. */
   readonly nodes: SimulatedProcess[] = [];
   readonly notes: { atMs: number; text: string }[] = [];
   wantedRegions = 1;
@@ -56,7 +56,7 @@ export class SimulatedGroup {
     return this.nodes[id - 1];
   }
 
-  /** Of the nodes that serve the region, the one with the highest term. */
+  /** Returns the node with the highest term among those that serve the region. */
   leader(region = 0): SimulatedProcess | undefined {
     const termOf = (node: SimulatedProcess): number => node.regions.get(region)!.status.term;
     const serving = this.nodes.filter((node) => node.isUp && node.regions.get(region)?.status.serves);

@@ -1,4 +1,4 @@
-/** One life of a node: the product's `Regions` on a clock of its own, from the start to the crash. */
+/** One run of a node from start to crash: the production `Regions` with its own clock. */
 
 import type { LogEntry, NodeId } from '../../../src/features/raft/core/raft-types.ts';
 import type { ApplyFailure, RegionHost, RegionLimits, RegionPorts } from '../../../src/features/raft/region-ports.ts';
@@ -25,7 +25,7 @@ export class SimulatedProcess implements RegionHost {
   /** The disk as the crash left it. */
   remains: Disk | null = null;
   pausedUntilMs = 0;
-  /** It crashes in the middle of its work, after this many more steps of the disk. */
+  /** The process crashes in the middle of its work after this many more disk operations. */
   stepsToCrash = Infinity;
   /** Says which log entries its data cannot apply. */
   cannotApply: (entry: LogEntry) => boolean = (entry) => this.group.isBadEntry(entry);
@@ -85,7 +85,7 @@ export class SimulatedProcess implements RegionHost {
     try {
       event();
     } catch (error) {
-      // after a crash in the middle of an event, the rest of it finds no disk
+      // After a crash in the middle of an event, the rest of the event fails because the disk is gone.
       if (this.isUp) throw error;
     }
     for (let turns = 0; this.deferred.length > 0 && this.isUp; turns++) {
@@ -99,7 +99,7 @@ export class SimulatedProcess implements RegionHost {
     this.time.after(ms, () => this.run(event));
   }
 
-  /** Work of the disk or of other threads, which takes about `ms`. */
+  /** Simulates work of the disk or of other threads that takes about `ms`. */
   work(ms: number, then: () => void): void {
     if (this.time.chance(this.group.conditions.stalled)) this.after(this.time.between(50, 500), then);
     else if (ms === 0) then();
@@ -119,7 +119,7 @@ export class SimulatedProcess implements RegionHost {
     return this.time.random();
   }
 
-  /** Some turns come late, and so see several events. */
+  /** Some turns are delayed, so that they handle several events at once. */
   defer(task: () => void): void {
     if (this.time.chance(0.1)) this.after(this.time.between(0, 2), () => this.deferred.push(task));
     else this.deferred.push(task);
@@ -140,7 +140,7 @@ export class SimulatedProcess implements RegionHost {
     else this.violation(error);
   }
 
-  /** Throws outside of the driver, which would take the error for one of the disk. */
+  /** Throws outside the driver, which would mistake the error for a disk error. */
   violation(error: Error): void {
     if (!this.isUp) return;
     this.time.after(0, () => {

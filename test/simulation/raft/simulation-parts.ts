@@ -23,7 +23,7 @@ export type Request =
   | { readonly kind: 'set'; readonly key: number; readonly value: number }
   | { readonly kind: 'incr'; readonly key: number; readonly session: number; readonly sequence: number };
 
-/** `refused`: it had no effect. */
+/** `refused` means that the request had no effect. */
 export type Reply = { readonly value: number; readonly token: Token } | 'refused' | 'unknown';
 export type Answer = (reply: Reply) => void;
 
@@ -31,7 +31,7 @@ export type Answer = (reply: Reply) => void;
 export interface Database {
   open(region: number, shards: ShardRange): RegionData;
   execute(request: Request, answer: Answer): void;
-  /** Equal data gives equal text. */
+  /** Returns a string that is equal for equal data. */
   digest(): string;
 }
 
@@ -42,7 +42,7 @@ export interface Disk {
   readFile(path: string): Buffer;
   /** Writes and syncs, or throws. */
   writeFile(path: string, bytes: Buffer): void;
-  /** What the next process finds. Later changes to this disk do not reach it. */
+  /** Returns the disk that the next process finds. Later changes to this disk do not affect it. */
   afterCrash(process: SimulatedProcess): Disk;
 }
 

@@ -1,4 +1,4 @@
-/** One seed: faults with checks of safety, then a healed group that must serve within a bound. */
+/** Runs one seed: it injects faults while checking safety, then heals the group, which must serve within a time limit. */
 import { drawConditions } from './conditions.ts';
 import { SimulatedClients } from './simulated-clients.ts';
 import { causeFaults, endFaults } from './simulated-faults.ts';
@@ -9,7 +9,7 @@ import { VirtualTime } from './virtual-time.ts';
 const FAULTS_MS = 6000;
 const CLIENTS = 5;
 
-/** What the runs have exercised. */
+/** Counts what the runs have exercised. */
 export class Coverage {
   seeds = 0;
   answers = 0;
@@ -22,7 +22,7 @@ export class Coverage {
   repairs = 0;
 }
 
-/** Throws at a violation. `trace` gets the story of the run in any case. */
+/** Throws on a violation. `trace` gets the log of the run in either case. */
 export function runSeed(seed: number, parts: NodeParts, coverage: Coverage, trace?: (line: string) => void): void {
   const time = new VirtualTime(seed);
   const group = new SimulatedGroup(time, drawConditions(time), parts);
@@ -65,7 +65,7 @@ function checkLiveness(group: SimulatedGroup, clients: SimulatedClients): void {
   );
   for (const node of nodes) if (!node.isUp) group.restart(node.id);
   group.until('the clients to stop', () => clients.active === 0);
-  // late requests and stalled work
+  // Let late requests and stalled work finish.
   time.pass(500);
   clients.check();
   group.converge();

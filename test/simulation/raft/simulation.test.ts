@@ -13,7 +13,7 @@ describe.each([
 ])('the driver over $name', ({ parts, seeds }) => {
   test.each(Object.keys(STORIES) as StoryName[])('%s', (name) => tellStory(name, parts));
 
-  test(`${seeds} seeds with faults`, async () => {
+  test(`the invariants hold for ${seeds} seeds with faults`, async () => {
     const coverage = new Coverage();
     for (let seed = FIRST_SEED; seed < FIRST_SEED + seeds; seed++) {
       runSeed(seed, parts, coverage);
@@ -23,7 +23,7 @@ describe.each([
     for (const [name, count] of Object.entries(coverage)) expect(count, name).toBeGreaterThan(seeds / 5);
   });
 
-  test('a seed gives the same run again', () => {
+  test('the same seed gives the same run', () => {
     const traces: string[][] = [[], []];
     for (const trace of traces) runSeed(FIRST_SEED, parts, new Coverage(), (line) => trace.push(line));
     expect(traces[1]).toEqual(traces[0]);

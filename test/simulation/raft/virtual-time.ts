@@ -1,4 +1,4 @@
-/** Time and chance of a simulation. The same seed gives the same run. */
+/** The clock and random numbers of a simulation. The same seed gives the same run. */
 interface Timer {
   readonly atMs: number;
   readonly order: number;

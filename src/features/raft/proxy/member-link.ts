@@ -32,7 +32,7 @@ export interface LinkEvents {
   ready(): void;
   /** Gets a whole reply or push. The bytes stay valid until `received` or `ended`. */
   reply(buf: Buffer, start: number, end: number): void;
-  /** Is called after the replies of one read. */
+  /** Runs after all replies from one socket read have been delivered. */
   received(): void;
   ended(end: LinkEnd): void;
 }

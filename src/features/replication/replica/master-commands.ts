@@ -75,9 +75,9 @@ export interface MasterCommandsParts {
   stateBits(): number;
   /** Returns the setting replica-ignore-apply-errors. */
   ignoresErrors(): boolean;
-  /** Is called after a command has failed. No latch is held. */
+  /** Runs after a command has failed. No latch is held. */
   failed(error: MasterError): void;
-  /** Is called for REPLCONF GETACK, whose own bytes are not in the stream yet. */
+  /** Runs on REPLCONF GETACK, whose own bytes are not in the stream yet. */
   askedForAck(): void;
 }
 

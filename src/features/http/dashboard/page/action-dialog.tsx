@@ -1,4 +1,4 @@
-/** Asks before something is changed, and for the values that it needs. */
+/** A dialog that confirms a change and asks for the values that it needs. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 
 export interface ActionField {
@@ -12,11 +12,11 @@ export interface Action {
   readonly title: string;
   readonly text?: string;
   readonly fields?: readonly ActionField[];
-  /** What the button says. */
+  /** The label of the confirm button. */
   readonly confirm: string;
-  /** It destroys something. */
+  /** True if the action destroys data. */
   readonly isDangerous?: boolean;
-  /** `values`: those of the fields. An error is shown, and the dialog stays. */
+  /** Runs the action with the values of the fields. If it fails, the dialog stays open and shows the error. */
   readonly run: (values: string[]) => Promise<unknown>;
 }
 
@@ -37,7 +37,7 @@ export function ActionDialog({ action, onClose }: ActionDialogProps) {
     const form = new FormData(event.currentTarget as HTMLFormElement);
     setIsBusy(true);
     try {
-      // a form makes CRLF of line breaks
+      // A form converts line breaks to CRLF, so convert them back.
       await action.run(fields.map((_, i) => String(form.get(`field${i}`)).replaceAll('\r\n', '\n')));
       dialog.current?.close();
     } catch (error) {

@@ -1,4 +1,4 @@
-/** What surrounds every view: the way to the others, the state of the server, and the user. */
+/** The frame around every view: navigation, server status and the current user. */
 import { useEffect, useState } from 'preact/hooks';
 import { ConsoleView } from './console-view.tsx';
 import { HotSpots } from './hot-spots.tsx';
@@ -12,7 +12,7 @@ import { ThemeChoice } from './theme-choice.tsx';
 import { shortDuration } from './units.ts';
 import { addressOf, type Route, type View, watchRoute } from './view-route.ts';
 
-/** The paths of the icons fill a square of 24. */
+/** The icon paths use a 24 x 24 view box. */
 const TABS: readonly { view: View; name: string; icon: string }[] = [
   { view: 'overview', name: 'Overview', icon: 'M3 13h4l3-8 4 14 3-6h4' },
   {
@@ -94,7 +94,7 @@ function ServerState({ state: { now, failure } }: { state: LiveState }) {
   );
 }
 
-/** Says why figures or data are missing or old. A refused INFO concerns only the overview. */
+/** Explains why stats or data are missing or stale. A rejected INFO affects only the overview. */
 function Failure({ state: { now, failure }, view }: { state: LiveState; view: View }) {
   const isRefusal = failure instanceof CommandError;
   const isShown = failure !== null && (!isRefusal || view === 'overview');

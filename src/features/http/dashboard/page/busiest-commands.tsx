@@ -1,4 +1,4 @@
-/** The commands that take most time of the processors. */
+/** The commands that use the most CPU time. */
 import { commandRates } from './live-rates.ts';
 import { LoadBar } from './load-bar.tsx';
 import type { ServerSnapshot } from './server-snapshot.ts';

@@ -1,4 +1,4 @@
-/** A console as in a terminal: Tab completes, the arrow keys bring back earlier lines. */
+/** A terminal-style console: Tab completes, and the arrow keys recall earlier lines. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { type Action, ActionDialog } from './action-dialog.tsx';
 import { type CommandHelp, completionsOf, helpFor } from './command-help.ts';
@@ -6,14 +6,14 @@ import type { ConsoleEntry, ConsoleLog } from './console-log.ts';
 import { useObserved } from './observable.ts';
 
 const SHOWN_COMPLETIONS = 8;
-/** There is no way back from these. */
+/** These commands cannot be undone, so they need a confirmation. */
 const ASKS_FIRST = /^\s*(FLUSHALL|FLUSHDB|SHUTDOWN)\b/i;
 
 export function ConsoleView({ log }: { log: ConsoleLog }) {
   const entries = useObserved(log.entries);
   const [action, setAction] = useState<Action | null>(null);
   const end = useRef<HTMLDivElement>(null);
-  // the newest line is always in sight
+  // Keep the newest line in view.
   useEffect(() => end.current?.scrollIntoView({ block: 'nearest' }), [entries]);
   useEffect(() => void log.loadHelp(), [log]);
 
@@ -67,7 +67,7 @@ function CommandInput({ log, entries, onRun }: CommandInputProps) {
   const help = useObserved(log.help);
   const db = useObserved(log.db);
   const [line, setLine] = useState('');
-  /** How many lines back. 0: the new one. */
+  /** The position in the history, counted backwards. 0 is the new line. */
   const [back, setBack] = useState(0);
   const input = useRef<HTMLInputElement>(null);
   useEffect(() => input.current?.focus(), []);

@@ -1,4 +1,4 @@
-/** The page: signs in, then shows the views. */
+/** The root of the page: it signs in, then shows the views. */
 import { render } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { AppFrame } from './app-frame.tsx';
@@ -8,7 +8,7 @@ import { ConnectionError, type Login, LoginError, ServerApi } from './server-api
 import { SignIn } from './sign-in.tsx';
 import { applyTheme } from './theme-choice.tsx';
 
-/** Redis lets everybody in under this name, unless it has a password. */
+/** Redis accepts any client as this user, unless the user has a password. */
 const NO_PASSWORD: Login = { user: 'default', password: '' };
 
 function Dashboard() {
@@ -16,7 +16,7 @@ function Dashboard() {
   const [isTrying, setIsTrying] = useState(true);
   const [failure, setFailure] = useState('');
 
-  /** Returns what is wrong, or null. */
+  /** Returns the error, or null on success. */
   const signIn = async (login: Login): Promise<Error | null> => {
     const api = new ServerApi(login);
     try {
@@ -38,7 +38,7 @@ function Dashboard() {
     });
   };
 
-  // once, at the start
+  // Try to sign in once, when the page loads.
   useEffect(() => {
     void signIn(keptLogin() ?? NO_PASSWORD).then((error) => {
       if (error instanceof ConnectionError) setFailure(error.message);

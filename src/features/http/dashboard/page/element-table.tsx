@@ -17,12 +17,12 @@ interface ElementTableProps extends ShownKey {
 
 export function ElementTable(props: ElementTableProps) {
   const { api, db, name, kind, version, bytes, ask } = props;
-  /** Where the pages up to the current one begin. */
+  /** The start positions of all pages up to the current one. */
   const [starts, setStarts] = useState<readonly Bytes[]>([kind.first]);
   const [count, setCount] = useState(0);
   const [page, setPage] = useState<ValuePage | null>(null);
   const [error, setError] = useState<Error | null>(null);
-  // read again after each change
+  // Reload after each change.
   useEffect(() => {
     const read = async () => {
       const total = Number(await api.run(kind.count(name), db));
@@ -67,7 +67,7 @@ export function ElementTable(props: ElementTableProps) {
   );
 }
 
-/** Fewer if they are large. */
+/** Returns the page size, which is smaller for large elements. */
 function elementsPerPage(count: number, bytes: number): number {
   const each = bytes / Math.max(1, count);
   return Math.max(1, Math.min(PAGE_ELEMENTS, Math.floor(PAGE_BYTES / Math.max(1, each))));

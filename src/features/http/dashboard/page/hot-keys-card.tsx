@@ -1,4 +1,4 @@
-/** The keys that take most time and traffic (HOTKEYS). The server tracks them only when asked to, because that costs time. */
+/** The keys that use the most CPU time and traffic (HOTKEYS). Tracking costs time, so the server does it only on request. */
 import { useState } from 'preact/hooks';
 import { KeyLink } from './key-link.tsx';
 import { LoadBar } from './load-bar.tsx';
@@ -12,7 +12,7 @@ const START: Command = ['HOTKEYS', 'START', 'METRICS', 2, 'CPU', 'NET', 'COUNT',
 
 type HotKeysReport = ReadonlyMap<string, Reply>;
 
-/** `no tracking`: the server has never tracked, or has forgotten it. */
+/** Returns `no tracking` if the server has never tracked keys or has discarded the results. */
 async function readReport(api: ServerApi): Promise<HotKeysReport | 'no tracking'> {
   const reply = await api.run(['HOTKEYS', 'GET']);
   return Array.isArray(reply) ? new Map(pairsOf(reply[0])) : 'no tracking';

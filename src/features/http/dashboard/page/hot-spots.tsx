@@ -1,4 +1,4 @@
-/** What costs most: keys by time and traffic, keys by memory, and slow commands. */
+/** The view of the largest costs: keys by time and traffic, keys by memory, and slow commands. */
 import { BigKeysCard } from './big-keys-card.tsx';
 import { HotKeysCard } from './hot-keys-card.tsx';
 import type { Session } from './login-session.ts';

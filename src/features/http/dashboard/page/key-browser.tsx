@@ -1,4 +1,4 @@
-/** The keys of a database on the left, the value of one of them on the right. A narrow screen shows one of both. */
+/** Shows the keys of a database on the left and the selected value on the right. A narrow screen shows only one of the two. */
 import { useEffect } from 'preact/hooks';
 import { KeyDetails } from './key-details.tsx';
 import { KeyLink } from './key-link.tsx';
@@ -18,7 +18,7 @@ export function KeyBrowser({ session, route }: { session: Session; route: Route 
   const { keys } = session;
   const state = useObserved(keys.state);
   const { db } = route;
-  // a list that is there already stays as it is
+  // Keep a list that is already loaded.
   useEffect(() => {
     const { filter, rows } = keys.state.value;
     if (filter.db !== db || rows.length === 0) void keys.find({ ...filter, db });

@@ -1,4 +1,4 @@
-/** One key: what it is, how long it lives, and its value. */
+/** Shows the type, TTL and value of one key. */
 import { useCallback, useEffect, useState } from 'preact/hooks';
 import { type Action, ActionDialog } from './action-dialog.tsx';
 import { type Bytes, shownBytes } from './byte-string.ts';
@@ -32,7 +32,7 @@ export function KeyDetails({ api, db, name, onDeleted }: KeyDetailsProps) {
   const [action, setAction] = useState<Action | null>(null);
   const reload = useCallback(() => setVersion((value) => value + 1), []);
 
-  // read again after each change
+  // Reload after each change.
   useEffect(() => {
     readFacts(api, db, name).then((read) => {
       setFacts(read);
@@ -96,7 +96,7 @@ async function readFacts(api: ServerApi, db: number, name: Bytes): Promise<KeyFa
     db,
   );
   if (type instanceof Error) throw type;
-  // a user can read values without the right to see the rest
+  // A user may have permission to read the value but not its metadata.
   const number = (answer: Answer, unknown: number) => (typeof answer === 'number' ? answer : unknown);
   return {
     type: String(type),
@@ -140,7 +140,7 @@ function changeExpiry({ api, db, name }: ShownKey, ttlMs: number): Action {
     confirm: 'Change',
     run: async ([seconds]) => {
       if (seconds.trim() === '') return api.run(['PERSIST', name], db);
-      // EXPIRE deletes the key then
+      // A TTL of zero or less would delete the key.
       if (!(Number(seconds) > 0)) throw new Error('This must be a number above 0.');
       return api.run(['PEXPIRE', name, Math.round(Number(seconds) * 1000)], db);
     },

@@ -1,7 +1,7 @@
 import { type Bytes, shownBytes } from './byte-string.ts';
 import { addressOf } from './view-route.ts';
 
-/** The name of a key, which leads to its value. */
+/** Shows the name of a key as a link to its value. */
 export function KeyLink({ db = 0, name, isCurrent = false }: { db?: number; name: Bytes; isCurrent?: boolean }) {
   const shown = shownBytes(name);
   return (

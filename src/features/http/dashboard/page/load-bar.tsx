@@ -1,13 +1,13 @@
 import { percent } from './units.ts';
 
 interface LoadBarProps {
-  /** Commands that run on several cores can have more than 1 of a core. */
+  /** The share of one core. It can exceed 1 for commands that run on several cores. */
   readonly share: number;
-  /** In place of the percentage; the colour has no meaning then. */
+  /** Replaces the percentage, and turns off the warning colours. */
   readonly text?: string;
 }
 
-/** A share as a bar and as a number. */
+/** Shows a share as a bar and as a number. */
 export function LoadBar({ share, text }: LoadBarProps) {
   const level = text !== undefined || share < 0.7 ? '' : share < 0.9 ? 'high' : 'full';
   return (

@@ -1,4 +1,4 @@
-/** How much of its limit each memory rule uses. Servers without rules have no such card. */
+/** Shows how much of its limit each memory rule uses. The card is hidden if the server has no rules. */
 import { LoadBar } from './load-bar.tsx';
 import type { InfoFields } from './server-snapshot.ts';
 import { shortBytes } from './units.ts';
@@ -7,13 +7,13 @@ interface MemoryRule {
   readonly pattern: string;
   readonly policy: string;
   readonly used: number;
-  /** 0: the rule only protects its keys. */
+  /** A limit of 0 means that the rule only protects its keys. */
   readonly limit: number;
 }
 
 function rulesOf(info: InfoFields): MemoryRule[] {
   return info.texts('memory_rule_').map(([, text]) => {
-    // the pattern comes last, and can contain commas
+    // The pattern comes last and can contain commas.
     const [, used, limit, policy, pattern] = /^used=(\d+),limit=(\d+),policy=([^,]*),pattern=(.*)$/.exec(text) ?? [];
     return { pattern, policy, used: Number(used), limit: Number(limit) };
   });

@@ -1,4 +1,4 @@
-/** The first view: is the server well, and what does it do? */
+/** The first view, which shows the health and activity of the server. */
 import { useState } from 'preact/hooks';
 import { BusiestCommands } from './busiest-commands.tsx';
 import type { Line } from './chart-options.ts';

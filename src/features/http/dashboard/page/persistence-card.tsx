@@ -1,4 +1,4 @@
-/** The state of the journal and of the snapshots: would the data survive? */
+/** Shows the state of the journal and of snapshots, so that the user can see whether the data would survive a crash. */
 import type { ComponentChildren } from 'preact';
 import type { InfoFields, ServerSnapshot } from './server-snapshot.ts';
 import { percent, shortBytes, shortDuration, shortNumber } from './units.ts';

@@ -1,6 +1,6 @@
 import { CommandError } from './server-api.ts';
 
-/** Says in place of a result why there is none. */
+/** Shows an error in place of a result. */
 export function Refusal({ error }: { error: Error }) {
   const isForbidden = error instanceof CommandError && error.isForbidden;
   return (

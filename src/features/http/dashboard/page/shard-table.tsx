@@ -1,4 +1,4 @@
-/** What each shard holds, and how busy it and the threads are. */
+/** Shows the contents of each shard, and the load of shards and threads. */
 import { shardRates } from './live-rates.ts';
 import { LoadBar } from './load-bar.tsx';
 import type { ServerSnapshot } from './server-snapshot.ts';

@@ -2,9 +2,9 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Login } from './server-api.ts';
 
 interface SignInProps {
-  /** Why the last session has ended, or ''. */
+  /** The reason why the last session ended, or ''. */
   readonly failure: string;
-  /** Returns what is wrong, or null. */
+  /** Returns the error, or null on success. */
   readonly signIn: (login: Login) => Promise<Error | null>;
 }
 

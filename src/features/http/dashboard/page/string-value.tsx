@@ -11,7 +11,7 @@ const SHOWN_HEX_BYTES = 4096;
 
 interface Loaded {
   readonly value: Bytes;
-  /** Of the whole value. */
+  /** The length of the whole value. */
   readonly length: number;
 }
 
@@ -20,13 +20,13 @@ export function StringValue(shown: ShownKey) {
   const [loaded, setLoaded] = useState<Loaded | null>(null);
   const [error, setError] = useState<Error | null>(null);
   const [isFormatted, setIsFormatted] = useState(true);
-  // read again after each change
+  // Reload after each change.
   useEffect(() => {
     const read = async () => {
       const [length, value] = await api.runAll(
         [
           ['STRLEN', name],
-          // one more tells whether a character ends there
+          // One extra byte shows whether the cut splits a character.
           ['GETRANGE', name, 0, SHOWN_BYTES],
         ],
         db,
@@ -88,7 +88,7 @@ function formattedJson(text: string): string | null {
   }
 }
 
-/** Sixteen bytes on each line: their offset, their values, and what of them is ASCII. */
+/** Formats sixteen bytes per line: offset, hex values and ASCII. */
 function hexDump(bytes: Bytes): string {
   const lines: string[] = [];
   for (let at = 0; at < Math.min(bytes.length, SHOWN_HEX_BYTES); at += 16) {

@@ -1,4 +1,4 @@
-/** Light, dark, or as the system has it. */
+/** The theme switch: light, dark, or the system's setting. */
 import { useState } from 'preact/hooks';
 
 const THEMES = ['auto', 'light', 'dark'] as const;
@@ -9,7 +9,7 @@ function keptTheme(): Theme {
   try {
     return THEMES.find((theme) => theme === localStorage.getItem(NAME)) ?? 'auto';
   } catch {
-    return 'auto'; // a browser can refuse the storage
+    return 'auto'; // A browser can deny access to storage.
   }
 }
 
@@ -17,7 +17,7 @@ export function applyTheme(theme: Theme = keptTheme()): void {
   document.documentElement.dataset['theme'] = theme;
 }
 
-/** For what is drawn with colours of the theme. Returns the function that ends it. */
+/** Calls `listener` when the theme changes, so that drawings can update their colours. Returns a function that unsubscribes. */
 export function onThemeChange(listener: () => void): () => void {
   const chosen = new MutationObserver(listener);
   chosen.observe(document.documentElement, { attributeFilter: ['data-theme'] });

@@ -1,4 +1,4 @@
-/** Lines over time in a card, with the newest figures above them, or those under the pointer. All charts show the same moment. */
+/** A card with a line chart over time. It shows the latest values, or those under the pointer. All charts show the same moment. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import uPlot from 'uplot';
 import { type ChartForm, chartOptions, clockTime, columnsOf, sizeOf } from './chart-options.ts';
@@ -20,13 +20,13 @@ export function TimeChart(props: TimeChartProps) {
   newest.current = { samples, rangeMs };
   const [pointed, setPointed] = useState<number | null>(null);
 
-  // a chart keeps its lines and units
+  // The lines and units of a chart never change.
   useEffect(() => {
     const element = container.current!;
     const rangeOf = (): [number, number] => {
       const { samples, rangeMs } = newest.current;
       const end = samples.at(-1)?.timeMs ?? Date.now();
-      // a page that has just been opened has little to show
+      // A page that was just opened has few samples, so it shows a shorter range.
       const shownMs = Math.min(rangeMs, Math.max(rangeMs / 5, end - (samples[0]?.timeMs ?? end)));
       return [(end - shownMs) / 1000, end / 1000];
     };
@@ -43,7 +43,7 @@ export function TimeChart(props: TimeChartProps) {
   }, []);
 
   const end = samples.at(-1)?.timeMs;
-  // the list of samples can be one object, which grows
+  // The samples array can grow in place, so `end` is a dependency too.
   useEffect(() => chart.current?.setData(columnsOf(lines, samples)), [samples, end, rangeMs]);
 
   const shown = (pointed === null ? undefined : samples[pointed]) ?? samples.at(-1);
