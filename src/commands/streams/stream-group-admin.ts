@@ -66,7 +66,8 @@ function open(ctx: CommandContext, args: Args, reply: ReplyWriter, needsGroup: b
 /** Returns ENTRIESREAD, at most the number of entries ever added to the stream: a group cannot have read more. */
 function cappedEntriesRead(root: number): bigint {
   const added = access.streams.exactEntriesAdded(root);
-  return entriesRead > added ? added : entriesRead;
+  // The number of entries added is negative after it has overflowed, and then it is no limit.
+  return added >= 0n && entriesRead > added ? added : entriesRead;
 }
 
 export function xgroupCreate(ctx: CommandContext, args: Args, reply: ReplyWriter): void {

@@ -94,6 +94,12 @@ async function differences(master: RespClient, replica: RespClient, sent: Words[
   return lines.map((line) => line.slice(0, 600)).join('\n');
 }
 
+/**
+ * Redis 7.0 lets a group's count of entries read overflow, sends XGROUP SETID with the negative number, and rejects that as a replica.
+ * Skein passes its master's records on unchanged, so this one error is expected of Redis in a chain that starts with Redis.
+ */
+const OVERFLOWED_COUNT = /== CRITICAL == .* to its master: 'value for ENTRIESREAD must be positive or -1'/g;
+
 /** Rereads the master on each attempt too, because its keys keep expiring. */
 async function expectSameState(master: RespClient, replica: RespClient, sent: Words[][]): Promise<void> {
   const states = () => Promise.all([stateOf(master), stateOf(replica)]);
@@ -125,7 +131,11 @@ describeWith(['redis-server'], `replicas have the data of their master after ${C
         await waitUntil(`the replica has all commands; ${REPLAY}`, hasAll, TIMEOUT_MS, 1);
         await expectSameState(master, replica, sent);
       }
-      for (const replica of chain.slice(1)) expect(replica.log(), REPLAY).not.toContain('CRITICAL');
+      for (let at = 1; at < chain.length; at++) {
+        const log = chain[at].log();
+        const isStockBehindStock = commands[0] === STOCK && commands[at] === STOCK;
+        expect(isStockBehindStock ? log.replace(OVERFLOWED_COUNT, '') : log, REPLAY).not.toContain('CRITICAL');
+      }
     }
     // A second full sync would have hidden a difference.
     for (const server of chain.slice(0, -1)) expect(await infoNumber(server, 'sync_full'), REPLAY).toBe(1);

@@ -88,6 +88,23 @@ describe('XREADGROUP', () => {
     expect(server.effects().at(-1)).toBe('0 0 XGROUP SETID s g 4294967296-1 ENTRIESREAD 4294967296');
   });
 
+  it('journals no negative count after the number of entries added has overflowed', () => {
+    const server = new InProcess();
+    server.run('XADD', 's', '1-0', 'f', 'v');
+    server.run('XSETID', 's', '1-0', 'ENTRIESADDED', '9223372036854775807');
+    server.run('XADD', 's', '2-0', 'f', 'v');
+    server.run('XGROUP', 'CREATE', 's', 'g', '0');
+    expect(effectsOf(server, 'XGROUP', 'SETID', 's', 'g', '1-0', 'ENTRIESREAD', 1)).toEqual([
+      'XGROUP SETID s g 1-0 ENTRIESREAD 1',
+    ]);
+    server.run('XGROUP', 'SETID', 's', 'g', '0');
+    read(server, 'a', '>', 'NOACK');
+    expect(server.effects().filter((effect) => effect.includes('SETID'))).toEqual([
+      '0 0 XGROUP SETID s g 0',
+      '0 0 XGROUP SETID s g 2-0 ENTRIESREAD -1',
+    ]);
+  });
+
   it('reassigns pending entries to another consumer after the group is rewound', () => {
     const server = withGroup(2);
     read(server, 'a', '>');
