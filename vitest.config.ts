@@ -1,3 +1,4 @@
+import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { LongestFirst } from './test/support/longest-first.ts';
 
@@ -37,10 +38,13 @@ const TALLY = 'test/e2e/crash/tally-total.ts';
 const common = {
   // Vite's module runner wraps every binding access and makes hot code about twice as slow; nothing is mocked by its loader
   experimental: { viteModuleRunner: false, nodeLoader: false },
-  // Where large memory was freed the C library gives such from its heap from then on, and zeroes it: each test that makes a world of
-  // its own would wait 10 ms for that.
-  env: { GLIBC_TUNABLES: 'glibc.malloc.mmap_threshold=1048576' },
-  setupFiles: ['test/support/property-seed.ts'],
+  env: {
+    // Once glibc has freed a large block it serves such blocks from its heap and zeroes them, which costs each in-process server 10 ms.
+    GLIBC_TUNABLES: 'glibc.malloc.mmap_threshold=1048576',
+    // Without it the process of each test file strips the types of all modules again.
+    NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/tests-code'),
+  },
+  setupFiles: ['test/support/property-seed.ts', 'test/support/save-compiled-code.ts'],
   // planted faults are compiled by what Node.js itself strips types with, which it calls experimental
   execArgv: ['--disable-warning=ExperimentalWarning'],
   // A failure in CI is often known only by its message.

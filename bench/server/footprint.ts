@@ -16,8 +16,8 @@ import { cpuMs, residentMb } from '../support/process-use.ts';
 
 const DIST = join(import.meta.dirname, '../../dist');
 const STARTS = 11;
-/** The server rests after 2 s, and V8 collects garbage once more some 10 s later. */
-const SETTLE_MS = 20_000;
+/** An idle server collects the garbage of its start after 20 s, and V8 collects once more some 10 s later. */
+const SETTLE_MS = 35_000;
 const IDLE_MS = 10_000;
 /** With them the memory of V8 itself does not grow, so any growth is Skein's. */
 const STEADY_ENGINE = ['--no-maglev', '--no-opt', '--max-semi-space-size=4'];

@@ -5,7 +5,7 @@
 # REDIS_SUITE names the script where it does not lie in ../shared/conformance. SUITE_BASEPORT: first of 90 ports it uses.
 # SERVER_UNDER_TEST=redis-server runs the same tests against stock Redis.
 # SUITE_ONLY=regex: only the tests with such a name. SUITE_LOG=folder keeps the full output of the suite.
-# SUITE_CLIENTS=3: that many units at a time.
+# SUITE_CLIENTS=3: that many units at a time. SUITE_SHORT=1: the longest random loops get a fifth of their iterations, as in CI.
 # SUITE_TLS=1: over TLS, as the unit `tls` always is. That needs openssl and Tcl's package tls (Debian: tcl-tls).
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
@@ -89,6 +89,13 @@ sed -i 's/^ *close \[open \$stdout "w"\]$/&; set previous_ready_count 0/' "$copy
 
 # There is no debugger of scripts: a block that switches it on outside of any test goes on without it.
 sed -i 's/^    r script debug sync$/    r ping/' "$copy/tests/unit/scripting.tcl"
+
+if [[ -n ${SUITE_SHORT:-} ]]; then
+  sed -i '/test {Fuzzing dense/,+1 s/< 1000}/< 200}/; /cardinality of union #/,+3 s/< 10000}/< 2000}/' "$copy/tests/unit/hyperloglog.tcl"
+  sed -i 's/set cycles 1000$/set cycles 200/; s/set iterations 10}/set iterations 2}/; s/{$j < 200}/{$j < 40}/' "$copy/tests/unit/type/list-3.tcl"
+  sed -i 's/set min_duration 10 ;/set min_duration 2 ;/' "$copy/tests/integration/corrupt-dump-fuzzer.tcl"
+  sed -i 's/after 3000$/after 600/; s/after 1000$/after 200/' "$copy/tests/unit/aofrw.tcl"
+fi
 
 [[ -z ${SUITE_ONLY:-} ]] || sed -i 's|^set ::only_tests {}|set ::only_tests [list /$::env(SUITE_ONLY)]|' "$copy/tests/test_helper.tcl"
 

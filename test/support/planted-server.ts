@@ -20,6 +20,12 @@ export function busy(microseconds: number): string {
   return `{ const until = performance.now() + ${microseconds / 1000}; while (performance.now() < until); }`;
 }
 
+/**
+ * Some planted faults show only after many crashes. Their tests check the checkers and not the server, so only
+ * `npm run test:long -- plants` runs them.
+ */
+export const WITH_HUNTS = process.env['HUNTS'] === '1';
+
 // Planted servers have their own compile cache. Entries are validated against the source, so sharing would be safe, but planted code should
 // not fill the real server's cache.
 export const PLANTED_CODE_CACHE = join(tmpdir(), 'skein-planted-code');

@@ -12,6 +12,7 @@ import { type BuiltFile, bundle, writeBundle } from '../../build.ts';
 import { PLANTED_CODE_CACHE } from './planted-server.ts';
 import { SKEIN_FROM_SOURCE } from './server-command.ts';
 import { ServerProcess, type StartOptions } from './server-process.ts';
+import { waitUntil } from './wait-until.ts';
 
 const PROJECT = fileURLToPath(new URL('../../', import.meta.url));
 /** Bundles live under node_modules, so that imports resolve. Each content hash has its own directory, because concurrent runs may differ. */
@@ -60,7 +61,17 @@ export async function setup(): Promise<void> {
     { command: { ...SKEIN_FROM_SOURCE, args: [main] } },
     { command: SKEIN_FROM_SOURCE, env: { NODE_COMPILE_CACHE: PLANTED_CODE_CACHE } },
   ];
-  await Promise.all(starts.map(async (start) => (await ServerProcess.start(start)).stop()));
+  await Promise.all(starts.map(useEveryThread));
+}
+
+/** Makes a server load the modules of its background and sync threads, too, and stops it cleanly. */
+async function useEveryThread(start: StartOptions): Promise<void> {
+  const server = await ServerProcess.start({ ...start, options: { appendonly: 'yes', appendfsync: 'always' } });
+  const client = await server.connect();
+  await client.must('EVAL', "return redis.call('MSET', 'a', 1, 'b', 2, 'c', 3)", 0);
+  await client.must('BGREWRITEAOF');
+  await waitUntil('the rewrite', async () => String(await client.must('INFO')).includes('aof_rewrites:1'));
+  await server.stop();
 }
 
 if (import.meta.main) process.stdout.write(`${await bundleServer()}\n`);

@@ -224,9 +224,9 @@ export class ServerGroup {
   }
 }
 
-/** Returns the server's environment, without the glibc settings that are meant for the test processes. */
+/** Returns the server's environment, without the settings that are meant for the test processes. */
 function environmentOf({ command, env, startsOver }: StartOptions): NodeJS.ProcessEnv {
-  const { GLIBC_TUNABLES: _, ...inherited } = process.env;
+  const { GLIBC_TUNABLES: _, NODE_COMPILE_CACHE: __, ...inherited } = process.env;
   const prepared = command.kind === 'skein' && startsOver !== true;
   return { ...inherited, ...(prepared ? PREPARED : {}), ...env };
 }

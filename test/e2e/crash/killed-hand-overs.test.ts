@@ -10,7 +10,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
-import { busy, type Plant } from '../../support/planted-server.ts';
+import { busy, type Plant, WITH_HUNTS } from '../../support/planted-server.ts';
 import { seedOf } from '../../support/property-seed.ts';
 import { SKEIN } from '../../support/server-command.ts';
 import { ServerGroup, ServerProcess, type StartOptions } from '../../support/server-process.ts';
@@ -103,6 +103,7 @@ describeSkein(`hand-overs to blocked clients (seed ${SEED})`, () => {
     expect((await crashAgainAndAgain(orderly)).lostUnderWay).toBe(0);
   });
 
+  if (!WITH_HUNTS) return;
   test('a planted fault is detected: workers exit without waiting for messages from other workers', async () => {
     const hasty = { file: 'src/server/main/shutdown.ts', text: 'await this.quiesce();', replacement: '' };
     const hunt = { ...ORDERLY, rounds: HASTY_ROUNDS, plants: [SLOW_NEWS, hasty] };

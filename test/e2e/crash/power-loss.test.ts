@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
-import type { Plant } from '../../support/planted-server.ts';
+import { type Plant, WITH_HUNTS } from '../../support/planted-server.ts';
 import { seedOf } from '../../support/property-seed.ts';
 import { ConnectionLost } from '../../support/resp-client.ts';
 import { type Options, ServerGroup, ServerProcess } from '../../support/server-process.ts';
@@ -197,9 +197,13 @@ describeSkein(`power loss (seed ${SEED})`, () => {
     return (await reader.must('DBSIZE')) as number;
   }
 
-  test('all writes survive after a journal rewrite, and a planted missing directory sync is detected', async () => {
+  test('all writes survive after a journal rewrite', async () => {
     expect(await losePowerAfterRewrite([])).toBe(100);
     noteChecked(100);
+  });
+
+  if (!WITH_HUNTS) return;
+  test('a planted fault is detected: the directory is not synced after a rewrite', async () => {
     const forgotten: Plant = {
       file: 'src/env/files.ts',
       text: `name}\`);\n  files.syncDirectory(directory);`,

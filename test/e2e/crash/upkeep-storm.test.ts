@@ -8,7 +8,7 @@
 import { readdirSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
-import { type Plant, planted } from '../../support/planted-server.ts';
+import { type Plant, planted, WITH_HUNTS } from '../../support/planted-server.ts';
 import { seedOf } from '../../support/property-seed.ts';
 import { ConnectionLost, type RespClient } from '../../support/resp-client.ts';
 import { ServerGroup, type ServerProcess, type StartOptions } from '../../support/server-process.ts';
@@ -222,6 +222,7 @@ describeSkein(`persistence operations in random order (seed ${SEED})`, () => {
     await weather(ROUNDS, SEED);
   });
 
+  if (!WITH_HUNTS) return;
   describe('a planted fault is detected', () => {
     test.each<[string, Commands, ...Plant[]]>([
       [

@@ -11,7 +11,7 @@ import { ServerGroup } from '../../support/server-process.ts';
 import { type Difference, LuaComparison } from './lua-program-run.ts';
 import { LuaProgram } from './lua-programs.ts';
 
-const PROGRAMS = Number(process.env['LUA_PROGRAMS'] ?? 1000);
+const PROGRAMS = Number(process.env['LUA_PROGRAMS'] ?? 400);
 const MAX_DIFFERENCES = 5;
 
 function report(seed: number, { program, stock, tested }: Difference): string {

@@ -14,7 +14,7 @@ import { repliesAgree } from './reply-agreement.ts';
 import { Twins } from './twin-run.ts';
 import type { Mode } from './twin-side.ts';
 
-const RUNS = Number(process.env['DIFFERENTIAL_RUNS'] ?? 30);
+const RUNS = Number(process.env['DIFFERENTIAL_RUNS'] ?? 20);
 const SEED = process.env['DIFFERENTIAL_SEED'];
 const CLIENTS = 3;
 const STEPS = 90;

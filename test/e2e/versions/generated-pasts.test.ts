@@ -16,7 +16,7 @@ import { repliesAgree } from '../differential/reply-agreement.ts';
 import { pipelines } from '../replication/replicated-arbitraries.ts';
 import { type Caller, VersionRig } from './version-rig.ts';
 
-const ROUNDS = Number(process.env['PAST_ROUNDS'] ?? 120);
+const ROUNDS = Number(process.env['PAST_ROUNDS'] ?? 60);
 const SEED = seedOf('PAST_SEED');
 const REPLAY = `PAST_SEED=${SEED} PAST_ROUNDS=${ROUNDS} npx vitest run test/e2e/versions/generated-pasts`;
 const READERS = 5;

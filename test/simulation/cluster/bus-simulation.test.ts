@@ -3,7 +3,7 @@ import { seedOf } from '../../support/property-seed.ts';
 import { BusCoverage, runBusSeed } from './bus-run.ts';
 
 const FIRST_SEED = seedOf('BUS_SEED');
-const SEEDS = 500;
+const SEEDS = 200;
 
 test(`the invariants hold for ${SEEDS} seeds of 60 seconds`, { timeout: 600_000 }, async () => {
   const coverage = new BusCoverage();

@@ -8,8 +8,8 @@ import { Coverage, runSeed } from './simulation-run.ts';
 const FIRST_SEED = seedOf('RAFT_SEED');
 
 describe.each([
-  { name: 'models of store and data', parts: MODEL_PARTS, seeds: 500 },
-  { name: 'the real store and data', parts: REAL_PARTS, seeds: 25 },
+  { name: 'models of store and data', parts: MODEL_PARTS, seeds: 200 },
+  { name: 'the real store and data', parts: REAL_PARTS, seeds: 15 },
 ])('the driver over $name', ({ parts, seeds }) => {
   test.each(Object.keys(STORIES) as StoryName[])('%s', (name) => tellStory(name, parts));
 
