@@ -1,4 +1,4 @@
-/** What a setting is, and the functions with which the tables (`settings-<theme>.ts`) define them. README.md shows how to add one. */
+/** What a setting is, and the functions with which the tables of the core and of features define them. README.md shows how to add one. */
 import type { Codec, ParseContext, SettingValue } from './settings-codec.ts';
 import { EnumCodec, IntegerCodec, Refusal, TextCodec, YesNoCodec } from './settings-codec.ts';
 
@@ -21,6 +21,10 @@ export interface SettingOptions {
   readonly namesFile?: boolean;
   /** CONFIG SET answers when the sockets on which the server listens follow the new value. */
   readonly opensSockets?: boolean;
+  /** Its effect only checks the new value and needs no latch, so EXEC can reply with the error. */
+  readonly isOnlyChecked?: boolean;
+  /** The name of a yes/no setting, which the start sets to yes if this one differs from its default. */
+  readonly turnsOn?: string;
   /** CONFIG SET refuses it while data is loaded. */
   readonly notWhileLoading?: boolean;
   /** CONFIG GET and SET do not know it. */
@@ -43,6 +47,9 @@ export interface Setting<N extends string = string> extends Omit<SettingOptions,
   /** Documentation for skein.conf, one to three sentences. */
   readonly text: string;
 }
+
+/** The names of a list of settings as members, which a feature merges into FeatureSettings (settings-table.ts). */
+export type NamesOf<List extends readonly Setting[]> = Record<List[number]['name'], true>;
 
 const NO_CONTEXT: ParseContext = {
   previous: '',

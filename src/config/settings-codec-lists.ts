@@ -3,7 +3,7 @@ import type { ParseContext, RewriteLine, SettingValue } from './settings-codec.t
 import { Refusal, WordsCodec } from './settings-codec.ts';
 import { joinWords, memoryText, parseLooseInteger, parseMemory } from './settings-words.ts';
 
-const WRONG_COUNT = 'wrong number of arguments';
+export const WRONG_COUNT = 'wrong number of arguments';
 
 function isEmptyList(words: string[]): boolean {
   return words.length === 0 || (words.length === 1 && words[0] === '');
@@ -132,20 +132,6 @@ export class AddressesCodec extends WordsCodec {
   rewrite(value: SettingValue, defaultValue: SettingValue): RewriteLine[] {
     if (value === defaultValue) return [];
     return [{ words: joinWords((value as string).split(' ')), force: true }];
-  }
-}
-
-export class MasterCodec extends WordsCodec {
-  readonly accepts = 'host port | no one';
-  parse(words: string[]): string | Refusal {
-    if (words.length !== 2) return new Refusal(WRONG_COUNT);
-    if (words[0].toLowerCase() === 'no' && words[1].toLowerCase() === 'one') return '';
-    const port = parseLooseInteger(words[1]);
-    if (port === null || port < 0n || port > 65535n) return new Refusal('Invalid master port');
-    return `${words[0]} ${port}`;
-  }
-  rewrite(value: SettingValue): RewriteLine[] {
-    return value === '' ? [] : [{ words: joinWords((value as string).split(' ')), force: true }];
   }
 }
 

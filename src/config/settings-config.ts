@@ -4,7 +4,6 @@ import type { Setting } from './setting.ts';
 import { missingFeatureOf, valueWords } from './setting.ts';
 import type { SettingValue } from './settings-codec.ts';
 import { Refusal } from './settings-codec.ts';
-import { FIXED_WITH_RAFT } from './settings-raft.ts';
 import type { SettingsStore } from './settings-store.ts';
 import type { SettingName } from './settings-table.ts';
 import { settingByName, settingNames } from './settings-table.ts';
@@ -20,6 +19,20 @@ export interface ConfigSetContext {
   apply(names: readonly string[], undo: () => void): string | null;
   /** Asks the acceptor, as the last step, to listen elsewhere or to change the workers. `undo` restores all old values if it cannot. */
   askAcceptor(kind: 'listen' | 'resize', undo: () => void): void;
+}
+
+/** Settings that CONFIG SET must not change while a feature is on. */
+export interface FixedSettings {
+  readonly names: readonly string[];
+  /** The end of the error reply. */
+  readonly reason: string;
+}
+
+const fixedByFeatures: (FixedSettings & { isOn: (store: SettingsStore) => boolean })[] = [];
+
+/** Makes CONFIG SET in this thread refuse changes of some settings, in each store for which `isOn` is true. */
+export function fixSettings(fixed: FixedSettings, isOn: (store: SettingsStore) => boolean): void {
+  fixedByFeatures.push({ ...fixed, isOn });
 }
 
 type KnownSetting = Setting<SettingName>;
@@ -121,8 +134,8 @@ export function configSet(
 /** Returns why a valid value is refused, or null. */
 function refusalOf(store: SettingsStore, setting: KnownSetting, value: SettingValue): string | null {
   const { name } = setting;
-  const isFixed = store.flag('raft') && FIXED_WITH_RAFT.includes(name) && value !== store.value(name);
-  if (isFixed) return 'a member of a Raft group cannot change it';
+  const fixed = fixedByFeatures.find(({ names, isOn }) => names.includes(name) && isOn(store));
+  if (fixed !== undefined && value !== store.value(name)) return fixed.reason;
   return missingFeatureOf(setting, value);
 }
 
@@ -174,6 +187,11 @@ function applyAll(
 /** Returns true if CONFIG SET of this setting answers only when the server's sockets follow the new value. */
 export function opensSockets(name: string): boolean {
   return settingByName(name)?.opensSockets === true;
+}
+
+/** Returns true if the effect of this setting only checks its value, so that it need not wait for the end of EXEC. */
+export function isOnlyChecked(name: string): boolean {
+  return settingByName(name)?.isOnlyChecked === true;
 }
 
 /** Returns true if nothing reads this setting, so that a change has no effect. */

@@ -41,6 +41,7 @@ export const NETWORK_SETTINGS = [
   yesNo('protected-mode', 'yes', 'Refuse clients from other hosts while there is no password.', { implemented: true }),
   integer('maxclients', 10000, 1, 4294967295, 'Maximum number of client connections.', {
     unsigned: true,
+    isOnlyChecked: true,
     implemented: true,
   }),
   custom(

@@ -10,7 +10,7 @@ export const OWN_SETTINGS = [
     0,
     60,
     'Threads that serve clients. 0 = one per CPU. CONFIG SET starts and ends threads while clients go on.',
-    { implemented: true },
+    { implemented: true, isOnlyChecked: true },
   ),
   integer(
     'max-workers',
@@ -107,28 +107,6 @@ export const OWN_SETTINGS = [
     "What to do if Redis files next to Skein's data have changed since Skein loaded them: refuse to start, or load them again and set Skein's data aside.",
     { atStart: true, implemented: true },
   ),
-  yesNo(
-    'replica-ignore-apply-errors',
-    'no',
-    "Skip writes of the master that fail here, although the replica's data then differs. no = stop, and refuse to be elected.",
-    { implemented: true },
-  ),
-  integer(
-    'repl-sync-max-backoff',
-    60,
-    0,
-    86400,
-    'Longest wait in seconds after full synchronizations that failed in a row; it doubles with each. 0 = no backoff.',
-    { implemented: true },
-  ),
-  size(
-    'repl-lag-limit',
-    '0',
-    0,
-    2 ** 30,
-    'Writes wait while a replica is more than this behind. Keep it below client-output-buffer-limit for replicas. 0 = writes never wait.',
-    { implemented: true },
-  ),
   size(
     'snapshot-memory',
     '0',
@@ -137,7 +115,4 @@ export const OWN_SETTINGS = [
     'Memory for old versions of data that changes while a snapshot is written. While it is full, writes wait. CLIENT SNAPSHOT may use as much again; beyond it the oldest snapshot ends. 0 = 30% of the data, at least 64mb.',
     { implemented: true },
   ),
-  size('feed-backlog-size', '0', 0, 2 ** 31, 'Bytes of changes that are kept for FEED READ. 0 = no change feed.', {
-    implemented: true,
-  }),
 ] as const;

@@ -226,7 +226,8 @@ class Start {
   }
 
   finish(configFile: string): LoadedSettings {
-    if (this.#values.get('raft-join') !== '') this.#values.set('raft', 1);
+    for (const { name, turnsOn, defaultValue } of SETTINGS)
+      if (turnsOn !== undefined && this.#values.get(name) !== defaultValue) this.#values.set(turnsOn as SettingName, 1);
     if (this.#values.get('raft') === 1 && this.#values.get('cluster-enabled') === 1)
       throw new SettingsError(
         'The settings raft and cluster-enabled exclude each other. For cluster clients, set raft-redirect moved.',

@@ -35,12 +35,6 @@ export const PERSISTENCE_SETTINGS = [
     atStart: true,
     implemented: true,
   }),
-  yesNo(
-    'rdb-del-sync-files',
-    'no',
-    'A replica without persistence removes the snapshot of its master after loading it.',
-    { implemented: true },
-  ),
   yesNo('rdb-save-incremental-fsync', 'yes', 'Call fsync after every 4 MB of a snapshot.'),
   integer(
     'rdb-key-save-delay',
@@ -124,4 +118,11 @@ export const PERSISTENCE_SETTINGS = [
     missingFeature: 'timestamps in append-only files',
   }),
   yesNo('aof-disable-auto-gc', 'no', 'Keep append-only files that are not needed any more (for tests).'),
+  choice(
+    'propagation-error-behavior',
+    ['ignore', 'panic', 'panic-on-replicas'],
+    'ignore',
+    'If a command of the master or of an append-only file from Redis fails: panic = end the server. ignore = log it; see replica-ignore-apply-errors.',
+    { implemented: true },
+  ),
 ] as const;

@@ -93,9 +93,6 @@ export const PROCESS_SETTINGS = [
   integer('watchdog-period', 0, 0, INT_MAX, 'Milliseconds after which a slow command is logged (for debugging).', {
     isHidden: true,
   }),
-  integer('shutdown-timeout', 10, 0, INT_MAX, 'Seconds for which a shutdown waits for replicas.', {
-    implemented: true,
-  }),
   custom('shutdown-on-sigterm', shutdownFlags(), 'default', 'SHUTDOWN options for SIGTERM.', { implemented: true }),
   custom('shutdown-on-sigint', shutdownFlags(), 'default', 'SHUTDOWN options for SIGINT.', { implemented: true }),
   text('requirepass', '', 'Password of the default user.', { isSecret: true, implemented: true }),

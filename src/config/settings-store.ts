@@ -15,11 +15,14 @@ import { parseAlone } from './setting.ts';
 import type { SettingValue } from './settings-codec.ts';
 import { Refusal } from './settings-codec.ts';
 import {
+  adoptLayout,
   enumWord,
   INDEX,
+  LAYOUT,
   numberCount,
   SETTINGS,
   type SettingName,
+  type SettingsLayout,
   settingByName,
   TEXT_INDEX,
 } from './settings-table.ts';
@@ -35,6 +38,7 @@ export interface SettingsMemory {
   texts: SharedArrayBuffer;
   /** The number of settings that the creating thread knew. */
   count: number;
+  layout: SettingsLayout;
   /** Absolute path of the configuration file, or ''. */
   configFile: string;
 }
@@ -68,6 +72,7 @@ export class SettingsStore {
       values: new SharedArrayBuffer(numberCount() * 8),
       texts: sparseBytes(TEXT_BYTES),
       count: SETTINGS.length,
+      layout: LAYOUT,
       configFile,
     };
     const store = new SettingsStore(memory);
@@ -85,6 +90,8 @@ export class SettingsStore {
   }
 
   constructor(memory: SettingsMemory) {
+    // The thread of a feature only reads settings, and does not load the list of features, which would bring all commands with it.
+    if (memory.count > SETTINGS.length) adoptLayout(memory.layout);
     this.values = new Float64Array(memory.values);
     this.configFile = memory.configFile;
     this.#control = new Int32Array(memory.control);

@@ -1,5 +1,5 @@
 /**
- * The table of all settings: those of Redis 7.2 and Skein's own. The parser, CONFIG, the shared store and skein.conf use it.
+ * The table of all settings: those of the core, and those that features add. The parser, CONFIG, the shared store and skein.conf use it.
  * It also assigns each setting its index in the shared store (settings-store.ts):
  *
  *   numbers  one for each number, yes/no and choice; a text has `numberCount` numbers (client-output-buffer-limit: 9)
@@ -7,48 +7,54 @@
  */
 
 import type { Setting } from './setting.ts';
-import { CLUSTER_SETTINGS } from './settings-cluster.ts';
-import { HTTP_SETTINGS } from './settings-http.ts';
+import { EnumCodec } from './settings-codec.ts';
 import { MEMORY_SETTINGS } from './settings-memory.ts';
 import { NETWORK_SETTINGS } from './settings-network.ts';
 import { OWN_SETTINGS } from './settings-own.ts';
 import { PERSISTENCE_SETTINGS } from './settings-persistence.ts';
 import { PROCESS_SETTINGS } from './settings-process.ts';
-import { RAFT_SETTINGS } from './settings-raft.ts';
-import { REPLICATION_SETTINGS } from './settings-replication.ts';
+import { SHARED_CLUSTER_SETTINGS, SHARED_HTTP_SETTINGS, SHARED_RAFT_SETTINGS } from './settings-shared.ts';
 import { TLS_SETTINGS } from './settings-tls.ts';
 
-/** The groups of settings, in the order of skein.conf. */
-export const SETTING_THEMES = [
+/** The groups of the core's settings. */
+const CORE_THEMES = [
   { title: 'Skein', settings: OWN_SETTINGS },
   { title: 'Network and clients', settings: NETWORK_SETTINGS },
   { title: 'TLS', settings: TLS_SETTINGS },
-  { title: 'HTTP', settings: HTTP_SETTINGS },
   { title: 'Process', settings: PROCESS_SETTINGS },
   { title: 'Memory', settings: MEMORY_SETTINGS },
   { title: 'Persistence', settings: PERSISTENCE_SETTINGS },
-  { title: 'Replication', settings: REPLICATION_SETTINGS },
-  { title: 'Cluster', settings: CLUSTER_SETTINGS },
-  { title: 'Raft', settings: RAFT_SETTINGS },
+  { title: 'Raft', settings: SHARED_RAFT_SETTINGS },
+  { title: 'Cluster', settings: SHARED_CLUSTER_SETTINGS },
+  { title: 'HTTP', settings: SHARED_HTTP_SETTINGS },
 ] as const;
 
 /** Features add the names of their own settings here, by declaration merging. */
 // biome-ignore lint/suspicious/noEmptyInterface: features add the members
 export interface FeatureSettings {}
 
-export type SettingName = (typeof SETTING_THEMES)[number]['settings'][number]['name'] | keyof FeatureSettings;
+export type SettingName = (typeof CORE_THEMES)[number]['settings'][number]['name'] | keyof FeatureSettings;
 
 const all: Setting<SettingName>[] = [];
 const byName = new Map<string, Setting<SettingName>>();
 const index: Partial<Record<SettingName, number>> = {};
 const textIndex = new Map<SettingName, number>();
+const choiceWords = new Map<SettingName, readonly string[]>();
+const themes = new Map<string, readonly Setting<SettingName>[]>();
 let nextIndex = 0;
 
 /** All settings, in the order in which they were added. */
 export const SETTINGS: readonly Setting<SettingName>[] = all;
 
+/** All settings by their heading, in the order of skein.conf. */
+export const SETTING_THEMES: ReadonlyMap<string, readonly Setting<SettingName>[]> = themes;
+
 /** Appends settings to the table. Every thread that changes settings must have added the same ones before it opens a store. */
-export function addSettings(settings: readonly Setting<SettingName>[]): void {
+export function addSettings(title: string, settings: readonly Setting<SettingName>[]): void {
+  const earlier = themes.get(title) ?? [];
+  // The theme moves to the end, so that skein.conf has the features in the order of their list.
+  themes.delete(title);
+  themes.set(title, [...earlier, ...settings]);
   for (const setting of settings) {
     for (const name of setting.alias === undefined ? [setting.name] : [setting.name, setting.alias]) {
       if (byName.has(name)) throw new Error(`two settings are called ${name}`);
@@ -56,12 +62,29 @@ export function addSettings(settings: readonly Setting<SettingName>[]): void {
     }
     all.push(setting);
     if (setting.codec.kind === 'text') textIndex.set(setting.name, textIndex.size);
+    if (setting.codec instanceof EnumCodec) choiceWords.set(setting.name, setting.codec.words);
     index[setting.name] = nextIndex;
     nextIndex += setting.codec.kind === 'number' ? 1 : setting.codec.numberCount;
   }
 }
 
-for (const theme of SETTING_THEMES) addSettings(theme.settings);
+for (const { title, settings } of CORE_THEMES) addSettings(title, settings);
+
+/** What a thread must know to read settings that it has not added. Unlike the table, it can be sent in a message. */
+export interface SettingsLayout {
+  readonly index: Readonly<typeof index>;
+  readonly textIndex: ReadonlyMap<SettingName, number>;
+  readonly choiceWords: ReadonlyMap<SettingName, readonly string[]>;
+}
+
+export const LAYOUT: SettingsLayout = { index, textIndex, choiceWords };
+
+/** Lets this thread read all settings of the thread that has sent `layout`. It must add no settings afterwards. */
+export function adoptLayout(layout: SettingsLayout): void {
+  Object.assign(index, layout.index);
+  for (const [name, at] of layout.textIndex) textIndex.set(name, at);
+  for (const [name, words] of layout.choiceWords) choiceWords.set(name, words);
+}
 
 /** Finds a setting by name or alias; case does not matter. */
 export function settingByName(name: string): Setting<SettingName> | undefined {
@@ -87,5 +110,6 @@ export const TEXT_INDEX: ReadonlyMap<SettingName, number> = textIndex;
 
 /** Returns the word for a value: enumWord('appendfsync', 1) is 'always'. */
 export function enumWord(name: SettingName, value: number): string {
-  return (byName.get(name) as Setting<SettingName>).codec.format(value);
+  // A setting that comes from an adopted layout has no codec in this thread.
+  return byName.get(name)?.codec.format(value) ?? choiceWords.get(name)?.[value] ?? String(value);
 }

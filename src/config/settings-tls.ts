@@ -29,7 +29,6 @@ export const TLS_SETTINGS = [
     'Whether TLS clients need a certificate. optional = one is checked if the client has it.',
     { implemented: true },
   ),
-  yesNo('tls-replication', 'no', 'Use TLS for the connection to the master.', { implemented: true }),
   yesNo('tls-cluster', 'no', 'Use TLS between the nodes of a cluster or Raft group.', { implemented: true }),
   text('tls-protocols', '', 'Allowed versions, of TLSv1, TLSv1.1, TLSv1.2 and TLSv1.3. Empty = the last two.', {
     implemented: true,

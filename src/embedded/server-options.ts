@@ -1,4 +1,6 @@
 /** Turns the options of createServer into settings. */
+// The list adds the settings of the features to the table.
+import '../features/list.ts';
 import { mkdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';

@@ -1,5 +1,5 @@
 /**
- * The settings of skein.conf, as options of createServer. Generated from src/config/settings-*.ts (settings-types.ts): do not edit.
+ * The settings of skein.conf, as options of createServer. Generated from the settings table (settings-types.ts): do not edit.
  *
  * Sizes take a unit: '64mb'. A setting that a file can have several times takes an array.
  */
@@ -28,16 +28,8 @@ export interface ServerSettings {
   'session-timeout'?: number;
   /** What to do if Redis files next to Skein's data have changed since Skein loaded them: refuse to start, or load them again and set Skein's data aside. Default: refuse. */
   'changed-redis-files'?: 'refuse' | 'load';
-  /** Skip writes of the master that fail here, although the replica's data then differs. no = stop, and refuse to be elected. Default: no. */
-  'replica-ignore-apply-errors'?: boolean | 'yes' | 'no';
-  /** Longest wait in seconds after full synchronizations that failed in a row; it doubles with each. 0 = no backoff. Default: 60. */
-  'repl-sync-max-backoff'?: number;
-  /** Writes wait while a replica is more than this behind. Keep it below client-output-buffer-limit for replicas. 0 = writes never wait. Default: 0. */
-  'repl-lag-limit'?: number | string;
   /** Memory for old versions of data that changes while a snapshot is written. While it is full, writes wait. CLIENT SNAPSHOT may use as much again; beyond it the oldest snapshot ends. 0 = 30% of the data, at least 64mb. Default: 0. */
   'snapshot-memory'?: number | string;
-  /** Bytes of changes that are kept for FEED READ. 0 = no change feed. Default: 0. */
-  'feed-backlog-size'?: number | string;
   /** Addresses to listen on. A leading - makes an address optional. Default: 127.0.0.1. */
   bind?: string | readonly string[];
   /** Local address for outgoing connections (replication, MIGRATE, the bus of a cluster or Raft group). Default: none. */
@@ -88,8 +80,6 @@ export interface ServerSettings {
   'tls-ca-cert-dir'?: string;
   /** Whether TLS clients need a certificate. optional = one is checked if the client has it. Default: yes. */
   'tls-auth-clients'?: boolean | 'no' | 'yes' | 'optional';
-  /** Use TLS for the connection to the master. Default: no. */
-  'tls-replication'?: boolean | 'yes' | 'no';
   /** Use TLS between the nodes of a cluster or Raft group. Default: no. */
   'tls-cluster'?: boolean | 'yes' | 'no';
   /** Allowed versions, of TLSv1, TLSv1.1, TLSv1.2 and TLSv1.3. Empty = the last two. Default: none. */
@@ -104,14 +94,6 @@ export interface ServerSettings {
   'tls-session-caching'?: boolean | 'yes' | 'no';
   /** Seconds for which a client can resume a TLS session. Default: 300. */
   'tls-session-cache-timeout'?: number;
-  /** TCP port for HTTP: metrics, REST commands and the dashboard. 0 = none. Default: 0. */
-  'http-port'?: number;
-  /** Addresses of the HTTP port, as in bind. Default: 127.0.0.1 -::1. */
-  'http-bind'?: string | readonly string[];
-  /** Show /metrics to everybody. no = to users who may run INFO. Default: no. */
-  'http-open-metrics'?: boolean | 'yes' | 'no';
-  /** Maximum size of the body of an HTTP request. Default: 16777216. */
-  'http-max-body'?: number | string;
   /** Number of databases. Default: 16. */
   databases?: number;
   /** File for the process id, removed at shutdown. Default: none. */
@@ -124,8 +106,6 @@ export interface ServerSettings {
   'crash-log-enabled'?: boolean | 'yes' | 'no';
   /** Background tasks, such as expiry, run this often per second (1..500). Default: 10. */
   hz?: number;
-  /** Seconds for which a shutdown waits for replicas. Default: 10. */
-  'shutdown-timeout'?: number;
   /** Password of the default user. Default: none. */
   requirepass?: string;
   /** Renames a command for clients and scripts. "" disables it. Files keep the original names. Default: none. */
@@ -226,8 +206,6 @@ export interface ServerSettings {
   rdbcompression?: boolean | 'yes' | 'no';
   /** Write a checksum to snapshots, and check it when snapshots or Redis files are loaded. Default: yes. */
   rdbchecksum?: boolean | 'yes' | 'no';
-  /** A replica without persistence removes the snapshot of its master after loading it. Default: no. */
-  'rdb-del-sync-files'?: boolean | 'yes' | 'no';
   /** Refuse writes after a failed snapshot. Default: yes. */
   'stop-writes-on-bgsave-error'?: boolean | 'yes' | 'no';
   /** Keep an append-only file (journal) of all writes. Default: no. */
@@ -244,6 +222,8 @@ export interface ServerSettings {
   'auto-aof-rewrite-min-size'?: number | string;
   /** If an append-only file ends in the middle of a record, load it without that record. no = refuse to start. Default: yes. */
   'aof-load-truncated'?: boolean | 'yes' | 'no';
+  /** If a command of the master or of an append-only file from Redis fails: panic = end the server. ignore = log it; see replica-ignore-apply-errors. Default: ignore. */
+  'propagation-error-behavior'?: 'ignore' | 'panic' | 'panic-on-replicas';
   /** Host and port of the master to replicate. Default: none. */
   replicaof?: string | readonly string[];
   /** Password for the master. Default: none. */
@@ -288,8 +268,20 @@ export interface ServerSettings {
   'repl-diskless-sync-max-replicas'?: number;
   /** Load snapshots from the master without writing them to disk. Default: disabled. */
   'repl-diskless-load'?: 'disabled' | 'on-empty-db' | 'swapdb';
-  /** If a command of the master or of an append-only file from Redis fails: panic = end the server. ignore = log it; see replica-ignore-apply-errors. Default: ignore. */
-  'propagation-error-behavior'?: 'ignore' | 'panic' | 'panic-on-replicas';
+  /** Use TLS for the connection to the master. Default: no. */
+  'tls-replication'?: boolean | 'yes' | 'no';
+  /** A replica without persistence removes the snapshot of its master after loading it. Default: no. */
+  'rdb-del-sync-files'?: boolean | 'yes' | 'no';
+  /** Seconds for which a shutdown waits for replicas. Default: 10. */
+  'shutdown-timeout'?: number;
+  /** Skip writes of the master that fail here, although the replica's data then differs. no = stop, and refuse to be elected. Default: no. */
+  'replica-ignore-apply-errors'?: boolean | 'yes' | 'no';
+  /** Longest wait in seconds after full synchronizations that failed in a row; it doubles with each. 0 = no backoff. Default: 60. */
+  'repl-sync-max-backoff'?: number;
+  /** Writes wait while a replica is more than this behind. Keep it below client-output-buffer-limit for replicas. 0 = writes never wait. Default: 0. */
+  'repl-lag-limit'?: number | string;
+  /** Bytes of changes that are kept for FEED READ. 0 = no change feed. Default: 0. */
+  'feed-backlog-size'?: number | string;
   /** Address that clients and other nodes get for this server. Not set = the one to which they have connected. Default: none. */
   'cluster-announce-ip'?: string;
   /** Host name that CLUSTER names for the nodes. Default: none. */
@@ -300,4 +292,12 @@ export interface ServerSettings {
   'cluster-announce-tls-port'?: number;
   /** How CLUSTER SLOTS and SHARDS name the nodes. Default: ip. */
   'cluster-preferred-endpoint-type'?: 'ip' | 'hostname' | 'unknown-endpoint';
+  /** TCP port for HTTP: metrics, REST commands and the dashboard. 0 = none. Default: 0. */
+  'http-port'?: number;
+  /** Addresses of the HTTP port, as in bind. Default: 127.0.0.1 -::1. */
+  'http-bind'?: string | readonly string[];
+  /** Show /metrics to everybody. no = to users who may run INFO. Default: no. */
+  'http-open-metrics'?: boolean | 'yes' | 'no';
+  /** Maximum size of the body of an HTTP request. Default: 16777216. */
+  'http-max-body'?: number | string;
 }

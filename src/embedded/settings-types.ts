@@ -15,7 +15,7 @@ const WIDTH = 120;
 const { values: defaults } = settingsOf({});
 
 const PREAMBLE = `/**
- * The settings of skein.conf, as options of createServer. Generated from src/config/settings-*.ts (settings-types.ts): do not edit.
+ * The settings of skein.conf, as options of createServer. Generated from the settings table (settings-types.ts): do not edit.
  *
  * Sizes take a unit: '64mb'. A setting that a file can have several times takes an array.
  */
@@ -56,7 +56,7 @@ function isOffered({ name, implemented, isHidden }: Setting): boolean {
 }
 
 export function settingsTypes(): string {
-  const settings = SETTING_THEMES.flatMap((theme): readonly Setting<SettingName>[] => theme.settings);
+  const settings = [...SETTING_THEMES.values()].flat();
   return fromByteString(`${PREAMBLE}${settings.filter(isOffered).map(describe).join('')}}\n`);
 }
 

@@ -1,13 +1,18 @@
 /** Plants that give a server another list of features. */
-import type { Plant } from './planted-server.ts';
+import { type Plant, planted } from './planted-server.ts';
 
 const LIST = 'src/features/list.ts';
 
-export const NO_FEATURES: Plant = {
+const NO_FEATURES: Plant = {
   file: LIST,
   text: 'declareFeatures([',
   replacement: 'declareFeatures(true ? [] : [',
 };
+
+/** Returns the start options of a server without features. The variable tells ServerProcess to pass no setting of a feature. */
+export function withoutFeatures() {
+  return planted([NO_FEATURES], { SKEIN_NO_FEATURES: 'yes' });
+}
 
 /** Returns the plant that appends the feature which the module at `url` exports as `name`. */
 export function withFeature(url: URL, name: string): Plant {

@@ -42,7 +42,14 @@ export interface Exit {
   readonly signal: NodeJS.Signals | null;
 }
 
-const QUIET: Options = { save: '', appendonly: 'no', 'repl-diskless-sync-delay': 0 };
+const QUIET: Options = { save: '', appendonly: 'no' };
+
+/** Lets a full synchronization begin at once. A server without features would refuse the setting (feature-lists.ts). */
+function syncOptions({ command, env }: StartOptions): Options {
+  const hasNoFeatures = command.kind === 'skein' && 'SKEIN_NO_FEATURES' in { ...process.env, ...env };
+  return hasNoFeatures ? {} : { 'repl-diskless-sync-delay': 0 };
+}
+
 /**
  * Under the light load of a test, one worker would serve all clients, and no race between workers could show. Benchmarks run without
  * vitest, and get the default.
@@ -240,7 +247,13 @@ function commandLine(start: StartOptions, port: number, directory: string): [str
     writeFileSync(file, start.config);
     args.push(file);
   }
-  const options = { ...QUIET, ...(skein ? SPREAD : {}), ...start.options, ...(skein ? start.skeinOptions : {}) };
+  const options = {
+    ...QUIET,
+    ...syncOptions(start),
+    ...(skein ? SPREAD : {}),
+    ...start.options,
+    ...(skein ? start.skeinOptions : {}),
+  };
   args.push('--port', String(port), '--bind', '127.0.0.1', '--dir', directory);
   for (const [name, value] of Object.entries(options)) args.push(`--${name}`, ...[value].flat().map(String));
   return DEATH_WRAP ? ['/usr/bin/setpriv', ['--pdeathsig', 'KILL', command.program, ...args]] : [command.program, args];

@@ -1,8 +1,7 @@
 /** Runs the tests of a single server against one that has an empty list of features: `npm run test:long -- no-features`. */
 import { spawnSync } from 'node:child_process';
 import { globSync } from 'node:fs';
-import { NO_FEATURES } from './feature-lists.ts';
-import { planted } from './planted-server.ts';
+import { withoutFeatures } from './feature-lists.ts';
 import { PROJECT_DIRECTORY } from './server-command.ts';
 
 /** Tests that start their servers by `serverUnderTest`, and use no command of a feature. */
@@ -13,7 +12,7 @@ const FILES = [
   'test/e2e/differential/{generated-commands,sort-commands}',
 ].flatMap((pattern) => globSync(`${pattern}.test.ts`, { cwd: PROJECT_DIRECTORY }));
 
-const { nodeOptions, env } = planted([NO_FEATURES]);
+const { nodeOptions, env } = withoutFeatures();
 const server = [process.execPath, ...nodeOptions, `${PROJECT_DIRECTORY}src/main.ts`].join(' ');
 const { status } = spawnSync('vitest', ['run', ...FILES, ...process.argv.slice(2)], {
   stdio: 'inherit',

@@ -1,6 +1,5 @@
 /** PING, ECHO, AUTH, HELLO, SELECT, RESET and QUIT. */
 
-import { sendsRedirects } from '../../config/cluster-mode.ts';
 import { REDIS_VERSION } from '../../config/version.ts';
 import { DEFAULT_USER } from '../../engine/acl/users.ts';
 import { authenticate, WRONG_PASSWORD } from '../../engine/api/authentication.ts';
@@ -8,6 +7,7 @@ import { ERR } from '../../engine/api/errors.ts';
 import { databaseArgument } from '../../engine/api/integer-arguments.ts';
 import type { Session } from '../../engine/api/session.ts';
 import { CLIENT_FLAG } from '../../engine/stats/client-records.ts';
+import { sendsRedirects } from '../../engine/stats/info-source.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInteger, parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -123,7 +123,7 @@ function replyHello(session: Session, reply: ReplyWriter): void {
   reply.bulkText('id');
   reply.integer(session.id);
   reply.bulkText('mode');
-  reply.bulkText(session.nodePort < 0 && !sendsRedirects(session.server.settings) ? 'standalone' : 'cluster');
+  reply.bulkText(session.nodePort < 0 && !sendsRedirects(session.server) ? 'standalone' : 'cluster');
   reply.bulkText('role');
   reply.bulkText('master');
   reply.bulkText('modules');

@@ -1,6 +1,6 @@
 /** CONFIG. */
 import { missingPortError } from '../../config/listeners.ts';
-import { configGet, configSet, hasNoEffect, opensSockets } from '../../config/settings-config.ts';
+import { configGet, configSet, hasNoEffect, isOnlyChecked, opensSockets } from '../../config/settings-config.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { isLocal } from '../../engine/api/local-client.ts';
 import type { Session } from '../../engine/api/session.ts';
@@ -9,9 +9,6 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { globMatch } from '../../storage/keyspace/glob.ts';
 import { usageConflict } from './key-usage-setting.ts';
-
-/** Applying these settings only checks them and needs no latch, so EXEC can reply with the error. */
-const ONLY_CHECKED = ['maxclients', 'workers', 'raft-regions'];
 
 export function configGetCommand(session: Session, args: Args, reply: ReplyWriter): void {
   const patterns: string[] = [];
@@ -44,8 +41,7 @@ export function configSetCommand(session: Session, args: Args, reply: ReplyWrite
       if (historyError !== null) return historyError.message;
       for (const name of names.filter(hasNoEffect))
         control.log(`CONFIG SET ${name} is accepted, but has no effect in this version`);
-      if (session.isExecuting && !names.every((name) => ONLY_CHECKED.includes(name)))
-        return session.deferSettings(names, undo);
+      if (session.isExecuting && !names.every(isOnlyChecked)) return session.deferSettings(names, undo);
       return control.settingsChanged(names.filter((name) => !opensSockets(name)));
     },
     askAcceptor: (kind, undo) => {

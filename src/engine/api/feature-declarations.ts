@@ -1,6 +1,7 @@
 /** What a feature declares for all threads, whether it is on or off. src/server/main/feature.ts adds what runs only if it is on. */
 
 import type { Setting } from '../../config/setting.ts';
+import type { FixedSettings } from '../../config/settings-config.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { SettingName } from '../../config/settings-table.ts';
 import type { DataType } from '../../storage/keyspace/data-type.ts';
@@ -17,6 +18,10 @@ export interface FeatureDeclarations {
   /** Handlers that replace those of session commands while the feature is on, by command name. */
   readonly replacedCommands?: Readonly<Record<string, SessionHandler>>;
   readonly settings?: readonly Setting<SettingName>[];
+  /** The heading of its settings in skein.conf. */
+  readonly settingsTitle?: string;
+  /** Settings, its own or those of others, that CONFIG SET must not change while the feature is on. */
+  readonly fixedSettings?: FixedSettings;
   readonly types?: readonly DataType[];
   readonly info?: readonly FeatureSection[];
   /** Writers that replace those of INFO sections while the feature is on, by section name. */

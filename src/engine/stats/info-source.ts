@@ -60,6 +60,8 @@ export interface InfoSource {
   readonly features: FeatureContext;
   /** The links to other nodes. A feature that has some sets it. */
   peerLinks?: { readonly linkCount: number; readonly unsentBytes: number };
+  /** Returns true while clients can get MOVED although cluster mode is off. A feature that can send it sets this. */
+  sendsRedirects?: () => boolean;
   readonly spaces: readonly InfoSpace[];
   readonly journals: readonly InfoJournal[];
   /** The numbers of SAVE; see save-state.ts. */
@@ -155,4 +157,9 @@ export interface InfoCommand {
 /** Returns the unix ms that the system clock, as it is set now, gives a monotonic time. Rounding makes two calls agree. */
 export function unixMsOf(source: Pick<InfoSource, 'nowMs' | 'monotonicMs'>, monotonicMs: number): number {
   return monotonicMs + Math.round((source.nowMs() - source.monotonicMs()) / 100) * 100;
+}
+
+/** Returns true if clients can get MOVED, so INFO and HELLO call the server a cluster. */
+export function sendsRedirects(source: InfoSource): boolean {
+  return source.settings.flag('cluster-enabled') || source.sendsRedirects?.() === true;
 }

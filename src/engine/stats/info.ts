@@ -4,13 +4,13 @@
  */
 
 import os from 'node:os';
-import { sendsRedirects } from '../../config/cluster-mode.ts';
 import { listenersOf, mainPort } from '../../config/listeners.ts';
 import { supervisorOf } from '../../config/supervisor-of.ts';
 import { REDIS_VERSION, SKEIN_VERSION } from '../../config/version.ts';
 import { CLIENT_FLAG } from './client-records.ts';
 import { InfoFields } from './info-fields.ts';
 import type { InfoCommand, InfoSource, InfoSpace } from './info-source.ts';
+import { sendsRedirects } from './info-source.ts';
 import { residentBytes } from './resident-memory.ts';
 import { SAVE } from './save-state.ts';
 import type { CounterName } from './server-counters.ts';
@@ -65,7 +65,7 @@ function server(source: InfoSource, fields: InfoFields, _commands: unknown, coun
   const hz = source.settings.number('hz');
   fields.add('redis_version', REDIS_VERSION);
   fields.add('skein_version', SKEIN_VERSION);
-  fields.add('redis_mode', counted === null && !sendsRedirects(source.settings) ? 'standalone' : 'cluster');
+  fields.add('redis_mode', counted === null && !sendsRedirects(source) ? 'standalone' : 'cluster');
   fields.add('os', `${os.type()} ${os.release()} ${os.machine()}`);
   fields.add('arch_bits', 64);
   fields.add('node_version', process.versions.node);
@@ -388,7 +388,7 @@ function errorstats(source: InfoSource, fields: InfoFields): void {
 }
 
 function cluster(source: InfoSource, fields: InfoFields): void {
-  fields.add('cluster_enabled', +(source.settings.flag('cluster-ports') || sendsRedirects(source.settings)));
+  fields.add('cluster_enabled', +(source.settings.flag('cluster-ports') || sendsRedirects(source)));
 }
 
 function keyspace(source: InfoSource, fields: InfoFields, _commands: unknown, counted: Counted): void {

@@ -7,6 +7,7 @@ import { ROUND_MS } from '../../server/net/load-meter.ts';
 import type { BusLogMemory } from './bus-messages.ts';
 import type { BusStatusMemory } from './bus-status.ts';
 import type { ClusterFromWorker, ClusterRequest, ClusterToWorker } from './cluster-messages.ts';
+import { CLUSTER_SETTINGS } from './cluster-settings.ts';
 import type { ClusterContext } from './cluster-worker.ts';
 import { debugClusterLink, debugDropPackets } from './commands/cluster-changes.ts';
 import { CLUSTER_COMMANDS } from './commands/cluster-commands.ts';
@@ -48,6 +49,8 @@ const noReplicaof = failingWith('ERR REPLICAOF not allowed in cluster mode.');
 
 export const CLUSTER: Feature = {
   isOn: (settings) => settings.flag('cluster-enabled'),
+  settings: CLUSTER_SETTINGS,
+  settingsTitle: 'Cluster',
   commands: CLUSTER_COMMANDS,
   subcommands: {
     debug: [

@@ -40,6 +40,8 @@ export function clusterWorkerPart(worker: WorkerThread): WorkerPart {
   };
   return {
     messages,
+    // The master of a cluster node is in nodes.conf.
+    rewrittenSettings: { replicaof: '' },
     restoreClient(session, { cluster }) {
       if (cluster !== undefined) Object.assign(clusterClient(session), cluster);
     },

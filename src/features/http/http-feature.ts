@@ -1,12 +1,16 @@
 /** The feature HTTP: metrics, REST commands and the dashboard. It is always on, because CONFIG SET can open its port at any time. */
+
 import { performance } from 'node:perf_hooks';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Feature } from '../../server/main/feature.ts';
 import type { PeriodicTask } from '../../server/threads/periodic-tasks.ts';
+import { HTTP_SETTINGS } from './http-settings.ts';
 import { HttpSockets } from './http-sockets.ts';
 
 export const HTTP: Feature = {
   isOn: () => true,
+  settings: HTTP_SETTINGS,
+  settingsTitle: 'HTTP',
   async worker(worker) {
     const { server, settings, clients, counters } = worker;
     // HttpSockets loads the HTTP server only when there is a port.

@@ -10,6 +10,7 @@ import { SENTINEL_COMMANDS } from './commands/sentinel-commands.ts';
 import { memberReplication, raftSection } from './info-raft.ts';
 import type { RaftMemory, RaftWords } from './raft-memory.ts';
 import type { RaftRequest } from './raft-requests.ts';
+import { FIXED_WITH_RAFT, RAFT_SETTINGS } from './raft-settings.ts';
 import type { RegionToWorker } from './region-messages.ts';
 
 declare module '../../engine/stats/info-source.ts' {
@@ -41,6 +42,9 @@ const noReplicaof = failingWith('ERR REPLICAOF not allowed in a Raft group.');
 
 export const RAFT: Feature = {
   isOn: (settings) => settings.flag('raft'),
+  settings: RAFT_SETTINGS,
+  settingsTitle: 'Raft',
+  fixedSettings: { names: FIXED_WITH_RAFT, reason: 'a member of a Raft group cannot change it' },
   commands: SENTINEL_COMMANDS,
   subcommands: { client: CLIENT_SUBCOMMANDS },
   replacedCommands: {

@@ -10,6 +10,7 @@ import { REGION_STEPS } from './data/worker-regions.ts';
 import { CommandRelay } from './proxy/command-relay.ts';
 import { raftClient } from './raft-client.ts';
 import { RaftWords, READ_MODE } from './raft-memory.ts';
+import { redirectsByMoved } from './raft-settings.ts';
 import type { RegionToWorker } from './region-messages.ts';
 
 /** A stop waits only this long for held output, because a majority may never answer. */
@@ -22,6 +23,7 @@ export function raftWorkerPart(worker: WorkerThread): WorkerPart {
   const placement = new RaftPlacement(raft, worker.engine);
   const relay = (placement.relay = new CommandRelay(worker, placement.gate));
   worker.outbox.commitWait = quorumWaits(worker, raft);
+  worker.server.sendsRedirects = () => redirectsByMoved(settings);
   settings.onChange(() => {
     placement.ledger.standardMode = READ_MODE[settings.text('raft-reads') as keyof typeof READ_MODE];
   });

@@ -7,6 +7,7 @@ import { replication } from './info-replication.ts';
 import type { ReplicaFeeds } from './master/replica-feeds.ts';
 import { REPLICATION_COMMANDS } from './replication-commands.ts';
 import type { ReplicationMain } from './replication-main.ts';
+import { REPLICATION_SETTINGS } from './replication-settings.ts';
 import type { ReplicationRequest, SyncFromWorker, SyncToWorker } from './sync-messages.ts';
 
 declare module '../../engine/stats/info-source.ts' {
@@ -38,6 +39,8 @@ declare module '../../server/main/feature.ts' {
 
 export const REPLICATION: Feature = {
   isOn: () => true,
+  settings: REPLICATION_SETTINGS,
+  settingsTitle: 'Replication',
   commands: [...REPLICATION_COMMANDS, ...FEED_COMMANDS],
   info: [{ name: 'replication', title: 'Replication', write: replication, isDefault: true, after: 'stats' }],
   main: async () => ({ createPart: (await import('./replication-main.ts')).replicationMainPart }),

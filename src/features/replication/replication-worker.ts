@@ -37,6 +37,7 @@ export function replicationWorkerPart(worker: WorkerThread): WorkerPart {
   const readers = new FeedReaders(worker.blocked, executor.batch, start.worker);
   const masterLink = start.worker === 0 ? new MasterLink(worker) : null;
   worker.server.features.replication = { feeds, readers };
+  settings.onChange(() => copySettings(worker));
   return {
     messages: messageHandlers(worker, feeds, masterLink),
     onSetting: settingEffects(worker),
@@ -53,6 +54,13 @@ export function replicationWorkerPart(worker: WorkerThread): WorkerPart {
     },
     onKill: () => masterLink?.closeIfKilled(),
   };
+}
+
+/** Copies settings to where the core's hot code reads them. */
+function copySettings({ settings, replication: stream, evictor }: WorkerThread): void {
+  stream.backlogBytes = settings.number('repl-backlog-size');
+  stream.lagLimitBytes = settings.number('repl-lag-limit');
+  evictor.evictsOnReplica = !settings.flag('replica-ignore-maxmemory');
 }
 
 function messageHandlers(

@@ -4,6 +4,7 @@
  */
 
 import { CORE_COMMANDS } from '../../commands/command-table.ts';
+import { fixSettings } from '../../config/settings-config.ts';
 import type { LoadedSettings } from '../../config/settings-parser.ts';
 import { addSettings } from '../../config/settings-table.ts';
 import { CommandTable } from '../../engine/api/command.ts';
@@ -79,8 +80,10 @@ export interface MainFeatures {}
 
 /** Registers what `features` declare in this thread. Call it once, before settings are read. */
 export function declareFeatures(features: readonly Feature[]): FeatureSet<Feature> {
-  for (const { settings = [], types = [] } of features) {
-    addSettings(settings);
+  for (const feature of features) {
+    const { settings, settingsTitle = 'Other features', fixedSettings, types = [] } = feature;
+    if (settings !== undefined) addSettings(settingsTitle, settings);
+    if (fixedSettings !== undefined) fixSettings(fixedSettings, (store) => feature.isOn(store));
     addDataTypes(types);
   }
   return { features, commands: new CommandTable(withFeatureCommands(CORE_COMMANDS, features)) };

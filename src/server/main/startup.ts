@@ -2,7 +2,6 @@
 
 import { existsSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { raftDirectory } from '../../config/settings-raft.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { enumWord } from '../../config/settings-table.ts';
 import { REDIS_VERSION, SKEIN_VERSION } from '../../config/version.ts';
@@ -11,6 +10,7 @@ import type { Host } from '../../env/host.ts';
 import { DamageError } from '../../storage/files/damage.ts';
 import { DataSetError } from '../../storage/files/data-set.ts';
 import { LostDurableDataError } from '../../storage/files/greatest-cut.ts';
+import { raftDirectory } from '../../storage/files/raft-directory.ts';
 import { TruncatedError } from '../../storage/files/recovery.ts';
 import { logSink } from '../threads/log-sink.ts';
 

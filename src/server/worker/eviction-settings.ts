@@ -20,7 +20,6 @@ export function readEvictionSettings(
   memory.maxBytes = settings.number('maxmemory');
   memory.isLimited = memory.maxBytes !== 0 || settings.text('memory-rule') !== '';
   evictor.setPolicy(evictionPolicy(settings.text('maxmemory-policy')));
-  evictor.evictsOnReplica = !settings.flag('replica-ignore-maxmemory');
   evictor.samples = settings.number('maxmemory-samples');
   evictor.timeoutMs = timeoutOf(settings.number('maxmemory-eviction-tenacity'));
 }

@@ -111,9 +111,9 @@ export class WorkerControl implements ServerControl {
 
   rewriteConfig(): string | null {
     const user = usersAsSetting(this.settings, this.users);
-    // The master of a cluster node is in nodes.conf.
-    const replicaof = this.settings.flag('cluster-enabled') ? '' : this.settings.text('replicaof');
-    return rewriteConfigFile(this.start.identity.configFile, { ...this.settings.all(), user, replicaof });
+    const values = { ...this.settings.all(), user };
+    for (const { rewrittenSettings } of this.featureParts) Object.assign(values, rewrittenSettings);
+    return rewriteConfigFile(this.start.identity.configFile, values);
   }
 
   loadUsers(): string | null {

@@ -1,6 +1,7 @@
 /** What a feature adds to a worker. */
 
 import type { Socket } from 'node:net';
+import type { SettingValues } from '../../config/settings-store.ts';
 import type { SettingName } from '../../config/settings-table.ts';
 import type { FeatureDeclarations } from '../../engine/api/feature-declarations.ts';
 import type { Session } from '../../engine/api/session.ts';
@@ -16,6 +17,8 @@ export interface WorkerPart {
   readonly tasks?: readonly PeriodicTask[];
   /** What CONFIG SET does after it has stored a new value, on the client's worker only. Each returns null, or why it is not possible. */
   readonly onSetting?: { readonly [Name in SettingName]?: () => string | null };
+  /** The values that CONFIG REWRITE writes in place of the current ones. */
+  readonly rewrittenSettings?: Partial<SettingValues>;
   /** Takes over the new, paused sockets of these kinds of ports. */
   readonly ports?: { readonly [Kind in PortKind]?: (socket: Socket) => void };
   /** The maximum time for which a stop waits for held output. */

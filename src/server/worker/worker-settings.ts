@@ -40,8 +40,6 @@ export function copySettings(worker: WorkerThread): void {
   const eventBits = eventBitsOf(settings.text('notify-keyspace-events'));
   pushes.changes.eventBits = eventBits;
   executor.ctx.signalNewKeys((eventBits & EVENT_CLASS.newKey) !== 0);
-  worker.replication.backlogBytes = settings.number('repl-backlog-size');
-  worker.replication.lagLimitBytes = settings.number('repl-lag-limit');
   pushes.reads.maxKeys = settings.number('tracking-table-max-keys');
   if (eventBits !== 0) worker.noteAllChanges();
 }

@@ -3,7 +3,6 @@
 import { readSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
-import { raftDirectory } from '../../config/settings-raft.ts';
 import { OPEN, realDirectory, systemFiles } from '../../env/files.ts';
 import { COMMANDS } from '../../features/list.ts';
 import { checkNodeDirectory } from '../../features/raft/store/directory-check.ts';
@@ -15,6 +14,7 @@ import { DamageError } from '../../storage/files/damage.ts';
 import { DataSetError, TOP_MANIFEST } from '../../storage/files/data-set.ts';
 import { type CheckedFile, checkFile, type RecordValidators } from '../../storage/files/file-check.ts';
 import { LostDurableDataError } from '../../storage/files/greatest-cut.ts';
+import { raftDirectory } from '../../storage/files/raft-directory.ts';
 import { FileTooLargeError } from '../../storage/files/rdb-load.ts';
 import type { ValueValidator } from '../../storage/files/rdb-survey.ts';
 import { RdbValueReader, READ } from '../../storage/keyspace/rdb-value-reader.ts';

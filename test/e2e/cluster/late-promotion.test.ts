@@ -1,5 +1,6 @@
 /** Tests replicas that are not ready to serve when the cluster promotes them. */
 import { afterAll, expect, test } from 'vitest';
+import '../../../src/features/list.ts';
 import { SettingsStore } from '../../../src/config/settings-store.ts';
 import type { NodeRecord } from '../../../src/features/cluster/bus/bus-types.ts';
 import { LocalWatch } from '../../../src/features/cluster/node/local-watch.ts';

@@ -1,5 +1,6 @@
 /** A node whose main thread is stuck accepts no connections, so it must not look healthy on the bus. */
 import { afterAll, expect, test } from 'vitest';
+import '../../../src/features/list.ts';
 import { SettingsStore } from '../../../src/config/settings-store.ts';
 import { LocalWatch } from '../../../src/features/cluster/node/local-watch.ts';
 import { createProcessMemory } from '../../../src/server/main/process-memory.ts';

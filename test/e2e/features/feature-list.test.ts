@@ -1,6 +1,6 @@
 /** The core runs without any feature, and with a feature that it does not know. */
 import { afterEach, expect, test } from 'vitest';
-import { NO_FEATURES, withFeature } from '../../support/feature-lists.ts';
+import { withFeature, withoutFeatures } from '../../support/feature-lists.ts';
 import { planted } from '../../support/planted-server.ts';
 import { ServerGroup } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
@@ -9,7 +9,7 @@ const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 
 test('a server without features runs commands, scripts and transactions, and keeps its data', async () => {
-  const server = await servers.start({ ...planted([NO_FEATURES]), options: { appendonly: 'yes' } });
+  const server = await servers.start({ ...withoutFeatures(), options: { appendonly: 'yes' } });
   const client = await server.connect();
   const replies = await client.pipeline([
     ['MULTI'],
@@ -20,6 +20,7 @@ test('a server without features runs commands, scripts and transactions, and kee
   expect(replies.at(-1)).toEqual([1, 1]);
   for (const name of ['ROLE', 'CLUSTER', 'MIGRATE', 'SENTINEL'])
     expect(String(await client.callRaw([name]))).toContain('unknown command');
+  expect(await client.must('CONFIG', 'GET', 'raft-*', 'repl-*')).toEqual([]);
   expect(await client.must('INFO', 'everything')).not.toContain('# Replication');
   await client.must('SAVE');
   await server.kill();

@@ -2,21 +2,23 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { SETTINGS } from '../../../src/config/settings-table.ts';
+import { FEATURES } from '../../../src/features/list.ts';
 
 const ROOT = new URL('../../../', import.meta.url);
 /** These files are skipped because they define the settings and so name all of them. */
-const TABLES = /config\/settings-(cluster|memory|network|own|persistence|process|replication|tls)\.ts$/;
+const TABLES =
+  /(config\/settings-(memory|network|own|persistence|process|tls)|(cluster|replication)\/\w+-settings)\.ts$/;
 
 /** The code mentions these settings but does not act on them. */
 const ONLY_NAMED = ['daemonize'];
 
-const code = ['src', 'workers']
+const sources = ['src', 'workers']
   .flatMap((directory) =>
     readdirSync(new URL(directory, ROOT), { recursive: true }).map((name) => `${directory}/${name}`),
   )
   .filter((path) => path.endsWith('.ts') && !TABLES.test(path))
-  .map((path) => readFileSync(new URL(path, ROOT), 'utf8'))
-  .join('');
+  .map((path) => ({ path, text: readFileSync(new URL(path, ROOT), 'utf8') }));
+const code = sources.map(({ text }) => text).join('');
 
 test('a setting is marked `implemented` where, and only where, something reads it', () => {
   const isNamed = (name: string | undefined): boolean => name !== undefined && code.includes(`'${name}'`);
@@ -24,4 +26,14 @@ test('a setting is marked `implemented` where, and only where, something reads i
   const wanted = SETTINGS.filter((row) => row.implemented).map((row) => row.name);
   expect(wanted.length).toBeGreaterThan(50);
   expect(read.map((row) => row.name).filter((name) => !ONLY_NAMED.includes(name))).toEqual(wanted);
+});
+
+// The types allow it, but a server without the feature would read nothing.
+test('the core names no setting of a feature', () => {
+  const names = FEATURES.features.flatMap(({ settings = [] }) => settings.map(({ name }) => name));
+  const core = sources.filter(({ path }) => !/^src\/(features|embedded|tools)\//.test(path));
+  const named = core.flatMap(({ path, text }) =>
+    names.filter((name) => text.includes(`'${name}'`)).map((name) => `${path}: ${name}`),
+  );
+  expect(named).toEqual([]);
 });

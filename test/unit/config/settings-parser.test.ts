@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import '../../../src/features/list.ts';
 import { nearestWord } from '../../../src/config/nearest-word.ts';
 import {
   informationWanted,

@@ -4,11 +4,11 @@ import { describe, expect, test } from 'vitest';
 import { missingFeatureOf, parseAlone } from '../../../src/config/setting.ts';
 import { Refusal } from '../../../src/config/settings-codec.ts';
 import { configSet } from '../../../src/config/settings-config.ts';
-import { settingsDocument } from '../../../src/config/settings-doc.ts';
 import { loadSettings } from '../../../src/config/settings-parser.ts';
 import { rewriteConfig } from '../../../src/config/settings-rewrite.ts';
 import { SettingsStore, type SettingValues } from '../../../src/config/settings-store.ts';
 import { SETTINGS } from '../../../src/config/settings-table.ts';
+import { settingsDocument } from '../../../src/tools/settings-doc.ts';
 
 function load(text: string): SettingValues {
   const { values } = loadSettings(['/s.conf'], {
@@ -164,7 +164,7 @@ describe('CONFIG REWRITE', () => {
 });
 
 describe('skein.conf', () => {
-  test('matches the file generated from the table (npx node src/config/settings-doc.ts > skein.conf)', () => {
+  test('matches the file generated from the table (npx node src/tools/settings-doc.ts > skein.conf)', () => {
     expect(readFileSync(new URL('../../../skein.conf', import.meta.url), 'utf8')).toBe(settingsDocument());
   });
 

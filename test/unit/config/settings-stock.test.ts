@@ -3,13 +3,16 @@
 import { existsSync, readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import '../../../src/features/list.ts';
 import { configGet, configSet } from '../../../src/config/settings-config.ts';
-import { HTTP_SETTINGS } from '../../../src/config/settings-http.ts';
 import { OWN_SETTINGS } from '../../../src/config/settings-own.ts';
 import { loadSettings, SettingsError } from '../../../src/config/settings-parser.ts';
-import { RAFT_SETTINGS } from '../../../src/config/settings-raft.ts';
+import { SHARED_HTTP_SETTINGS, SHARED_RAFT_SETTINGS } from '../../../src/config/settings-shared.ts';
 import { SettingsStore } from '../../../src/config/settings-store.ts';
 import { SETTINGS, settingByName, settingNames } from '../../../src/config/settings-table.ts';
+import { HTTP_SETTINGS } from '../../../src/features/http/http-settings.ts';
+import { RAFT_SETTINGS } from '../../../src/features/raft/raft-settings.ts';
+import { OWN_REPLICATION_SETTINGS } from '../../../src/features/replication/replication-settings.ts';
 import { globMatch } from '../../../src/storage/keyspace/glob.ts';
 import { describeWith } from '../../support/describe-with.ts';
 import { ReplyError } from '../../support/reply-reader.ts';
@@ -32,7 +35,14 @@ const NEWER = [
   'stream-idmp-duration',
   'stream-idmp-maxsize',
 ];
-const OWN: string[] = [...OWN_SETTINGS, ...HTTP_SETTINGS, ...RAFT_SETTINGS].map((row) => row.name);
+const OWN: string[] = [
+  ...OWN_SETTINGS,
+  ...OWN_REPLICATION_SETTINGS,
+  ...SHARED_HTTP_SETTINGS,
+  ...HTTP_SETTINGS,
+  ...SHARED_RAFT_SETTINGS,
+  ...RAFT_SETTINGS,
+].map((row) => row.name);
 /** Redis 7.2 renamed these settings. Redis 7.0 knows them only by their aliases. */
 const RENAMED = ['server-cpulist', 'bio-cpulist', 'aof-rewrite-cpulist', 'bgsave-cpulist'];
 

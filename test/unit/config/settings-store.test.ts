@@ -27,18 +27,18 @@ function get(store: SettingsStore, name: string): string {
 
 describe('SettingsStore', () => {
   test('a new store has the defaults plus the given values', () => {
-    const store = fresh({ maxmemory: '1gb', slaveof: 'h 1', appendfsync: 'always' });
+    const store = fresh({ maxmemory: '1gb', 'lua-time-limit': '7', appendfsync: 'always' });
     for (const row of SETTINGS) {
-      if (['maxmemory', 'replicaof', 'appendfsync'].includes(row.name)) continue;
+      if (['maxmemory', 'busy-reply-threshold', 'appendfsync'].includes(row.name)) continue;
       expect([row.name, store.value(row.name)]).toEqual([row.name, row.defaultValue]);
     }
     expect(store.values[INDEX.maxmemory]).toBe(2 ** 30);
     expect([
-      store.text('replicaof'),
+      store.text('busy-reply-threshold'),
       store.text('appendfsync'),
       store.number('appendfsync'),
       store.flag('rdbchecksum'),
-    ]).toEqual(['h 1', 'always', 1, true]);
+    ]).toEqual(['7', 'always', 1, true]);
     expect(() => fresh({ nonsense: '1' })).toThrow('there is no setting nonsense');
     expect(() => fresh({ port: 'x' })).toThrow('port: argument');
   });
@@ -112,7 +112,7 @@ describe('SettingsStore', () => {
         const context = { localClient: true, loading: false, directory: (b, p) => p, apply: () => null };
         for (let i = 0; i < 500; i++) {
           const word = String.fromCharCode(97 + (i % 26)).repeat(1 + ((i * 7 + workerData.thread) % 50));
-          configSet(store, [['requirepass', word], ['masterauth', word], ['masteruser', word]], context);
+          configSet(store, [['requirepass', word], ['tls-key-file-pass', word], ['tls-client-key-file-pass', word]], context);
         }
         parentPort.postMessage('done');
       });`;
@@ -135,8 +135,8 @@ describe('SettingsStore', () => {
     while (running > 0) {
       for (let i = 0; i < 200; i++) {
         const all = store.all();
-        expect(all.masterauth).toBe(all.requirepass);
-        expect(all.masteruser).toBe(all.requirepass);
+        expect(all['tls-key-file-pass']).toBe(all.requirepass);
+        expect(all['tls-client-key-file-pass']).toBe(all.requirepass);
         const password = store.text('requirepass');
         expect(password).toBe((password[0] ?? '').repeat(password.length));
         seen++;
@@ -223,9 +223,9 @@ describe('CONFIG SET and GET', () => {
   test('names, patterns, aliases, hidden names', () => {
     const names = (...patterns: string[]): string[] => configGet(fresh(), patterns, globMatch).map(([name]) => name);
     expect(names('PORT', 'port', 'nonsense')).toEqual(['PORT']);
-    expect(names('*slave-PRI*', 'replica-priority')).toEqual(['slave-priority', 'replica-priority']);
+    expect(names('*lua-TIME*', 'busy-reply-threshold')).toEqual(['lua-time-limit', 'busy-reply-threshold']);
     expect(names('key-load*')).toEqual([]);
     expect(names('key-load-delay')).toEqual(['key-load-delay']);
-    expect(names('*').length).toBeGreaterThan(200);
+    expect(names('*').length).toBeGreaterThan(150);
   });
 });

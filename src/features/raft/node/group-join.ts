@@ -3,7 +3,7 @@
  *
  * A crash before the identity is stored leaves a learner that never answers. The next attempt from the same address replaces it.
  */
-import { splitAddress } from '../../../config/settings-raft.ts';
+
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import { systemClock } from '../../../env/clock.ts';
 import type { Host } from '../../../env/host.ts';
@@ -12,6 +12,7 @@ import { transportOf } from '../../../server/net/peer-transport.ts';
 import { RespLink, RespLinkError } from '../../../server/net/resp-link.ts';
 import type { NodeId } from '../core/raft-types.ts';
 import { PeerPort } from '../peers/peer-port.ts';
+import { splitAddress } from '../raft-settings.ts';
 import { type GroupFacts, newNodeId } from '../store/node-identity.ts';
 import { callLeader, type Invitation } from './leader-calls.ts';
 import { ownAddress } from './own-address.ts';

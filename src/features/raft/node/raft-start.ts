@@ -4,7 +4,6 @@ import { chmodSync, constants, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { missingPortError } from '../../../config/listeners.ts';
 import type { LoadedSettings } from '../../../config/settings-parser.ts';
-import { EXCLUDED_BY_RAFT, raftDirectory } from '../../../config/settings-raft.ts';
 import { SettingsStore } from '../../../config/settings-store.ts';
 import { settingByName } from '../../../config/settings-table.ts';
 import { OWNER_ONLY, systemFiles } from '../../../env/files.ts';
@@ -17,7 +16,9 @@ import { TlsSettingsError } from '../../../server/net/tls-material.ts';
 import { dataSetLocation } from '../../../server/persistence/data-directory.ts';
 import { claimDirectory } from '../../../server/persistence/directory-claim.ts';
 import { TOP_MANIFEST } from '../../../storage/files/data-set.ts';
+import { raftDirectory } from '../../../storage/files/raft-directory.ts';
 import { findRedisJournal } from '../../../storage/files/redis-files.ts';
+import { EXCLUDED_BY_RAFT } from '../raft-settings.ts';
 import { prepareNewDirectory } from '../store/file-store.ts';
 import {
   type GroupFacts,

@@ -1,7 +1,6 @@
 /** The Raft thread: gives the regions their files, links, data and time. */
 
 import type { MessagePort } from 'node:worker_threads';
-import { redirectsByMoved } from '../../../config/settings-raft.ts';
 import { SettingsStore } from '../../../config/settings-store.ts';
 import { systemClock } from '../../../env/clock.ts';
 import { TlsSettingsError } from '../../../server/net/tls-material.ts';
@@ -15,6 +14,7 @@ import type { NodeId, Timing } from '../core/raft-types.ts';
 import { DataLink } from '../data/data-link.ts';
 import { betweenSlices } from '../long-work.ts';
 import { RaftWords } from '../raft-memory.ts';
+import { redirectsByMoved } from '../raft-settings.ts';
 import type { RegionHost, RegionPorts } from '../region-ports.ts';
 import { Regions } from '../regions.ts';
 import { GroupRequests } from './group-requests.ts';

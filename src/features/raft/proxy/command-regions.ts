@@ -1,5 +1,5 @@
 /** Finds the region whose leader a command needs. */
-import { redirectsByMoved } from '../../../config/settings-raft.ts';
+
 import { type Command, usesData } from '../../../engine/api/command.ts';
 import { mayRun } from '../../../engine/api/permission.ts';
 import type { Session } from '../../../engine/api/session.ts';
@@ -11,6 +11,7 @@ import { BUSY_BITS } from '../../../storage/shard/shared-memory.ts';
 import { HERE, type RegionGate } from '../data/region-gate.ts';
 import { raftClient } from '../raft-client.ts';
 import { MODE, type RaftWords, READ_MODE } from '../raft-memory.ts';
+import { redirectsByMoved } from '../raft-settings.ts';
 import { ROUTE } from './command-routes.ts';
 import type { LeaderRequests } from './leader-requests.ts';
 

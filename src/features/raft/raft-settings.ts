@@ -1,6 +1,7 @@
-/** Settings for Raft. docs/guide/raft.md is the guide. */
-import { resolve } from 'node:path';
-import { choice, integer, LONG_MAX, size, text, yesNo } from './setting.ts';
+/** The settings of Raft, which docs/guide/raft.md explains. `raft` itself is in src/config/settings-shared.ts. */
+import type { NamesOf } from '../../config/setting.ts';
+import { choice, integer, LONG_MAX, size, text } from '../../config/setting.ts';
+import type { SettingsStore } from '../../config/settings-store.ts';
 
 const AT_START = { atStart: true, implemented: true };
 const ANY_TIME = { implemented: true };
@@ -10,11 +11,6 @@ export function splitAddress(address: string): { host: string; port: number } | 
   const match = /^(?:\[([^\s\]]+)\]|([^\s:]+)):(\d{1,5})$/.exec(address);
   const port = Number(match?.[3]);
   return match === null || port < 1 || port > 65535 ? null : { host: match[1] ?? match[2], port };
-}
-
-/** Returns the absolute path of the directory for Raft's files inside the data directory `dir`. */
-export function raftDirectory(dir: string): string {
-  return resolve(dir, 'raft');
 }
 
 /** These settings must keep their defaults on a member. */
@@ -44,18 +40,15 @@ function checkMember(value: string): string | null {
 }
 
 /** Returns true if the group presents itself as a Redis Cluster. */
-export function redirectsByMoved(settings: {
-  flag(name: 'raft'): boolean;
-  text(name: 'raft-redirect'): string;
-}): boolean {
+export function redirectsByMoved(settings: SettingsStore): boolean {
   return settings.flag('raft') && settings.text('raft-redirect') === 'moved';
 }
 
 export const RAFT_SETTINGS = [
-  yesNo('raft', 'no', 'Be a member of a Raft group. The first start without raft-join makes a new group.', AT_START),
   text('raft-join', '', 'host:port where any member serves clients. The first start joins its group. Turns raft on.', {
     ...AT_START,
     check: checkMember,
+    turnsOn: 'raft',
   }),
   text(
     'raft-rescue',
@@ -70,7 +63,7 @@ export const RAFT_SETTINGS = [
     1,
     64,
     'Regions split until there are this many, and never merge. One voter with this setting is enough.',
-    ANY_TIME,
+    { ...ANY_TIME, isOnlyChecked: true },
   ),
   choice(
     'raft-redirect',
@@ -128,3 +121,7 @@ export const RAFT_SETTINGS = [
     ANY_TIME,
   ),
 ] as const;
+
+declare module '../../config/settings-table.ts' {
+  interface FeatureSettings extends NamesOf<typeof RAFT_SETTINGS> {}
+}

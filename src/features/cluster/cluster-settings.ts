@@ -1,20 +1,12 @@
-/** Settings of a node of a Redis Cluster. `cluster-ports` and Raft use the announced addresses, too. */
-import { choice, INT_MAX, integer, LONG_MAX, size, text, ULONG_MAX, yesNo } from './setting.ts';
-
-function checkHostname(value: string): string | null {
-  if (value.length >= 256) return 'Hostnames must be less than 256 characters';
-  return /^[A-Za-z0-9.-]*$/.test(value) ? null : 'Hostnames may only contain alphanumeric characters, hyphens or dots';
-}
+/** The settings of a node of a Redis Cluster. `cluster-enabled` and the announced addresses are in src/config/settings-shared.ts. */
+import type { NamesOf } from '../../config/setting.ts';
+import { choice, INT_MAX, integer, LONG_MAX, size, text, ULONG_MAX, yesNo } from '../../config/setting.ts';
 
 function checkNodeName(value: string): string | null {
   return /^[A-Za-z0-9./_-]{0,127}$/.test(value) ? null : 'Announced human node name contained invalid character';
 }
 
-/** The acceptor publishes the addresses of the nodes when it has checked its sockets. */
-const ANNOUNCED = { opensSockets: true };
-
 export const CLUSTER_SETTINGS = [
-  yesNo('cluster-enabled', 'no', 'Be a node of a Redis Cluster.', { atStart: true }),
   text('cluster-config-file', 'nodes.conf', 'File in dir where the cluster keeps its state.', {
     atStart: true,
     mayBeEmpty: true,
@@ -53,34 +45,7 @@ export const CLUSTER_SETTINGS = [
   size('cluster-link-sendbuf-limit', '0', 0, ULONG_MAX, 'Limit for unsent data on a link of the bus. 0 = no limit.', {
     unsigned: true,
   }),
-  text(
-    'cluster-announce-ip',
-    '',
-    'Address that clients and other nodes get for this server. Not set = the one to which they have connected.',
-    ANNOUNCED,
-  ),
-  text('cluster-announce-hostname', '', 'Host name that CLUSTER names for the nodes.', {
-    ...ANNOUNCED,
-    check: checkHostname,
-  }),
   text('cluster-announce-human-nodename', '', 'Name of the node in logs.', { check: checkNodeName }),
-  integer(
-    'cluster-announce-port',
-    0,
-    0,
-    65535,
-    'The port by which clients reach `port`. With cluster-ports, CLUSTER names the ports after it. 0 = the real port.',
-    ANNOUNCED,
-  ),
-  integer('cluster-announce-tls-port', 0, 0, 65535, 'As cluster-announce-port, for tls-port.', ANNOUNCED),
-  integer(
-    'cluster-announce-bus-port',
-    0,
-    0,
-    65535,
-    'The port by which other nodes reach cluster-port or raft-port. 0 = the real port.',
-    ANNOUNCED,
-  ),
   choice(
     'cluster-preferred-endpoint-type',
     ['ip', 'hostname', 'unknown-endpoint'],
@@ -88,3 +53,7 @@ export const CLUSTER_SETTINGS = [
     'How CLUSTER SLOTS and SHARDS name the nodes.',
   ),
 ].map((setting) => ({ ...setting, implemented: true }));
+
+declare module '../../config/settings-table.ts' {
+  interface FeatureSettings extends NamesOf<typeof CLUSTER_SETTINGS> {}
+}

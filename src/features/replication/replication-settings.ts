@@ -1,6 +1,52 @@
-/** Settings for replication. */
-import { choice, custom, INT_MAX, integer, LONG_MAX, size, text, yesNo } from './setting.ts';
-import { MasterCodec } from './settings-codec-lists.ts';
+/** The settings of masters, replicas and the change feed. */
+import type { NamesOf } from '../../config/setting.ts';
+import { choice, custom, INT_MAX, integer, LONG_MAX, size, text, yesNo } from '../../config/setting.ts';
+import { Refusal, type RewriteLine, type SettingValue, WordsCodec } from '../../config/settings-codec.ts';
+import { WRONG_COUNT } from '../../config/settings-codec-lists.ts';
+import { joinWords, parseLooseInteger } from '../../config/settings-words.ts';
+
+class MasterCodec extends WordsCodec {
+  readonly accepts = 'host port | no one';
+  parse(words: string[]): string | Refusal {
+    if (words.length !== 2) return new Refusal(WRONG_COUNT);
+    if (words[0].toLowerCase() === 'no' && words[1].toLowerCase() === 'one') return '';
+    const port = parseLooseInteger(words[1]);
+    if (port === null || port < 0n || port > 65535n) return new Refusal('Invalid master port');
+    return `${words[0]} ${port}`;
+  }
+  rewrite(value: SettingValue): RewriteLine[] {
+    return value === '' ? [] : [{ words: joinWords((value as string).split(' ')), force: true }];
+  }
+}
+
+/** Redis does not have these. */
+export const OWN_REPLICATION_SETTINGS = [
+  yesNo(
+    'replica-ignore-apply-errors',
+    'no',
+    "Skip writes of the master that fail here, although the replica's data then differs. no = stop, and refuse to be elected.",
+    { implemented: true },
+  ),
+  integer(
+    'repl-sync-max-backoff',
+    60,
+    0,
+    86400,
+    'Longest wait in seconds after full synchronizations that failed in a row; it doubles with each. 0 = no backoff.',
+    { implemented: true },
+  ),
+  size(
+    'repl-lag-limit',
+    '0',
+    0,
+    2 ** 30,
+    'Writes wait while a replica is more than this behind. Keep it below client-output-buffer-limit for replicas. 0 = writes never wait.',
+    { implemented: true },
+  ),
+  size('feed-backlog-size', '0', 0, 2 ** 31, 'Bytes of changes that are kept for FEED READ. 0 = no change feed.', {
+    implemented: true,
+  }),
+] as const;
 
 export const REPLICATION_SETTINGS = [
   custom('replicaof', new MasterCodec(), 'no one', 'Host and port of the master to replicate.', {
@@ -92,11 +138,19 @@ export const REPLICATION_SETTINGS = [
     'Load snapshots from the master without writing them to disk.',
     { notWhileLoading: true, implemented: true },
   ),
-  choice(
-    'propagation-error-behavior',
-    ['ignore', 'panic', 'panic-on-replicas'],
-    'ignore',
-    'If a command of the master or of an append-only file from Redis fails: panic = end the server. ignore = log it; see replica-ignore-apply-errors.',
+  yesNo('tls-replication', 'no', 'Use TLS for the connection to the master.', { implemented: true }),
+  yesNo(
+    'rdb-del-sync-files',
+    'no',
+    'A replica without persistence removes the snapshot of its master after loading it.',
     { implemented: true },
   ),
+  integer('shutdown-timeout', 10, 0, INT_MAX, 'Seconds for which a shutdown waits for replicas.', {
+    implemented: true,
+  }),
+  ...OWN_REPLICATION_SETTINGS,
 ] as const;
+
+declare module '../../config/settings-table.ts' {
+  interface FeatureSettings extends NamesOf<typeof REPLICATION_SETTINGS> {}
+}
