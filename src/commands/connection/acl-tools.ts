@@ -1,6 +1,6 @@
 /** ACL commands that concern no user: categories, passwords, the log. */
 import type { AclLogEntry } from '../../engine/acl/acl-log.ts';
-import { CATEGORIES } from '../../engine/api/command.ts';
+import { CATEGORIES } from '../../engine/acl/categories.ts';
 import { wrongFormError } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
 import type { Session } from '../../engine/api/session.ts';

@@ -1,6 +1,7 @@
 /** COMMAND and its subcommands COUNT, INFO, LIST, GETKEYS and GETKEYSANDFLAGS. */
 
-import { CATEGORIES, type Command, type CommandTable, unknownSubcommandError } from '../../engine/api/command.ts';
+import { CATEGORIES } from '../../engine/acl/categories.ts';
+import { type Command, type CommandTable, unknownSubcommandError } from '../../engine/api/command.ts';
 import { keysWithSpecs } from '../../engine/api/command-keys.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import type { Session } from '../../engine/api/session.ts';
@@ -186,7 +187,7 @@ function listNames({ topLevel: commands }: CommandTable, fits: (command: Command
 
 /** Returns the full names of the commands in an ACL category, or none if it does not exist. */
 export function namesInCategory(table: CommandTable, category: string): string[] {
-  const bit = (CATEGORIES as readonly string[]).indexOf(category.toLowerCase());
+  const bit = CATEGORIES.indexOf(category.toLowerCase());
   return bit < 0 ? [] : listNames(table, (command) => (command.categoryBits & (1 << bit)) !== 0);
 }
 
@@ -194,7 +195,7 @@ export function namesInCategory(table: CommandTable, category: string): string[]
 function listFilter(args: Args): ((command: Command) => boolean) | null {
   if (args.equalsIgnoreCase(3, 'module')) return () => false;
   if (args.equalsIgnoreCase(3, 'aclcat')) {
-    const bit = (CATEGORIES as readonly string[]).indexOf(args.text(4).toLowerCase());
+    const bit = CATEGORIES.indexOf(args.text(4).toLowerCase());
     return (command) => bit >= 0 && (command.categoryBits & (1 << bit)) !== 0;
   }
   if (!args.equalsIgnoreCase(3, 'pattern')) return null;

@@ -5,6 +5,7 @@
 
 import type { Args } from '../../resp/args.ts';
 import { GATE_BITS, READ_GATE_BITS } from '../../storage/shard/shared-memory.ts';
+import { CATEGORIES } from '../acl/categories.ts';
 import { KEY_USE } from '../acl/selector.ts';
 import { COMMAND_CAPACITY } from '../stats/command-stats.ts';
 import { HTTP_WORDS } from './http-request.ts';
@@ -20,31 +21,6 @@ import {
 
 /** Which shards a command latches, as numbers. */
 export const REACH = { keys: 0, all: 1, chosen: 2 } as const;
-
-/** ACL categories by bit, in the order of COMMAND INFO. */
-export const CATEGORIES = [
-  'keyspace',
-  'read',
-  'write',
-  'set',
-  'sortedset',
-  'list',
-  'hash',
-  'string',
-  'bitmap',
-  'hyperloglog',
-  'geo',
-  'stream',
-  'pubsub',
-  'admin',
-  'fast',
-  'slow',
-  'blocking',
-  'dangerous',
-  'connection',
-  'transaction',
-  'scripting',
-] as const;
 
 const QUOTED_BYTES = 128;
 const REMEMBERED_NAME_BYTES = 16;
@@ -418,7 +394,7 @@ function categoryBits(spec: CommandSpec): number {
   if (has('blocking')) names.add('blocking');
   let bits = 0;
   for (const name of names) {
-    const bit = (CATEGORIES as readonly string[]).indexOf(name);
+    const bit = CATEGORIES.indexOf(name);
     if (bit < 0) throw new Error(`${spec.name}: no ACL category ${name}`);
     bits |= 1 << bit;
   }

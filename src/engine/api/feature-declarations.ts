@@ -17,6 +17,8 @@ export interface FeatureDeclarations {
   readonly subcommands?: Readonly<Record<string, readonly CommandSpec[]>>;
   /** Handlers that replace those of session commands while the feature is on, by command name. */
   readonly replacedCommands?: Readonly<Record<string, SessionHandler>>;
+  /** New ACL categories, in lower case and without '@'. A command joins one by naming it in its `acl`. */
+  readonly aclCategories?: readonly string[];
   readonly settings?: readonly Setting<SettingName>[];
   /** The heading of its settings in skein.conf. */
   readonly settingsTitle?: string;

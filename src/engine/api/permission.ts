@@ -1,11 +1,12 @@
 /** Decides whether a user may run a command with given arguments. */
 
 import { type Args, MAX_TEXT_BYTES } from '../../resp/args.ts';
+import { CATEGORIES } from '../acl/categories.ts';
 import { CommandCatalog } from '../acl/command-catalog.ts';
 import { KEY_USE, type Selector } from '../acl/selector.ts';
 import type { User } from '../acl/user.ts';
 import { TOPIC } from '../pubsub/subscription-registry.ts';
-import { CATEGORIES, type Command, type CommandTable, keyUseOf } from './command.ts';
+import { type Command, type CommandTable, keyUseOf } from './command.ts';
 import { INVALID_KEYS, keysWithSpecs, specPositions } from './command-keys.ts';
 import type { Session } from './session.ts';
 import { FLAG } from './spec.ts';

@@ -7,6 +7,7 @@ import { CORE_COMMANDS } from '../../commands/command-table.ts';
 import { fixSettings } from '../../config/settings-config.ts';
 import type { LoadedSettings } from '../../config/settings-parser.ts';
 import { addSettings } from '../../config/settings-table.ts';
+import { addCategories } from '../../engine/acl/categories.ts';
 import { CommandTable } from '../../engine/api/command.ts';
 import { withFeatureCommands } from '../../engine/api/feature-declarations.ts';
 import type { FeatureSet } from '../../engine/api/feature-set.ts';
@@ -81,10 +82,11 @@ export interface MainFeatures {}
 /** Registers what `features` declare in this thread. Call it once, before settings are read. */
 export function declareFeatures(features: readonly Feature[]): FeatureSet<Feature> {
   for (const feature of features) {
-    const { settings, settingsTitle = 'Other features', fixedSettings, types = [] } = feature;
+    const { settings, settingsTitle = 'Other features', fixedSettings, types = [], aclCategories = [] } = feature;
     if (settings !== undefined) addSettings(settingsTitle, settings);
     if (fixedSettings !== undefined) fixSettings(fixedSettings, (store) => feature.isOn(store));
     addDataTypes(types);
+    addCategories(aclCategories);
   }
   return { features, commands: new CommandTable(withFeatureCommands(CORE_COMMANDS, features)) };
 }

@@ -46,3 +46,15 @@ test('a feature adds commands, a setting, a periodic task and a section of INFO'
     /# Tally\r\ntally_ticks:[1-9]/.test(String(await client.must('INFO'))),
   );
 });
+
+test('a feature adds an ACL category', async () => {
+  const sample = withFeature(new URL('sample-feature.ts', import.meta.url), 'SAMPLE');
+  const client = await (await servers.start(planted([sample]))).connect();
+  expect(await client.must('ACL', 'CAT')).toContain('tally');
+  expect(await client.must('ACL', 'CAT', 'tally')).toEqual(['tally.add', 'tally.get']);
+  await client.must('ACL', 'SETUSER', 'counter', 'on', '>secret', '~*', '+@tally');
+  expect(String(await client.must('ACL', 'LIST'))).toContain('-@all +@tally');
+  await client.must('AUTH', 'counter', 'secret');
+  await client.must('TALLY.ADD', 'k', 1);
+  expect(String(await client.callRaw(['DEL', 'k']))).toContain('NOPERM');
+});

@@ -1,4 +1,4 @@
-/** A feature that lives outside src. It adds a type, two commands, a setting, a periodic task and a section of INFO. */
+/** A feature that lives outside src. It adds a type, two commands, an ACL category, a setting, a periodic task and a section of INFO. */
 import { integer as integerSetting } from '../../../src/config/setting.ts';
 import type { CommandContext } from '../../../src/engine/api/command-context.ts';
 import { longArgument } from '../../../src/engine/api/integer-arguments.ts';
@@ -23,7 +23,7 @@ declare module '../../../src/engine/stats/info-source.ts' {
   }
 }
 
-const command = commandFamily('generic', 'keyspace');
+const command = commandFamily('generic', 'keyspace', 'tally');
 const EVENT = keyEvents(EVENT_CLASS.generic, ['tally']);
 
 function tallyAdd(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
@@ -52,6 +52,7 @@ function tallyGet(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
 export const SAMPLE: Feature = {
   isOn: () => true,
   types: [TALLY],
+  aclCategories: ['tally'],
   settings: [
     integerSetting('tally-max-number', 1_000_000, 0, 2 ** 31, 'The greatest number for TALLY.ADD.', {
       implemented: true,
