@@ -81,14 +81,17 @@ describe.each(CLIENTS)('over $name', ({ name, open }) => {
     expect((await limiter.consume('k', 4)).remainingPoints).toBe(6);
     expect((await limiter.penalty('k', 3)).consumedPoints).toBe(7);
     expect((await limiter.reward('k', 5)).consumedPoints).toBe(2);
+    // A block has its full length left, less the time that has passed since it began.
+    const began = performance.now();
+    const leftOf = (ms: number): number => ms - (performance.now() - began);
     const { refused } = await outcome([limiter.consume('k', 9)]);
-    expect(refused[0].msBeforeNext).toBeGreaterThan(599_000); // blocked, and for longer than the window
+    expect(refused[0].msBeforeNext).toBeGreaterThan(leftOf(599_000));
     expect(await limiter.delete('k')).toBe(true);
     expect(await limiter.get('k')).toBe(null);
     await limiter.set('k', 9, 30);
     expect((await limiter.consume('k')).remainingPoints).toBe(0);
     await limiter.block('k2', 50);
-    expect((await outcome([limiter.consume('k2')])).refused[0].msBeforeNext).toBeGreaterThan(49_000);
+    expect((await outcome([limiter.consume('k2')])).refused[0].msBeforeNext).toBeGreaterThan(leftOf(49_000));
     expect(await limiter.delete('none')).toBe(false);
   });
 

@@ -94,7 +94,6 @@ describe.each(SHAPES)('$reader reader', (shape) => {
   test.skipIf(isStock)('a blocking call counts once, and its blocked time is not part of its duration', async () => {
     const [waiter, other] = await Promise.all([connected(), connected()]);
     const waitedMs = 500;
-    // The thresholds are high because any command can be slow on a busy machine.
     await admin.must(
       'CONFIG',
       'SET',
@@ -103,22 +102,25 @@ describe.each(SHAPES)('$reader reader', (shape) => {
       'latency-monitor-threshold',
       waitedMs,
     );
-    await admin.must('CONFIG', 'RESETSTAT');
-    await admin.must('SLOWLOG', 'RESET');
-    await admin.must('LATENCY', 'RESET');
-    const served = waiter.call('BLPOP', 'key', 0);
-    await blocked(1);
-    expect(await other.call('BLPOP', 'none', waitedMs / 1000)).toBe(null);
-    await admin.must('RPUSH', 'key', 'x');
-    expect(await served).toEqual(['key', 'x']);
-    const [, calls, usec] = /cmdstat_blpop:calls=(\d+),usec=(\d+)/.exec(
-      String(await admin.must('INFO', 'commandstats')),
-    )!;
-    expect(Number(calls)).toBe(2);
-    expect(Number(usec)).toBeLessThan(waitedMs * 1000);
-    const slow = (await admin.must('SLOWLOG', 'GET', -1)) as [number, number, number, string[]][];
-    expect(slow.filter(([, , , words]) => words[0].toUpperCase() === 'BLPOP')).toEqual([]);
-    expect(await admin.must('LATENCY', 'LATEST')).toEqual([]);
+    // Any command can be slow on a busy machine, but blocked time that is counted would show in every round.
+    await waitUntil('a round in which no call counts as slow', async () => {
+      await admin.must('CONFIG', 'RESETSTAT');
+      await admin.must('SLOWLOG', 'RESET');
+      await admin.must('LATENCY', 'RESET');
+      const served = waiter.call('BLPOP', 'key', 0);
+      await blocked(1);
+      expect(await other.call('BLPOP', 'none', waitedMs / 1000)).toBe(null);
+      await admin.must('RPUSH', 'key', 'x');
+      expect(await served).toEqual(['key', 'x']);
+      const [, calls, usec] = /cmdstat_blpop:calls=(\d+),usec=(\d+)/.exec(
+        String(await admin.must('INFO', 'commandstats')),
+      )!;
+      expect(Number(calls)).toBe(2);
+      const slow = (await admin.must('SLOWLOG', 'GET', -1)) as [number, number, number, string[]][];
+      const isLogged = slow.some(([, , , words]) => words[0].toUpperCase() === 'BLPOP');
+      const events = (await admin.must('LATENCY', 'LATEST')) as unknown[];
+      return Number(usec) < waitedMs * 1000 && !isLogged && events.length === 0;
+    });
     await admin.must('CONFIG', 'SET', 'latency-monitor-threshold', 0);
   });
 

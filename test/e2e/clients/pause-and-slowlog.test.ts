@@ -73,8 +73,11 @@ describe.each(SHAPES)('pauses and slow commands, reader $reader', (shape) => {
     admin = connect();
     await admin.flushall();
     const before = Number(await infoField('expired_keys'));
-    await Promise.all(Array.from({ length: 20 }, (_, i) => admin.set(`e${i}`, 'v', 'PX', 300)));
-    await admin.call('CLIENT', 'PAUSE', '100000', 'WRITE');
+    // One transaction writes the keys and begins the pause, so that no key can expire in between.
+    const transaction = admin.multi();
+    for (let i = 0; i < 20; i++) transaction.set(`e${i}`, 'v', 'PX', 300);
+    const replies = await transaction.call('CLIENT', 'PAUSE', '100000', 'WRITE').exec();
+    expect(replies).toEqual(Array.from({ length: 21 }, () => [null, 'OK']));
     await waitUntil('they are gone', async () => (await admin.exists('e0', 'e1', 'e19')) === 0);
     expect(await admin.get('e5')).toBeNull();
     expect(await admin.dbsize()).toBe(20);

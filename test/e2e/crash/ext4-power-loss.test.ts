@@ -23,6 +23,8 @@ const SEED = seedOf('CRASH_SEED');
 const CLIENTS = 3;
 const SHARDS = 2;
 const DISK_MEGABYTES = 96;
+/** The error of checkRecovered for a write that is missing, in whole or in part. */
+const LOST_WRITE = /^client \d+\b.* came back/;
 
 const disks = await canMakeDisks();
 if (!disks) process.stderr.write('no loss of power on ext4: this machine lets us mount no loop device\n');
@@ -108,7 +110,7 @@ describe.skipIf(!disks || serverUnderTest().kind === 'stock')(`power loss on ext
 
   // A missing directory sync cannot be detected here, because any ext4 sync persists all names (see
   // test/unit/storage/files/redis-files.test.ts).
-  test.each<[string, Plant]>([
+  test.each<[string, Plant, RegExp]>([
     [
       'a reply that is sent before the sync',
       {
@@ -116,9 +118,15 @@ describe.skipIf(!disks || serverUnderTest().kind === 'stock')(`power loss on ext
         text: 'for (let i = 0; i < positions.length; i += 2) {',
         replacement: 'for (let i = 0; i < positions.length; i += 2) { if (positions) return true;',
       },
+      LOST_WRITE,
     ],
-    ['syncs that do nothing', { file: 'src/env/files.ts', text: 'fs.fdatasyncSync(fd);', replacement: '' }],
-  ])('a planted fault is detected: %s', async (_, plant) => {
-    await expect(losePowerAgainAndAgain(30, false, [plant])).rejects.toThrow();
+    [
+      'syncs that do nothing',
+      { file: 'src/env/files.ts', text: 'fs.fdatasyncSync(fd);', replacement: '' },
+      // Without syncs even the manifest may be lost, and then the server refuses to start.
+      new RegExp(`${LOST_WRITE.source}|The data cannot be loaded: `),
+    ],
+  ])('a planted fault is detected: %s', async (_, plant, symptom) => {
+    await expect(losePowerAgainAndAgain(30, false, [plant])).rejects.toThrow(symptom);
   });
 });

@@ -3,7 +3,7 @@
  * served, and writes are rejected with a reason and accepted again when that is safe.
  */
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
@@ -37,10 +37,12 @@ const start = (appendfsync: string, directory?: string): Promise<ServerProcess> 
     skeinOptions: { workers: 2, shards: SHARDS },
   });
 
+const traceFile = (server: ServerProcess): string => join(server.directory, 'strace.log');
+
 /** Makes strace inject a fault into these calls on the server's journals. Returns a function that stops it. */
 async function inject(server: ServerProcess, calls: string, what: string): Promise<() => Promise<void>> {
   const paths = Array.from({ length: SHARDS }, (_, shard) => ['-P', lastIncrement(server.directory, shard)]).flat();
-  const log = join(server.directory, 'strace.log');
+  const log = traceFile(server);
   const args = ['-f', '-qq', '-o', log, ...paths, '-e', `trace=${calls}`, '-e', `inject=${calls}:${what}`];
   const tracer = spawn('strace', [...args, '-p', String(server.pid)], { stdio: 'ignore' });
   tracers.push(tracer);
@@ -142,13 +144,19 @@ describeSkein('a disk that fails', () => {
       const server = await start('everysec');
       const client = await server.connect();
       const end = await inject(server, 'fdatasync', 'delay_enter=2500000');
+      // strace logs the name of a call before the delay, and the word DELAYED when the call returns.
+      const logged = (text: string): number => readFileSync(traceFile(server), 'latin1').split(text).length - 1;
+      await waitUntil('a write and a read are answered within one sync', async () => {
+        const begun = logged('fdatasync(');
+        await client.must('SET', 'k0', '1');
+        expect(await client.call('GET', 'k0')).toBe('1');
+        return logged('DELAYED') < begun;
+      });
       await waitUntil('a delayed sync', async () => {
         await client.must('SET', 'k0', '1');
         return /aof_delayed_fsync:[1-9]/.test(String(await client.call('INFO', 'persistence')));
       });
-      const begun = performance.now();
-      expect(await client.call('GET', 'k0')).toBe('1');
-      expect(performance.now() - begun).toBeLessThan(1000);
+      expect(logged('DELAYED')).toBeGreaterThan(0);
       await end();
       await client.must('SET', 'k1', '1');
       await server.kill();

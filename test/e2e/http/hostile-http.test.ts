@@ -4,7 +4,7 @@ import net from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import type { RespClient } from '../../support/resp-client.ts';
-import { within } from '../../support/wait-until.ts';
+import { TIMEOUT_MS, within } from '../../support/wait-until.ts';
 import { type HttpServer, HttpServers, TOKEN } from './http-server.ts';
 
 const MILLION = 1_000_000;
@@ -16,7 +16,7 @@ beforeAll(async () => {
   other = await server.process.connect();
 });
 afterEach(async () => {
-  expect(await within('another client', other.call('PING'), 5000)).toBe('PONG');
+  expect(await within('another client', other.call('PING'), TIMEOUT_MS)).toBe('PONG');
 });
 afterAll(() => servers.removeAll());
 
@@ -54,7 +54,7 @@ describe('a request', () => {
     expect(await raw(text)).toContain(`HTTP/1.1 ${status}`);
   });
 
-  test('with unfinished headers times out with 408', { timeout: 40_000 }, async () => {
+  test('with unfinished headers times out with 408', async () => {
     expect(await raw('POST / HTTP/1.1\r\nHost: localhost\r\n')).toContain('408 Request Timeout');
   });
 
@@ -74,8 +74,11 @@ describe('a request', () => {
   test('whose client disconnects in the middle of the body runs nothing', async () => {
     const socket = net.connect(server.port, '127.0.0.1');
     const head = `POST /set/half HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer x\r\nContent-Length: 100\r\n\r\nhalf`;
-    await new Promise((resolve) => socket.write(head, resolve));
-    socket.destroy();
+    // The server closes its side only after it has read the half body and the end of the stream.
+    const closed = new Promise((resolve) => socket.on('close', resolve));
+    socket.on('error', () => {});
+    socket.end(head).resume();
+    await within('the server closes the connection', closed, TIMEOUT_MS);
     expect(await server.run(['EXISTS', 'half'])).toEqual([0]);
   });
 });
@@ -122,7 +125,7 @@ test('pipelined requests get their responses in order, even behind a blocked one
   const request = (path: string, more = '') =>
     `GET ${path} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer x\r\n${more}\r\n`;
   const answers = raw(request('/blpop/later/0') + request('/ping/1') + request('/ping/2', 'Connection: close\r\n'));
-  await within('the push', other.call('RPUSH', 'later', 'x'), 5000);
+  await within('the push', other.call('RPUSH', 'later', 'x'), TIMEOUT_MS);
   expect((await answers).match(/\{"result".*?\}/g)).toEqual([
     '{"result":["later","x"]}',
     '{"result":"1"}',
@@ -139,7 +142,7 @@ test('a slow event stream reader is disconnected at the output buffer limit', as
   for (let i = 0; i < 100 && listeners === 1; i++) listeners = await other.call('PUBLISH', 'flood', message);
   expect(listeners).toBe(0);
   response.resume();
-  await within('the end of the stream', ended, 10_000);
+  await within('the end of the stream', ended, TIMEOUT_MS);
 });
 
 const address = Object.values(networkInterfaces())

@@ -23,8 +23,8 @@ describe('a command', () => {
   });
 
   test('takes query parameters as options after the body value', async () => {
-    await server.ask('/set/timed?EX=100', { body: 'v' });
-    expect(await server.run(['TTL', 'timed'], ['GET', 'timed'])).toEqual([100, 'v']);
+    await server.ask('/set/timed?EXAT=4102444800', { body: 'v' });
+    expect(await server.run(['EXPIRETIME', 'timed'], ['GET', 'timed'])).toEqual([4102444800, 'v']);
   });
 
   test('returns its reply as JSON', async () => {

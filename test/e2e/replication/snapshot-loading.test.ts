@@ -43,20 +43,31 @@ function sendRest(link: ScriptedLink): void {
 
 test('commands wait for a small snapshot, and get LOADING only if it takes long', async () => {
   const { client, link: first } = await group.start({}, OLD);
-  const pollUntilNew = async (): Promise<Set<string>> => {
-    const replies = new Set<string>();
-    while (!replies.has(':300')) replies.add(String(await client.callRaw(['DBSIZE'])).split(/[ \r]/)[0]);
+  const size = async (): Promise<string> => String(await client.callRaw(['DBSIZE'])).split(/[ \r]/)[0];
+  const repliesDuringSync = async (link: ScriptedLink): Promise<Set<string>> => {
+    const replies = new Set([await size()]);
+    const begun = performance.now();
+    const poll = async (): Promise<void> => {
+      while (!replies.has(':300')) {
+        const reply = await size();
+        // Commands wait for a second before the first one gets LOADING.
+        if (reply === '-LOADING') expect(performance.now() - begun).toBeGreaterThan(900);
+        replies.add(reply);
+      }
+    };
+    await Promise.all([poll(), link.fullSync(NEW)]);
     return replies;
   };
   let link = await reconnected(first);
-  const [quick] = await Promise.all([pollUntilNew(), link.fullSync(NEW)]);
+  const quick = await repliesDuringSync(link);
+  // On a busy machine even this load may take more than a second.
+  quick.delete('-LOADING');
   expect(quick).toEqual(new Set([':100', ':300']));
 
   link = await (await reconnected(link)).fullSync(OLD);
   await client.must('CONFIG', 'SET', 'key-load-delay', 12_000);
   link = await reconnected(link);
-  const [slow] = await Promise.all([pollUntilNew(), link.fullSync(NEW)]);
-  expect(slow).toEqual(new Set([':100', '-LOADING', ':300']));
+  expect(await repliesDuringSync(link)).toEqual(new Set([':100', '-LOADING', ':300']));
 });
 
 test('swapdb serves the old data until the swap, which invalidates watches and caches, and uses no file', async () => {

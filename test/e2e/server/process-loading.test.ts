@@ -14,6 +14,8 @@ const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 
 const CLEAN = { code: 0, signal: null };
+/** Loading this many keys slowly takes longer than a test waits for an exit, so a server that finishes the load first fails. */
+const MANY_KEYS = 6000;
 const START: StartOptions = {
   command: serverUnderTest(),
   options: { appendonly: 'yes', 'enable-debug-command': 'yes' },
@@ -30,10 +32,10 @@ function contents(directory: string): Record<string, string> {
 }
 
 /** Writes some keys, kills the server, and starts another one that loads them slowly. */
-async function loadingServer(plants: readonly Plant[] = []): Promise<ServerProcess> {
+async function loadingServer(plants: readonly Plant[] = [], keys = 400): Promise<ServerProcess> {
   const first = await started();
   const client = await first.connect();
-  await client.pipeline(Array.from({ length: 400 }, (_, i) => ['SET', `k:${i}`, i]));
+  await client.pipeline(Array.from({ length: keys }, (_, i) => ['SET', `k:${i}`, i]));
   await first.kill();
   const options = { ...START.options, 'key-load-delay': 20_000 };
   const start = { ...START, ...planted(plants), options, directory: first.directory, port: first.port };
@@ -53,7 +55,7 @@ describeSkein('while the data is loading', () => {
   test.each(['SIGTERM', 'SIGINT', 'SHUTDOWN'] as const)(
     '%s exits cleanly and leaves the files unchanged',
     async (how) => {
-      const server = await loadingServer();
+      const server = await loadingServer([], MANY_KEYS);
       const client = await earlyClient(server);
       await waitUntil(
         'the replay',
@@ -62,11 +64,11 @@ describeSkein('while the data is loading', () => {
       const before = contents(server.directory);
       if (how === 'SHUTDOWN') client.send(frame(['SHUTDOWN']));
       else server.signal(how);
-      expect(await server.exit(5000)).toEqual(CLEAN);
+      expect(await server.exit()).toEqual(CLEAN);
       expect(server.log()).not.toContain('Ready to accept');
       expect(contents(server.directory)).toEqual(before);
       const again = servers.add(await server.restart({ options: START.options }));
-      expect(await (await again.connect()).call('DBSIZE')).toBe(400);
+      expect(await (await again.connect()).call('DBSIZE')).toBe(MANY_KEYS);
     },
   );
 
@@ -81,7 +83,7 @@ describeSkein('while the data is loading', () => {
     const before = contents(server.directory);
     expect(await client.call('GET', 'k:1')).toEqual(new ReplyError('LOADING Redis is loading the dataset in memory'));
     server.signal('SIGTERM');
-    expect(await server.exit(5000)).toEqual(CLEAN);
+    expect(await server.exit()).toEqual(CLEAN);
     expect(contents(server.directory)).toEqual(before);
   });
 

@@ -3,6 +3,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { RespClient } from '../../support/resp-client.ts';
 import { serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
+import { waitUntil } from '../../support/wait-until.ts';
 import { describeSkein } from '../crash/data-files.ts';
 
 const MIB = 1024 * 1024;
@@ -94,7 +95,13 @@ describeSkein('memory of scripts', () => {
     const library = (i: number): string =>
       `#!lua name=l${i}\nlocal s = ('x'):rep(2e7) redis.register_function('f${i}', function() return #s + ${i} end)`;
     // A busy machine may exceed the 500 ms timeout of FUNCTION LOAD.
-    for (let i = 0; i < 15; i++) while (/timeout/.test(await errorOf('FUNCTION', 'LOAD', library(i))));
+    for (let i = 0; i < 15; i++) {
+      await waitUntil(`library ${i} loads without a timeout`, async () => {
+        const error = await errorOf('FUNCTION', 'LOAD', library(i));
+        expect(error).toMatch(/^no error$|timeout/);
+        return error === 'no error';
+      });
+    }
     expect(await client.call('EVALSHA', names[0], '0')).toBe(0);
     for (let i = 0; i < 15; i++) expect(await client.call('FCALL', `f${i}`, '0')).toBe(2e7 + i);
     await client.must('FUNCTION', 'FLUSH');

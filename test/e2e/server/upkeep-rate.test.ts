@@ -29,5 +29,6 @@ test('active expiry runs hz times a second', async () => {
   // The first key expires within one cycle, and each further key takes a whole cycle.
   expect(await expiries(client, 3)).toBeGreaterThan(1500);
   await client.must('CONFIG', 'SET', 'hz', '500');
-  expect(await expiries(client, 10)).toBeLessThan(5000);
+  // At the old rate this can never happen, however often it is tried.
+  await waitUntil('three expiries in less time', async () => (await expiries(client, 3)) < 1500);
 });

@@ -81,6 +81,15 @@ export interface InProcessOptions {
   control?: Partial<ServerControl>;
 }
 
+/** The settings of a server that answers DEBUG. */
+export const WITH_DEBUG = { 'enable-debug-command': 'yes' };
+
+/** Returns a reply of DEBUG DIGEST. It throws for any other reply, because two equal errors would pass for equal data. */
+export function checkedDigest(reply: string | null): string {
+  if (reply === null || !/^\+[0-9a-f]{40}\r\n$/.test(reply)) throw new Error(`no digest: ${reply}`);
+  return reply;
+}
+
 /** A command in the journal of a shard; texts are latin1. */
 export interface JournalRecord {
   shard: number;
@@ -460,6 +469,11 @@ export class InProcess {
     while (session.parked) this.dispatcher.poll();
     session.peer = peer;
     session.server.cleanup.work();
+  }
+
+  /** Returns the digest of all data. The server needs the settings WITH_DEBUG. */
+  digest(session = this.session): string {
+    return checkedDigest(this.runAs(session, 'DEBUG', 'DIGEST'));
   }
 
   /** What was journalled since the last call, one record a line: `<shard> <db> WORD WORD …`. */

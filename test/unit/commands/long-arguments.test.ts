@@ -7,16 +7,16 @@ import { InProcess } from './in-process.ts';
 
 const LENGTH = 50_000;
 const DIGITS = '1'.repeat(LENGTH);
-/** Quadratic parsing would take more than ten times as long. */
+/** Linear parsing takes less than a hundredth of this CPU time, so only quadratic parsing reaches it. */
 const MAX_MS = 2000;
 
 const VALUES = [`${DIGITS}x`, `0.${DIGITS}x`, DIGITS, '\\"'.repeat(LENGTH / 2)];
 
-/** Measures CPU time, which other processes do not affect. */
+/** Measures the CPU time of this thread, which leaves out other processes and the threads that compile and collect garbage. */
 function millisOf(run: () => unknown): number {
-  const begun = process.cpuUsage();
+  const begun = process.threadCpuUsage();
   run();
-  return process.cpuUsage(begun).user / 1000;
+  return process.threadCpuUsage(begun).user / 1000;
 }
 
 test('long arguments of every command are parsed quickly', () => {

@@ -51,6 +51,7 @@ async function run(latchCount: number, threads: Thread[]): Promise<LatchReport[]
   if (process.env.SKEIN_STRESS_SECONDS) console.log(reports);
   for (const report of reports) {
     expect(report.rounds).toBeGreaterThan(0);
+    // A wait normally takes milliseconds. Only a thread that hangs or starves reaches this bound.
     expect(report.longestWaitMs).toBeLessThan(LOST_MS);
   }
   return reports;

@@ -1,5 +1,5 @@
 /** Heartbeats, and the search for latches that are held for long or were never released. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { DOORBELL_WORDS, Doorbell } from '../../../native-free-shm/doorbell.ts';
 import { HEARTBEAT_WORDS, Heartbeats } from '../../../native-free-shm/heartbeats.ts';
 import { LATCH_WORDS, Latch } from '../../../native-free-shm/latch.ts';
@@ -37,7 +37,7 @@ test('beats are counted, and ages are correct even when the 31 bits of the clock
 
 test('no thread spins for a holder whose event loop does not run', () => {
   const { heartbeats, held, watched } = setUp();
-  const longMicros = 5_000_000;
+  const longMicros = 100_000;
   expect(held[0].tryAcquire()).toBe(true);
   heartbeats.beat(HOLDER, 1_000_000);
   heartbeats.beat(WATCHER, 1_000_001);
@@ -46,9 +46,10 @@ test('no thread spins for a holder whose event loop does not run', () => {
   expect(heartbeats.fresh(HOLDER, WATCHER)).toBe(false);
   expect(heartbeats.fresh(WATCHER, HOLDER)).toBe(true);
   expect(heartbeats.fresh(9, WATCHER), 'a thread without beats').toBe(true);
-  const startMs = performance.now();
+  const fresh = vi.spyOn(heartbeats, 'fresh');
   expect(watched[0].acquireSpin(longMicros)).toBe(false);
-  expect(performance.now() - startMs).toBeLessThan(longMicros / 1000);
+  // The thread gives up at its first look at the holder's heartbeat.
+  expect(fresh).toHaveBeenCalledTimes(1);
 });
 
 test('a thread that holds a latch for long without an event loop iteration is reported, less and less often', () => {

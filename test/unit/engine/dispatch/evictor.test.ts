@@ -1,12 +1,12 @@
 /** Tests that each eviction policy evicts the right keys, that memory stays within maxmemory, and that evictions are journalled. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { InProcess } from '../../commands/in-process.ts';
+import { InProcess, WITH_DEBUG } from '../../commands/in-process.ts';
 
 const MIB = 2 ** 20;
 
 function limited(policy: string, options: { shards?: number; spareBytes?: number } = {}): InProcess {
-  const server = new InProcess({ shards: options.shards ?? 2 });
+  const server = new InProcess({ shards: options.shards ?? 2, settings: WITH_DEBUG });
   // The first keys allocate the tables.
   for (let i = 0; i < 100; i++) server.run('SET', `first:${i}`, 'x');
   server.run('FLUSHALL');
@@ -258,7 +258,7 @@ test.each(['allkeys-lru', 'allkeys-lfu', 'allkeys-random', 'noeviction'])(
         (writes, shards) => {
           const server = limited(policy, { shards, spareBytes: 300_000 });
           const { memory } = server.parts().executor;
-          const replica = new InProcess({ shards });
+          const replica = new InProcess({ shards, settings: WITH_DEBUG });
           server.records();
           for (const [name, name2, bytes] of writes) {
             server.run('DEL', `${name}-of-another-type`);
@@ -266,11 +266,13 @@ test.each(['allkeys-lru', 'allkeys-lfu', 'allkeys-random', 'noeviction'])(
             // A growing list or string is copied with some spare capacity.
             expect(memory.usedBytes()).toBeLessThanOrEqual(memory.maxBytes + 3 * bytes + 300_000 * 0.3);
           }
+          // Like any command, DEBUG may evict keys first, so the records are read after it.
+          const digest = server.digest();
           for (const { db, words } of server.records()) {
             expect(db).toBe(0);
             replica.run(...words);
           }
-          expect(replica.run('DEBUG', 'DIGEST')).toBe(server.run('DEBUG', 'DIGEST'));
+          expect(replica.digest()).toBe(digest);
         },
       ),
       { numRuns: 20 },

@@ -7,7 +7,7 @@ import { PipelineReader } from '../../../../src/engine/dispatch/pipeline-reader.
 import { RequestReader } from '../../../../src/resp/request-reader.ts';
 import type { Journal } from '../../../../src/storage/journal/journal.ts';
 import { NOTIFY, PROCESS, SHARD, STATE, STATE_GENERATION } from '../../../../src/storage/shard/shared-memory.ts';
-import { InProcess, type InProcessOptions } from '../../commands/in-process.ts';
+import { InProcess, type InProcessOptions, WITH_DEBUG } from '../../commands/in-process.ts';
 
 type Command = readonly string[];
 const WIDE = Number.POSITIVE_INFINITY;
@@ -79,15 +79,15 @@ describe('commands under one latch', () => {
     let together = 0;
     fc.assert(
       fc.property(fc.array(command, { maxLength: 60 }), (commands) => {
-        const pipelines = new Pipelines({ shards: 2 });
-        const single = new Pipelines({ shards: 2 });
+        const pipelines = new Pipelines({ shards: 2, settings: WITH_DEBUG });
+        const single = new Pipelines({ shards: 2, settings: WITH_DEBUG });
         const replies = pipelines.send(commands);
         expect(replies).toBe(commands.map((one) => single.send([one])).join(''));
         expect(pipelines.server.effects()).toEqual(single.server.effects());
         const [own, others] = [pipelines.server, single.server].map(({ server }) => server);
         for (const name of ['commandsProcessed', 'changes', 'keyspaceHits', 'keyspaceMisses'] as const)
           expect(own.counters.sum(name)).toBe(others.counters.sum(name));
-        const digests = [pipelines, single].map(({ server }) => server.runAs(server.connect(), 'DEBUG', 'DIGEST'));
+        const digests = [pipelines, single].map(({ server }) => server.digest(server.connect()));
         expect(digests[0]).toBe(digests[1]);
         together += pipelines.takeRan().length;
         expect(single.takeRan()).toEqual([]);

@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import type { CommandContext } from '../../../../src/engine/api/command-context.ts';
 import { RecordSink, type RecordWriter } from '../../../../src/engine/api/record-sink.ts';
 import type { Keyspace } from '../../../../src/storage/keyspace/keyspace.ts';
-import { InProcess } from '../../commands/in-process.ts';
+import { InProcess, WITH_DEBUG } from '../../commands/in-process.ts';
 
 /** Keeps the records of each operation as one list. */
 class Collector extends RecordSink implements RecordWriter {
@@ -66,7 +66,10 @@ const SCRIPT =
 function twoSinks(options: { journalled: boolean }): { server: InProcess; published: Collector['published'] } {
   const published: Collector['published'] = [];
   const otherSinks = () => [new Collector(published)];
-  return { server: new InProcess({ ...options, shards: SHARDS, databases: 2, otherSinks }), published };
+  return {
+    server: new InProcess({ ...options, shards: SHARDS, databases: 2, otherSinks, settings: WITH_DEBUG }),
+    published,
+  };
 }
 
 describe('a second record sink', () => {
@@ -75,12 +78,12 @@ describe('a second record sink', () => {
       fc.property(fc.array(operation, { maxLength: 40 }), (operations) => {
         const { server, published } = twoSinks({ journalled });
         for (const words of operations.flat()) server.run(...words);
-        const copy = new InProcess({ shards: 1, databases: 2 });
+        const copy = new InProcess({ shards: 1, databases: 2, settings: WITH_DEBUG });
         for (const { db, words } of published.flat()) {
           copy.run('SELECT', db);
           expect(copy.run(...words)).not.toMatch(/^-/);
         }
-        expect(copy.run('DEBUG', 'DIGEST')).toBe(server.run('DEBUG', 'DIGEST'));
+        expect(copy.digest()).toBe(server.digest());
       }),
       { numRuns: 25 },
     );

@@ -5,6 +5,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { checkMemory } from '../../../../native-free-shm/memory-checker.ts';
+import { checkedDigest } from '../../commands/in-process.ts';
 import { type RigClient, type RigWorker, WorkerRig } from '../dispatch/worker-rig.ts';
 
 const KEYS = ['{a}1', '{a}2', '{a}3', '{a}4'];
@@ -104,7 +105,7 @@ function script(commands: readonly string[][], foreign: string): string[] {
 function seen(worker: RigWorker, client: RigClient): (string | null)[] {
   return [
     ...KEYS.flatMap((name) => [worker.send(client, 'DUMP', name), worker.send(client, 'PEXPIRETIME', name)]),
-    worker.send(client, 'DEBUG', 'DIGEST'),
+    checkedDigest(worker.send(client, 'DEBUG', 'DIGEST')),
     worker.send(client, 'DBSIZE'),
   ];
 }
@@ -119,6 +120,7 @@ test.each([
       fc.array(some, { minLength: 1, maxLength: 30, size: 'max' }),
       (first, then) => {
         const rig = new WorkerRig({ shards: 2 });
+        rig.settings.change(() => new Map([['enable-debug-command', 1]]));
         const [worker] = rig.workers;
         const [client, twin] = [worker.connect(), worker.connect()];
         const shard = shardOf(rig, KEYS[0]);

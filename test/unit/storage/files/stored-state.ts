@@ -53,6 +53,10 @@ export function questionsAbout(key: string): string[][] {
 
 /** Returns the replies as text, without the fields in `leftOut`. */
 export function stateFrom(answers: readonly Reply[], leftOut: ReadonlySet<Reply>): string {
+  // Errors count as equal, so a refused DEBUG would hide every difference between the values.
+  for (const answer of answers)
+    if (answer instanceof ReplyError && answer.message.includes('DEBUG command not allowed'))
+      throw new Error(answer.message);
   const facts = answers.map((answer) => (answer instanceof ReplyError ? null : withoutFields(answer, leftOut)));
   return JSON.stringify(facts, (_, value) => (typeof value === 'bigint' ? String(value) : value));
 }

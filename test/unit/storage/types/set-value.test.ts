@@ -130,7 +130,8 @@ describe('sets', () => {
         forms.forEach((to, i) => {
           if (sets.hasMember(to.root, to.encoding, cursor)) met[i]++;
         });
-      expect(met.map((n) => n === 3 || n === 4)).toEqual([true, true, true]);
+      // The sets share three members. A fourth member is found only in its own set.
+      expect(met).toEqual(forms.map((to) => (to === from && from.encoding !== 0 ? 4 : 3)));
     }
   });
 
