@@ -1,7 +1,8 @@
 /**
- * Compares this tree with an earlier commit, in alternating pairs (paired-runs.ts).
+ * Compares this tree with an earlier commit, in alternating pairs (paired-runs.ts). Servers and load share one core: the server is then
+ * saturated, so its CPU time is work and not waking up.
  *
- *   npm run bench -- pairs <commit> [--pairs 20] [--requests 1000000] [--workers 2]
+ *   npm run bench -- pairs <commit> [--pairs 20] [--requests 1000000] [--workers 1] [--unpinned]
  */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
@@ -18,11 +19,14 @@ const { values, positionals } = parseArgs({
   options: {
     pairs: { ...text, default: '20' },
     requests: { ...text, default: '1000000' },
-    workers: { ...text, default: '2' },
+    workers: { ...text, default: '1' },
+    unpinned: { type: 'boolean', default: false },
   },
 });
 if (positionals.length !== 1) throw new Error('name the commit to compare with');
 const [commit] = positionals;
+// Child processes inherit the core.
+if (!values.unpinned) execFileSync('taskset', ['--all-tasks', '--pid', '--cpu-list', '0', String(process.pid)]);
 
 function unpack(directory: string): void {
   const archive = join(directory, 'commit.tar');

@@ -7,7 +7,10 @@ function vitest(...paths: string[]): string {
 }
 
 const LONG_RUNS: NamedRuns = {
-  plants: ['faults that the checkers and the fuzzer must find', "vitest run --project plants && HUNTS=1 vitest run test/e2e/crash -t 'planted fault'"],
+  plants: [
+    'faults that the checkers and the fuzzer must find',
+    "vitest run --project plants && HUNTS=1 vitest run test/e2e/crash -t 'planted fault'",
+  ],
   fuzz: [
     'random commands against -t restart, replica or raft, for FUZZ_SECONDS (300)',
     `FUZZ_SECONDS=\${FUZZ_SECONDS:-300} ${vitest('e2e/fuzz/records')}`,

@@ -61,6 +61,7 @@ const EFFECTS: Readonly<Record<string, (targets: SettingsTargets) => string | nu
   'cluster-announce-ip': listen,
   'cluster-announce-hostname': listen,
   'cluster-announce-port': listen,
+  'cluster-announce-bus-port': listen,
   'cluster-announce-tls-port': listen,
   maxclients: checkClients,
   workers: checkWorkers,
