@@ -58,8 +58,14 @@ const common = {
 };
 
 const withServers = { ...common, globalSetup: [TALLY, 'test/support/server-bundle.ts'] };
-// The files of these projects share the modules of their processes.
-const inProcess = { ...common, isolate: false, globalSetup: [TALLY] };
+// The files of these projects share the modules of their processes. The features are declared first, or their settings would exist or not
+// depending on the order of the files.
+const inProcess = {
+  ...common,
+  isolate: false,
+  globalSetup: [TALLY],
+  setupFiles: [...common.setupFiles, 'test/support/declare-features.ts'],
+};
 
 export default defineConfig({
   test: {

@@ -107,7 +107,7 @@ describe('SettingsStore', () => {
     const memory = SettingsStore.create(new Map());
     const source = `
       const { parentPort, workerData } = require('node:worker_threads');
-      Promise.all([import(workerData.store), import(workerData.config)]).then(([{ SettingsStore }, { configSet }]) => {
+      Promise.all(workerData.modules.map((url) => import(url))).then(([{ SettingsStore }, { configSet }]) => {
         const store = new SettingsStore(workerData.memory);
         const context = { localClient: true, loading: false, directory: (b, p) => p, apply: () => null };
         for (let i = 0; i < 500; i++) {
@@ -118,8 +118,9 @@ describe('SettingsStore', () => {
       });`;
     const workerData = {
       memory,
-      store: new URL('../../../src/config/settings-store.ts', import.meta.url).href,
-      config: new URL('../../../src/config/settings-config.ts', import.meta.url).href,
+      modules: ['config/settings-store.ts', 'config/settings-config.ts', 'features/list.ts'].map(
+        (path) => new URL(`../../../src/${path}`, import.meta.url).href,
+      ),
     };
     let running = 2;
     const workers = [1, 2].map((thread) => {
