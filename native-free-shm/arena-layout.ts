@@ -1,12 +1,11 @@
 /**
- * Offsets and bit fields of an arena's shared memory. layout-doc.ts prints the tables into docs/internals/memory-layout.md.
+ * Offsets and bit fields of the shared memory of pools and arenas. layout-doc.ts prints the tables into docs/internals/memory-layout.md.
  *
  *   handle (int32)   | segment: 6 bits | 16-byte granule inside the segment: 26 bits |      0 = null
  *   page number      handle >>> 8                                                            4 KiB pages, 24 bits
  *
- *   control          Int32 words, then Float64 words from byte CONTROL_F64_BYTE
- *   page table       PAGE_WORDS Int32 words per 4 KiB page
- *   segments         1 GiB each (the last may be smaller)
+ *   of an arena      control: Int32 words, then Float64 words from byte CONTROL_F64_BYTE
+ *   of a pool        control words; the page table, with PAGE_WORDS Int32 words per 4 KiB page; segments of at most 1 GiB
  *
  * Hot files repeat some of these numbers: V8 compiles a local constant into the code but loads an imported one from memory.
  * layout-doc.test.ts compares the copies.
@@ -23,36 +22,35 @@ export const GRANULE_BYTES = 16;
 export const SEGMENT_BYTES = 2 ** 30;
 export const MAX_SEGMENTS = 64;
 /**
- * The offset of a segment's views in its buffer. The C library returns large blocks 16 bytes past a page, so byte 48 begins a cache line
- * and a 64-byte bucket costs one cache miss instead of two. Only speed depends on it.
+ * The offset of a segment's views in a buffer from the C library, which returns large blocks 16 bytes past a page. So our pages are those
+ * of the system, and a 64-byte bucket costs one cache miss instead of two. Only speed and resident size depend on it.
  */
-export const SEGMENT_LEAD_BYTES = 48;
+export const SEGMENT_LEAD_BYTES = 4080;
 export const PAGE_BYTES = 4096;
 export const GRANULES_PER_PAGE = PAGE_BYTES / GRANULE_BYTES;
 export const PAGES_PER_SEGMENT = SEGMENT_BYTES / PAGE_BYTES;
 export const SLAB_PAGES = 16;
 export const SLAB_BYTES = SLAB_PAGES * PAGE_BYTES;
 
-// ---- control words
+// ---- control words of an arena; the words about free runs are at the same offsets in each list of a pool
 
-export const CTL_SEGMENTS = 0;
-export const CTL_PAGES = 1;
+export const CTL_OWNER = 0;
+export const CTL_USED_PAGES = 1;
 export const CTL_FREE_PAGES = 2;
 export const CTL_FREE_SLOTS = 3;
-export const CTL_BIG_RUN = 4;
+export const CTL_SURE_PAGES = 4;
 export const CTL_CAPTURE = 5;
-export const CTL_TOUCHED_PAGES = 6;
 export const CTL_ORPHANS = 7;
 export const CTL_BITMAP = 8;
 export const BITMAP_WORDS = 5;
-/** The number of bins, which group free runs by length. See page-pool.ts. */
+/** The number of bins, which group free runs by length. See free-runs.ts. */
 export const BINS = 129;
-export const CTL_LOWEST = 64;
 export const CTL_BIN_HEAD = 128;
 export const CTL_BIN_RUNS = CTL_BIN_HEAD + 136;
 export const CTL_BIN_PAGES = CTL_BIN_RUNS + 136;
+export const FREE_RUNS_WORDS = CTL_BIN_PAGES + 136;
 /** One word per size class, see size-classes.ts. */
-export const CTL_PARTIAL = CTL_BIN_PAGES + 136;
+export const CTL_PARTIAL = FREE_RUNS_WORDS;
 export const CONTROL_WORDS = 640;
 export const CONTROL_F64_BYTE = CONTROL_WORDS * 4;
 /** Index of the Float64 counters behind the control words. */
@@ -62,36 +60,22 @@ export const F64_LIVE_BLOCKS = 2;
 export const CONTROL_BYTES = CONTROL_F64_BYTE + 8 * 8;
 
 export const CONTROL_FIELDS: readonly LayoutField[] = [
-  { at: CTL_SEGMENTS, name: 'segments', text: 'number of segments' },
-  {
-    at: CTL_PAGES,
-    name: 'pages',
-    text: 'number of 4 KiB pages in opened segments; a segment is opened when it is needed',
-  },
-  { at: CTL_FREE_PAGES, name: 'free pages', text: 'pages in free runs' },
+  { at: CTL_OWNER, name: 'owner', text: 'the number of this arena in its pool' },
+  { at: CTL_USED_PAGES, name: 'used pages', text: 'pages of slabs and live runs' },
+  { at: CTL_FREE_PAGES, name: 'free pages', text: 'pages in the runs that are set aside for this arena' },
   {
     at: CTL_FREE_SLOTS,
     name: 'free slots',
     text: 'sum of floor(pages / 16) over the free runs: number of slabs that fit into them',
   },
-  { at: CTL_BIG_RUN, name: 'big run', text: 'first page of some long free run, a hint for reserve()' },
+  { at: CTL_SURE_PAGES, name: 'sure pages', text: 'some run has at least this length; a shortcut for reserve()' },
   {
     at: CTL_CAPTURE,
     name: 'capture',
     text: 'number of active captures of old bytes (capture.ts); 0 = willChange costs nothing',
   },
-  {
-    at: CTL_TOUCHED_PAGES,
-    name: 'touched pages',
-    text: 'pages ever handed out: the system may keep them resident',
-  },
   { at: CTL_ORPHANS, name: 'orphans', text: 'first page of the first orphan (pinned-blocks.ts), 0 = none' },
   { at: CTL_BITMAP, name: 'bin bitmap', text: 'one bit per bin that has a free run, 5 words' },
-  {
-    at: CTL_LOWEST,
-    name: 'lowest page',
-    text: 'per segment: the lowest page ever handed out (runs are cut from their end), 64 words',
-  },
   { at: CTL_BIN_HEAD, name: 'bin heads', text: 'per bin: first page of its first free run, 0 = none' },
   { at: CTL_BIN_RUNS, name: 'bin runs', text: 'per bin: number of runs' },
   { at: CTL_BIN_PAGES, name: 'bin pages', text: 'per bin: pages in these runs' },
@@ -113,29 +97,46 @@ export const PAGE_NEXT = 1;
 export const PAGE_PREV = 2;
 export const PAGE_FREE_HEAD = 3;
 export const PAGE_PINS = 3;
+export const PAGE_IS_DIRTY = 3;
 /** Words of a slab that are stored in the page table entry of its second page. */
 export const PAGE2_LIVE = PAGE_WORDS + 1;
 export const PAGE2_BUMP = PAGE_WORDS + 2;
+/** Live runs have this word, too. */
+export const PAGE2_OWNER = PAGE_WORDS + 3;
 
 export const KIND_MASK = 7;
 /** A page inside a run, free or used. */
 export const KIND_INNER = 0;
-/** First and last page of a free run; bits 3.. its length in pages. */
-export const KIND_FREE = 1;
+/** First and last page of a free run that the system may keep resident; bits 3.. its length in pages. */
+export const KIND_DIRTY = 1;
 /** First page of a live block of whole pages; bits 3.. its length in pages. */
 export const KIND_RUN = 2;
 /** Each page of a slab; bits 3..6 page inside the slab, bits 7..13 size class. */
 export const KIND_SLAB = 3;
 /** Page 0, which is never handed out, so that no handle is 0. */
 export const KIND_RESERVED = 4;
+/** Like KIND_DIRTY, for pages that were never used or are returned to the system. */
+export const KIND_CLEAN = 5;
+/** Like KIND_DIRTY, for pages that are set aside for one arena. */
+export const KIND_SET_ASIDE = 6;
+/** First page of a run that the pool has handed out and that is no block of an arena; bits 3.. its length in pages. */
+export const KIND_TAKEN = 7;
 export const RUN_PAGES_SHIFT = 3;
 export const SLAB_PAGE_SHIFT = 3;
 export const SLAB_PAGE_MASK = 15;
 export const SLAB_CLASS_SHIFT = 7;
 
 export const PAGE_FIELDS: readonly LayoutField[] = [
-  { at: PAGE_META, name: 'meta', text: 'bits 0..2 kind: 0 inner, 1 free run, 2 live run, 3 slab, 4 reserved' },
-  { at: PAGE_META, name: '', text: 'free run (first and last page), live run (first page): bits 3.. length in pages' },
+  {
+    at: PAGE_META,
+    name: 'meta',
+    text: 'bits 0..2 kind: 0 inner, 1 dirty, 2 live run, 3 slab, 4 reserved, 5 clean, 6 set aside, 7 taken',
+  },
+  {
+    at: PAGE_META,
+    name: '',
+    text: 'dirty, clean, set aside (first and last page), live, taken (first page): bits 3.. length in pages',
+  },
   { at: PAGE_META, name: '', text: 'slab (all 16 pages): bits 3..6 page inside the slab, bits 7..13 size class' },
   {
     at: PAGE_NEXT,
@@ -145,11 +146,17 @@ export const PAGE_FIELDS: readonly LayoutField[] = [
   { at: PAGE_PREV, name: 'previous', text: 'previous page of the same list' },
   { at: PAGE_FREE_HEAD, name: 'free head', text: 'slab: 1 + granule of the first free block, 0 = none' },
   { at: PAGE_PINS, name: 'pins', text: 'live run: number of threads that copy from it or into it without the latch' },
+  { at: PAGE_IS_DIRTY, name: 'is dirty', text: 'run that is set aside: 1 if its pages may be resident' },
   { at: PAGE2_LIVE, name: 'live', text: 'slab, in the words of its second page: number of live blocks' },
   {
     at: PAGE2_BUMP,
     name: 'bump',
     text: 'slab, in the words of its second page: first granule never handed out',
+  },
+  {
+    at: PAGE2_OWNER,
+    name: 'owner',
+    text: 'slab or live run, in the words of its second page: the number of its arena',
   },
 ];
 

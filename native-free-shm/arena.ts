@@ -1,15 +1,18 @@
 /**
- * The memory of one shard: blocks of any size in shared segments, addressed by int32 handles.
+ * The memory of one shard: blocks of any size, addressed by int32 handles. Its pages come from a pool that it shares with other arenas
+ * (page-pool.ts), and go back there when they are free.
  *
- *   control     counters, bins of free runs, partial slabs per size class            arena-layout.ts
- *   page table  the use of each 4 KiB page; the state of a slab is in the words of its first two pages
- *   segments    slabs: 64 KiB of equal blocks, handed out from the front, later from a free list inside the free blocks
- *               runs: whole pages for blocks over 16 KiB
+ *   control     counters, partial slabs per size class, the runs that are set aside            arena-layout.ts
+ *   slabs       64 KiB of equal blocks, handed out from the front, later from a free list inside the free blocks; their state is in the
+ *               page table words of their first two pages
+ *   runs        whole pages for blocks over 16 KiB
+ *   set aside   free runs that only this arena can use. They back the promise of `reserve`, because other arenas may empty the pool at any
+ *               time. They are used only then, so they cost address space and no memory. A few empty slabs are kept there, too.
  *
  * All state is in shared memory; an Arena object only caches one thread's views. Everything runs under the shard's latch, so nothing
  * is atomic, except access to pinned and private long blocks (pinned-blocks.ts).
  *
- * Invariant 1: every page belongs to exactly one of: free run, live run, slab, reserved page 0.
+ * Invariant 1: every page of an arena is in exactly one of: slab, live run, run that is set aside.
  * Invariant 2: a slab is in its class's partial list exactly if it has a free block; a slab without live blocks is freed.
  * Invariant 3: `live bytes` is the sum of blockBytes() of all live blocks.
  * Invariant 4: after reserve(n) returned true, requests for n bytes in total succeed (each counts as at least 16 bytes), as long as
@@ -22,26 +25,22 @@ import {
   CONTROL_F64_BYTE,
   CONTROL_WORDS,
   CTL_ORPHANS,
-  CTL_PAGES,
-  CTL_SEGMENTS,
-  CTL_TOUCHED_PAGES,
-  CTL_FREE_PAGES as FREE_PAGES,
+  CTL_OWNER,
+  CTL_USED_PAGES,
   KIND_MASK,
-  KIND_RESERVED,
-  MAX_SEGMENTS,
+  KIND_SET_ASIDE,
   PAGE_BYTES,
+  PAGE_IS_DIRTY,
   PAGE_PINS,
   PAGE_WORDS,
+  PAGE2_OWNER,
   PAGES_PER_SEGMENT,
-  SEGMENT_BYTES,
-  SEGMENT_LEAD_BYTES,
-  SLAB_BYTES,
   SLAB_PAGES,
 } from './arena-layout.ts';
 import type { CaptureSink } from './capture.ts';
-import { PagePool, pagesInOneRun } from './page-pool.ts';
+import { FreeRuns, pagesInOneRun } from './free-runs.ts';
+import { createPoolMemory, MIN_SET_ASIDE_PAGES, PagePool, type PoolMemory } from './page-pool.ts';
 import { PinnedBlocks } from './pinned-blocks.ts';
-import { bufferOf, dataViewOf, doublesOf, sharedBytes, sparseBytes, wordsOf } from './shared-bytes.ts';
 import {
   CLASS_BLOCKS,
   CLASS_BYTES,
@@ -55,8 +54,9 @@ import {
 /** What other threads need to attach to an arena; can be sent with postMessage. */
 export interface ArenaMemory {
   control: SharedArrayBuffer;
-  pageTable: SharedArrayBuffer;
-  segments: SharedArrayBuffer[];
+  pool: PoolMemory;
+  /** True if the arena may use the pool's spare pages. */
+  usesSpare: boolean;
 }
 
 /** Thrown if there is no space for an allocation. After reserve() returned true this is a bug in the caller's sum, or in the arena. */
@@ -70,14 +70,13 @@ export class ArenaFullError extends Error {
 // These are copies of imported constants, see arena-layout.ts.
 const OFFSET_MASK = 0x3ffffff;
 const MAX_SMALL = 16384;
-const CTL_BIG_RUN = 4;
+const CTL_SURE_PAGES = 4;
 const CTL_CAPTURE = 5;
 const CTL_PARTIAL = 536;
 const LIVE = 0;
 const PEAK = 1;
 const LIVE_BLOCKS = 2;
 const KIND = 7;
-const FREE = 1;
 const RUN = 2;
 const SLAB = 3;
 const LENGTH_SHIFT = 3;
@@ -92,42 +91,33 @@ const SLAB_GRANULES = 4096;
 const ALL_ORPHANS = Number.POSITIVE_INFINITY;
 /** The number of orphans that one allocation checks. Maintenance checks all. */
 const ORPHANS_PER_ALLOCATION = 8;
-/** Length of one free run that serves any reservation: fixed pages, and pages per byte. See PagePool.canServe. */
+/** Length of one free run that serves any reservation: fixed pages, and pages per byte. See FreeRuns.canServe. */
 const RESERVE_FIXED_PAGES = pagesInOneRun(0) + 1;
 const RESERVE_PAGES_PER_BYTE = WORST_INFLATION / PAGE_BYTES;
+/** Empty slabs that an arena keeps, so that a key which comes and goes does not take the pool's lock each time. */
+const MAX_KEPT_SLABS = 8;
 
-/**
- * Creates an arena with space for `maxBytes` (rounded up to 64 KiB; at most 64 GiB). All segments are created at once, so every thread knows
- * a segment before a handle into it exists. The system commits pages when they are first touched.
- */
+/** Creates an arena with a pool of its own, which has space for `maxBytes`. See createPoolMemory. */
 export function createArenaMemory(maxBytes: number): ArenaMemory {
-  const bytes = Math.max(Math.ceil(maxBytes / SLAB_BYTES), 1) * SLAB_BYTES;
-  const count = Math.ceil(bytes / SEGMENT_BYTES);
-  if (!(count <= MAX_SEGMENTS))
-    throw new RangeError(`arena: ${maxBytes} bytes are more than ${MAX_SEGMENTS} segments of 1 GiB`);
-  const segments: SharedArrayBuffer[] = [];
-  for (let i = 0; i < count; i++) {
-    segments.push(sharedBytes(SEGMENT_LEAD_BYTES + Math.min(SEGMENT_BYTES, bytes - i * SEGMENT_BYTES)));
-  }
-  const pages = bytes / PAGE_BYTES;
+  return createArenaIn(createPoolMemory(maxBytes));
+}
+
+/** Creates an empty arena that takes its pages from `pool`. */
+export function createArenaIn(pool: PoolMemory, usesSpare = false): ArenaMemory {
   const control = new SharedArrayBuffer(CONTROL_BYTES);
-  const pageTable = sparseBytes(pages * PAGE_WORDS * 4);
-  const ctl = new Int32Array(control, 0, CONTROL_WORDS);
-  const table = wordsOf(pageTable);
-  ctl[CTL_SEGMENTS] = count;
-  table[0] = KIND_RESERVED;
-  new PagePool(ctl, table).openSegment();
-  return { control, pageTable, segments };
+  new Int32Array(control)[CTL_OWNER] = PagePool.of(pool).newOwner();
+  return { control, pool, usesSpare };
 }
 
 /** One thread's access to an arena: allocates and frees its blocks. The caller must hold the shard's latch. */
 export class Arena {
   /** The views of the segments, indexed by segment number. */
-  readonly u8: Uint8Array[] = [];
-  readonly i32: Int32Array[] = [];
-  readonly f64: Float64Array[] = [];
-  readonly buf: Buffer[] = [];
-  readonly view: DataView[] = [];
+  readonly u8: Uint8Array[];
+  readonly i32: Int32Array[];
+  readonly f64: Float64Array[];
+  readonly buf: Buffer[];
+  readonly view: DataView[];
+  readonly pool: PagePool;
   /** Number of changes by this thread: shows whether an operation has changed anything (rule "half a change ends the process"). */
   mutations = 0;
   /** Keeps old bytes while a capture is active. Must be set before this thread changes anything during a capture. */
@@ -142,35 +132,53 @@ export class Arena {
   private readonly ctl: Int32Array;
   private readonly counts: Float64Array;
   private readonly table: Int32Array;
-  private readonly pool: PagePool;
+  private readonly setAside: FreeRuns;
+  private readonly usesSpare: boolean;
   private readonly pinned: PinnedBlocks;
 
   constructor(memory: ArenaMemory) {
-    for (const segment of memory.segments) {
-      this.u8.push(new Uint8Array(segment, SEGMENT_LEAD_BYTES, segment.byteLength - SEGMENT_LEAD_BYTES));
-      this.i32.push(wordsOf(segment, SEGMENT_LEAD_BYTES));
-      this.f64.push(doublesOf(segment, SEGMENT_LEAD_BYTES));
-      this.buf.push(bufferOf(segment, SEGMENT_LEAD_BYTES));
-      this.view.push(dataViewOf(segment, SEGMENT_LEAD_BYTES));
-    }
+    const pool = PagePool.of(memory.pool);
+    this.pool = pool;
+    this.u8 = pool.u8;
+    this.i32 = pool.i32;
+    this.f64 = pool.f64;
+    this.buf = pool.buf;
+    this.view = pool.view;
     this.ctl = new Int32Array(memory.control, 0, CONTROL_WORDS);
     this.counts = new Float64Array(memory.control, CONTROL_F64_BYTE);
-    this.table = wordsOf(memory.pageTable);
-    this.pool = new PagePool(this.ctl, this.table);
+    this.table = pool.table;
+    this.setAside = new FreeRuns(this.ctl, this.table, KIND_SET_ASIDE);
+    this.usesSpare = memory.usesSpare;
     this.pinned = new PinnedBlocks(this.ctl, this.table);
   }
 
   /**
    * Returns true if allocations of `bytes` in total, in blocks of up to `largestBytes`, will succeed (rule "nothing fails under a latch").
-   * Each request counts as at least 16 bytes. Returns false, and changes nothing, if the arena is almost full. In fragmented memory a
+   * Each request counts as at least 16 bytes. Returns false, and changes no block, if the pool is almost full. In fragmented memory a
    * smaller `largestBytes` succeeds for longer.
    */
   reserve(bytes: number, largestBytes: number = bytes): boolean {
-    const meta = this.table[this.ctl[CTL_BIG_RUN] << 2];
-    if ((meta & KIND) === FREE && meta >>> LENGTH_SHIFT >= RESERVE_FIXED_PAGES + bytes * RESERVE_PAGES_PER_BYTE)
-      return true;
-    if (this.pool.canServe(bytes, largestBytes)) return true;
-    return this.freeOrphans(ALL_ORPHANS) && this.pool.canServe(bytes, largestBytes);
+    if (this.ctl[CTL_SURE_PAGES] >= RESERVE_FIXED_PAGES + bytes * RESERVE_PAGES_PER_BYTE) return true;
+    return this.setAsideFor(bytes, largestBytes) || (this.freeOrphans() && this.setAsideFor(bytes, largestBytes));
+  }
+
+  private setAsideFor(bytes: number, largestBytes: number): boolean {
+    const { setAside } = this;
+    const serves =
+      setAside.canServe(bytes, largestBytes) || this.pool.setAside(setAside, bytes, largestBytes, this.usesSpare);
+    this.ctl[CTL_SURE_PAGES] = setAside.lengthOf(setAside.headOfLongest());
+    return serves;
+  }
+
+  /** Gives the pool back what a large reservation has set aside. This ends the promise of `reserve`, so call it between operations. */
+  trim(): void {
+    if (this.setAside.pages > 2 * MIN_SET_ASIDE_PAGES) this.returnFreePages();
+  }
+
+  /** Works like `trim`, but keeps no free page. An arena without live blocks can be dropped afterwards. */
+  returnFreePages(): void {
+    this.ctl[CTL_SURE_PAGES] = 0;
+    this.pool.takeBack(this.setAside);
   }
 
   /** Returns a block of at least `bytes` bytes with undefined contents. Throws ArenaFullError. */
@@ -363,17 +371,7 @@ export class Arena {
 
   /** Returns the bytes of the pages that slabs and long blocks use, including free space inside them. */
   usedPageBytes(): number {
-    return (this.ctl[CTL_PAGES] - 1 - this.ctl[FREE_PAGES]) * PAGE_BYTES;
-  }
-
-  /** Returns the bytes of all pages ever handed out. They stay resident: the system never gets shared memory back. */
-  committedBytes(): number {
-    return this.ctl[CTL_TOUCHED_PAGES] * PAGE_BYTES;
-  }
-
-  /** Returns the size of the arena's whole address space in bytes, used or not. */
-  capacityBytes(): number {
-    return (this.table.length >> 2) * PAGE_BYTES;
+    return this.ctl[CTL_USED_PAGES] * PAGE_BYTES;
   }
 
   private count(bytes: number, blocks: number): void {
@@ -400,7 +398,7 @@ export class Arena {
   }
 
   private openSlab(sizeClass: number, bytes: number): number {
-    const slab = this.pool.take(SLAB_PAGES);
+    const slab = this.takePages(SLAB_PAGES);
     if (slab === 0) throw new ArenaFullError(bytes);
     const table = this.table;
     const at = slab << 2;
@@ -417,7 +415,25 @@ export class Arena {
     this.unlinkSlab(slab, sizeClass);
     const table = this.table;
     for (let i = 0; i < SLAB_PAGES; i++) table[(slab + i) << 2] = 0;
-    this.pool.give(slab, SLAB_PAGES);
+    this.ctl[CTL_USED_PAGES] -= SLAB_PAGES;
+    if (this.setAside.singleSlabs >= MAX_KEPT_SLABS) return this.pool.give(slab, SLAB_PAGES);
+    this.setAside.link(slab, SLAB_PAGES);
+    table[(slab << 2) + PAGE_IS_DIRTY] = 1;
+  }
+
+  /** Returns the first of `pages` pages, or 0 if there is no space. */
+  private takePages(pages: number): number {
+    const { ctl, setAside, pool } = this;
+    const isKept = pages === SLAB_PAGES && setAside.singleSlabs > 0;
+    let page = isKept ? pool.takeSetAside(setAside, pages) : pool.take(pages, this.usesSpare);
+    if (page === 0) {
+      ctl[CTL_SURE_PAGES] = 0;
+      page = pool.takeSetAside(setAside, pages);
+      if (page === 0) return 0;
+    }
+    ctl[CTL_USED_PAGES] += pages;
+    this.table[(page << 2) + PAGE2_OWNER] = ctl[CTL_OWNER];
+    return page;
   }
 
   private linkSlab(slab: number, sizeClass: number): void {
@@ -459,7 +475,7 @@ export class Arena {
   private findRun(bytes: number): number {
     const pages = Math.ceil(bytes / PAGE_BYTES);
     this.freeOrphans(ORPHANS_PER_ALLOCATION);
-    const page = pages <= PAGES_PER_SEGMENT ? this.pool.take(pages) : 0;
+    const page = pages <= PAGES_PER_SEGMENT ? this.takePages(pages) : 0;
     if (page === 0) return 0;
     this.table[page << 2] = RUN | (pages << LENGTH_SHIFT);
     this.table[(page << 2) + PAGE_PINS] = 0;
@@ -471,6 +487,7 @@ export class Arena {
 
   private releaseRun(handle: number, meta: number): void {
     if ((meta & KIND_MASK) !== RUN || (handle & 255) !== 0) throw notLive(handle);
+    if (this.table[((handle >>> 8) << 2) + PAGE2_OWNER] !== this.ctl[CTL_OWNER]) throw notLive(handle);
     if (this.pinned.pins(handle) === 0) return this.freeRun(handle, meta);
     this.mutations++;
     this.pinned.addOrphan(handle);
@@ -478,7 +495,7 @@ export class Arena {
 
   private freeRun(handle: number, meta: number): void {
     const pages = meta >>> LENGTH_SHIFT;
-    this.table[(handle >>> 8) << 2] = 0;
+    this.ctl[CTL_USED_PAGES] -= pages;
     this.pool.give(handle >>> 8, pages);
     this.count(-pages * PAGE_BYTES, -1);
   }

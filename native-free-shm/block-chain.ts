@@ -1,8 +1,8 @@
 /**
- * A log of bytes in shared memory: a chain of blocks, which are used again when nobody needs their bytes.
+ * A log of bytes in shared memory: a chain of blocks from a pool (page-pool.ts), which go back there when nobody needs their bytes.
  *
- * A position counts the bytes since the log began and needs 53 bits. The byte at position p lies in block
- * table[floor(p / blockBytes) mod blocks], at offset p mod blockBytes: readers find any byte without a cursor.
+ * A position counts the bytes since the log began and needs 53 bits. The byte at position p lies in the block whose first
+ * page is table[floor(p / blockBytes) mod blocks], at offset p mod blockBytes: readers find any byte without a cursor.
  *
  *                     floor                     kept from           published      end
  *   blocks  ───────────┬────────────────────────────┬───────────────────┬──────────┬──────────────
@@ -12,18 +12,15 @@
  * Invariant 2: a block whose bytes are at or behind `keptFrom()` is neither reused nor changed.
  * Invariant 3: appended bytes are plain stores. The owner publishes its head by an atomic store behind them, and readers load it atomically.
  */
-import { PAGE_BYTES } from './arena-layout.ts';
-import { bufferOf, dataViewOf } from './shared-bytes.ts';
+import { PAGE_BYTES, PAGES_PER_SEGMENT, SEGMENT_BYTES } from './arena-layout.ts';
+import { createPoolMemory, PagePool, type PoolMemory } from './page-pool.ts';
 
 /** Indexes of the words in control memory. */
 export interface ChainWords {
   readonly i32: Int32Array;
   readonly f64: Float64Array;
-  // Int32 words: the block in each slot of the table, the free blocks, how many are free, and how many were ever used.
+  /** The first of the Int32 words that have the first page of the block in each slot of the table. */
   readonly blockTable: number;
-  readonly freeBlocks: number;
-  readonly freeCount: number;
-  readonly freshCount: number;
   // Float64 words: the first and the last block that the table has.
   readonly floorBlock: number;
   readonly topBlock: number;
@@ -39,13 +36,36 @@ export interface ChainShape {
 /** Up to this length a loop over 8-byte words is faster than a call of Buffer.copy. */
 const LOOP_COPY_BYTES = 256;
 
-/** Empties a chain. Its next byte will be at `position`. */
-export function resetChain({ i32, f64, ...words }: ChainWords, { blockBytes }: ChainShape, position: number): void {
-  const block = Math.floor(position / blockBytes);
-  f64[words.floorBlock] = block;
-  f64[words.topBlock] = block - 1;
-  i32[words.freeCount] = 0;
-  i32[words.freshCount] = 0;
+const pagesOf = (blockBytes: number): number => Math.ceil(blockBytes / PAGE_BYTES);
+const segmentOf = (page: number): number => Math.floor(page / PAGES_PER_SEGMENT);
+const offsetOf = (page: number): number => (page % PAGES_PER_SEGMENT) * PAGE_BYTES;
+
+/** Creates a pool that has just enough space for `chains` chains of this shape. */
+export function createChainPool({ blockBytes, blocks }: ChainShape, chains: number): PoolMemory {
+  const bytes = pagesOf(blockBytes) * PAGE_BYTES;
+  // The first page of a pool is not available.
+  return createPoolMemory(Math.min(chains * blocks * bytes + bytes, 64 * SEGMENT_BYTES));
+}
+
+/** Prepares the words of a new chain, which are 0. Its first byte will be at position 0. */
+export function initChain({ f64, topBlock }: ChainWords): void {
+  f64[topBlock] = -1;
+}
+
+/** Empties a chain, and gives its blocks back. Its next byte will be at `position`; appenders must move there first. */
+export function resetChain(pool: PoolMemory, shape: ChainShape, words: ChainWords, position: number): void {
+  const { f64, floorBlock, topBlock } = words;
+  releaseBlocks(PagePool.of(pool), shape, words, f64[topBlock] + 1);
+  const block = Math.floor(position / shape.blockBytes);
+  f64[floorBlock] = block;
+  f64[topBlock] = block - 1;
+}
+
+/** Gives the blocks before number `end` back to the pool. */
+function releaseBlocks(pool: PagePool, { blockBytes, blocks }: ChainShape, words: ChainWords, end: number): void {
+  const { i32, f64, blockTable, floorBlock } = words;
+  for (; f64[floorBlock] < end; f64[floorBlock]++)
+    pool.give(i32[blockTable + (f64[floorBlock] % blocks)], pagesOf(blockBytes));
 }
 
 /** Reads the bytes of a chain by position. The caller must ensure that they are published and still kept. */
@@ -54,14 +74,12 @@ export class ChainReader {
   private readonly words: ChainWords;
   private readonly blockBytes: number;
   private readonly blocks: number;
-  private readonly blocksPerSegment: number;
 
-  constructor(segments: readonly SharedArrayBuffer[], { blockBytes, blocks }: ChainShape, words: ChainWords) {
-    this.segments = segments.map((segment) => bufferOf(segment));
+  constructor(pool: PoolMemory, { blockBytes, blocks }: ChainShape, words: ChainWords) {
+    this.segments = PagePool.of(pool).buf;
     this.words = words;
     this.blockBytes = blockBytes;
     this.blocks = blocks;
-    this.blocksPerSegment = segments[0].byteLength / blockBytes;
   }
 
   private blockAt(position: number): number {
@@ -74,8 +92,8 @@ export class ChainReader {
       const inBlock = start % this.blockBytes;
       const length = Math.min(end - start, this.blockBytes - inBlock);
       const block = this.blockAt(start);
-      const segment = Math.floor(block / this.blocksPerSegment);
-      const base = (block - segment * this.blocksPerSegment) * this.blockBytes + inBlock;
+      const segment = segmentOf(block);
+      const base = offsetOf(block) + inBlock;
       this.segments[segment].copy(to, at, base, base + length);
       at += length;
       start += length;
@@ -92,8 +110,8 @@ export class ChainReader {
       const inBlock = start % this.blockBytes;
       const length = Math.min(end - start, this.blockBytes - inBlock);
       const block = this.blockAt(start);
-      const segment = Math.floor(block / this.blocksPerSegment);
-      const base = (block - segment * this.blocksPerSegment) * this.blockBytes + inBlock;
+      const segment = segmentOf(block);
+      const base = offsetOf(block) + inBlock;
       if (segment !== rangeSegment || base !== rangeEnd) {
         if (rangeSegment >= 0) ranges.push(this.segments[rangeSegment].subarray(rangeStart, rangeEnd));
         rangeSegment = segment;
@@ -109,6 +127,8 @@ export class ChainReader {
 
 /** Appends to a chain. Classes that write a format extend it, so that their loops use its fields directly. */
 export abstract class ChainAppender {
+  protected readonly pool: PagePool;
+  private readonly shape: ChainShape;
   private readonly chain: ChainWords;
   private readonly segments: readonly Buffer[];
   private readonly segmentViews: readonly DataView[];
@@ -129,10 +149,12 @@ export abstract class ChainAppender {
   private source2: Uint8Array | null = null;
   private source2View: DataView;
 
-  constructor(segments: readonly SharedArrayBuffer[], { blockBytes, blocks }: ChainShape, words: ChainWords) {
+  constructor(pool: PoolMemory, { blockBytes, blocks }: ChainShape, words: ChainWords) {
+    this.pool = PagePool.of(pool);
+    this.shape = { blockBytes, blocks };
     this.chain = words;
-    this.segments = segments.map((segment) => bufferOf(segment));
-    this.segmentViews = segments.map((segment) => dataViewOf(segment));
+    this.segments = this.pool.buf;
+    this.segmentViews = this.pool.view;
     this.blockBytes = blockBytes;
     this.blocks = blocks;
     this.bytes = this.segments[0];
@@ -150,18 +172,21 @@ export abstract class ChainAppender {
   }
 
   /**
-   * Writes to the unused pages that bytes [start, end) of a coming long record would get. Otherwise the system would provide them during
-   * the append, which takes many times as long as the copy. The caller holds the owner's lock.
+   * Makes pages resident for bytes [start, end) of a coming long record. Otherwise the system would provide them during the append, which
+   * takes many times as long as the copy. It needs no lock.
    */
   touchPages(start: number, end: number): void {
-    const { i32, f64, floorBlock, topBlock, freshCount } = this.chain;
-    const { blockBytes, segments } = this;
-    const firstKept = Math.max(Math.floor(this.keptFrom() / blockBytes), f64[floorBlock]);
-    const takenBytes = (f64[topBlock] + 1 - firstKept) * blockBytes;
-    const last = Math.min(takenBytes + end, this.blocks * blockBytes);
-    const segmentBytes = segments[0].length;
-    for (let at = Math.max(takenBytes + start, i32[freshCount] * blockBytes); at < last; at += PAGE_BYTES)
-      segments[Math.floor(at / segmentBytes)][at % segmentBytes] = 0;
+    const missingBytes = Math.min(end - this.pool.sizes().readyBytes, end - start);
+    if (missingBytes > 0) this.pool.prefault(missingBytes);
+  }
+
+  /** Gives the blocks back that nobody needs any more. The caller holds the owner's lock. */
+  trim(): void {
+    releaseBlocks(this.pool, this.shape, this.chain, this.firstKeptBlock());
+  }
+
+  private firstKeptBlock(): number {
+    return Math.min(Math.floor(this.keptFrom() / this.blockBytes), this.chain.f64[this.chain.topBlock] + 1);
   }
 
   /** Continues at `position`; what this or another thread appended behind it is overwritten. */
@@ -225,10 +250,9 @@ export abstract class ChainAppender {
 
   /** Continues at byte `at` of block `number`, which the table has. */
   private useBlock(number: number, at: number): void {
-    const index = this.chain.i32[this.chain.blockTable + (number % this.blocks)];
-    const perSegment = this.segments[0].length / this.blockBytes;
-    const segment = Math.floor(index / perSegment);
-    const base = (index - segment * perSegment) * this.blockBytes;
+    const page = this.chain.i32[this.chain.blockTable + (number % this.blocks)];
+    const segment = segmentOf(page);
+    const base = offsetOf(page);
     this.blockNumber = number;
     this.bytes = this.segments[segment];
     this.view = this.segmentViews[segment];
@@ -243,28 +267,22 @@ export abstract class ChainAppender {
     const position = this.offset + this.bias;
     const number = this.blockNumber + 1;
     if (number > f64[topBlock]) {
+      // The slots in between would be given to the pool as if they had blocks.
+      if (number !== f64[topBlock] + 1) throw new Error('the log has a gap: its position was changed without a reset');
       i32[blockTable + (number % this.blocks)] = this.takeBlock();
       f64[topBlock] = number;
     }
     this.useBlock(number, position - number * this.blockBytes);
   }
 
+  /** Returns the first page of a block: of the newest one that nobody needs, which is likely in the processor's cache, else of a new one. */
   private takeBlock(): number {
-    const { i32, freeCount, freeBlocks, freshCount } = this.chain;
-    if (i32[freeCount] === 0) this.recycle();
-    if (i32[freeCount] > 0) return i32[freeBlocks + --i32[freeCount]];
-    if (i32[freshCount] < this.blocks) return i32[freshCount]++;
-    throw new Error('the log is full: more was appended than reserved');
-  }
-
-  private recycle(): void {
-    const { i32, f64, blockTable, freeBlocks, freeCount, floorBlock, topBlock } = this.chain;
-    const keptFrom = this.keptFrom();
-    let floor = f64[floorBlock];
-    while ((floor + 1) * this.blockBytes <= keptFrom && floor <= f64[topBlock]) {
-      i32[freeBlocks + i32[freeCount]++] = i32[blockTable + (floor % this.blocks)];
-      floor++;
-    }
-    f64[floorBlock] = floor;
+    const { i32, f64, blockTable, floorBlock, topBlock } = this.chain;
+    releaseBlocks(this.pool, this.shape, this.chain, this.firstKeptBlock() - 1);
+    if (f64[floorBlock] < this.firstKeptBlock()) return i32[blockTable + (f64[floorBlock]++ % this.blocks)];
+    const isFull = f64[topBlock] + 1 - f64[floorBlock] >= this.blocks;
+    const page = isFull ? 0 : this.pool.take(pagesOf(this.blockBytes), true);
+    if (page === 0) throw new Error('the log is full: more was appended than reserved');
+    return page;
   }
 }

@@ -13,10 +13,11 @@
  * Invariant 1: a block that existed at the beginning and has no note is unchanged.
  * Invariant 2: a note with a copy or HELD stays until the end, even if the handle is used again.
  */
-import { Arena, type ArenaMemory, createArenaMemory } from './arena.ts';
+import { Arena, type ArenaMemory, createArenaIn } from './arena.ts';
 import { BlockView } from './block-view.ts';
 import type { CaptureSink } from './capture.ts';
 import { HashTable } from './hash-table.ts';
+import type { PoolMemory } from './page-pool.ts';
 import { granulesOf, type SnapshotMemoryGauge } from './snapshot-memory-gauge.ts';
 
 const OFFSET_MASK = 0x3ffffff;
@@ -37,9 +38,9 @@ export interface CopyOnWriteMemory {
   words: SharedArrayBuffer;
 }
 
-/** Creates the memory for the old bytes of one arena. It has space for `maxBytes` and is committed as it is used. */
-export function createCopyOnWriteMemory(maxBytes: number): CopyOnWriteMemory {
-  return { store: createArenaMemory(maxBytes), words: new SharedArrayBuffer(WORDS_BYTES) };
+/** Creates the memory for the old bytes of one arena. A change cannot be refused when they are copied, so they may use spare pages. */
+export function createCopyOnWriteMemory(pool: PoolMemory): CopyOnWriteMemory {
+  return { store: createArenaIn(pool, true), words: new SharedArrayBuffer(WORDS_BYTES) };
 }
 
 /** Keeps a shard's old blocks for one snapshot at a time. Call `begin`, `end`, then `clear`, under the shard's latch. */

@@ -21,7 +21,7 @@ import { CLASS_BLOCKS, CLASS_BYTES, CLASS_COUNT, MAX_SMALL_BYTES } from './size-
 import { TREE_ROOT_FIELDS } from './tree-nodes.ts';
 
 /** Increment when bytes in shared memory change their meaning. */
-export const LAYOUT_VERSION = 1;
+export const LAYOUT_VERSION = 2;
 
 const KEY_BYTES = 16;
 const ENTRY_HEADER_BYTES = 16;
@@ -106,8 +106,8 @@ ${budgetTable()}
 \`\`\`
 handle (int32)   | segment: 6 bits | 16-byte granule in the segment: 26 bits |     0 = null
 \`\`\`
-Segment = handle >>> 26, byte in the segment = (handle & 0x3ffffff) << 4, page number = handle >>> 8 (4 KiB). Segments have 1 GiB, the
-last may be smaller; views begin at byte ${SEGMENT_LEAD_BYTES} of the buffer. Handles beyond 32 GiB are negative and are only compared for equality.
+Segment = handle >>> 26, byte in the segment = (handle & 0x3ffffff) << 4, page number = handle >>> 8 (4 KiB). The segments belong to a
+pool that arenas share, and have at most 1 GiB; views begin at byte ${SEGMENT_LEAD_BYTES} of a buffer from the C library. Handles beyond 32 GiB are negative and are only compared for equality.
 
 ## Arena: control area
 
@@ -117,7 +117,7 @@ Float64 counters from byte ${CONTROL_F64_BYTE}:
 
 ${table('float64', COUNTER_FIELDS)}
 
-## Arena: page table
+## Pool: page table
 
 ${PAGE_WORDS} words per 4 KiB page:
 

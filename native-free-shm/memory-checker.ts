@@ -1,6 +1,6 @@
 /**
- * Walks the whole memory of an arena and throws on a broken invariant in the page table, free runs, slabs, free lists or counters. For
- * tests and DEBUG; takes time in proportion to the used memory, under the shard's latch.
+ * Walks the whole pool of an arena and throws on a broken invariant in the page table, the lists of free runs, or the arena's slabs, free
+ * lists and counters. For tests; it takes time in proportion to the pages in use, and no thread may use the pool meanwhile.
  */
 
 import type { ArenaMemory } from './arena.ts';
@@ -14,10 +14,10 @@ import {
   CTL_BITMAP,
   CTL_FREE_PAGES,
   CTL_FREE_SLOTS,
-  CTL_LOWEST,
   CTL_ORPHANS,
-  CTL_PAGES,
+  CTL_OWNER,
   CTL_PARTIAL,
+  CTL_USED_PAGES,
   F64_LIVE,
   F64_LIVE_BLOCKS,
   F64_PEAK,
@@ -25,11 +25,14 @@ import {
   FREE_MARK,
   FREE_NEXT,
   GRANULES_PER_PAGE,
-  KIND_FREE,
+  KIND_CLEAN,
+  KIND_DIRTY,
   KIND_MASK,
   KIND_RESERVED,
   KIND_RUN,
+  KIND_SET_ASIDE,
   KIND_SLAB,
+  KIND_TAKEN,
   PAGE_BYTES,
   PAGE_FREE_HEAD,
   PAGE_NEXT,
@@ -37,21 +40,26 @@ import {
   PAGE_WORDS,
   PAGE2_BUMP,
   PAGE2_LIVE,
+  PAGE2_OWNER,
   PAGES_PER_SEGMENT,
   RUN_PAGES_SHIFT,
-  SEGMENT_LEAD_BYTES,
   SLAB_CLASS_SHIFT,
   SLAB_PAGE_MASK,
   SLAB_PAGE_SHIFT,
   SLAB_PAGES,
 } from './arena-layout.ts';
-import { BIN_LOWEST, binOf } from './page-pool.ts';
-import { wordsOf } from './shared-bytes.ts';
+import { BIN_LOWEST, binOf } from './free-runs.ts';
+import { PagePool, POOL_LISTS } from './page-pool.ts';
 import { CLASS_BLOCKS, CLASS_BYTES, CLASS_COUNT, CLASS_GRANULES } from './size-classes.ts';
+
+const MAX_CHECKED_PAGES = 65536;
+
+const isFree = (kind: number): boolean => kind === KIND_DIRTY || kind === KIND_CLEAN || kind === KIND_SET_ASIDE;
 
 export interface MemoryReport {
   liveBytes: number;
   liveBlocks: number;
+  /** The free pages of the pool, including those that are set aside, and the number of stretches of adjacent ones. */
   freePages: number;
   freeRuns: number;
   slabs: number;
@@ -68,60 +76,78 @@ class Walk {
   private readonly table: Int32Array;
   private readonly segments: Int32Array[];
   private readonly visit: (handle: number) => void;
+  private readonly poolCtl: Int32Array;
+  /** The lengths of the free runs that no list has named yet, by their first page. */
   private readonly freeRuns = new Map<number, number>();
+  private usedPages = 0;
   private readonly openSlabs = new Map<number, number>();
   private readonly report: MemoryReport = { liveBytes: 0, liveBlocks: 0, freePages: 0, freeRuns: 0, slabs: 0 };
 
   constructor(memory: ArenaMemory, visit: (handle: number) => void) {
     this.ctl = new Int32Array(memory.control, 0, CONTROL_WORDS);
     this.counts = new Float64Array(memory.control, CONTROL_F64_BYTE);
-    this.table = wordsOf(memory.pageTable);
-    this.segments = memory.segments.map((segment) => wordsOf(segment, SEGMENT_LEAD_BYTES));
+    const pool = PagePool.of(memory.pool);
+    this.table = pool.table;
+    this.segments = pool.i32;
+    this.poolCtl = new Int32Array(memory.pool.control);
     this.visit = visit;
   }
 
   run(): MemoryReport {
-    const pages = this.ctl[CTL_PAGES];
-    let previousKind = KIND_RESERVED;
-    let page = 0;
-    while (page < pages) {
-      const kind = this.word(page, 0) & KIND_MASK;
-      const firstOfSegment = page % PAGES_PER_SEGMENT === 0;
-      if (kind === KIND_FREE && previousKind === KIND_FREE && !firstOfSegment) fail(page, 'free run touches another');
-      const length = this.area(page, kind);
-      const segment = Math.floor(page / PAGES_PER_SEGMENT);
-      if (Math.floor((page + length - 1) / PAGES_PER_SEGMENT) !== segment) fail(page, 'crosses a segment');
-      if (kind !== KIND_FREE && kind !== KIND_RESERVED && page < this.ctl[CTL_LOWEST + segment])
-        fail(page, 'below the lowest page');
-      previousKind = kind;
-      page += length;
+    for (const [number, words] of this.segments.entries()) {
+      const first = number * PAGES_PER_SEGMENT;
+      this.segment(first, first + words.byteLength / PAGE_BYTES);
     }
-    if (page !== pages) fail(page, 'area passes the end');
-    this.checkBins();
+    this.checkList(this.poolCtl.subarray(POOL_LISTS.dirty), KIND_DIRTY);
+    this.checkList(this.poolCtl.subarray(POOL_LISTS.clean), KIND_CLEAN);
+    this.checkList(this.poolCtl.subarray(POOL_LISTS.spare), KIND_CLEAN);
+    this.checkList(this.ctl, KIND_SET_ASIDE);
+    // Other arenas have lists of their own.
+    for (const page of this.freeRuns.keys())
+      if ((this.word(page, 0) & KIND_MASK) !== KIND_SET_ASIDE) fail(page, 'a free run is in no bin');
     this.checkPartialLists();
     this.checkOrphans();
     this.checkCounters();
     return this.report;
   }
 
+  private segment(page: number, end: number): void {
+    let previousKind = KIND_RESERVED;
+    while (page < end) {
+      const kind = this.word(page, 0) & KIND_MASK;
+      if (kind === previousKind && (kind === KIND_DIRTY || kind === KIND_CLEAN)) fail(page, 'free run touches another');
+      if (isFree(kind) && !isFree(previousKind)) this.report.freeRuns++;
+      previousKind = kind;
+      page += this.area(page, kind);
+    }
+    if (page !== end) fail(page, 'area passes the end of its segment');
+  }
+
+  private isOwn(page: number): boolean {
+    return this.word(page, PAGE2_OWNER) === this.ctl[CTL_OWNER];
+  }
+
   /** Checks the area that starts at a page; returns its length in pages. */
   private area(page: number, kind: number): number {
     const meta = this.word(page, 0);
     if (kind === KIND_RESERVED && page === 0) return 1;
-    if (kind === KIND_SLAB) return this.slab(page, meta);
-    if (kind !== KIND_FREE && kind !== KIND_RUN) return fail(page, `kind ${kind} at the start of an area`);
+    if (kind === KIND_SLAB) return this.isOwn(page) ? this.slab(page, meta) : SLAB_PAGES;
+    if (!isFree(kind) && kind !== KIND_RUN && kind !== KIND_TAKEN) fail(page, `kind ${kind} at the start of an area`);
     const pages = meta >>> RUN_PAGES_SHIFT;
     if (pages < 1) fail(page, 'empty run');
     const last = page + pages - 1;
-    for (let inner = page + 1; inner < last; inner++) if (this.word(inner, 0) !== 0) fail(inner, 'not inner');
-    if (kind === KIND_FREE) {
+    // Most of a pool was never used, so only the end of a long free run is read, where pages are cut off.
+    const from = isFree(kind) ? Math.max(page + 1, last - MAX_CHECKED_PAGES) : page + 1;
+    for (let inner = from; inner < last; inner++) if (this.word(inner, 0) !== 0) fail(inner, 'not inner');
+    if (isFree(kind)) {
       if (this.word(last, 0) !== meta) fail(last, 'last page of a free run disagrees with the first');
       this.freeRuns.set(page, pages);
       this.report.freePages += pages;
-      this.report.freeRuns++;
       return pages;
     }
     if (pages > 1 && this.word(last, 0) !== 0) fail(last, 'not inner');
+    if (kind === KIND_TAKEN || !this.isOwn(page)) return pages;
+    this.usedPages += pages;
     this.live(page * GRANULES_PER_PAGE, pages * PAGE_BYTES);
     return pages;
   }
@@ -146,6 +172,7 @@ class Walk {
     }
     if (live < CLASS_BLOCKS[sizeClass]) this.openSlabs.set(page, sizeClass);
     this.report.slabs++;
+    this.usedPages += SLAB_PAGES;
     return SLAB_PAGES;
   }
 
@@ -171,31 +198,32 @@ class Walk {
     this.visit(granule | 0);
   }
 
-  private checkBins(): void {
-    const seen = new Set<number>();
+  private checkList(ctl: Int32Array, kind: number): void {
+    let allPages = 0;
     let slots = 0;
     for (let bin = 0; bin < BINS; bin++) {
       let runs = 0;
       let pages = 0;
       let previous = 0;
-      for (let page = this.ctl[CTL_BIN_HEAD + bin]; page !== 0; page = this.word(page, PAGE_NEXT)) {
+      for (let page = ctl[CTL_BIN_HEAD + bin]; page !== 0; page = this.word(page, PAGE_NEXT)) {
         const length = this.freeRuns.get(page);
-        if (length === undefined || seen.has(page)) fail(page, `bin ${bin} has a page that is not a free run`);
+        if (length === undefined || (this.word(page, 0) & KIND_MASK) !== kind)
+          fail(page, `bin ${bin} has a page that is not a free run of its list`);
         if (binOf(length) !== bin || length < BIN_LOWEST[bin] || length >= BIN_LOWEST[bin + 1])
           fail(page, `wrong bin ${bin}`);
         if (this.word(page, PAGE_PREV) !== previous) fail(page, 'broken back link');
-        seen.add(page);
+        this.freeRuns.delete(page);
+        allPages += length;
         slots += length >> 4;
         runs++;
         pages += length;
         previous = page;
       }
-      if (runs !== this.ctl[CTL_BIN_RUNS + bin] || pages !== this.ctl[CTL_BIN_PAGES + bin])
-        fail(0, `bin ${bin} miscounted`);
-      if (((this.ctl[CTL_BITMAP + (bin >> 5)] >>> (bin & 31)) & 1) !== (runs > 0 ? 1 : 0)) fail(0, `bit of bin ${bin}`);
+      if (runs !== ctl[CTL_BIN_RUNS + bin] || pages !== ctl[CTL_BIN_PAGES + bin]) fail(0, `bin ${bin} miscounted`);
+      if (((ctl[CTL_BITMAP + (bin >> 5)] >>> (bin & 31)) & 1) !== (runs > 0 ? 1 : 0)) fail(0, `bit of bin ${bin}`);
     }
-    if (seen.size !== this.freeRuns.size) fail(0, 'a free run is in no bin');
-    if (slots !== this.ctl[CTL_FREE_SLOTS]) fail(0, `${slots} free slots, control has ${this.ctl[CTL_FREE_SLOTS]}`);
+    if (allPages !== ctl[CTL_FREE_PAGES]) fail(0, `${allPages} free pages, control has ${ctl[CTL_FREE_PAGES]}`);
+    if (slots !== ctl[CTL_FREE_SLOTS]) fail(0, `${slots} free slots, control has ${ctl[CTL_FREE_SLOTS]}`);
   }
 
   private checkPartialLists(): void {
@@ -230,8 +258,8 @@ class Walk {
     if (counts[F64_LIVE_BLOCKS] !== report.liveBlocks)
       fail(0, `${report.liveBlocks} live blocks, counter is ${counts[F64_LIVE_BLOCKS]}`);
     if (counts[F64_PEAK] < report.liveBytes) fail(0, 'peak below live');
-    if (ctl[CTL_FREE_PAGES] !== report.freePages)
-      fail(0, `${report.freePages} free pages, control has ${ctl[CTL_FREE_PAGES]}`);
+    if (ctl[CTL_USED_PAGES] !== this.usedPages)
+      fail(0, `${this.usedPages} used pages, control has ${ctl[CTL_USED_PAGES]}`);
   }
 
   private word(page: number, offset: number): number {

@@ -1,263 +1,354 @@
 /**
- * Runs of 4 KiB pages in the segments of an arena: allocation, release with coalescing, and the calculation behind reserve().
+ * The pages that arenas and logs share, so that memory which one of them frees serves any other.
  *
- *   segment   | never used … | cut from the end of the free run → | used | used |      one big free run at first
- *   bins      free runs by length: 1…15 pages one bin each, then 8 bins per doubling
+ *   segments   | data … | spare … |         all are created at once: every thread knows a segment before a handle into it exists
  *
- * Used under the shard's latch only. All state is in the control words and the page table.
+ *   clean ──► take ──► an arena or a log ──► give ──► dirty ──► take …
+ *     ▲ └───────────────── prefault ─────────────────► │
+ *     └────────────────────  purge  ◄──────────────────┘
  *
- * Invariant 1: two free runs in a segment are never adjacent; no run crosses a segment.
- * Invariant 2: word 0 of a page is 0 unless the page is the first or last of a free run, the first of a live run, in a slab, or
- *              reserved.
- * Invariant 3: a run in bin b has at least BIN_LOWEST[b] and less than BIN_LOWEST[b + 1] pages.
- * Invariant 4: bin runs, bin pages, free pages, free slots and the bitmap agree with the lists.
- * Invariant 5: pages are cut from the end of a run, so its first page (the `big run` hint) stays valid.
+ * *Dirty* pages are free and resident, and are used first. *Clean* ones cost only address space. *Spare* pages are for those who cannot
+ * refuse, which are logs and the old bytes of snapshots, after the data has taken all others.
+ *
+ * Invariant 1: the three lists are used under the pool's lock. It is taken last, and held for no system call or page fault in a segment.
+ * Invariant 2: a page is in one list, or belongs to whoever took it. `purge` and `prefault` take the pages that they work on, so a page
+ *              that is in use is never returned to the system.
  */
 import {
-  BINS,
-  BITMAP_WORDS,
-  CTL_BIG_RUN,
-  CTL_BIN_HEAD,
-  CTL_BIN_PAGES,
-  CTL_BIN_RUNS,
-  CTL_BITMAP,
-  CTL_FREE_PAGES,
-  CTL_FREE_SLOTS,
-  CTL_LOWEST,
-  CTL_PAGES,
-  CTL_TOUCHED_PAGES,
-  KIND_FREE,
-  KIND_MASK,
+  FREE_RUNS_WORDS,
+  KIND_CLEAN,
+  KIND_DIRTY,
+  KIND_RESERVED,
+  KIND_TAKEN,
+  MAX_SEGMENTS,
   PAGE_BYTES,
+  PAGE_IS_DIRTY,
+  PAGE_WORDS,
   PAGES_PER_SEGMENT,
+  RUN_PAGES_SHIFT,
+  SEGMENT_BYTES,
+  SEGMENT_LEAD_BYTES,
   SLAB_BYTES,
   SLAB_PAGES,
 } from './arena-layout.ts';
-import { CLASS_COUNT, MAX_SMALL_BYTES, WORST_INFLATION } from './size-classes.ts';
+import { FreeRuns, pagesInOneRun } from './free-runs.ts';
+import { sharedBytes, sparseBytes, wordsOf } from './shared-bytes.ts';
+import { lockWord, unlockWord } from './word-lock.ts';
 
-const META = 0;
-const NEXT = 1;
-const PREV = 2;
-const FREE = 1;
-const LENGTH_SHIFT = 3;
-/** The number of runs of its own bin that an allocation checks before it takes a longer one. */
-const BIN_TRIES = 8;
-/** Bin of the shortest runs that hold a slab. */
-const SLAB_BIN = 16;
-
-/** Returns the bin of a run of `pages` pages. */
-export function binOf(pages: number): number {
-  if (pages < 8) return pages;
-  const exponent = 31 - Math.clz32(pages);
-  return ((exponent - 2) << 3) + ((pages >> (exponent - 3)) & 7);
+/** What other threads need to attach to a pool; can be sent with postMessage. */
+export interface PoolMemory {
+  control: SharedArrayBuffer;
+  pageTable: SharedArrayBuffer;
+  segments: SharedArrayBuffer[];
+  /** The segments from this one on are spare. */
+  firstSpare: number;
 }
 
-/** Shortest length of the runs in each bin, with one more bin at the end. */
-export const BIN_LOWEST = new Int32Array(BINS + 1);
-for (let bin = 0; bin <= BINS; bin++) {
-  BIN_LOWEST[bin] = bin < 8 ? bin : (8 + (bin & 7)) << ((bin >> 3) - 1);
+export interface PoolSizes {
+  /** The pages that arenas and logs use. */
+  readonly usedBytes: number;
+  /** The pages that can be taken, also the spare ones. */
+  readonly freeBytes: number;
+  /** The free pages that are resident. */
+  readonly dirtyBytes: number;
+  /** The part of the dirty pages that slabs fit into. */
+  readonly readyBytes: number;
 }
 
+/** Tells the system that it may take the pages behind `bytes`. Returns false if it has refused. */
+export type DiscardPages = (bytes: Uint8Array) => boolean;
+
+const LOCK = 0;
+const LAST_OWNER = 1;
+/** The min number of dirty pages since the last call of `unusedBytes`. */
+const LOW_WATER = 2;
+/** The pages that are set aside and clean. */
+const CLEAN_SET_ASIDE = 3;
+/** The offsets of the lists in the control words. */
+export const POOL_LISTS = { dirty: 16, clean: 16 + FREE_RUNS_WORDS, spare: 16 + 2 * FREE_RUNS_WORDS } as const;
+const CONTROL_WORDS = POOL_LISTS.spare + FREE_RUNS_WORDS;
+
+/** An arena gets at least this many pages set aside, so that ordinary commands need no more. */
+export const MIN_SET_ASIDE_PAGES = pagesInOneRun(2 ** 20);
+
+/**
+ * Creates a pool with `maxBytes` for data and `spareBytes` of spare pages. Each is rounded up to 64 KiB. The system commits pages when
+ * they are first touched. Throws a RangeError if they need more than 64 segments, or if the system has no address space for them.
+ */
+export function createPoolMemory(maxBytes: number, spareBytes = 0): PoolMemory {
+  const data = segmentSizes(Math.max(maxBytes, 1));
+  const sizes = [...data, ...segmentSizes(spareBytes)];
+  if (sizes.length > MAX_SEGMENTS)
+    throw new RangeError(`pool: ${maxBytes + spareBytes} bytes are more than ${MAX_SEGMENTS} segments of 1 GiB`);
+  const pages = (sizes.length - 1) * PAGES_PER_SEGMENT + sizes[sizes.length - 1] / PAGE_BYTES;
+  const memory = {
+    control: new SharedArrayBuffer(CONTROL_WORDS * 4),
+    pageTable: sparseBytes(pages * PAGE_WORDS * 4),
+    segments: sizes.map((bytes) => sharedBytes(SEGMENT_LEAD_BYTES + bytes)),
+    firstSpare: data.length,
+  };
+  PagePool.of(memory).addSegments();
+  return memory;
+}
+
+function segmentSizes(maxBytes: number): number[] {
+  const sizes: number[] = [];
+  let left = Math.ceil(maxBytes / SLAB_BYTES) * SLAB_BYTES;
+  for (; left > 0 && sizes.length <= MAX_SEGMENTS; left -= SEGMENT_BYTES) sizes.push(Math.min(left, SEGMENT_BYTES));
+  return sizes;
+}
+
+const attached = new WeakMap<PoolMemory, PagePool>();
+
+/** One thread's access to a pool. Its methods take the lock themselves. */
 export class PagePool {
+  /** The views of the segments, indexed by segment number. */
+  readonly u8: Uint8Array[] = [];
+  readonly i32: Int32Array[] = [];
+  readonly f64: Float64Array[] = [];
+  readonly buf: Buffer[] = [];
+  readonly view: DataView[] = [];
+  readonly table: Int32Array;
+  readonly memory: PoolMemory;
+  /** The address space for data in bytes, used or not. */
+  readonly capacityBytes: number;
+  private readonly totalBytes: number;
+  private readonly firstSparePage: number;
   private readonly ctl: Int32Array;
-  private readonly table: Int32Array;
+  private readonly dirty: FreeRuns;
+  private readonly clean: FreeRuns;
+  private readonly spare: FreeRuns;
 
-  constructor(ctl: Int32Array, table: Int32Array) {
-    this.ctl = ctl;
-    this.table = table;
+  /** Returns this thread's object for the pool. Arenas and logs share it, so that each segment has its views only once. */
+  static of(memory: PoolMemory): PagePool {
+    let pool = attached.get(memory);
+    if (pool === undefined) attached.set(memory, (pool = new PagePool(memory)));
+    return pool;
   }
 
-  /**
-   * Turns the pages of the next segment into one free run. Returns false if there is none. From then on its part of the page table uses
-   * memory, so a segment is opened only when it is needed.
-   */
-  openSegment(): boolean {
-    const { ctl, table } = this;
-    const opened = ctl[CTL_PAGES];
-    const pages = Math.min((table.length >> 2) - opened, PAGES_PER_SEGMENT);
-    if (pages <= 0) return false;
-    ctl[CTL_PAGES] = opened + pages;
-    ctl[CTL_LOWEST + Math.floor(opened / PAGES_PER_SEGMENT)] = opened + pages;
+  private constructor(memory: PoolMemory) {
+    for (const segment of memory.segments) {
+      // A buffer that can grow comes from the system and not from the C library, so it begins on a page.
+      const lead = segment.growable ? 0 : SEGMENT_LEAD_BYTES;
+      const bytes = segment.byteLength - SEGMENT_LEAD_BYTES;
+      this.u8.push(new Uint8Array(segment, lead, bytes));
+      this.i32.push(new Int32Array(segment, lead, bytes / 4));
+      this.f64.push(new Float64Array(segment, lead, bytes / 8));
+      this.buf.push(Buffer.from(segment, lead, bytes));
+      this.view.push(new DataView(segment, lead, bytes));
+    }
+    const bytesOf = (segments: Uint8Array[]): number => segments.reduce((sum, { length }) => sum + length, 0);
+    this.capacityBytes = bytesOf(this.u8.slice(0, memory.firstSpare));
+    this.totalBytes = bytesOf(this.u8);
+    this.firstSparePage = memory.firstSpare * PAGES_PER_SEGMENT;
+    this.memory = memory;
+    this.table = wordsOf(memory.pageTable);
+    this.ctl = new Int32Array(memory.control);
+    const list = (at: number, kind: number) => new FreeRuns(this.ctl.subarray(at), this.table, kind);
+    this.dirty = list(POOL_LISTS.dirty, KIND_DIRTY);
+    this.clean = list(POOL_LISTS.clean, KIND_CLEAN);
+    this.spare = list(POOL_LISTS.spare, KIND_CLEAN);
+  }
+
+  /** Makes all pages of a new pool free. Only createPoolMemory calls it. */
+  addSegments(): void {
     // Page 0 is reserved, so that no handle is 0.
-    if (opened > 0) this.link(opened, pages);
-    else if (pages > 1) this.link(1, pages - 1);
-    return true;
-  }
-
-  /** Allocates a run of `pages` pages. Returns its first page, or 0 if no free run is long enough. */
-  take(pages: number): number {
-    let run = this.findRun(pages);
-    while (run === 0 && this.openSegment()) run = this.findRun(pages);
-    if (run === 0) return 0;
-    const length = this.table[run << 2] >>> LENGTH_SHIFT;
-    this.unlink(run, length);
-    const first = run + length - pages;
-    if (length > pages) this.link(run, length - pages);
-    const segment = first >>> 18;
-    const lowest = this.ctl[CTL_LOWEST + segment];
-    if (first < lowest) {
-      this.ctl[CTL_TOUCHED_PAGES] += lowest - first;
-      this.ctl[CTL_LOWEST + segment] = first;
+    this.table[0] = KIND_RESERVED;
+    for (let segment = this.u8.length - 1; segment >= 0; segment--) {
+      const first = segment * PAGES_PER_SEGMENT;
+      const start = Math.max(first, 1);
+      this.listFor(start, false).link(start, first + this.u8[segment].length / PAGE_BYTES - start);
     }
-    return first;
   }
 
-  /** Frees a run; the caller has cleared word 0 of its pages. */
+  /** Returns a number that no other arena of the pool has. */
+  newOwner(): number {
+    return Atomics.add(this.ctl, LAST_OWNER, 1) + 1;
+  }
+
+  /** Returns the first of `pages` adjacent pages with undefined contents, or 0 if there are none. */
+  take(pages: number, usesSpare: boolean): number {
+    const { ctl, dirty } = this;
+    lockWord(ctl, LOCK);
+    let page = dirty.take(pages);
+    if (page === 0) page = this.widenDirtyRun(pages) ? dirty.take(pages) : this.clean.take(pages);
+    if (page === 0 && usesSpare) page = this.spare.take(pages);
+    if (page !== 0) this.markTaken(page, pages);
+    if (dirty.pages < ctl[LOW_WATER]) ctl[LOW_WATER] = dirty.pages;
+    unlockWord(ctl, LOCK);
+    return page;
+  }
+
+  /** Frees pages that `take` has returned. The caller has cleared word 0 of all but the first of them in the page table. */
   give(page: number, pages: number): void {
-    const table = this.table;
-    const before = table[(page - 1) << 2];
-    if ((page & (PAGES_PER_SEGMENT - 1)) !== 0 && (before & KIND_MASK) === KIND_FREE) {
-      const length = before >>> LENGTH_SHIFT;
-      page -= length;
-      pages += length;
-      this.unlink(page, length);
-    }
-    const behind = page + pages;
-    if ((behind & (PAGES_PER_SEGMENT - 1)) !== 0 && behind << 2 < table.length) {
-      const after = table[behind << 2];
-      if ((after & KIND_MASK) === KIND_FREE) {
-        const length = after >>> LENGTH_SHIFT;
-        this.unlink(behind, length);
-        pages += length;
-      }
-    }
-    this.link(page, pages);
+    this.giveAs(page, pages, true);
   }
 
-  private findRun(pages: number): number {
-    const ctl = this.ctl;
-    const bin = binOf(pages);
-    // In a bin whose shortest length is `pages`, every run fits.
-    if (BIN_LOWEST[bin] === pages) return this.headFrom(bin);
-    const near = this.firstFit(bin, pages, BIN_TRIES);
-    if (near !== 0) return near;
-    const longer = bin + 1 < BINS ? this.headFrom(bin + 1) : 0;
-    if (longer !== 0) return longer;
-    return this.firstFit(bin, pages, ctl[CTL_BIN_RUNS + bin]);
+  private giveAs(page: number, pages: number, isDirty: boolean): void {
+    lockWord(this.ctl, LOCK);
+    this.table[page << 2] = 0;
+    this.listFor(page, isDirty).give(page, pages);
+    unlockWord(this.ctl, LOCK);
   }
 
-  private firstFit(bin: number, pages: number, tries: number): number {
-    const table = this.table;
-    let run = this.ctl[CTL_BIN_HEAD + bin];
-    while (run !== 0 && tries-- > 0) {
-      if (table[run << 2] >>> LENGTH_SHIFT >= pages) return run;
-      run = table[(run << 2) + NEXT];
-    }
-    return 0;
+  private listFor(page: number, isDirty: boolean): FreeRuns {
+    if (page >= this.firstSparePage) return this.spare;
+    return isDirty ? this.dirty : this.clean;
   }
 
-  /** Returns the first run of the first non-empty bin from `bin` on, or 0. */
-  private headFrom(bin: number): number {
-    const ctl = this.ctl;
-    let word = bin >> 5;
-    let bits = ctl[CTL_BITMAP + word] & (-1 << (bin & 31));
-    while (bits === 0) {
-      if (++word === BITMAP_WORDS) return 0;
-      bits = ctl[CTL_BITMAP + word];
-    }
-    return ctl[CTL_BIN_HEAD + (word << 5) + (31 - Math.clz32(bits & -bits))];
-  }
-
-  private link(page: number, pages: number): void {
-    const { ctl, table } = this;
-    const bin = binOf(pages);
-    const head = ctl[CTL_BIN_HEAD + bin];
-    const at = page << 2;
-    table[at + META] = FREE | (pages << LENGTH_SHIFT);
-    table[(page + pages - 1) << 2] = FREE | (pages << LENGTH_SHIFT);
-    table[at + NEXT] = head;
-    table[at + PREV] = 0;
-    if (head !== 0) table[(head << 2) + PREV] = page;
-    ctl[CTL_BIN_HEAD + bin] = page;
-    ctl[CTL_BIN_RUNS + bin]++;
-    ctl[CTL_BIN_PAGES + bin] += pages;
-    ctl[CTL_BITMAP + (bin >> 5)] |= 1 << (bin & 31);
-    ctl[CTL_FREE_PAGES] += pages;
-    ctl[CTL_FREE_SLOTS] += pages >> 4;
-  }
-
-  private unlink(page: number, pages: number): void {
-    const { ctl, table } = this;
-    const bin = binOf(pages);
-    const at = page << 2;
-    const next = table[at + NEXT];
-    const previous = table[at + PREV];
-    table[at + META] = 0;
-    table[(page + pages - 1) << 2] = 0;
-    if (next !== 0) table[(next << 2) + PREV] = previous;
-    if (previous !== 0) table[(previous << 2) + NEXT] = next;
-    else ctl[CTL_BIN_HEAD + bin] = next;
-    if (--ctl[CTL_BIN_RUNS + bin] === 0) ctl[CTL_BITMAP + (bin >> 5)] &= ~(1 << (bin & 31));
-    ctl[CTL_BIN_PAGES + bin] -= pages;
-    ctl[CTL_FREE_PAGES] -= pages;
-    ctl[CTL_FREE_SLOTS] -= pages >> 4;
+  private markTaken(page: number, pages: number): void {
+    this.table[page << 2] = KIND_TAKEN | (pages << RUN_PAGES_SHIFT);
   }
 
   /**
-   * Returns true if any sequence of allocations of `bytes` bytes in total (each counts as at least 16 bytes), none longer than
-   * `largestBytes`, will succeed. This is the slow path of Arena.reserve. It is conservative and may return false too early.
+   * Extends a long dirty run to `pages` pages with the clean ones before it. Returns false if there are too few. Without this, a value
+   * that is a little longer than the one just freed would get new pages only.
    */
-  canServe(bytes: number, largestBytes: number): boolean {
-    do if (this.openSegmentsServe(bytes, largestBytes)) return true;
-    while (this.openSegment());
-    return false;
-  }
-
-  private openSegmentsServe(bytes: number, largestBytes: number): boolean {
-    const longest = this.headOfLongest();
-    if (longest === 0) return false;
-    this.ctl[CTL_BIG_RUN] = longest;
-    if (this.table[longest << 2] >>> LENGTH_SHIFT >= pagesInOneRun(bytes)) return true;
-    const slotsNeeded = CLASS_COUNT + Math.ceil(bytes / (MAX_SMALL_BYTES + 1));
-    const slotsSuffice = this.ctl[CTL_FREE_SLOTS] > slotsNeeded;
-    const max = Math.ceil(Math.min(bytes, largestBytes) / PAGE_BYTES);
-    if (max <= SLAB_PAGES && slotsSuffice) return true;
-    return this.servesLongRuns(bytes, Math.max(max, SLAB_PAGES), slotsSuffice);
-  }
-
-  /**
-   * Suppose that a request of p pages fails. Then no free run has p pages left, so the pages handed out before are at least G(p) = sum over
-   * the runs of (length - p + 1). They cannot exceed what `bytes` without these p pages may take. So no request fails if G(p) exceeds that
-   * for every p up to `max`. This is checked per bin, with the smaller G and the greater need of each. `slotsSuffice` already covers
-   * requests of up to 16 pages: each takes at most one 16-page slot, each longer one at most ceil(p / 16).
-   */
-  private servesLongRuns(bytes: number, max: number, slotsSuffice: boolean): boolean {
-    const ctl = this.ctl;
-    let runs = 0;
-    let pages = 0;
-    for (let bin = BINS - 1; bin >= SLAB_BIN; bin--) {
-      // For low < p <= high only the runs of higher bins count. For p = low the runs of this bin count as well.
-      const low = BIN_LOWEST[bin];
-      const high = Math.min(BIN_LOWEST[bin + 1] - 1, max);
-      if (high > low && pages - runs * (high - 1) <= need(bytes, low + 1)) return false;
-      runs += ctl[CTL_BIN_RUNS + bin];
-      pages += ctl[CTL_BIN_PAGES + bin];
-      const covered = low > max || (bin === SLAB_BIN && slotsSuffice);
-      if (!covered && pages - runs * (low - 1) <= need(bytes, low)) return false;
-    }
+  private widenDirtyRun(pages: number): boolean {
+    const { dirty, clean } = this;
+    const run = dirty.headOfLongest();
+    const before = clean.runBefore(run);
+    const missing = pages - dirty.lengthOf(run);
+    if (before === 0 || missing <= 0 || missing > run - before) return false;
+    dirty.give(clean.cutEnd(before, missing), missing);
     return true;
   }
 
-  /** Returns the first page of a run of the highest non-empty bin, or 0. */
-  headOfLongest(): number {
-    const ctl = this.ctl;
-    for (let word = BITMAP_WORDS - 1; word >= 0; word--) {
-      const bits = ctl[CTL_BITMAP + word];
-      if (bits !== 0) return ctl[CTL_BIN_HEAD + (word << 5) + (31 - Math.clz32(bits))];
-    }
-    return 0;
+  // ---- runs that are set aside for an arena
+
+  /**
+   * Replaces the runs in `own` with runs that can serve the requests, see FreeRuns.canServe. Returns false, and leaves `own` empty, if the
+   * pool has none.
+   */
+  setAside(own: FreeRuns, bytes: number, largestBytes: number, usesSpare: boolean): boolean {
+    lockWord(this.ctl, LOCK);
+    this.returnRuns(own);
+    const serves = this.lendRuns(own, bytes, largestBytes, usesSpare);
+    if (!serves) this.returnRuns(own);
+    unlockWord(this.ctl, LOCK);
+    return serves;
   }
-}
 
-/** Returns the number of pages that requests of `bytes` bytes in total can take before a request of `nextPages` pages. */
-function need(bytes: number, nextPages: number): number {
-  // A request of up to 16 pages may be for a slab. Then it does not reduce the bytes of the others.
-  const before = nextPages <= SLAB_PAGES ? bytes : bytes - (nextPages - 1) * PAGE_BYTES;
-  if (before <= 0) return 0;
-  return (before * WORST_INFLATION) / PAGE_BYTES + SLAB_PAGES * CLASS_COUNT;
-}
+  /** Takes all runs out of `own`. */
+  takeBack(own: FreeRuns): void {
+    if (own.pages === 0) return;
+    lockWord(this.ctl, LOCK);
+    this.returnRuns(own);
+    unlockWord(this.ctl, LOCK);
+  }
 
-/** Returns the length in pages of one free run that serves any sequence of requests for `bytes` bytes in total. */
-export function pagesInOneRun(bytes: number): number {
-  return Math.ceil((bytes * WORST_INFLATION + SLAB_BYTES * (CLASS_COUNT + 1)) / PAGE_BYTES);
+  /** Cuts `pages` pages from the runs in `own`. Returns the first of them, or 0. */
+  takeSetAside(own: FreeRuns, pages: number): number {
+    const run = own.findRun(pages);
+    if (run === 0) return 0;
+    if (this.table[(run << 2) + PAGE_IS_DIRTY] === 0) Atomics.sub(this.ctl, CLEAN_SET_ASIDE, pages);
+    return own.cutEnd(run, pages);
+  }
+
+  private lendRuns(own: FreeRuns, bytes: number, largestBytes: number, usesSpare: boolean): boolean {
+    const { clean, dirty, spare } = this;
+    if (bytes > this.freeBytes(usesSpare) || Math.min(bytes, largestBytes) > SEGMENT_BYTES) return false;
+    const wanted = Math.max(pagesInOneRun(bytes) + 1, MIN_SET_ASIDE_PAGES);
+    const longest = (list: FreeRuns): number => list.lengthOf(list.headOfLongest());
+    // Clean pages are best, because what is set aside is rarely used.
+    if (longest(clean) < wanted) this.widenDirtyRun(wanted);
+    do {
+      let list = longest(clean) >= Math.min(wanted, longest(dirty)) ? clean : dirty;
+      if (usesSpare && longest(list) < Math.min(wanted, longest(spare))) list = spare;
+      const run = list.headOfLongest();
+      const pages = Math.min(list.lengthOf(run), wanted);
+      if (pages < SLAB_PAGES) return false;
+      list.cutStart(run, pages);
+      own.link(run, pages);
+      this.table[(run << 2) + PAGE_IS_DIRTY] = list === dirty ? 1 : 0;
+      if (list !== dirty) Atomics.add(this.ctl, CLEAN_SET_ASIDE, pages);
+    } while (!own.canServe(bytes, largestBytes));
+    return true;
+  }
+
+  private returnRuns(own: FreeRuns): void {
+    for (let run = own.headOfLongest(); run !== 0; run = own.headOfLongest()) {
+      const pages = own.lengthOf(run);
+      const isDirty = this.table[(run << 2) + PAGE_IS_DIRTY] !== 0;
+      if (!isDirty) Atomics.sub(this.ctl, CLEAN_SET_ASIDE, pages);
+      own.cutStart(run, pages);
+      this.listFor(run, isDirty).give(run, pages);
+    }
+  }
+
+  // ---- resident pages
+
+  /**
+   * Makes up to `maxBytes` of clean pages resident. The system finds and clears a page at its first write, which takes 1 to 4 ms for a huge
+   * page, and a command should not wait for that. Returns the bytes, or 0 if no page is clean.
+   */
+  prefault(maxBytes: number): number {
+    const { ctl, clean } = this;
+    lockWord(ctl, LOCK);
+    const pages = Math.min(Math.ceil(maxBytes / PAGE_BYTES), clean.lengthOf(clean.headOfLongest()));
+    const page = pages === 0 ? 0 : clean.take(pages);
+    if (page !== 0) this.markTaken(page, pages);
+    unlockWord(ctl, LOCK);
+    if (page === 0) return 0;
+    const bytes = this.bytesOf(page, pages);
+    for (let at = 0; at < bytes.length; at += PAGE_BYTES) bytes[at] = 0;
+    this.giveAs(page, pages, true);
+    return bytes.length;
+  }
+
+  /** Returns up to `maxBytes` of dirty pages to the system. Returns the bytes, or 0 if no page is dirty or the system has refused. */
+  purge(maxBytes: number, discard: DiscardPages): number {
+    const { ctl, dirty } = this;
+    lockWord(ctl, LOCK);
+    const page = dirty.headOfLongest();
+    const pages = Math.min(Math.ceil(maxBytes / PAGE_BYTES), dirty.lengthOf(page));
+    if (pages > 0) {
+      dirty.cutStart(page, pages);
+      this.markTaken(page, pages);
+      ctl[LOW_WATER] = Math.max(ctl[LOW_WATER] - pages, 0);
+    }
+    unlockWord(ctl, LOCK);
+    if (pages === 0) return 0;
+    const isDiscarded = discard(this.bytesOf(page, pages));
+    this.giveAs(page, pages, !isDiscarded);
+    return isDiscarded ? pages * PAGE_BYTES : 0;
+  }
+
+  /** Returns the bytes of dirty pages that nobody has needed since the last call. */
+  unusedBytes(): number {
+    const { ctl, dirty } = this;
+    lockWord(ctl, LOCK);
+    const pages = Math.min(ctl[LOW_WATER], dirty.pages);
+    ctl[LOW_WATER] = dirty.pages;
+    unlockWord(ctl, LOCK);
+    return pages * PAGE_BYTES;
+  }
+
+  private bytesOf(page: number, pages: number): Uint8Array {
+    const start = (page % PAGES_PER_SEGMENT) * PAGE_BYTES;
+    return this.u8[Math.floor(page / PAGES_PER_SEGMENT)].subarray(start, start + pages * PAGE_BYTES);
+  }
+
+  // ---- sizes
+
+  /** Returns the sizes of one moment. It takes the lock, because a run leaves its list for a moment when it is cut. */
+  sizes(): PoolSizes {
+    const { ctl, dirty } = this;
+    lockWord(ctl, LOCK);
+    const freeBytes = this.freeBytes(true);
+    const usedBytes = this.totalBytes - freeBytes - (ctl[CLEAN_SET_ASIDE] + 1) * PAGE_BYTES;
+    const sizes = { usedBytes, freeBytes, dirtyBytes: dirty.pages * PAGE_BYTES, readyBytes: dirty.slots * SLAB_BYTES };
+    unlockWord(ctl, LOCK);
+    return sizes;
+  }
+
+  private freeBytes(withSpare: boolean): number {
+    return (this.dirty.pages + this.clean.pages + (withSpare ? this.spare.pages : 0)) * PAGE_BYTES;
+  }
+
+  /** Returns the bytes of the pages that are used or dirty. */
+  residentBytes(): number {
+    const { usedBytes, dirtyBytes } = this.sizes();
+    return usedBytes + dirtyBytes;
+  }
 }

@@ -34,7 +34,7 @@ export class EmbeddedHost implements Host {
   /** V8 does not count shared memory. This buffer stands in for it, so that closed servers are collected before there are many. */
   readonly weight = new ArrayBuffer(WEIGHT_BYTES, { maxByteLength: WEIGHT_BYTES });
   /** Hundreds of servers may wait for their collection, and a process has 128 TiB. */
-  readonly maxShardBytes = 8 * 2 ** 30;
+  readonly maxDataBytes = 8 * 2 ** 30;
   /** Resolves at the end of the server; rejects if it was a failure. */
   readonly closed: Promise<void>;
   hasEnded = false;

@@ -21,8 +21,8 @@ export type Timer = Pick<NodeJS.Timeout, 'close' | 'unref'>;
 export class ServerEndedError extends Error {}
 
 export interface Host {
-  /** The address space for the data of a shard, or Infinity for as much as the machine's memory allows. */
-  readonly maxShardBytes: number;
+  /** The address space for the data of all shards, or Infinity for as much as the machine's memory allows. */
+  readonly maxDataBytes: number;
   readonly clock: Clock;
   /** Returns the Unix time in µs. */
   nowMicros(): number;
@@ -53,7 +53,7 @@ export interface Host {
 }
 
 export const processHost: Host = {
-  maxShardBytes: Number.POSITIVE_INFINITY,
+  maxDataBytes: Number.POSITIVE_INFINITY,
   clock: systemClock,
   nowMicros: microsecondClock(systemClock),
   soon: (run) => void setImmediate(run),

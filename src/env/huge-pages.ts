@@ -1,13 +1,23 @@
-/** Huge pages for the shared memory. */
+/** Huge pages for the shared memory. With them, random reads over a large data set miss the processor's cache of addresses far less. */
 import { readFileSync } from 'node:fs';
+import { isBuiltin } from 'node:module';
 
 const MODE_FILE = '/sys/kernel/mm/transparent_hugepage/enabled';
 
-/** Returns true if the kernel gives huge pages to processes that request them (`madvise`), and false if it always or never does. */
-export function hugePagesOnRequest(): boolean {
+/** Returns true if the server should ask for huge pages: the kernel gives them only on request (`madvise`), and the user has not said no. */
+export function wantsHugePages(): boolean {
+  if (process.env['SKEIN_HUGE_PAGES'] === 'no') return false;
   try {
     return readFileSync(MODE_FILE, 'latin1').includes('[madvise]');
   } catch {
     return false;
   }
+}
+
+/**
+ * Returns true if the C library has to ask for them, which it does for all of its memory. With `node:ffi` the server asks by itself, and only
+ * for the pages of its data.
+ */
+export function needsHugePagesFromLibc(): boolean {
+  return !isBuiltin('node:ffi') && wantsHugePages();
 }

@@ -17,6 +17,7 @@ const SHORT_FILES = [
   'test/compat/states-go-round.test.ts',
   'test/e2e/server/socket-passage.test.ts',
   'test/e2e/server/local-secrets.test.ts',
+  'test/e2e/server/page-pool.test.ts',
 ];
 const FILES = [
   ...SHORT_FILES,

@@ -6,7 +6,7 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { hugePagesOnRequest } from '../../src/env/huge-pages.ts';
+import { needsHugePagesFromLibc } from '../../src/env/huge-pages.ts';
 import { freePort } from './free-port.ts';
 import { RespClient } from './resp-client.ts';
 import { PROJECT_DIRECTORY, type ServerCommand } from './server-command.ts';
@@ -58,7 +58,7 @@ const SPREAD: Options = process.env['VITEST'] === undefined ? {} : { 'connection
 /** src/main.ts would set these environment variables itself. */
 const PREPARED: Readonly<Record<string, string>> = {
   NODE_COMPILE_CACHE: join(tmpdir(), 'node-compile-cache'),
-  ...(hugePagesOnRequest() ? { GLIBC_TUNABLES: 'glibc.malloc.hugetlb=1' } : {}),
+  ...(needsHugePagesFromLibc() ? { GLIBC_TUNABLES: 'glibc.malloc.hugetlb=1' } : {}),
 };
 const LOG_LIMIT_BYTES = 4 << 20;
 

@@ -29,7 +29,7 @@ export const MEMORY_HELP = [
   'MALLOC-STATS',
   '    Blocks and pages of each shard.',
   'PURGE',
-  '    Does nothing: shared memory is not returned to the system.',
+  '    Return free pages to the system. This needs Node.js 26 on Linux.',
   'STATS',
   '    Memory usage by purpose.',
   'USAGE <key> [SAMPLES <count>]',

@@ -3,9 +3,11 @@
  * without latches, so those of different shards are not from the same moment.
  */
 
+import { PURGE_STEP_BYTES } from '../../../native-free-shm/pool-keeper.ts';
 import type { ServerContext, Session } from '../../engine/api/session.ts';
-import { arenaBytes, tableBytes } from '../../engine/stats/info.ts';
-import { residentBytes } from '../../engine/stats/resident-memory.ts';
+import { tableBytes } from '../../engine/stats/info.ts';
+import { MemoryUse, poolsOf } from '../../engine/stats/memory-use.ts';
+import { pageDiscarder } from '../../env/page-advice.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
@@ -24,36 +26,24 @@ function sum<T>(items: readonly T[], of: (item: T) => number): number {
 }
 
 /** The current statistics. Sizes are in bytes. */
-class MemoryStats {
-  readonly used: number;
-  /** The bytes in the blocks of the shards. */
-  readonly allocated: number;
+class MemoryStats extends MemoryUse {
   readonly peak: number;
-  /** The bytes of the pages in use. */
-  readonly active: number;
-  /** The bytes of the pages that have ever been used. They are not returned to the system. */
-  readonly resident: number;
   readonly clients: number;
   readonly clientCount: number;
-  readonly journals: number;
   readonly keys: number;
   /** The databases that have keys. */
   readonly databases: { db: number; table: number; expiries: number }[] = [];
-  /** The bytes of tables, expiry heaps, scripts and buffers of connections. `used` does not include journals, so they do not count here. */
+  /** The bytes of tables, expiry heaps, scripts, buffers of connections and logs. */
   overhead = 0;
 
   constructor(server: ServerContext) {
+    super(server);
     const { spaces } = server;
     const clients = server.clients.list();
-    this.used = server.usedBytes();
-    this.allocated = arenaBytes(server);
-    this.overhead += Math.max(0, this.used - this.allocated);
-    this.peak = server.samples.peakBytes(this.used);
-    this.active = sum(spaces, (space) => space.arena.usedPageBytes());
-    this.resident = sum(spaces, (space) => space.arena.committedBytes());
+    this.overhead += Math.max(0, this.usedBytes - this.dataBytes);
+    this.peak = server.samples.peakBytes(this.usedBytes);
     this.clients = sum(clients, (client) => client.totalBytes);
     this.clientCount = clients.length;
-    this.journals = sum(server.journals, (journal) => journal.head() - journal.written());
     this.overhead += sum(spaces, (space) => space.slots?.bytes ?? 0);
     let keys = 0;
     for (let db = 0; db < spaces[0].rootCount; db++) {
@@ -76,9 +66,9 @@ function ratio(part: number, whole: number): number {
 
 export function memoryStats(session: Session, _args: Args, reply: ReplyWriter): void {
   const stats = new MemoryStats(session.server);
-  const { used, allocated, peak, active, resident, databases } = stats;
+  const { usedBytes: used, dataBytes: allocated, activeBytes: active, residentBytes: resident } = stats;
+  const { peak, rss, databases } = stats;
   const { scriptBytes, libraryBytes } = session.server.scripting.stats();
-  const rss = residentBytes();
   const dataset = Math.max(0, used - stats.overhead);
   const head: [name: string, value: number, isRatio?: boolean][] = [
     ['peak.allocated', peak],
@@ -89,7 +79,7 @@ export function memoryStats(session: Session, _args: Args, reply: ReplyWriter): 
     ['clients.slaves', session.server.replication.keptBytes().replicas],
     ['clients.normal', stats.clients],
     ['cluster.links', session.server.peerLinks?.unsentBytes ?? 0],
-    ['aof.buffer', stats.journals],
+    ['aof.buffer', stats.journalBytes],
     ['lua.caches', scriptBytes],
     ['functions.caches', libraryBytes],
   ];
@@ -109,8 +99,8 @@ export function memoryStats(session: Session, _args: Args, reply: ReplyWriter): 
     ['allocator-rss.bytes', resident - active],
     ['rss-overhead.ratio', ratio(rss, resident), true],
     ['rss-overhead.bytes', rss - resident],
-    ['fragmentation', ratio(rss, used), true],
-    ['fragmentation.bytes', rss - used],
+    ['fragmentation', ratio(rss, stats.neededBytes), true],
+    ['fragmentation.bytes', rss - stats.neededBytes],
   ];
   reply.map(head.length + databases.length + tail.length);
   for (const figure of head) replyFigure(reply, ...figure);
@@ -132,20 +122,21 @@ function replyFigure(reply: ReplyWriter, name: string, value: number, isRatio = 
 export function memoryDoctor(session: Session, _args: Args, reply: ReplyWriter): void {
   const stats = new MemoryStats(session.server);
   const findings: string[] = [];
-  const { used, peak, active } = stats;
+  const { usedBytes: used, peak, dataBytes, slabFreeBytes, dirtyBytes } = stats;
   if (used < LITTLE_BYTES) {
     findings.push('There is so little data that its memory says nothing yet. Ask again when there is more.');
   } else {
-    if (peak > used * HIGH_PEAK_RATIO) {
-      findings.push(
-        'Peak: at some time there was much more data than now. Shared memory that was touched once stays with the process; it is used again when data grows.',
-      );
+    if (peak > used * HIGH_PEAK_RATIO && dirtyBytes > LITTLE_BYTES) {
+      const fate =
+        pageDiscarder() === null
+          ? 'They are used again when data grows. Returning them to the system needs Node.js 26 on Linux.'
+          : 'They go back to the system within seconds, or at once with MEMORY PURGE.';
+      findings.push(`Peak: at some time there was much more data than now, and free pages are resident. ${fate}`);
     }
-    if (active > used * HIGH_FRAGMENTATION_RATIO) {
+    if (dataBytes + slabFreeBytes > dataBytes * HIGH_FRAGMENTATION_RATIO && slabFreeBytes > LITTLE_BYTES)
       findings.push(
-        'Fragmentation: in the pages that hold data much is free. New values of about the same size will fill it.',
+        'Fragmentation: much of the pages that hold data is free. New values of about the same size fill them.',
       );
-    }
     if (stats.clientCount > 0 && stats.clients / stats.clientCount > MANY_CLIENT_BYTES) {
       findings.push(
         'Clients: the connections hold many bytes each, because of long pipelines or of readers that are slow. CLIENT LIST shows which.',
@@ -153,20 +144,41 @@ export function memoryDoctor(session: Session, _args: Args, reply: ReplyWriter):
     }
     if (findings.length === 0) findings.push('Nothing about the memory is out of the ordinary.');
   }
-  reply.verbatim(`${findings.join('\n')}\n`, 'txt');
+  reply.verbatim(`${[...findings, residentParts(stats)].join('\n')}\n`, 'txt');
 }
 
-export function memoryMallocStats(session: Session, _args: Args, reply: ReplyWriter): void {
-  const { spaces } = session.server;
-  const lines = spaces.map(
+function residentParts(use: MemoryUse): string {
+  const parts: [string, number][] = [
+    ['data', use.dataBytes],
+    ['free space between data', use.slabFreeBytes],
+    ['logs and snapshots', use.logBytes],
+    ['free pages', use.dirtyBytes],
+    ['Node.js and connections', use.runtimeBytes],
+  ];
+  const inMib = (bytes: number): string => `${(bytes / MIB).toFixed(1)} MB`;
+  return `Of ${inMib(use.rss)} resident: ${parts.map(([name, bytes]) => `${name} ${inMib(bytes)}`).join(', ')}.`;
+}
+
+export function memoryMallocStats({ server }: Session, _args: Args, reply: ReplyWriter): void {
+  const pools = poolsOf(server).map((pool, number) => {
+    const { usedBytes, dirtyBytes } = pool.sizes();
+    return `pool ${number}: pages in use ${usedBytes} bytes, free and resident ${dirtyBytes} bytes, capacity ${pool.capacityBytes} bytes`;
+  });
+  const shards = server.spaces.map(
     ({ arena }, shard) =>
-      `shard ${shard}: ${arena.liveBlocks()} blocks of ${arena.liveBytes()} bytes, ` +
-      `pages in use ${arena.usedPageBytes()} bytes, touched ${arena.committedBytes()} bytes, room ${arena.capacityBytes()} bytes`,
+      `shard ${shard}: ${arena.liveBlocks()} blocks of ${arena.liveBytes()} bytes, pages in use ${arena.usedPageBytes()} bytes`,
   );
-  reply.verbatim(`skein-arena\n${lines.join('\n')}\n`, 'txt');
+  reply.verbatim(`skein-arena\n${[...shards, ...pools].join('\n')}\n`, 'txt');
 }
 
-/** Does nothing, because shared memory is not returned to the system. */
-export function memoryPurge(_session: Session, _args: Args, reply: ReplyWriter): void {
+/** Returns the free pages to the system. Like Redis without jemalloc, it replies OK if the process cannot; INFO has `mem_returns_pages`. */
+export function memoryPurge({ server }: Session, _args: Args, reply: ReplyWriter): void {
+  const discard = pageDiscarder();
+  if (discard === null) return reply.ok();
+  for (const pool of poolsOf(server)) {
+    // Other threads may go on freeing pages, so only as many are returned as are free now.
+    let leftBytes = pool.sizes().dirtyBytes;
+    for (let bytes = 1; leftBytes > 0 && bytes > 0; leftBytes -= bytes) bytes = pool.purge(PURGE_STEP_BYTES, discard);
+  }
   reply.ok();
 }

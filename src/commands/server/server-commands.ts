@@ -265,7 +265,7 @@ export const SERVER_COMMANDS: CommandSpec[] = [
       session: memoryMallocStats,
     }),
     command('purge', '4.0.0', 2, [], [], {
-      summary: 'Does nothing: shared memory is not returned to the system.',
+      summary: 'Returns free pages to the system.',
       complexity: 'O(1)',
       tips: PURGE_TIPS,
       session: memoryPurge,

@@ -30,6 +30,8 @@ export interface ShardMaintenanceParts {
   owns: (shard: number) => boolean;
   /** Returns true if the shard's owner is stuck (rule "stuck workers"). */
   isAbandoned: (shard: number) => boolean;
+  /** Gives the pool back the free pages that a shard's journal and snapshot store hold. It is called under the shard's latch. */
+  trimLogs?: (shard: number) => void;
   /** The shared words of the process, indexed by PROCESS. */
   process: Int32Array;
   args: Args;
@@ -115,6 +117,8 @@ export class ShardMaintenance {
     // Freed memory would be kept for a snapshot. Only that of a file delays the freeing, because those of connections may never all end.
     const freed = !blocks.isFileCapturing && ks.freeDropped(STEPS_PER_SLICE);
     ks.arena.freeOrphans();
+    ks.arena.trim();
+    this.parts.trimLogs?.(shard);
     // A load has sized the tables for keys that are still to come.
     const rehashed = ctx.placement?.isLoading(shard) !== true && ks.rehash(STEPS_PER_SLICE);
     const evicted = this.evictTracked(shard);

@@ -1,5 +1,6 @@
 /** The data for INFO. ServerContext (src/engine/api/session.ts) provides it. All of it is read without waiting for other threads. */
 
+import type { PagePool } from '../../../native-free-shm/page-pool.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { LinkState } from '../../storage/backlog/link-state.ts';
 import type { ReplicaTable } from '../../storage/backlog/replica-table.ts';
@@ -14,7 +15,7 @@ import type { ShardLoads } from './shard-loads.ts';
 
 /** The statistics of a shard. */
 export interface InfoSpace {
-  readonly arena: { liveBytes(): number; usedPageBytes(): number; committedBytes(): number };
+  readonly arena: { liveBytes(): number; usedPageBytes(): number; readonly pool: PagePool };
   /** The number of databases that exist, hidden ones included. */
   readonly rootCount: number;
   count(db: number): number;

@@ -7,11 +7,12 @@ import os from 'node:os';
 import { listenersOf, mainPort } from '../../config/listeners.ts';
 import { supervisorOf } from '../../config/supervisor-of.ts';
 import { REDIS_VERSION, SKEIN_VERSION } from '../../config/version.ts';
+import { pageDiscarder } from '../../env/page-advice.ts';
 import { CLIENT_FLAG } from './client-records.ts';
 import { InfoFields } from './info-fields.ts';
 import type { InfoCommand, InfoSource, InfoSpace } from './info-source.ts';
 import { sendsRedirects } from './info-source.ts';
-import { residentBytes } from './resident-memory.ts';
+import { MemoryUse } from './memory-use.ts';
 import { SAVE } from './save-state.ts';
 import type { CounterName } from './server-counters.ts';
 
@@ -41,11 +42,6 @@ function sum<T>(items: readonly T[], of: (item: T) => number): number {
   let total = 0;
   for (const item of items) total += of(item);
   return total;
-}
-
-/** Returns the memory of the allocated blocks of all shards. */
-export function arenaBytes(source: Pick<InfoSource, 'spaces'>): number {
-  return sum(source.spaces, (space) => space.arena.liveBytes());
 }
 
 /** Returns the size of a database's hash table in one shard. */
@@ -124,18 +120,15 @@ function ratio(part: number, whole: number): string {
 }
 
 function memory(source: InfoSource, fields: InfoFields): void {
-  const used = source.usedBytes();
-  const allocated = arenaBytes(source);
-  const active = sum(source.spaces, (space) => space.arena.usedPageBytes());
-  const resident = sum(source.spaces, (space) => space.arena.committedBytes());
-  const rss = residentBytes();
+  const use = new MemoryUse(source);
+  const { usedBytes: used, dataBytes: allocated, activeBytes: active, residentBytes: resident, rss } = use;
   const peak = source.samples.peakBytes(used);
   fields.bytes('used_memory', used);
   fields.bytes('used_memory_rss', rss);
   fields.bytes('used_memory_peak', peak);
   fields.add('used_memory_peak_perc', `${ratio(used * 100, peak)}%`);
-  // Scripts and connections are overhead, too.
-  const overhead = overheadBytes(source) + Math.max(0, used - allocated);
+  // Scripts, connections and logs are overhead, too.
+  const overhead = overheadBytes(source) + Math.max(0, used - use.dataBytes);
   const dataset = Math.max(0, used - overhead);
   fields.add('used_memory_overhead', overhead);
   // Nothing that counts exists at the start.
@@ -168,20 +161,20 @@ function memory(source: InfoSource, fields: InfoFields): void {
   fields.add('allocator_rss_bytes', resident - active);
   fields.add('rss_overhead_ratio', ratio(rss, resident));
   fields.add('rss_overhead_bytes', rss - resident);
-  fields.add('mem_fragmentation_ratio', ratio(rss, used));
-  fields.add('mem_fragmentation_bytes', rss - used);
+  fields.add('mem_fragmentation_ratio', ratio(rss, use.neededBytes));
+  fields.add('mem_fragmentation_bytes', rss - use.neededBytes);
+  fields.add('mem_runtime', use.runtimeBytes);
+  fields.add('mem_logs_and_snapshots', use.logBytes);
+  fields.add('mem_returns_pages', +(pageDiscarder() !== null));
   fields.add('mem_clients_normal', source.clients.totalBytes());
-  fields.add(
-    'mem_aof_buffer',
-    sum(source.journals, (journal) => journal.head() - journal.written()),
-  );
+  fields.add('mem_aof_buffer', use.journalBytes);
   const { backlog, replicas } = source.replication.keptBytes();
   fields.add('mem_clients_slaves', replicas);
   fields.add('mem_replication_backlog', backlog);
   fields.add('mem_total_replication_buffers', backlog + replicas);
   fields.add('mem_cluster_links', source.peerLinks?.unsentBytes ?? 0);
-  // The field used_memory is what maxmemory counts, so none of it is left out for eviction.
-  fields.zeros('mem_not_counted_for_evict', 'allocator_muzzy');
+  fields.add('mem_not_counted_for_evict', use.notCountedBytes);
+  fields.zeros('allocator_muzzy');
   fields.add('mem_allocator', 'skein-arena');
   fields.zeros('active_defrag_running');
   fields.add(

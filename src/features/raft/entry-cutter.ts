@@ -38,7 +38,7 @@ export class EntryCutter {
     for (let shard = first; shard < end; shard++) {
       const words = new JournalWords(memory, shard);
       this.words.push(words);
-      this.chains.push(new ChainReader(memory.chains[shard], memory, words));
+      this.chains.push(new ChainReader(memory.pools[shard], memory, words));
     }
   }
 

@@ -6,7 +6,7 @@ import type { PeriodicTask } from '../threads/periodic-tasks.ts';
 import type { Acceptor } from './acceptor.ts';
 
 export function acceptorTasks(acceptor: Acceptor): PeriodicTask[] {
-  const { access, counters, samples, shutdown, saving, prefaulter, journalThreads, latchHolds, log, settings } =
+  const { access, counters, samples, shutdown, saving, freePages, journalThreads, latchHolds, log, settings } =
     acceptor;
   const { runningScripts, clientRecords } = acceptor;
   const usedBytes = (): number => access.liveBytes() + runningScripts.storedBytes + clientRecords.dynamicBytes();
@@ -19,7 +19,7 @@ export function acceptorTasks(acceptor: Acceptor): PeriodicTask[] {
     { name: 'end the process if a shard is half changed', everyMs: 100, run: () => shutdown.checkShards() },
     { name: 'take snapshots at save points, rewrite journals', everyMs: 100, run: () => saving.tick() },
     { name: 'route connections', everyMs: ROUND_MS, run: () => acceptor.router.tick() },
-    { name: 'prefault memory', everyMs: 100, run: () => prefaulter.tick() },
+    { name: 'prefault pages, and return unused ones', everyMs: 100, run: () => freePages.tick() },
     { name: 'start journal threads that are needed', everyMs: 100, run: () => journalThreads.tick() },
     { name: 'start and end workers', everyMs: 100, run: () => acceptor.pool.tick() },
     { name: 'balance shards', everyMs: 1000, run: () => acceptor.balancer.tick() },

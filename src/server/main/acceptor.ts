@@ -37,8 +37,8 @@ import { Saving } from '../persistence/saving.ts';
 import { Snapshots } from '../persistence/snapshots.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
 import { commandsNamedBy } from '../threads/command-names.ts';
+import { FreePages } from '../threads/free-pages.ts';
 import { IdleMode } from '../threads/idle-mode.ts';
-import { MemoryPrefaulter } from '../threads/memory-prefaulter.ts';
 import { handleMessage } from '../threads/message-handlers.ts';
 import { maxClients, openFileLimit } from '../threads/open-files.ts';
 import { runPeriodically } from '../threads/periodic-tasks.ts';
@@ -88,7 +88,7 @@ export class Acceptor {
   private readonly manager: ServiceManager;
   readonly snapshots: Snapshots;
   readonly saving: Saving;
-  readonly prefaulter: MemoryPrefaulter;
+  readonly freePages: FreePages;
   readonly journalThreads: JournalThreads;
   readonly latchHolds: LatchHoldReport;
   readonly clientPause: ClientPause;
@@ -131,7 +131,7 @@ export class Acceptor {
         workerLinks.length,
         { shards, isStriped: dataDirectory.isStriped },
         host.clock.wallMs(),
-        host.maxShardBytes,
+        host.maxDataBytes,
         starts,
       ),
     ));
@@ -196,7 +196,7 @@ export class Acceptor {
       ...{ host, memory, supervisor, settings, log, renewal },
       threads: this.threads + 1,
     });
-    this.prefaulter = new MemoryPrefaulter(shared, access, host);
+    this.freePages = new FreePages(access, settings, host);
     this.latchHolds = new LatchHoldReport(host, this.commands, access, shared, (text) => log.line('warning', text));
     this.newConnections = new NewConnections({
       ...{ settings, clock: host.clock, access, workers, counters: counters.own(workers) },

@@ -1,6 +1,5 @@
 /** Creates all memory that the threads of the process share. */
 
-import { totalmem } from 'node:os';
 import { Counters } from '../../../native-free-shm/counters.ts';
 import type { SettingsMemory, SettingsStore } from '../../config/settings-store.ts';
 import { createAclLog } from '../../engine/acl/acl-log.ts';
@@ -19,13 +18,15 @@ import { createServerSamples } from '../../engine/stats/server-samples.ts';
 import { createShardLoads } from '../../engine/stats/shard-loads.ts';
 import { createSlotLoads } from '../../engine/stats/slot-loads.ts';
 import { createSlowLog } from '../../engine/stats/slow-log.ts';
+import { addressLimits } from '../../env/address-space.ts';
 import { random32 } from '../../env/random.ts';
 import { newHistoryId } from '../../storage/backlog/history-id.ts';
 import { createReplicationMemory } from '../../storage/backlog/replication-memory.ts';
 import type { Sharding } from '../../storage/files/data-set.ts';
 import { createJournalMemory } from '../../storage/journal/journal-memory.ts';
 import { SLOTS } from '../../storage/keyspace/slot.ts';
-import { arenaCapacity, createSharedMemory } from '../../storage/shard/shared-memory.ts';
+import { poolCapacity, spareBytes } from '../../storage/shard/pool-capacity.ts';
+import { createSharedMemory } from '../../storage/shard/shared-memory.ts';
 import { createTopologyMemory } from '../../storage/shard/topology.ts';
 import { TlsStore } from '../net/tls-store.ts';
 import { clientCapacity } from '../threads/open-files.ts';
@@ -48,11 +49,11 @@ export function createProcessMemory(
   firstWorkers: number,
   { shards, isStriped = false }: Sharding,
   startedMs: number,
-  maxShardBytes: number,
+  maxDataBytes: number,
   starts: readonly MainStart[],
 ): ProcessMemory {
   const workers = maxWorkers(settings.number('max-workers'), firstWorkers);
-  const arenaBytes = Math.min(arenaCapacity(totalmem()), maxShardBytes);
+  const capacity = poolCapacity(addressLimits(), shards, maxDataBytes);
   const databases = settings.number('databases');
   const hashKey = starts.find((start) => start.hashKey !== undefined)?.hashKey ?? [random32() | 0, random32() | 0];
   const shared = createSharedMemory({
@@ -62,15 +63,17 @@ export function createProcessMemory(
     databases,
     // A replica loads the snapshot of its master into hidden databases.
     rootCount: 2 * databases,
-    arenaBytes,
+    ...capacity,
     hashKey,
     hasSlotIndex: settings.flag('cluster-enabled'),
     isStriped,
   });
+  const pools = shared.shards.map(({ arena }) => arena.pool);
   return {
     shared,
     settings: settingsMemory,
     journal: createJournalMemory(shards, {
+      pools,
       lanes: Math.min(shards - 1, MAX_SYNC_LANES),
       isStriped,
       feedsRaftLog: settings.flag('raft'),
@@ -97,6 +100,6 @@ export function createProcessMemory(
     topology: createTopologyMemory(settings.flag('cluster-enabled')),
     features: Object.assign({}, ...starts.map((start) => start.createMemory?.(shared))),
     saves: createSaveState(startedMs),
-    replication: createReplicationMemory(workers, newHistoryId(), maxShardBytes),
+    replication: createReplicationMemory(workers, newHistoryId(), spareBytes(capacity.arenaBytes), pools[0]),
   };
 }

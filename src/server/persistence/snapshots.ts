@@ -5,7 +5,7 @@
  * Invariant 2: the background thread runs before the cut. If it cannot start, no snapshot has begun.
  */
 
-import { PagePrefaulter } from '../../../native-free-shm/page-prefaulter.ts';
+import { PoolKeeper } from '../../../native-free-shm/pool-keeper.ts';
 import { snapshotMemoryBound } from '../../../native-free-shm/snapshot-memory-gauge.ts';
 import { needsUsage, readKeyUsage } from '../../commands/server/key-usage-setting.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
@@ -31,8 +31,8 @@ import { BackgroundThread } from './background-thread.ts';
 
 /** With less data a snapshot is over before clients notice it. */
 const LARGE_BYTES = 64 * 1024 * 1024;
-/** Memory for old bytes that is prefaulted before the cut, per shard. */
-const PREFAULTED_BYTES = 2 * 1024 * 1024;
+/** Memory for old bytes that is prefaulted before the cut, per pool. */
+const PREFAULTED_BYTES = 4 * 1024 * 1024;
 const STOP_POLL_MS = 2;
 /** The name of a file while it is being written. */
 export const WORKING_NAME = `temp-${process.pid}.rdb`;
@@ -213,10 +213,9 @@ export class Snapshots {
 
   /** Prefaults memory for old bytes, so that commands do not wait for the system's page faults. */
   private async prefaultStores(): Promise<void> {
-    const { access, shared } = this.parts;
-    for (const [shard, { snapshot }] of shared.shards.entries()) {
-      const prefaulter = new PagePrefaulter(snapshot.store, access.snapshots[shard].store.i32);
-      for (prefaulter.prepare(PREFAULTED_BYTES); prefaulter.wanted; await nextIteration()) prefaulter.step();
+    for (const pool of this.parts.access.pools) {
+      const keeper = new PoolKeeper(pool, () => null);
+      for (keeper.prepare(PREFAULTED_BYTES); keeper.hasWork; await nextIteration()) keeper.step();
     }
   }
 

@@ -33,6 +33,10 @@ export function shardMaintenance(worker: WorkerThread): Maintenance {
     },
     owns: (shard) => ownerOf[shard] === start.worker,
     isAbandoned: (shard) => heartbeats.ageMs(FIRST_WORKER + ownerOf[shard], host.clock.monotonicMs()) > STUCK_MS,
+    trimLogs(shard) {
+      access.snapshots[shard].store.trim();
+      durability.journals[shard].trim();
+    },
   });
   let scheduled = false;
   const run = (): void => {

@@ -66,6 +66,11 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
       },
     },
     { name: 'close snapshots of connections that have ended', everyMs: 100, run: () => worker.server.pasts.sweep() },
+    {
+      name: 'free the blocks that the replication stream no longer needs',
+      everyMs: 1000,
+      run: () => worker.replication.trim(),
+    },
     { name: 'continue deferred cleanup', everyMs: 100, run: () => cleanup.work() },
     {
       name: 'deliver pushes',

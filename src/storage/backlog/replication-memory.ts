@@ -1,14 +1,15 @@
 /**
  * Shared memory of replication: the stream of changes for replicas, the ids of its history, and the replicas themselves.
  *
- *   control    lock, database │ positions │ ids │ feeding workers │ a master's positions │ replicas │ table and free list of the chain
- *   segments   the blocks of the chain (native-free-shm/block-chain.ts); a block that was never used takes no memory
+ *   control    lock, database │ positions │ ids │ feeding workers │ a master's positions │ replicas │ table of the chain
+ *   pool       the blocks of the chain (native-free-shm/block-chain.ts)
  *
  * A position is a *replication offset*: the number of bytes in the stream before it.
  *
  * Invariant 1: everything but the replicas is read and changed under the lock. It is taken after all latches, and held only to copy bytes.
  */
-import type { ChainWords } from '../../../native-free-shm/block-chain.ts';
+import { type ChainWords, createChainPool, initChain } from '../../../native-free-shm/block-chain.ts';
+import type { PoolMemory } from '../../../native-free-shm/page-pool.ts';
 import { sharedBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
 import { APPLY_ERROR_BYTES } from './apply-error.ts';
 import { createMarksMemory } from './stream-marks.ts';
@@ -42,7 +43,7 @@ export interface ReplicationMemory {
   link: SharedArrayBuffer;
   /** See apply-error.ts. */
   applyError: SharedArrayBuffer;
-  segments: SharedArrayBuffer[];
+  pool: PoolMemory;
   /** See stream-marks.ts. */
   marks: SharedArrayBuffer;
   blockBytes: number;
@@ -50,18 +51,21 @@ export interface ReplicationMemory {
   workers: number;
 }
 
-/** Creates the memory with the history `id`. `maxBytes` is the address space for the stream. */
-export function createReplicationMemory(workers: number, id: string, maxBytes = MAX_BYTES): ReplicationMemory {
+/** Creates the memory with the history `id`. The stream takes at most `maxBytes` from `pool`, or from a pool of its own. */
+export function createReplicationMemory(
+  workers: number,
+  id: string,
+  maxBytes: number,
+  pool?: PoolMemory,
+): ReplicationMemory {
   const blocks = Math.floor(Math.min(maxBytes, MAX_BYTES) / BLOCK_BYTES);
   const bytes = blocks * BLOCK_BYTES;
-  const segments: SharedArrayBuffer[] = [];
-  for (let at = 0; at < bytes; at += SEGMENT_BYTES) segments.push(sharedBytes(Math.min(SEGMENT_BYTES, bytes - at)));
-  const control = sharedBytes(TABLE_BYTE + blocks * 8);
+  const control = sharedBytes(TABLE_BYTE + blocks * 4);
   const memory = {
     control,
     link: sharedBytes(LINK_BYTES),
     applyError: sharedBytes(APPLY_ERROR_BYTES),
-    segments,
+    pool: pool ?? createChainPool({ blockBytes: BLOCK_BYTES, blocks }, 1),
     marks: createMarksMemory(bytes),
     blockBytes: BLOCK_BYTES,
     blocks,
@@ -72,6 +76,7 @@ export function createReplicationMemory(workers: number, id: string, maxBytes = 
   words.f64[words.secondOffset] = -1;
   words.f64[words.slowest] = words.f64[words.exported] = Number.POSITIVE_INFINITY;
   words.i32[words.db] = -1;
+  initChain(words);
   return memory;
 }
 
@@ -83,8 +88,6 @@ export class StreamWords implements ChainWords {
   readonly lock = 0;
   /** The database of the last record, or -1 if the next one begins with SELECT. */
   readonly db = 1;
-  readonly freeCount = 2;
-  readonly freshCount = 3;
   /** It is 1 if changes are recorded. */
   readonly isOpen = 4;
   /** It is 1 if this server is a replica, and its stream is that of its master. */
@@ -98,7 +101,6 @@ export class StreamWords implements ChainWords {
   readonly feeders = FEEDERS_BYTE / 4;
   readonly replicas = REPLICAS_BYTE / 4;
   readonly blockTable = TABLE_BYTE / 4;
-  readonly freeBlocks: number;
   // Float64
   /** The position behind the last byte. */
   readonly head = FIRST_DOUBLE;
@@ -129,6 +131,5 @@ export class StreamWords implements ChainWords {
     this.i32 = wordsOf(control);
     this.f64 = new Float64Array(control, 0, TABLE_BYTE / 8);
     this.ids = Buffer.from(control, IDS_BYTE, ID_DIGITS * 2);
-    this.freeBlocks = this.blockTable + blocks;
   }
 }

@@ -53,12 +53,12 @@ export class StreamLog extends ChainAppender {
 
   constructor(memory: ReplicationMemory, wakeWorker: (worker: number) => void) {
     const words = new StreamWords(memory);
-    super(memory.segments, memory, words);
+    super(memory.pool, memory, words);
     this.words = words;
     this.memory = memory;
     this.link = new LinkState(memory.link);
     this.applyError = new ApplyError(memory.applyError);
-    this.reader = new ChainReader(memory.segments, memory, words);
+    this.reader = new ChainReader(memory.pool, memory, words);
     this.replicas = new ReplicaTable(memory);
     this.marks = new StreamMarks(memory.marks);
     this.wakeWorker = wakeWorker;
@@ -91,20 +91,30 @@ export class StreamLog extends ChainAppender {
 
   /** Takes the lock. Calls of `select` and `put` follow, then `commit`. */
   begin(): void {
-    const { i32, f64, lock, head, era } = this.words;
+    const { i32, f64, lock, head } = this.words;
     lockWord(i32, lock);
     this.marks.note(f64[head], this.database);
+    this.moveToHead();
+  }
+
+  private moveToHead(): void {
+    const { i32, f64, head, era } = this.words;
     if (this.end() === f64[head] && this.era === i32[era]) return;
     this.era = i32[era];
     this.moveTo(f64[head]);
   }
 
-  /** Works like ChainAppender.touchPages, but takes the lock itself. */
   override touchPages(start: number, end: number): void {
-    const { i32, lock } = this.words;
-    lockWord(i32, lock);
     if (this.isOpen) super.touchPages(start, end);
-    unlockWord(i32, lock);
+  }
+
+  /** Works like ChainAppender.trim, but takes the lock itself. */
+  override trim(): void {
+    if (!this.isOpen) return;
+    this.locked(() => {
+      this.moveToHead();
+      super.trim();
+    });
   }
 
   /** Writes SELECT if the last record was in another database. */
@@ -465,7 +475,7 @@ export class StreamLog extends ChainAppender {
     const { i32, f64, head, start, isOpen, era } = this.words;
     i32[era]++;
     this.marks.clear();
-    resetChain(this.words, this.memory, f64[head]);
+    resetChain(this.memory.pool, this.memory, this.words, f64[head]);
     f64[start] = f64[this.words.changed] = f64[head];
     f64[this.words.asked] = f64[this.words.awaited] = 0;
     this.moveTo(f64[head]);
@@ -479,8 +489,10 @@ export class StreamLog extends ChainAppender {
   close(next: string): boolean {
     return this.locked(() => {
       if (this.replicas.all().length > 0 || this.marks.feedBytes > 0 || this.exports.size > 0) return false;
-      const { i32, f64, ids, secondOffset, isOpen } = this.words;
+      const { i32, f64, ids, head, secondOffset, isOpen, era } = this.words;
       i32[isOpen] = 0;
+      i32[era]++;
+      resetChain(this.memory.pool, this.memory, this.words, f64[head]);
       ids.write(next + '0'.repeat(ID_DIGITS), 'latin1');
       f64[secondOffset] = -1;
       return true;

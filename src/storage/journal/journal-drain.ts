@@ -49,7 +49,7 @@ export class JournalDrain {
     this.i32 = words.i32;
     this.f64 = words.f64;
     this.shard = memory.firstShard + shard;
-    this.chain = new ChainReader(memory.chains[shard], memory, words);
+    this.chain = new ChainReader(memory.pools[shard], memory, words);
     this.files = files;
     this.bell = new Doorbell(words.i32, GLOBAL.bell);
   }

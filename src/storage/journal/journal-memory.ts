@@ -2,8 +2,8 @@
  * Shared memory of all journals: words for control, and per shard a chain of blocks with the record bytes that are not in the file yet.
  *
  *   control   global words 4 KiB │ area of shard 0 │ area of shard 1 │ …
- *   area      SHARD_BYTE: cache lines of 64 bytes, each written by one role │ ring of transaction parts │ block table │ free blocks
- *   chain     segments of at most 1 GiB, divided into blocks; a block that was never used takes no memory
+ *   area      SHARD_BYTE: cache lines of 64 bytes, each written by one role │ ring of transaction parts │ block table
+ *   chain     blocks from the pool of the shard's data
  *
  * A *position* counts the record bytes of a shard since the data set was created; it needs up to 53 bits. The byte at position p is in
  * block table[floor(p / blockBytes) mod blocks], at offset p mod blockBytes, so every thread can find every byte.
@@ -19,8 +19,8 @@
  * Invariant 5: head − written is less than 2^32, so the low 32 bits of the head (headLow) are enough for readers.
  */
 
-import { type ChainWords, resetChain } from '../../../native-free-shm/block-chain.ts';
-import { sharedBytes } from '../../../native-free-shm/shared-bytes.ts';
+import { type ChainWords, createChainPool, initChain, resetChain } from '../../../native-free-shm/block-chain.ts';
+import type { PoolMemory } from '../../../native-free-shm/page-pool.ts';
 import { createChangeTables } from './change-table.ts';
 
 export const GLOBAL_BYTES = 4096;
@@ -91,8 +91,6 @@ const SHARD_BYTE = {
   // These belong to the chain, and are used under the latch.
   floorBlock: 64,
   topBlock: 72,
-  freeCount: 80,
-  freshCount: 84,
   // The writer of the file uses these. `drain` is its lock: 0 free, 1 taken, 2 taken and a thread waits for it.
   drain: 128,
   writtenLow: 132,
@@ -121,7 +119,8 @@ export const PART_WORDS = 2;
 
 export interface JournalMemory {
   control: SharedArrayBuffer;
-  chains: SharedArrayBuffer[][];
+  /** The pool that each shard's blocks come from. */
+  pools: readonly PoolMemory[];
   /** The change tables of all shards (change-table.ts). */
   changes: SharedArrayBuffer;
   shards: number;
@@ -139,6 +138,8 @@ export interface JournalMemory {
 }
 
 export interface JournalMemoryOptions {
+  /** The pool of each shard. Without them the journals get one of their own. */
+  pools?: readonly PoolMemory[];
   /** The size of a block, a power of two. */
   blockBytes?: number;
   /** The max number of record bytes of a shard in memory; a multiple of blockBytes. All records of an operation must fit. */
@@ -165,18 +166,12 @@ export function createJournalMemory(shards: number, options: JournalMemoryOption
   const { firstShard = 0, lanes = 0, feedsRaftLog = false } = options;
   if (lanes > MAX_LANES) throw new RangeError(`${lanes} sync lanes, at most ${MAX_LANES}`);
   const blocks = chainBytes / blockBytes;
-  const chains: SharedArrayBuffer[][] = [];
-  for (let shard = 0; shard < shards; shard++) {
-    const segments: SharedArrayBuffer[] = [];
-    for (let at = 0; at < chainBytes; at += SEGMENT_BYTES)
-      segments.push(sharedBytes(Math.min(SEGMENT_BYTES, chainBytes - at)));
-    chains.push(segments);
-  }
+  const pools = options.pools ?? new Array(shards).fill(createChainPool({ blockBytes, blocks }, shards));
   const control = new SharedArrayBuffer(GLOBAL_BYTES + shards * areaBytes(blocks));
   const changes = createChangeTables(shards);
   const memory: JournalMemory = {
     control,
-    chains,
+    pools,
     changes,
     shards,
     blockBytes,
@@ -190,13 +185,14 @@ export function createJournalMemory(shards: number, options: JournalMemoryOption
   for (let shard = 0; shard < shards; shard++) {
     const words = new JournalWords(memory, shard);
     words.i32[words.fd] = -1;
+    initChain(words);
     if (feedsRaftLog) setStart(memory, words, { position: 0, fd: -1, fileBytes: 0, salt: 0, policy: POLICY.always });
   }
   return memory;
 }
 
 function areaBytes(blocks: number): number {
-  return roundUp(DATA_OFFSET + PART_RING * PART_WORDS * 8 + blocks * 8, 4096);
+  return roundUp(DATA_OFFSET + PART_RING * PART_WORDS * 8 + blocks * 4, 4096);
 }
 
 function roundUp(value: number, to: number): number {
@@ -205,6 +201,7 @@ function roundUp(value: number, to: number): number {
 
 /** A thread's access to the area of one shard: three typed arrays, and the index of each word in its array. */
 export class JournalWords implements ChainWords {
+  readonly shard: number;
   readonly i32: Int32Array;
   readonly f64: Float64Array;
   readonly i64: BigInt64Array;
@@ -213,8 +210,6 @@ export class JournalWords implements ChainWords {
   readonly db: number;
   readonly partHead: number;
   readonly epoch: number;
-  readonly freeCount: number;
-  readonly freshCount: number;
   readonly drain: number;
   readonly writtenLow: number;
   readonly fd: number;
@@ -224,7 +219,6 @@ export class JournalWords implements ChainWords {
   readonly policy: number;
   readonly syncRequested: number;
   readonly blockTable: number;
-  readonly freeBlocks: number;
   // Float64
   readonly head: number;
   readonly unsyncedSince: number;
@@ -242,6 +236,7 @@ export class JournalWords implements ChainWords {
 
   constructor(memory: JournalMemory, shard: number) {
     if (!(shard >= 0 && shard < memory.shards)) throw new RangeError(`no journal of shard ${shard}`);
+    this.shard = shard;
     this.i32 = new Int32Array(memory.control);
     this.f64 = new Float64Array(memory.control);
     this.i64 = new BigInt64Array(memory.control);
@@ -252,8 +247,6 @@ export class JournalWords implements ChainWords {
     this.db = word(SHARD_BYTE.db);
     this.partHead = word(SHARD_BYTE.partHead);
     this.epoch = word(SHARD_BYTE.epoch);
-    this.freeCount = word(SHARD_BYTE.freeCount);
-    this.freshCount = word(SHARD_BYTE.freshCount);
     this.drain = word(SHARD_BYTE.drain);
     this.writtenLow = word(SHARD_BYTE.writtenLow);
     this.fd = word(SHARD_BYTE.fd);
@@ -263,7 +256,6 @@ export class JournalWords implements ChainWords {
     this.policy = word(SHARD_BYTE.policy);
     this.syncRequested = word(SHARD_BYTE.syncRequested);
     this.blockTable = word(DATA_OFFSET + PART_RING * PART_WORDS * 8);
-    this.freeBlocks = this.blockTable + memory.blocks;
     this.head = long(SHARD_BYTE.head);
     this.unsyncedSince = long(SHARD_BYTE.unsyncedSince);
     this.floorBlock = long(SHARD_BYTE.floorBlock);
@@ -357,7 +349,7 @@ function setStart(memory: JournalMemory, words: JournalWords, start: JournalStar
   Atomics.add(i32, GLOBAL.partsWritten, i32[words.partHead] - i32[words.partTail]);
   i32[words.partTail] = i32[words.partHead];
   i32[words.epoch]++;
-  resetChain(words, memory, start.position);
+  resetChain(memory.pools[words.shard], memory, words, start.position);
   i32[words.fd] = start.fd;
   i32[words.salt] = start.salt | 0;
   i32[words.writeError] = 0;

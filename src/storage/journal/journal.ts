@@ -30,6 +30,7 @@ import { RecordLog } from './record-log.ts';
 
 /** The share of the chain that a transaction may fill. The rest is for records that are longer than estimated. */
 const TRANSACTION_SHARE = 0.75;
+const MAX_UNASKED_BYTES = 16 * 2 ** 20;
 /** Redis reads lines that begin with # into 1024 bytes. */
 export const MAX_LINE_BYTES = 1000;
 /** Writes wait while the ring of parts has fewer free entries. Each running operation adds at most one. */
@@ -61,7 +62,7 @@ export class Journal extends RecordLog {
   /** `files` is what drain() writes with. */
   constructor(memory: JournalMemory, shard: number, files: Files) {
     const words = new JournalWords(memory, shard);
-    super(memory.chains[shard], memory, words);
+    super(memory.pools[shard], memory, words);
     this.shard = memory.firstShard + shard;
     this.changes = new ChangeTable(memory.changes, shard);
     this.feedsRaftLog = memory.feedsRaftLog;
@@ -156,10 +157,10 @@ export class Journal extends RecordLog {
   reserve(bytes: number, inTransaction = false): boolean {
     const { i32, words } = this;
     const used = (i32[words.headLow] - i32[words.writtenLow]) >>> 0;
-    return (
-      used + bytes + 2 * this.blockBytes <=
-      (inTransaction ? this.capacityBytes * TRANSACTION_SHARE : this.capacityBytes)
-    );
+    const share = inTransaction ? TRANSACTION_SHARE : 1;
+    if (used + bytes + 2 * this.blockBytes > this.capacityBytes * share) return false;
+    // The pool's spare pages are enough for the backlog of all shards, so only a long record has to ask.
+    return bytes <= MAX_UNASKED_BYTES || bytes + this.backlogBytes <= this.pool.sizes().freeBytes * share;
   }
 
   // ---- without the latch -----------------------------------------------------------------------------------------

@@ -8,6 +8,7 @@ import { Heartbeats } from '../../../native-free-shm/heartbeats.ts';
 import { Latch } from '../../../native-free-shm/latch.ts';
 import { LatchPriority } from '../../../native-free-shm/latch-priority.ts';
 import { heldByMe } from '../../../native-free-shm/latch-watch.ts';
+import type { PagePool } from '../../../native-free-shm/page-pool.ts';
 import { SnapshotMemoryGauge } from '../../../native-free-shm/snapshot-memory-gauge.ts';
 import { KeyUsage } from '../keyspace/key-usage.ts';
 import { Keyspace } from '../keyspace/keyspace.ts';
@@ -34,6 +35,8 @@ export class ShardAccess {
   readonly headers: readonly ShardHeader[];
   readonly latches: readonly Latch[];
   readonly spaces: readonly Keyspace[];
+  /** The pools that the shards take their pages from, each of them once. */
+  readonly pools: readonly PagePool[];
   /** The shard of each hash slot. */
   readonly shardOfSlot: Uint8Array;
   readonly owners: ShardOwners;
@@ -89,6 +92,7 @@ export class ShardAccess {
       (shard, i) => new CopyOnWriteStore(shard.snapshot, this.spaces[i].arena, this.snapshotMemory),
     );
     const arenas = this.spaces.map((ks) => ks.arena);
+    this.pools = [...new Set(arenas.map(({ pool }) => pool))];
     this.versions = attachVersions(shared.versions, arenas, this.snapshots);
     this.latchPriority = new LatchPriority(this.process, PROCESS.latchPriority, thread, this.doorbells);
   }

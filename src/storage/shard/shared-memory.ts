@@ -3,6 +3,7 @@
  *
  *   process words (Int32)    state bits, latch priority, heartbeats and doorbells of all threads    one for the process
  *   slot map                 the shard of each hash slot                                         one for the process
+ *   pool                     the pages of data, snapshots, journals and the replication stream      one for the process, or a few
  *   shard header             latch, poison, newest time                                             one per shard
  *   shard roots              table and heap roots per database, dropped tables                      one per shard
  *   shard arena              data                                                                   one per shard
@@ -12,15 +13,17 @@
  * This memory describes a shard completely, so any thread can serve any key. Sockets, timers and files are not here.
  */
 
-import { type ArenaMemory, createArenaMemory } from '../../../native-free-shm/arena.ts';
+import { type ArenaMemory, createArenaIn } from '../../../native-free-shm/arena.ts';
 import { type CopyOnWriteMemory, createCopyOnWriteMemory } from '../../../native-free-shm/copy-on-write-store.ts';
 import { DOORBELL_WORDS } from '../../../native-free-shm/doorbell.ts';
 import { HEARTBEAT_WORDS } from '../../../native-free-shm/heartbeats.ts';
 import { LATCH_PRIORITY_WORDS } from '../../../native-free-shm/latch-priority.ts';
+import { createPoolMemory } from '../../../native-free-shm/page-pool.ts';
 import { SNAPSHOT_GAUGE_WORDS } from '../../../native-free-shm/snapshot-memory-gauge.ts';
 import { rootsBytes } from '../keyspace/keyspace.ts';
 import { createSlotMap } from '../keyspace/slot.ts';
 import { createInterestMemory, type InterestMemory } from './interest-memory.ts';
+import { spareBytes } from './pool-capacity.ts';
 import { createShardOwners } from './shard-owners.ts';
 import { createVersionMemory } from './shard-versions.ts';
 
@@ -228,13 +231,6 @@ export interface SharedMemory {
   hasSlotIndex: boolean;
 }
 
-const GIB = 2 ** 30;
-
-/** Returns the address space of a shard's arena on a machine with `memoryBytes` of memory: one shard may hold almost all data. */
-export function arenaCapacity(memoryBytes: number): number {
-  return Math.min(64, Math.ceil(memoryBytes / GIB) + 1) * GIB;
-}
-
 export interface SharedMemoryOptions {
   shards: number;
   /** The number of workers at the start. */
@@ -247,22 +243,27 @@ export interface SharedMemoryOptions {
   rootCount?: number;
   /** See createSlotMap. */
   isStriped?: boolean;
-  /** The address space of one shard's arena in bytes. */
+  /** The address space for the data of the shards that share a pool, in bytes. */
   arenaBytes: number;
+  /** The number of pools; the default is 1. See pool-capacity.ts. */
+  pools?: number;
   hasSlotIndex?: boolean;
   hashKey: [number, number];
 }
 
 /** Creates the memory of all shards and the process words. The system commits memory as it is used, so its size costs nothing. */
 export function createSharedMemory(options: SharedMemoryOptions): SharedMemory {
+  const { arenaBytes } = options;
+  const pools = Array.from({ length: options.pools ?? 1 }, () => createPoolMemory(arenaBytes, spareBytes(arenaBytes)));
   const shards: ShardMemory[] = [];
   for (let i = 0; i < options.shards; i++) {
+    const pool = pools[i % pools.length];
     shards.push({
       header: new SharedArrayBuffer(SHARD_INT_WORDS * 4 + (SHARD_F64.firstLifetime + options.databases) * 8),
       roots: new SharedArrayBuffer(rootsBytes(options.rootCount ?? options.databases, options.hasSlotIndex)),
-      arena: createArenaMemory(options.arenaBytes),
+      arena: createArenaIn(pool),
       interest: createInterestMemory(options.databases),
-      snapshot: createCopyOnWriteMemory(Math.ceil(options.arenaBytes / 2)),
+      snapshot: createCopyOnWriteMemory(pool),
     });
   }
   const process = new SharedArrayBuffer(PROCESS_WORDS * 4);

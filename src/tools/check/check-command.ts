@@ -1,8 +1,8 @@
 /** `skein check <file …>`: verifies files of a data set. On request it runs their records, cuts off a torn end, and skips bad records. */
 
 import { readSync } from 'node:fs';
-import { totalmem } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
+import { addressLimits } from '../../env/address-space.ts';
 import { OPEN, realDirectory, systemFiles } from '../../env/files.ts';
 import { COMMANDS } from '../../features/list.ts';
 import { checkNodeDirectory } from '../../features/raft/store/directory-check.ts';
@@ -18,8 +18,9 @@ import { raftDirectory } from '../../storage/files/raft-directory.ts';
 import { FileTooLargeError } from '../../storage/files/rdb-load.ts';
 import type { ValueValidator } from '../../storage/files/rdb-survey.ts';
 import { RdbValueReader, READ } from '../../storage/keyspace/rdb-value-reader.ts';
+import { poolCapacity } from '../../storage/shard/pool-capacity.ts';
 import { ShardAccess } from '../../storage/shard/shard-access.ts';
-import { arenaCapacity, createSharedMemory } from '../../storage/shard/shared-memory.ts';
+import { createSharedMemory } from '../../storage/shard/shared-memory.ts';
 import { DamagedRdbError } from '../../storage/types/rdb-reader.ts';
 import { replayDataSet } from './data-set-replay.ts';
 import { replayMember } from './member-replay.ts';
@@ -152,8 +153,8 @@ function isNodeDirectory(path: string): boolean {
 
 /** Reads a value like a start does, into temporary memory, and frees it. */
 function valueValidator(): ValueValidator {
-  const arenaBytes = arenaCapacity(totalmem());
-  const shared = createSharedMemory({ shards: 1, workers: 1, databases: 1, arenaBytes, hashKey: [1, 2] });
+  const capacity = poolCapacity(addressLimits(), 1);
+  const shared = createSharedMemory({ shards: 1, workers: 1, databases: 1, ...capacity, hashKey: [1, 2] });
   const [space] = new ShardAccess(shared, THREAD, THREAD).spaces;
   const { values } = space;
   const reader = new RdbValueReader(space);

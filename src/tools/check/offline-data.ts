@@ -1,5 +1,4 @@
 /** The shards of a server in the memory of one thread, without clients and journals. `skein check --replay` runs records on them. */
-import { totalmem } from 'node:os';
 import { dirname } from 'node:path';
 import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
 import { CommandContext } from '../../engine/api/command-context.ts';
@@ -9,6 +8,7 @@ import { failHalfApplied } from '../../engine/dispatch/record-errors.ts';
 import { ScriptRuntime } from '../../engine/scripting/script-runtime.ts';
 import { createScriptStore, ScriptStore } from '../../engine/scripting/script-store.ts';
 import { COUNTER_NAMES } from '../../engine/stats/server-counters.ts';
+import { addressLimits } from '../../env/address-space.ts';
 import { systemClock } from '../../env/clock.ts';
 import { systemFiles } from '../../env/files.ts';
 import { random32 } from '../../env/random.ts';
@@ -20,9 +20,10 @@ import { RdbFileWriter } from '../../storage/files/rdb-file-writer.ts';
 import { rdbLoadSteps } from '../../storage/files/rdb-load.ts';
 import { RdbOutput } from '../../storage/files/rdb-output.ts';
 import { SnapshotWriter } from '../../storage/files/snapshot-writer.ts';
+import { poolCapacity } from '../../storage/shard/pool-capacity.ts';
 import { ShardAccess } from '../../storage/shard/shard-access.ts';
 import type { ShardRange } from '../../storage/shard/shard-range.ts';
-import { arenaCapacity, createSharedMemory, FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
+import { createSharedMemory, FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
 
 /** No other thread waits for a latch, so a snapshot need not pause. */
 const FULL_SPEED = { uptimeMs: () => 0, nap() {}, afterSlice() {}, isSlow: () => false };
@@ -43,8 +44,8 @@ export class OfflineData {
 
   constructor({ shards, isStriped = false }: Sharding, databases: number) {
     const hashKey: [number, number] = [random32() | 0, random32() | 0];
-    const arenaBytes = arenaCapacity(totalmem());
-    const shared = createSharedMemory({ shards, isStriped, workers: 1, databases, arenaBytes, hashKey });
+    const capacity = poolCapacity(addressLimits(), shards);
+    const shared = createSharedMemory({ shards, isStriped, workers: 1, databases, ...capacity, hashKey });
     const access = new ShardAccess(shared, FIRST_WORKER, FIRST_WORKER);
     const { spaces, shardOfSlot } = access;
     const counters = new Float64Array(COUNTER_NAMES.length);

@@ -244,7 +244,9 @@ export class InProcess {
       workers: 1,
       databases: options.databases ?? 16,
       rootCount: options.rootCount ?? options.databases ?? 16,
-      arenaBytes: options.arenaBytes ?? 2 ** 30,
+      arenaBytes: options.arenaBytes ?? 2 ** 31,
+      // A test that sets the capacity fills one shard at a time.
+      pools: options.arenaBytes === undefined ? 1 : shards,
       hashKey: [0x12345678, 0x0abcdef0],
     }));
     const access = (this.access = new ShardAccess(shared, FIRST_WORKER, FIRST_WORKER));

@@ -81,7 +81,9 @@ test('MEMORY DOCTOR reports a high peak', () => {
   expect(String(call('MEMORY', 'DOCTOR'))).toContain('so little data');
   server.run('SET', 'large', 'x'.repeat(20_000_000));
   expect(String(call('MEMORY', 'DOCTOR'))).toContain('Nothing');
-  server.server.samples.sample(server.nowMs, server.server.counters, 100_000_000, 0);
+  server.run('SET', 'larger', 'x'.repeat(30_000_000));
+  server.server.samples.sample(server.nowMs, server.server.counters, 50_000_000, 0);
+  server.run('DEL', 'larger');
   expect(String(call('MEMORY', 'DOCTOR'))).toContain('Peak');
 });
 

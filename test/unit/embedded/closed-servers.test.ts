@@ -36,7 +36,7 @@ test.runIf(process.platform === 'linux')('closed servers leave nothing behind', 
     async function countAfter(servers) {
       for (let i = 0; i < servers; i++) {
         const { server } = await serve('EVAL "return redis.call([[SET]], [[k]], 1)" 0');
-        memories.push(new WeakRef(server.acceptor.memory.shared.shards[0].arena.segments[0]));
+        memories.push(new WeakRef(server.acceptor.memory.shared.shards[0].arena.pool.segments[0]));
       }
       for (let i = 0; i < 3; i++) await gc({ type: 'major', execution: 'async' });
       const { rss, heapUsed } = process.memoryUsage();

@@ -42,7 +42,7 @@ describe('an arena with two threads attached', () => {
       }
     }
     expect(table.count(root)).toBe(staying);
-    expect(memory.segments.length).toBe(3);
+    expect(memory.pool.segments.length).toBe(3);
     expect(heap.count(heapRoot)).toBe(staying);
     arena.release(ballast);
     expect(checkMemory(memory).liveBytes).toBe(arena.liveBytes());

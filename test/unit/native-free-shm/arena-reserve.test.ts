@@ -14,7 +14,9 @@ function copyOf(memory: ArenaMemory): ArenaMemory {
     Buffer.from(from).copy(Buffer.from(to));
     return to;
   };
-  return { control: copy(memory.control), pageTable: copy(memory.pageTable), segments: memory.segments.map(copy) };
+  const { control, pageTable, segments } = memory.pool;
+  const pool = { ...memory.pool, control: copy(control), pageTable: copy(pageTable), segments: segments.map(copy) };
+  return { ...memory, control: copy(memory.control), pool };
 }
 
 let turn = 0;
@@ -145,9 +147,9 @@ describe('Arena.reserve', () => {
 
   it('changes nothing', () => {
     const arena = new Arena(createArenaMemory(8 * MIB));
-    const before = [arena.mutations, arena.liveBytes(), arena.committedBytes()];
+    const before = [arena.mutations, arena.liveBytes(), arena.pool.residentBytes()];
     arena.reserve(MIB);
     arena.reserve(100 * MIB);
-    expect([arena.mutations, arena.liveBytes(), arena.committedBytes()]).toEqual(before);
+    expect([arena.mutations, arena.liveBytes(), arena.pool.residentBytes()]).toEqual(before);
   });
 });

@@ -16,7 +16,7 @@ const ENTRY_BYTES = 32;
 /** A table of numbers with values, in an arena with a CopyOnWriteStore. */
 class NumberTable {
   readonly memory = createArenaMemory(1 << 24);
-  readonly oldMemory = createCopyOnWriteMemory(1 << 24);
+  readonly oldMemory = createCopyOnWriteMemory(this.memory.pool);
   readonly arena = new Arena(this.memory);
   readonly snapshot = new CopyOnWriteStore(this.oldMemory, this.arena);
   readonly table = new HashTable(this.arena, 16, 28);

@@ -12,8 +12,6 @@ import { HistoryMoment } from './history-moment.ts';
 import { type CopyOwner, OldCopies } from './old-copies.ts';
 
 const BLOCKS_PER_STEP = 64;
-/** A private keyspace that has grown beyond this is given back to the system when no past is open. */
-const KEPT_BYTES = 16 * 2 ** 20;
 
 function servedShards(ctx: CommandContext): number[] {
   return Array.from(ctx.held.subarray(0, ctx.heldCount)).filter((shard) => ctx.mayUse(shard));
@@ -123,8 +121,7 @@ export class ClientPasts implements PastOpener {
   /** Closes the snapshots that one shard has ended, so that they end in the others too, and trims the copies. It is called periodically. */
   sweep(): void {
     for (const past of this.open) if (past instanceof ClientSnapshot && past.hasEnded()) past.close();
-    if (this.open.size === 0 && (this.oldCopies?.builder.arena.committedBytes() ?? 0) > KEPT_BYTES)
-      this.oldCopies = null;
+    if (this.open.size === 0) this.oldCopies?.releasePages();
     this.trimCopies();
   }
 }

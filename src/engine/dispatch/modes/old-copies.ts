@@ -4,7 +4,7 @@
  *
  * Invariant 1: no copy is dropped while a command runs, and no large one while a command of its past waits.
  */
-import { Arena, createArenaMemory } from '../../../../native-free-shm/arena.ts';
+import { Arena, createArenaIn } from '../../../../native-free-shm/arena.ts';
 import { hashOfHandle } from '../../../../native-free-shm/copy-on-write-store.ts';
 import { Keyspace, rootsBytes } from '../../../storage/keyspace/keyspace.ts';
 import { type LooseValue, requireCapacity } from '../../../storage/keyspace/value-copy.ts';
@@ -15,6 +15,7 @@ const SMALL_COPIES_BYTES = 2 * 2 ** 20;
 /** What a copy takes on the JavaScript heap. */
 const OVERHEAD_BYTES = 256;
 const MEMORY_SAMPLES = 16;
+const STEPS_TO_FREE_TABLE = 1024;
 
 /** The copies of one past. */
 export class CopyOwner {
@@ -50,7 +51,7 @@ export class OldCopies {
 
   constructor(spaces: readonly Keyspace[]) {
     const { arena, hasher, values, usage } = spaces[0];
-    const memory = createArenaMemory(arena.capacityBytes());
+    const memory = createArenaIn(arena.pool.memory);
     const roots = new SharedArrayBuffer(rootsBytes(1));
     const attach = () => new Keyspace(spaces.length, new Arena(memory), roots, 1, hasher, values.limits, usage);
     this.ks = attach();
@@ -100,6 +101,16 @@ export class OldCopies {
     this.shelfOf(copy).copies.delete(copy);
     this.shelfOf(copy).bytes -= copy.bytes;
     this.builder.remove(0, copy.entry);
+  }
+
+  /** Gives the last pages back to the pool once all copies are freed. Otherwise they would be lost when the thread ends. */
+  releasePages(): void {
+    const { builder } = this;
+    if (builder.count(0) > 0 || builder.hasDropped) return;
+    builder.flush(0);
+    while (builder.freeDropped(STEPS_TO_FREE_TABLE));
+    builder.arena.freeOrphans();
+    builder.arena.returnFreePages();
   }
 
   /** Drops copies beyond the limit. The last one stays, so a client can scan a value of any size. */

@@ -372,7 +372,7 @@ export class WorkerRig {
       shards: options.shards ?? 1,
       hasRaft: options.hasRaft ?? false,
       isCluster: options.isCluster ?? false,
-      arenaBytes: options.arenaBytes ?? 2 ** 28,
+      arenaBytes: options.arenaBytes ?? 2 ** 30,
       maxMessageBytes: options.maxMessageBytes ?? 2 ** 30,
       journals: options.journals ?? (() => this.journals as unknown as Journal[]),
     };
@@ -382,6 +382,8 @@ export class WorkerRig {
       workers,
       databases: DATABASES,
       arenaBytes: full.arenaBytes,
+      // A test that sets the capacity fills one shard at a time.
+      pools: options.arenaBytes === undefined ? 1 : shards,
       hasSlotIndex: full.isCluster,
       hashKey: HASH_KEY,
     });

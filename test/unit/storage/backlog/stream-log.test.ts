@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { PagePool } from '../../../../native-free-shm/page-pool.ts';
 import { DurableHead, type DurableHeadParts } from '../../../../src/features/replication/master/durable-head.ts';
 import { createReplicationMemory } from '../../../../src/storage/backlog/replication-memory.ts';
 import { StreamLog } from '../../../../src/storage/backlog/stream-log.ts';
@@ -40,22 +41,34 @@ test('an operation that is larger than the memory succeeds, and replicas notice 
   expect(log.read(0, Buffer.alloc(10))).toBe(-1);
 });
 
-test.each([0, 1, 7, 30])('after %i records, touchPages reaches the pages of the next one and no kept byte', (count) => {
+test('touchPages makes the pages of the next record resident, and changes no kept byte', () => {
   const memory = createReplicationMemory(1, ID, 4 * MEMORY_BYTES);
-  const bytes = Buffer.from(memory.segments[0], 0, 4 * MEMORY_BYTES).fill('-');
+  const pool = PagePool.of(memory.pool);
   const log = new StreamLog(memory, () => {});
   log.backlogBytes = 2 ** 20;
   log.cut([]);
-  for (let i = 0; i < count; i++) append(log, 100_000);
-  const before = Buffer.from(bytes);
+  append(log, 700_000);
   log.touchPages(0, MEMORY_BYTES);
-  const touched = Buffer.from(bytes);
+  const residentBytes = pool.residentBytes();
+  const kept = Buffer.alloc(700_000);
+  expect([log.read(0, kept), kept.equals(Buffer.alloc(700_000, 'x'))]).toEqual([700_000, true]);
   append(log, MEMORY_BYTES);
-  const pages = Array.from({ length: bytes.length / 4096 }, (_, page) => page * 4096);
-  const used = (buf: Buffer) => pages.filter((at) => buf[at] === 'x'.charCodeAt(0));
-  expect(used(touched)).toEqual(used(before));
-  // the rest of the current block stays untouched
-  expect(used(bytes).filter((at) => touched[at] === '-'.charCodeAt(0)).length).toBeLessThan(memory.blockBytes / 4096);
+  expect(pool.residentBytes()).toBe(residentBytes);
+});
+
+test('blocks beyond the backlog go back to the pool, and all of them when the stream is closed', () => {
+  const memory = createReplicationMemory(1, ID, 4 * MEMORY_BYTES);
+  const pool = PagePool.of(memory.pool);
+  const [log, other] = [0, 1].map(() => new StreamLog(memory, () => {}));
+  log.backlogBytes = 2 ** 20;
+  log.cut([]);
+  append(log, MEMORY_BYTES);
+  expect(pool.sizes().usedBytes).toBe(MEMORY_BYTES);
+  other.trim();
+  expect(pool.sizes().usedBytes).toBe(2 ** 20);
+  expect(log.read(MEMORY_BYTES - 2 ** 20, Buffer.alloc(10))).toBe(10);
+  expect(log.close(ID)).toBe(true);
+  expect(pool.sizes().usedBytes).toBe(0);
 });
 
 test("a snapshot does not move the cursor of a replica that reuses the requester's index", () => {

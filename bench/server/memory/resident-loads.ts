@@ -1,0 +1,107 @@
+/** Loads that have made the process much larger than its data. Each returns resident MB, and works for Redis and Valkey, too. */
+import type { RespClient } from '../../../test/support/resp-client.ts';
+import type { Options, ServerProcess } from '../../../test/support/server-process.ts';
+import { pauseFor } from '../../../test/support/wait-until.ts';
+import { loadKeys } from '../../support/load-keys.ts';
+import { peakResidentMb, residentMb } from '../../support/process-use.ts';
+
+export interface ResidentLoad {
+  readonly title: string;
+  readonly goal: string;
+  readonly options?: Options;
+  readonly skeinOptions?: Options;
+  run(server: ServerProcess, client: RespClient): Promise<number[]>;
+}
+
+/** Skein collects the garbage of its start after 20 s. */
+const IDLE_MS = 25_000;
+const SETTLE_MS = 12_000;
+const CACHE = { maxmemory: '100mb', 'maxmemory-policy': 'allkeys-lru' };
+
+async function residentAfter(server: ServerProcess, ms: number): Promise<number> {
+  await pauseFor(ms);
+  return residentMb(server.pid);
+}
+
+/** Fills 24 lists in turn, which lie in different shards. */
+async function listsInTurn(client: RespClient): Promise<void> {
+  const elements = Array.from({ length: 100 }, () => 'x'.repeat(8000));
+  for (let list = 0; list < 24; list++) {
+    for (let pushed = 0; pushed < 100; pushed++) await client.must('RPUSH', `list:${list}`, ...elements);
+    await client.must('DEL', `list:${list}`);
+  }
+}
+
+/** Writes `bytesPerSize` of values of each size, and deletes all but one key in 25. So the slabs of each size stay in use, nearly empty. */
+export async function driftingSizes(client: RespClient, bytesPerSize: number): Promise<void> {
+  const BATCH = 500;
+  for (let size = 400; size <= 3400; size += 300) {
+    const value = 'v'.repeat(size);
+    const batches = Array.from({ length: Math.ceil(bytesPerSize / size / BATCH) }, (_, batch) =>
+      Array.from({ length: BATCH }, (_, i) => `${size}:${batch * BATCH + i}`),
+    );
+    for (const keys of batches) await client.pipeline(keys.map((key) => ['SET', key, value]));
+    for (const keys of batches) await client.must('DEL', ...keys.filter((_, i) => i % 25 !== 0));
+    await pauseFor(1000);
+  }
+}
+
+export const RESIDENT_LOADS: Readonly<Record<string, ResidentLoad>> = {
+  idle: {
+    title: 'idle, `workers 16`',
+    goal: '≤ 100',
+    skeinOptions: { workers: 16 },
+    run: async (server) => [await residentAfter(server, IDLE_MS)],
+  },
+  cache: {
+    title: '`maxmemory 100mb`, LRU, a million values of 1 KB, journal on: peak, without child processes',
+    goal: '≤ 260',
+    options: { ...CACHE, appendonly: 'yes' },
+    async run(server) {
+      await loadKeys({ port: server.port, keys: 1_000_000, valueBytes: 1024 });
+      return [peakResidentMb(server.pid)];
+    },
+  },
+  lists: {
+    title: '`maxmemory 100mb`, 8 shards; 24 lists in turn grow to 80 MB and are deleted: peak',
+    goal: '≤ 240',
+    options: { maxmemory: '100mb' },
+    skeinOptions: { shards: 8 },
+    async run(server, client) {
+      await listsInTurn(client);
+      return [peakResidentMb(server.pid)];
+    },
+  },
+  drift: {
+    title: '`maxmemory 100mb`; values drift from 400 to 3,400 bytes, one key in 25 stays: peak',
+    goal: '≤ 260',
+    options: { maxmemory: '100mb' },
+    async run(server, client) {
+      // A build without jemalloc refuses this, and is measured without it.
+      await client.call('CONFIG', 'SET', 'activedefrag', 'yes');
+      await driftingSizes(client, 55e6);
+      return [peakResidentMb(server.pid)];
+    },
+  },
+  flush: {
+    title: '500 MB of data, then FLUSHALL: 12 s later',
+    goal: '≤ idle + 40 (Node.js 26)',
+    async run(server, client) {
+      await loadKeys({ port: server.port, keys: 500_000, valueBytes: 1000 });
+      await client.must('FLUSHALL');
+      return [await residentAfter(server, SETTLE_MS)];
+    },
+  },
+  huge: {
+    title: 'a value of 200 MB set three times and deleted, journal on: peak, 12 s later',
+    goal: '≤ 750, idle + 40 (Node.js 26)',
+    options: { appendonly: 'yes' },
+    async run(server, client) {
+      const value = Buffer.alloc(200 * 2 ** 20, 'v');
+      for (let i = 0; i < 3; i++) await client.must('SET', 'huge', value);
+      await client.must('DEL', 'huge');
+      const laterMb = await residentAfter(server, SETTLE_MS);
+      return [peakResidentMb(server.pid), laterMb];
+    },
+  },
+};

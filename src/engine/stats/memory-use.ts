@@ -1,0 +1,75 @@
+/**
+ * Where the resident memory of the process is, for INFO and MEMORY. The numbers are read without latches, so those of different shards are
+ * not from the same moment.
+ *
+ *   rss   | runtime | logs, old bytes | resident                                   |
+ *                                     | active                             | dirty |
+ *                                     | blocks of data | free in slabs     |
+ */
+import type { PagePool } from '../../../native-free-shm/page-pool.ts';
+import type { InfoSource } from './info-source.ts';
+import { residentBytes } from './resident-memory.ts';
+
+/** Returns the pools of the shards, each of them once. */
+export function poolsOf({ spaces }: Pick<InfoSource, 'spaces'>): PagePool[] {
+  return [...new Set(spaces.map(({ arena }) => arena.pool))];
+}
+
+/** The sizes of one moment, in bytes. */
+export class MemoryUse {
+  readonly rss = residentBytes();
+  /** The blocks of keys, values and their tables. */
+  readonly dataBytes: number = 0;
+  /** The free blocks in the slabs of the data. Defragmentation reduces them. */
+  readonly slabFreeBytes: number = 0;
+  /** The pages of journals, the replication stream, and the old bytes of snapshots. */
+  readonly logBytes: number;
+  /** The free pages that are resident. */
+  readonly dirtyBytes: number = 0;
+  /** The records that are not in their files yet. */
+  readonly journalBytes: number = 0;
+  /** The buffers that maxmemory does not count: unwritten records and the replication stream. */
+  readonly notCountedBytes: number;
+  /** What Redis calls used_memory: all that maxmemory counts, and those buffers. */
+  readonly usedBytes: number;
+
+  constructor(source: Pick<InfoSource, 'spaces' | 'journals' | 'replication' | 'usedBytes'>) {
+    for (const { arena } of source.spaces) {
+      this.dataBytes += arena.liveBytes();
+      this.slabFreeBytes += arena.usedPageBytes();
+    }
+    this.slabFreeBytes = Math.max(this.slabFreeBytes - this.dataBytes, 0);
+    let pageBytes = 0;
+    for (const pool of poolsOf(source)) {
+      const { usedBytes, dirtyBytes } = pool.sizes();
+      pageBytes += usedBytes;
+      this.dirtyBytes += dirtyBytes;
+    }
+    this.logBytes = Math.max(pageBytes - this.dataBytes - this.slabFreeBytes, 0);
+    for (const journal of source.journals) this.journalBytes += Math.max(journal.head() - journal.written(), 0);
+    const { backlog, replicas } = source.replication.keptBytes();
+    this.notCountedBytes = this.journalBytes + backlog + replicas;
+    this.usedBytes = source.usedBytes() + this.notCountedBytes;
+  }
+
+  get activeBytes(): number {
+    return this.dataBytes + this.slabFreeBytes;
+  }
+
+  get residentBytes(): number {
+    return this.activeBytes + this.dirtyBytes;
+  }
+
+  /** The resident memory outside the pool: the code of Node.js, the heaps of its threads, buffers of connections, and fixed tables. */
+  get runtimeBytes(): number {
+    return Math.max(this.rss - this.residentBytes - this.logBytes, 0);
+  }
+
+  /**
+   * What the resident size would be without fragmentation. Redis compares with used_memory, which includes its few megabytes of runtime. Ours
+   * is included here, so the ratio is 1 for an empty server, above 1.5 if memory is wasted, and below 1 if the data is swapped out.
+   */
+  get neededBytes(): number {
+    return this.runtimeBytes + this.logBytes + this.dataBytes;
+  }
+}

@@ -1,0 +1,27 @@
+/** How much memory this process can use and address. */
+import { readFileSync } from 'node:fs';
+import { totalmem } from 'node:os';
+
+export interface AddressLimits {
+  /** The memory of the machine, or the limit of the container if that is lower. */
+  readonly memoryBytes: number;
+  /** The limit of `ulimit -v`, or Infinity. */
+  readonly addressBytes: number;
+}
+
+/** Reads the limits that are in force now. */
+export function addressLimits(): AddressLimits {
+  return {
+    memoryBytes: Math.min(totalmem(), process.constrainedMemory() || Infinity),
+    addressBytes: maxAddressBytes(),
+  };
+}
+
+function maxAddressBytes(): number {
+  try {
+    return Number(/^Max address space +(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'))?.[1] ?? Infinity);
+  } catch {
+    // Only Linux has this file.
+    return Infinity;
+  }
+}

@@ -1,0 +1,27 @@
+/** Tells Linux what to do with the pages behind shared memory. It needs `node:ffi` (libc.ts). */
+import type { DiscardPages } from '../../native-free-shm/page-pool.ts';
+import { type Libc, libc } from './libc.ts';
+
+const MADV_DONTNEED = 4;
+const MADV_HUGEPAGE = 14;
+
+/** Returns the function that gives pages back to the system, or null if this process cannot. The bytes read as zero afterwards. */
+export function pageDiscarder(): DiscardPages | null {
+  const functions = libc();
+  return functions === null ? null : (bytes) => advise(functions, bytes, MADV_DONTNEED);
+}
+
+/** Asks for huge pages behind `bytes`. Returns false if this process cannot, or the system has none. */
+export function preferHugePages(bytes: Uint8Array): boolean {
+  const functions = libc();
+  return functions !== null && advise(functions, bytes, MADV_HUGEPAGE);
+}
+
+/** Advises only on pages that lie wholly inside `bytes`: the rest of the others may be in use. */
+function advise({ pageBytes, addressOf, madvise }: Libc, bytes: Uint8Array, advice: number): boolean {
+  const page = BigInt(pageBytes);
+  const address = addressOf(bytes);
+  const start = ((address + page - 1n) / page) * page;
+  const end = ((address + BigInt(bytes.length)) / page) * page;
+  return end <= start || madvise(start, end - start, advice) === 0;
+}

@@ -1,0 +1,55 @@
+/** The acceptor's care for free pages: it prefaults those that growing data will need, and returns the others to the system. */
+import { PoolKeeper } from '../../../native-free-shm/pool-keeper.ts';
+import type { SettingsStore } from '../../config/settings-store.ts';
+import type { Host } from '../../env/host.ts';
+import { wantsHugePages } from '../../env/huge-pages.ts';
+import { pageDiscarder, preferHugePages } from '../../env/page-advice.ts';
+import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+
+/** Less data than this fits into the processor's cache of addresses with small pages, too. */
+const MIN_HUGE_BYTES = 4 * 2 ** 20;
+
+/** Runs the keepers of all pools, one step per iteration of the event loop. */
+export class FreePages {
+  private readonly keepers: readonly PoolKeeper[];
+  private readonly access: ShardAccess;
+  private readonly settings: SettingsStore;
+  private readonly host: Host;
+  private isScheduled = false;
+  private hasAskedForHugePages = false;
+
+  constructor(access: ShardAccess, settings: SettingsStore, host: Host) {
+    this.keepers = access.pools.map((pool) => new PoolKeeper(pool, pageDiscarder));
+    this.access = access;
+    this.settings = settings;
+    this.host = host;
+  }
+
+  /** Plans the next steps. It is called a few times a second. */
+  tick(): void {
+    const dataBytes = this.access.liveBytes();
+    if (dataBytes >= MIN_HUGE_BYTES && !this.hasAskedForHugePages) this.askForHugePages();
+    const maxGrowthBytes = (this.settings.number('maxmemory') || Infinity) - dataBytes;
+    for (const keeper of this.keepers) keeper.plan(this.host.clock.uptimeMs(), maxGrowthBytes);
+    this.schedule();
+  }
+
+  /** Without `node:ffi` this does nothing: the C library has then asked for them at the start (src/main.ts). */
+  private askForHugePages(): void {
+    this.hasAskedForHugePages = true;
+    if (!wantsHugePages()) return;
+    for (const { u8 } of this.access.pools) for (const segment of u8) preferHugePages(segment);
+  }
+
+  private schedule(): void {
+    if (this.isScheduled || !this.keepers.some((keeper) => keeper.hasWork)) return;
+    this.isScheduled = true;
+    this.host.soon(this.step);
+  }
+
+  private readonly step = (): void => {
+    this.isScheduled = false;
+    this.keepers.find((keeper) => keeper.hasWork)?.step();
+    this.schedule();
+  };
+}

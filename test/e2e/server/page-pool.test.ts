@@ -1,0 +1,77 @@
+/** Memory that one shard or journal frees serves the others, goes back to the system where Node.js can do that, and fits a small address space. */
+import { readFileSync } from 'node:fs';
+import { afterEach, expect, test } from 'vitest';
+import type { RespClient } from '../../support/resp-client.ts';
+import { serverUnderTest } from '../../support/server-command.ts';
+import { ServerGroup } from '../../support/server-process.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+import { infoNumber } from '../../support/worker-churn.ts';
+
+const MIB = 2 ** 20;
+const servers = new ServerGroup();
+afterEach(() => servers.removeAll());
+
+async function start(appendonly: string) {
+  const options = { appendonly, 'auto-aof-rewrite-percentage': 0 };
+  const server = await servers.start({ command: serverUnderTest(), options, skeinOptions: { workers: 2, shards: 8 } });
+  return { server, client: await server.connect() };
+}
+
+/** Makes strings of 4 MiB in the shard of `tag`. Their records are short, and they pass through no buffer. */
+async function fill(client: RespClient, tag: string, mebibytes: number): Promise<string[]> {
+  const keys = Array.from({ length: mebibytes / 4 }, (_, n) => `{${tag}}${n}`);
+  for (const key of keys) await client.must('SETRANGE', key, 4 * MIB - 100, 'x');
+  return keys;
+}
+
+test('shards that peak one after the other share their pages, and a journal gives its blocks back', async () => {
+  const { client } = await start('yes');
+  let peakBytes = 0;
+  for (const tag of 'abcdefghijkl') {
+    const keys = await fill(client, tag, 32);
+    peakBytes = Math.max(peakBytes, await infoNumber(client, 'allocator_resident'));
+    await client.must('DEL', ...keys);
+  }
+  // Up to 32 MiB are prefaulted while the data grows.
+  expect(peakBytes).toBeLessThan(80 * MIB);
+  await client.must('SET', 'long record', Buffer.alloc(40 * MIB));
+  await waitUntil(
+    'the journal is short again',
+    async () => (await infoNumber(client, 'mem_logs_and_snapshots')) < 8 * MIB,
+  );
+});
+
+test('free pages go back to the system if INFO says so, and the data beside them stays', async () => {
+  const { client } = await start('no');
+  const [doomed, kept] = [[], []] as string[][];
+  for (const tag of 'abcdefgh') {
+    doomed.push(...(await fill(client, tag, 16)));
+    kept.push(`kept ${tag}`);
+    await client.must('SET', `kept ${tag}`, tag.repeat(20_000));
+  }
+  const fullBytes = await infoNumber(client, 'used_memory_rss');
+  const freedBytes = async () => fullBytes - (await infoNumber(client, 'used_memory_rss'));
+  await client.must('DEL', ...doomed.splice(16));
+  await client.must('MEMORY', 'PURGE');
+  const [, major] = /node_version:(\d+)/.exec(String(await client.must('INFO', 'server')))!;
+  expect(await infoNumber(client, 'mem_returns_pages')).toBe(+(Number(major) >= 26));
+  if (Number(major) < 26) return expect(await infoNumber(client, 'allocator_rss_bytes')).toBeGreaterThan(60 * MIB);
+  expect(await infoNumber(client, 'allocator_rss_bytes')).toBeLessThan(40 * MIB);
+  await client.must('DEL', ...doomed);
+  await waitUntil('the other pages are returned in the background', async () => (await freedBytes()) > 100 * MIB);
+  for (const key of kept) expect(String(await client.must('GET', key))).toBe(key.at(-1)!.repeat(20_000));
+});
+
+test('under ulimit -v it starts, follows a higher maxmemory, and saves', async () => {
+  const { program, args, kind } = serverUnderTest();
+  const command = { kind, program: 'sh', args: ['-c', `ulimit -v ${8 * 2 ** 20}; exec "$@"`, 'sh', program, ...args] };
+  const options = { maxmemory: '10mb', appendonly: 'yes' };
+  const server = await servers.start({ command, options, skeinOptions: { workers: 2, shards: 4 } });
+  expect(readFileSync(`/proc/${server.pid}/limits`, 'latin1')).toMatch(/Max address space +8589934592/);
+  const client = await server.connect();
+  await client.must('CONFIG', 'SET', 'maxmemory', '1gb');
+  const keys = await fill(client, 'a', 32);
+  await client.must('BGREWRITEAOF');
+  await waitUntil('the rewrite', async () => (await infoNumber(client, 'aof_rewrites')) === 1);
+  expect(await client.must('EXISTS', ...keys)).toBe(keys.length);
+});

@@ -1,0 +1,14 @@
+/** One of several threads that grow and shrink arenas in a pool that is too small for all, while they prefault and purge it. */
+import { workerData } from 'node:worker_threads';
+import { seeded } from './entry-fixture.ts';
+import { PoolUser, zeroPages } from './pool-user.ts';
+
+const random = seeded(workerData.seed);
+const user = new PoolUser(workerData.pool, random);
+for (let step = 0; step < workerData.steps; step++) {
+  if (!user.grow()) user.shrink(100);
+  user.shrink(random() % 6);
+  if (step % 8 === 0) user.arena.pool.purge(100_000, zeroPages);
+  if (step % 32 === 0) user.arena.pool.prefault(200_000);
+}
+user.finish();

@@ -1,0 +1,61 @@
+/** Random work on an arena of a shared pool. Every block has a pattern, so a page that is handed out twice or returned too early shows. */
+import { Arena, createArenaIn } from '../../../native-free-shm/arena.ts';
+import { checkMemory } from '../../../native-free-shm/memory-checker.ts';
+import type { DiscardPages, PoolMemory } from '../../../native-free-shm/page-pool.ts';
+
+const SIZES = [48, 700, 5000, 16_000, 20_000, 65_536, 300_000];
+
+/** Does to the bytes what the system does. */
+export const zeroPages: DiscardPages = (bytes) => bytes.fill(0) !== null;
+
+export class PoolUser {
+  readonly memory;
+  readonly arena: Arena;
+  private readonly blocks: { handle: number; fill: number }[] = [];
+  private readonly random: () => number;
+
+  constructor(pool: PoolMemory, random: () => number) {
+    this.memory = createArenaIn(pool);
+    this.arena = new Arena(this.memory);
+    this.random = random;
+  }
+
+  /** Reserves space for some blocks, lets `meanwhile` happen, and allocates them. Returns false if the pool was full. */
+  grow(meanwhile = () => {}): boolean {
+    const bytes = SIZES[this.random() % SIZES.length];
+    const count = 1 + (this.random() % 6);
+    if (!this.arena.reserve(count * bytes, bytes)) return false;
+    meanwhile();
+    for (let i = 0; i < count; i++) {
+      const block = { handle: this.arena.allocate(bytes), fill: 1 + (this.random() % 255) };
+      this.bytesOf(block.handle).fill(block.fill);
+      this.blocks.push(block);
+    }
+    return true;
+  }
+
+  /** Releases up to `count` blocks. Throws if one has lost its pattern. */
+  shrink(count: number): void {
+    for (; count > 0 && this.blocks.length > 0; count--) {
+      const [{ handle, fill }] = this.blocks.splice(this.random() % this.blocks.length, 1);
+      const bytes = this.bytesOf(handle);
+      if (!bytes.equals(Buffer.alloc(bytes.length, fill))) throw new Error(`block ${handle} was overwritten`);
+      this.arena.release(handle);
+    }
+  }
+
+  /** Throws if the arena's checker disagrees. No other thread may use the pool meanwhile. */
+  check(): void {
+    if (checkMemory(this.memory).liveBlocks !== this.blocks.length) throw new Error('the arena has other blocks');
+  }
+
+  /** Releases everything. */
+  finish(): void {
+    this.shrink(Infinity);
+    this.arena.returnFreePages();
+  }
+
+  private bytesOf(handle: number): Buffer {
+    return this.arena.bytesOf(handle, this.arena.blockBytes(handle));
+  }
+}
