@@ -1,6 +1,6 @@
 /** Shared memory for pub/sub, client-side caching and MONITOR. */
 import { createEventLog, type EventLogMemory } from './event-log.ts';
-import { createRegistry, type RegistryMemory } from './subscription-registry.ts';
+import { createRegistry, REGISTRY_BYTES, type RegistryMemory } from './subscription-registry.ts';
 import { createTrackingTable, type TrackingMemory } from './tracking-table.ts';
 
 export interface PubsubMemory {
@@ -13,10 +13,15 @@ export interface PubsubMemory {
 export const EVENT_LOG_BYTES = 64 * 2 ** 20;
 
 /** Allocates the event log, the registry of subscriptions and the tables of tracked keys. `logBytes` must be a multiple of 8. */
-export function createPubsubMemory(workers: number, shards: number, logBytes = EVENT_LOG_BYTES): PubsubMemory {
+export function createPubsubMemory(
+  workers: number,
+  shards: number,
+  logBytes = EVENT_LOG_BYTES,
+  registryBytes = REGISTRY_BYTES,
+): PubsubMemory {
   return {
     log: createEventLog(workers, logBytes),
-    registry: createRegistry(workers),
+    registry: createRegistry(workers, registryBytes),
     tracking: createTrackingTable(workers, shards),
   };
 }

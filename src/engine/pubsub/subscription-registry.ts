@@ -46,15 +46,15 @@ const COUNT_WORDS_AT = 6;
 /** The same limit as for keys. */
 export const MAX_NAME_BYTES = (1 << 24) - 2;
 const OFFSET_MASK = 0x3ffffff;
-/** Address space for names. */
-const ARENA_BYTES = 2 ** 30;
+/** The default address space for names. */
+export const REGISTRY_BYTES = 2 ** 30;
 
 export interface RegistryMemory {
   control: SharedArrayBuffer;
   arena: ArenaMemory;
 }
 
-export function createRegistry(workers: number, arenaBytes = ARENA_BYTES): RegistryMemory {
+export function createRegistry(workers: number, arenaBytes = REGISTRY_BYTES): RegistryMemory {
   const memory = { control: new SharedArrayBuffer(CONTROL_WORDS * 4), arena: createArenaMemory(arenaBytes) };
   const words = new Int32Array(memory.control);
   const table = new HashTable(new Arena(memory.arena), keyBytesAt(workers), keyBytesAt(workers));

@@ -16,7 +16,8 @@ import { bufferOf, sparseBytes } from '../../../native-free-shm/shared-bytes.ts'
 import { type LogRecord, SharedRecordLog } from '../../../native-free-shm/shared-record-log.ts';
 import { createScriptSources, ScriptSources } from './script-sources.ts';
 
-const LOG_BYTES = 1 << 29;
+/** The default capacity for libraries, and for the sources of scripts. */
+export const SCRIPT_LOG_BYTES = 1 << 29;
 const CONTROL_WORDS = 1024;
 const MAX_THREADS = 64;
 /** 1 if scripts may run all commands (DEBUG SET-DISABLE-DENY-SCRIPTS). */
@@ -55,7 +56,7 @@ export interface ScriptStoreMemory {
 }
 
 /** Allocates the shared store. `logBytes`, a multiple of 512, is the capacity for libraries, and as much again is for the sources of scripts. */
-export function createScriptStore(logBytes: number = LOG_BYTES): ScriptStoreMemory {
+export function createScriptStore(logBytes: number = SCRIPT_LOG_BYTES): ScriptStoreMemory {
   return {
     control: sparseBytes(TEXTS + MAX_THREADS * TEXT_BYTES),
     sources: createScriptSources(logBytes),

@@ -4,8 +4,9 @@ import { Counters } from '../../../native-free-shm/counters.ts';
 import type { SettingsMemory, SettingsStore } from '../../config/settings-store.ts';
 import { createAclLog } from '../../engine/acl/acl-log.ts';
 import { createUsers } from '../../engine/acl/users.ts';
-import { createPubsubMemory } from '../../engine/pubsub/pubsub-memory.ts';
-import { createScriptStore } from '../../engine/scripting/script-store.ts';
+import { createPubsubMemory, EVENT_LOG_BYTES } from '../../engine/pubsub/pubsub-memory.ts';
+import { REGISTRY_BYTES } from '../../engine/pubsub/subscription-registry.ts';
+import { createScriptStore, SCRIPT_LOG_BYTES } from '../../engine/scripting/script-store.ts';
 import { createClientRecords } from '../../engine/stats/client-records.ts';
 import { COMMAND_CAPACITY, createCommandStats } from '../../engine/stats/command-stats.ts';
 import { createErrorStats } from '../../engine/stats/error-stats.ts';
@@ -18,7 +19,7 @@ import { createServerSamples } from '../../engine/stats/server-samples.ts';
 import { createShardLoads } from '../../engine/stats/shard-loads.ts';
 import { createSlotLoads } from '../../engine/stats/slot-loads.ts';
 import { createSlowLog } from '../../engine/stats/slow-log.ts';
-import { addressLimits } from '../../env/address-space.ts';
+import { addressLimits, tableCapacity } from '../../env/address-space.ts';
 import { random32 } from '../../env/random.ts';
 import { newHistoryId } from '../../storage/backlog/history-id.ts';
 import { createReplicationMemory } from '../../storage/backlog/replication-memory.ts';
@@ -53,7 +54,8 @@ export function createProcessMemory(
   starts: readonly MainStart[],
 ): ProcessMemory {
   const workers = maxWorkers(settings.number('max-workers'), firstWorkers);
-  const capacity = poolCapacity(addressLimits(), shards, maxDataBytes);
+  const limits = addressLimits();
+  const capacity = poolCapacity(limits, shards, maxDataBytes);
   const databases = settings.number('databases');
   const hashKey = starts.find((start) => start.hashKey !== undefined)?.hashKey ?? [random32() | 0, random32() | 0];
   const shared = createSharedMemory({
@@ -94,8 +96,8 @@ export function createProcessMemory(
     largeRequests: createSlowLog(),
     largeReplies: createSlowLog(),
     hotKeys: createHotKeys(workers),
-    pubsub: createPubsubMemory(workers, shards),
-    scripts: createScriptStore(),
+    pubsub: createPubsubMemory(workers, shards, EVENT_LOG_BYTES, tableCapacity(limits, REGISTRY_BYTES)),
+    scripts: createScriptStore(tableCapacity(limits, SCRIPT_LOG_BYTES)),
     tls: TlsStore.create(),
     topology: createTopologyMemory(settings.flag('cluster-enabled')),
     features: Object.assign({}, ...starts.map((start) => start.createMemory?.(shared))),

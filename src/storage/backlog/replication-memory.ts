@@ -127,7 +127,7 @@ export class StreamWords implements ChainWords {
   /** Both ids, in latin1. */
   readonly ids: Buffer;
 
-  constructor({ control, blocks }: ReplicationMemory) {
+  constructor({ control }: ReplicationMemory) {
     this.i32 = wordsOf(control);
     this.f64 = new Float64Array(control, 0, TABLE_BYTE / 8);
     this.ids = Buffer.from(control, IDS_BYTE, ID_DIGITS * 2);

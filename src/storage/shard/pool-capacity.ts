@@ -12,8 +12,8 @@ const MAX_SPARE_BYTES = 4 * GIB;
 const MIN_SPARE_BYTES = 16 * MIB;
 /** A command sets aside twice the bytes that it can need, and a value can have 512 MiB. */
 const SLACK_BYTES = 2 * GIB;
-/** Node.js needs the other half of a limited address space for its threads. */
-const ADDRESS_SHARE = 0.5;
+/** The threads of Node.js and the other shared tables need the rest of a limited address space. */
+const ADDRESS_SHARE = 3 / 8;
 
 export interface PoolCapacity {
   /** The number of pools. Shard i uses pool i mod `pools`. */

@@ -15,10 +15,10 @@ test.each([
   expect(capacity.arenaBytes + spareBytes(capacity.arenaBytes)).toBeLessThanOrEqual(64 * GIB);
 });
 
-test.each([4, 8, 16, 40, 200])('the pools take at most half of an address space of %d GiB', (limit) => {
+test.each([4, 8, 16, 40, 200])('the pools take less than half of an address space of %d GiB', (limit) => {
   for (const memory of [24, 256]) {
     const { pools, arenaBytes } = poolCapacity({ memoryBytes: memory * GIB, addressBytes: limit * GIB }, 4);
     expect(pools * (arenaBytes + spareBytes(arenaBytes))).toBeLessThanOrEqual((limit * GIB) / 2);
-    expect(pools * arenaBytes).toBeGreaterThan(Math.min(limit / 4, memory) * GIB);
+    expect(pools * arenaBytes).toBeGreaterThan(Math.min(limit / 5, memory) * GIB);
   }
 });
