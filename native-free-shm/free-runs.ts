@@ -102,6 +102,24 @@ export class FreeRuns {
     if (length > pages) this.link(run + pages, length - pages);
   }
 
+  /** Returns true if a run of this list begins just behind the pages, or ends just before them. */
+  touches(page: number, pages: number): boolean {
+    return this.runBefore(page) !== 0 || this.beginsAt(page + pages);
+  }
+
+  private beginsAt(page: number): boolean {
+    if ((page & (PAGES_PER_SEGMENT - 1)) === 0 || page << 2 >= this.table.length) return false;
+    return (this.table[page << 2] & KIND_MASK) === this.kind;
+  }
+
+  /** Returns the first pages of all runs. */
+  all(): number[] {
+    const runs: number[] = [];
+    for (let bin = 0; bin < BINS; bin++)
+      for (let run = this.ctl[CTL_BIN_HEAD + bin]; run !== 0; run = this.table[(run << 2) + NEXT]) runs.push(run);
+    return runs;
+  }
+
   /** Returns the first page of the run that ends just before `page` in the same segment, or 0. */
   runBefore(page: number): number {
     if ((page & (PAGES_PER_SEGMENT - 1)) === 0) return 0;
@@ -118,13 +136,10 @@ export class FreeRuns {
       page = before;
     }
     const behind = page + pages;
-    if ((behind & (PAGES_PER_SEGMENT - 1)) !== 0 && behind << 2 < this.table.length) {
-      const after = this.table[behind << 2];
-      if ((after & KIND_MASK) === this.kind) {
-        const length = after >>> LENGTH_SHIFT;
-        this.unlink(behind, length);
-        pages += length;
-      }
+    if (this.beginsAt(behind)) {
+      const length = this.lengthOf(behind);
+      this.unlink(behind, length);
+      pages += length;
     }
     this.link(page, pages);
   }

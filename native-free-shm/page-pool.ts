@@ -223,7 +223,12 @@ export class PagePool {
   setAside(own: FreeRuns, bytes: number, largestBytes: number, usesSpare: boolean): boolean {
     lockWord(this.ctl, LOCK);
     this.returnRuns(own);
-    const serves = this.lendRuns(own, bytes, largestBytes, usesSpare);
+    const isPossible = bytes <= this.freeBytes(usesSpare) && Math.min(bytes, largestBytes) <= SEGMENT_BYTES;
+    let serves = isPossible && this.lendRuns(own, bytes, largestBytes, usesSpare);
+    if (isPossible && !serves) {
+      this.returnRuns(own);
+      serves = this.joinCleanAndDirty() && this.lendRuns(own, bytes, largestBytes, usesSpare);
+    }
     if (!serves) this.returnRuns(own);
     unlockWord(this.ctl, LOCK);
     return serves;
@@ -247,7 +252,6 @@ export class PagePool {
 
   private lendRuns(own: FreeRuns, bytes: number, largestBytes: number, usesSpare: boolean): boolean {
     const { clean, dirty, spare } = this;
-    if (bytes > this.freeBytes(usesSpare) || Math.min(bytes, largestBytes) > SEGMENT_BYTES) return false;
     const wanted = Math.max(pagesInOneRun(bytes) + 1, MIN_SET_ASIDE_PAGES);
     const longest = (list: FreeRuns): number => list.lengthOf(list.headOfLongest());
     // Clean pages are best, because what is set aside is rarely used.
@@ -264,6 +268,21 @@ export class PagePool {
       if (list !== dirty) Atomics.add(this.ctl, CLEAN_SET_ASIDE, pages);
     } while (!own.canServe(bytes, largestBytes));
     return true;
+  }
+
+  /**
+   * Counts the clean runs beside dirty ones as dirty, so that they form longer runs. It is the last resort of a pool that is nearly full.
+   * Returns false if there were none.
+   */
+  private joinCleanAndDirty(): boolean {
+    const { clean, dirty } = this;
+    const runs = clean.all().filter((run) => dirty.touches(run, clean.lengthOf(run)));
+    for (const run of runs) {
+      const pages = clean.lengthOf(run);
+      clean.cutStart(run, pages);
+      dirty.give(run, pages);
+    }
+    return runs.length > 0;
   }
 
   private returnRuns(own: FreeRuns): void {
