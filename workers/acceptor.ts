@@ -1,10 +1,11 @@
 /** The main thread: starts the server. See src/server/main/acceptor.ts. */
 
 import { informationWanted } from '../src/config/settings-parser.ts';
+import type { SettingName } from '../src/config/settings-table.ts';
 import { favourInlining } from '../src/env/compiler.ts';
 import { processHost } from '../src/env/host.ts';
 import { startWorkerThread } from '../src/server/threads/supervisor.ts';
-import { maxWorkers, wantedWorkers } from '../src/server/threads/worker-count.ts';
+import { maxWorkers, workerRange } from '../src/server/threads/worker-count.ts';
 
 /** Returns when the server accepts connections; ends the process if it cannot start. */
 export async function startServer(args: readonly string[]): Promise<void> {
@@ -16,8 +17,8 @@ export async function startServer(args: readonly string[]): Promise<void> {
   ]);
   const start = prepareStart(args, FEATURES.commands);
   if (start === null) return;
-  const setting = start.values.get('workers') as number;
-  const length = wantedWorkers(setting, maxWorkers(start.values.get('max-workers') as number, setting));
+  const number = (name: SettingName) => start.values.get(name) as number;
+  const length = workerRange({ number }, maxWorkers(number('max-workers'), number('workers'))).min;
   const workers = Array.from({ length }, (_, worker) => first[worker] ?? startWorkerThread(worker));
   // With other flags, V8 rejects the compiled code of Node's own modules. So they change after the workers have loaded, and before the data.
   void Promise.all(workers.map((worker) => new Promise((resolve) => worker.once('message', resolve)))).then(

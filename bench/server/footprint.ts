@@ -98,13 +98,13 @@ function measureEmbedded(): void {
 
 say(`# Footprint, ${new Date().toISOString().slice(0, 10)}`, '');
 say(
-  `${availableParallelism()} CPUs, load ${loadavg()[0].toFixed(1)}, Node ${process.version}. The program has two workers.`,
+  `${availableParallelism()} CPUs, load ${loadavg()[0].toFixed(1)}, Node ${process.version}. The program may have two workers, and runs one.`,
 );
 say(`Starts are medians of ${STARTS}, with a warm compile cache. A MB has 2^20 bytes.`, '');
 say('| | measured | aim |', '| --- | --- | --- |');
 try {
   await measureStarts();
-  await Promise.all([measureIdle('no', '125'), measureIdle('yes', '150')]);
+  await Promise.all([measureIdle('no', '100'), measureIdle('yes', '100')]);
   measureEmbedded();
 } finally {
   rmSync(cache, { recursive: true, force: true });

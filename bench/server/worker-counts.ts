@@ -33,7 +33,8 @@ try {
   const servers = [{ name: 'redis', workers: 1, port: (await group.start({ command: STOCK })).port }];
   for (const routing of values.routing.split(','))
     for (const workers of values.workers.split(',').map(Number)) {
-      const skeinOptions = { workers, shards: workers, 'connection-routing': routing, ...settingsOf(values.set) };
+      const threads = { workers, 'min-workers': workers };
+      const skeinOptions = { ...threads, shards: workers, 'connection-routing': routing, ...settingsOf(values.set) };
       servers.push({ name: `skein, ${routing}`, workers, port: (await group.start({ command, skeinOptions })).port });
     }
   for (const server of servers) await createKeys(server, USUAL_WORKLOAD);

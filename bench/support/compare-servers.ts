@@ -27,7 +27,8 @@ export async function startContenders(
   const options = { ...persistenceOptions(persistence), ...more };
   const contenders = [{ name: 'redis', process: await ServerProcess.start({ command: STOCK, options }) }];
   for (const count of workers) {
-    const own = { ...skeinOptions, workers: count };
+    // Workers that ended while other servers have their turn would lose their compiled code.
+    const own = { 'min-workers': count, ...skeinOptions, workers: count };
     const process = await ServerProcess.start({ command: skein, options, skeinOptions: own });
     contenders.push({ name: `skein-${count}w`, process });
   }

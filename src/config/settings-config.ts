@@ -179,7 +179,7 @@ function applyAll(
     undo();
     return failed(name, reason);
   }
-  if (applied.includes('workers')) context.askAcceptor('resize', undo);
+  if (applied.includes('workers') || applied.includes('min-workers')) context.askAcceptor('resize', undo);
   else if (applied.some(opensSockets)) context.askAcceptor('listen', undo);
   return null;
 }

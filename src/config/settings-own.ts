@@ -9,9 +9,20 @@ export const OWN_SETTINGS = [
     0,
     0,
     60,
-    'Threads that serve clients. 0 = one per CPU. CONFIG SET starts and ends threads while clients go on.',
+    'The most threads that serve clients. They start when the load needs them. 0 = one per CPU. CONFIG SET changes it while clients go on.',
     { implemented: true, isOnlyChecked: true },
   ),
+  integer(
+    'min-workers',
+    1,
+    1,
+    60,
+    'Workers that run even without load; never more than workers. With connection-routing even, cross-shard ring or cluster-ports, all workers run.',
+    { implemented: true, isOnlyChecked: true },
+  ),
+  integer('worker-idle-time', 30, 1, 86_400, 'Seconds after which a worker that the load does not need ends.', {
+    implemented: true,
+  }),
   integer(
     'max-workers',
     0,

@@ -17,8 +17,8 @@ import type { ServerSettings } from './server-settings.ts';
 const DEFAULTS = { appendonly: 'no', save: '', shards: 1, 'max-workers': 1, bind: '127.0.0.1', supervised: 'no' };
 /** Settings that an embedded server refuses. It has one worker, and its program handles signals and reports to the init system itself. */
 export const WITHOUT_MEANING: readonly string[] = [
-  ...['workers', 'max-workers', 'shard-balancing', 'shutdown-on-sigterm', 'shutdown-on-sigint'],
-  ...['supervised', 'daemonize'],
+  ...['workers', 'min-workers', 'max-workers', 'worker-idle-time', 'shard-balancing'],
+  ...['shutdown-on-sigterm', 'shutdown-on-sigint', 'supervised', 'daemonize'],
 ];
 /** These settings, and those with `namesFile`, are paths relative to the program's working directory, not to `dir`. */
 const PATHS: readonly SettingName[] = ['logfile', 'pidfile', 'unixsocket', 'aclfile'];

@@ -22,6 +22,11 @@ export function acceptorTasks(acceptor: Acceptor): PeriodicTask[] {
     { name: 'prefault pages, and return unused ones', everyMs: 100, run: () => freePages.tick() },
     { name: 'start journal threads that are needed', everyMs: 100, run: () => journalThreads.tick() },
     { name: 'start and end workers', everyMs: 100, run: () => acceptor.pool.tick() },
+    {
+      name: 'give out connections that wait for a worker',
+      everyMs: 100,
+      run: () => acceptor.newConnections.releaseHeld(),
+    },
     { name: 'balance shards', everyMs: 1000, run: () => acceptor.balancer.tick() },
     { name: 'log long latch holds', everyMs: 100, run: () => latchHolds.tick() },
     {

@@ -201,6 +201,9 @@ export class Acceptor {
     this.newConnections = new NewConnections({
       ...{ settings, clock: host.clock, access, workers, counters: counters.own(workers) },
       serving: () => this.router.serving,
+      canMove: () => this.router.canMove,
+      movableClients: () => this.clientRecords.count() - counters.sum('fixedConnections'),
+      askForWorkers: (count) => this.pool.askFor(count),
       isOpen: () => {
         users.sync();
         return users.isOpen;
@@ -213,6 +216,7 @@ export class Acceptor {
       ...{ settings, owners: access.owners, counters: counters.own(workers), uptimeMs: host.clock.uptimeMs },
       idleCores: idleCoresMeter(),
       openConnections: () => this.newConnections.open,
+      workerLimit: () => this.pool.range.max,
       isStuck: (worker) => this.newConnections.isStuck(worker),
       send: (worker, message) => supervisor.send(worker, message),
     });
@@ -295,8 +299,12 @@ export class Acceptor {
     newConnections.acceptAll();
     for (const part of featureParts) await part.afterStart?.();
     shutdown.noteServing();
-    const { inService: workers, ofShard: shards } = access.owners;
-    log.line('notice', `${workers} workers, ${shards.length} shards, port ${mainPort(settings)}, PID: ${process.pid}`);
+    const { min, max } = this.pool.range;
+    const workers = min === max ? max : `${min} to ${max}`;
+    log.line(
+      'notice',
+      `${workers} workers, ${access.spaces.length} shards, port ${mainPort(settings)}, PID: ${process.pid}`,
+    );
     const notice = NOTICES[this.sockets.way];
     if (notice !== '') log.line('notice', notice);
     for (const { name } of listenersOf(settings)) log.line('notice', `Ready to accept connections ${name}`);
@@ -308,6 +316,7 @@ export class Acceptor {
     const { dataDirectory, supervisor, access, snapshots, saves } = this;
     const { journal } = this.memory;
     try {
+      await this.pool.prepareLoad(() => dataDirectory.bytesToLoad());
       await dataDirectory.recover(supervisor, access, journal);
       const loaded = await dataDirectory.load(supervisor, access);
       saves[SAVE.loadedKeys] = loaded?.keys ?? 0;
@@ -348,7 +357,8 @@ export class Acceptor {
   /** Lowers `maxclients` if clients could use up the file descriptors that the server needs itself. */
   private limitClients(): void {
     const { settings, startup, log } = this;
-    const max = maxClients(this.newConnections.waiting, this.memory.shared.shards.length);
+    const laterWorkers = this.pool.range.max - this.firstWorkers.length;
+    const max = maxClients(this.newConnections.waiting, this.memory.shared.shards.length, laterWorkers);
     if (settings.number('maxclients') <= max) return;
     const allowed = `the system allows ${openFileLimit()} open files (ulimit -n)`;
     if (max < 1) startup.fatal(`There is no room for clients: ${allowed}`);

@@ -26,6 +26,8 @@ export interface ConnectionRouterParts {
   uptimeMs: () => number;
   idleCores: (uptimeMs: number) => number;
   openConnections: () => number;
+  /** Returns the most workers that may be in service. */
+  workerLimit: () => number;
   isStuck: (worker: number) => boolean;
   send: (worker: number, message: RoutingToWorker) => void;
 }
@@ -50,11 +52,16 @@ export class ConnectionRouter {
 
   /** The number of serving workers. Workers 0 to `serving` - 1 get the connections that can move. */
   get serving(): number {
-    const { settings, owners, openConnections } = this.parts;
+    const { settings, owners } = this.parts;
     // With rings, every owner runs commands anyway.
     if (!this.isOn || settings.text('cross-shard') === 'ring') return owners.inService;
-    const min = Math.ceil(openConnections() / CONNECTIONS_PER_WORKER);
-    return Math.min(Math.max(this.needed.count, min), owners.inService);
+    return Math.min(this.wanted, owners.inService);
+  }
+
+  /** The number of workers that the load and the number of connections ask for. The pool starts those that are missing. */
+  get wanted(): number {
+    const min = Math.ceil(this.parts.openConnections() / CONNECTIONS_PER_WORKER);
+    return Math.max(this.isOn ? this.needed.count : 1, min);
   }
 
   noteReport(worker: number, report: LoadReport): void {
@@ -80,7 +87,7 @@ export class ConnectionRouter {
       const latest = this.latest.get(worker);
       return latest === undefined || nowMs - latest.atMs > REPORT_VALID_MS ? IDLE : latest.report;
     });
-    this.needed.update(this.demandOf(reports, nowMs), reports.length);
+    this.needed.update(this.demandOf(reports, nowMs), this.ceilingOf(reports));
     if (nowMs < this.settledMs || reports.every((report) => report === IDLE)) return;
     const moves = planMoves(
       reports.map((report, worker) => (isStuck(worker) ? null : report)),
@@ -89,6 +96,17 @@ export class ConnectionRouter {
     for (const [worker, orders] of Map.groupBy(moves, ({ from }) => from))
       send(worker, { kind: 'move-clients', orders });
     if (moves.length > 0) this.settledMs = nowMs + SETTLE_MS;
+  }
+
+  /**
+   * Returns the most workers that this round may ask for. Threads cost memory, so more start only when all in service serve. Their number
+   * at most doubles, and each needs a connection that can come to it.
+   */
+  private ceilingOf(reports: readonly LoadReport[]): number {
+    const inService = reports.length;
+    if (this.needed.count < inService) return inService;
+    const usable = reports.reduce((sum, { active, movable }) => sum + Math.min(active, movable.length + 1), 0);
+    return Math.max(inService, Math.min(2 * inService, usable, this.parts.workerLimit()));
   }
 
   /**

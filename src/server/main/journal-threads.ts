@@ -16,6 +16,9 @@ import type { JournalRenewal } from '../persistence/journal-renewal.ts';
 import type { Supervisor } from '../threads/supervisor.ts';
 import type { ProcessMemory } from './process-memory.ts';
 
+/** These threads run little code, for which V8 would reserve 512 MB of address space each. */
+const resourceLimits = { codeRangeSizeMb: 32 };
+
 export interface JournalThreadsParts {
   host: Host;
   memory: ProcessMemory;
@@ -71,7 +74,7 @@ export class JournalThreads {
   private startThread(file: string, workerData: object, name: string, title: string): Worker {
     const url = threadUrl(file);
     // Other threads may close the files that this one has opened.
-    const thread = new Worker(url, { workerData, name, trackUnmanagedFds: false });
+    const thread = new Worker(url, { workerData, name, trackUnmanagedFds: false, resourceLimits });
     this.parts.supervisor.watchJournal(thread, title);
     this.parts.host.atExit(() => void thread.terminate());
     return thread;

@@ -21,6 +21,18 @@ const STUCK_MS = 500;
  * move to the serving workers when they run commands.
  */
 const FEW_CONNECTIONS = 16;
+/** Connections that cannot move would not follow a later load. So a worker starts for each group of this many, before they are given out. */
+const FIXED_PER_WORKER = 4;
+/** Such a connection waits at most this long for a new worker, if another one could serve it. */
+const MAX_HOLD_MS = 2000;
+
+/** A connection that waits until `workers` are in service. */
+interface Held {
+  socket: net.Socket;
+  port: PortKind;
+  workers: number;
+  sinceMs: number;
+}
 
 export interface NewConnectionsParts {
   settings: SettingsStore;
@@ -32,6 +44,12 @@ export interface NewConnectionsParts {
   workers: number;
   /** See ConnectionRouter.serving. */
   serving: () => number;
+  /** See ConnectionRouter.canMove. */
+  canMove: () => boolean;
+  /** Returns the number of clients whose connections can move. */
+  movableClients: () => number;
+  /** See WorkerPool.askFor. */
+  askForWorkers: (workers: number) => boolean;
   /** The acceptor's own counters. */
   counters: Float64Array;
   send: (worker: number, socket: net.Socket, port: PortKind, nodePort: number) => void;
@@ -48,6 +66,7 @@ export class NewConnections {
   private accepting = false;
   /** Connections that arrived before `acceptAll`. */
   private readonly early: [socket: net.Socket, port: PortKind, nodePort: number][] = [];
+  private readonly held: Held[] = [];
 
   constructor(parts: NewConnectionsParts) {
     this.parts = parts;
@@ -64,20 +83,51 @@ export class NewConnections {
     for (const early of this.early.splice(0)) this.accept(...early);
   }
 
-  /** Closes the waiting connections of a server that ends before it serves clients. */
+  /** Closes the waiting connections of a server that ends. */
   dropWaiting(): void {
     for (const [socket] of this.early.splice(0)) socket.destroy();
+    for (const { socket } of this.held.splice(0)) socket.destroy();
   }
 
   accept(socket: net.Socket, port: PortKind, nodePort = -1): void {
-    const { settings, send, isOpen } = this.parts;
+    const { settings, isOpen } = this.parts;
     if (!this.accepting) this.early.push([socket, port, nodePort]);
     else if (settings.flag('protected-mode') && isOpen() && !isLoopback(socket)) this.refuse(socket, port, DENIED);
     else if (this.open >= settings.number('maxclients')) this.refuse(socket, port, TOO_MANY);
-    else if (!socket.destroyed) {
-      const worker = nodePort < 0 ? this.choose(port) : this.parts.workerOfNode(nodePort);
-      this.handed[worker]++;
-      send(worker, socket, port, nodePort);
+    else if (nodePort >= 0 || !this.holdForNewWorker(socket, port)) this.hand(socket, port, nodePort);
+  }
+
+  private hand(socket: net.Socket, port: PortKind, nodePort: number): void {
+    if (socket.destroyed) return;
+    const worker = nodePort < 0 ? this.choose(port) : this.parts.workerOfNode(nodePort);
+    this.handed[worker]++;
+    this.parts.send(worker, socket, port, nodePort);
+  }
+
+  /** Keeps a connection that cannot move, if a worker starts for it. Returns false if it need not wait. */
+  private holdForNewWorker(socket: net.Socket, port: PortKind): boolean {
+    const { canMove, askForWorkers, access, clock } = this.parts;
+    if (port === 'tcp' && canMove()) return false;
+    // A worker in a slow script cannot take such a connection, which may bring SCRIPT KILL.
+    const workers = Math.max(this.workersForFixed(1), this.awake().length === 0 ? access.owners.inService + 1 : 1);
+    if (!askForWorkers(workers)) return false;
+    this.held.push({ socket, port, workers, sinceMs: clock.uptimeMs() });
+    return true;
+  }
+
+  /** Returns the number of workers for the connections that cannot move, with `more` new ones. Those that are no clients yet count, too. */
+  workersForFixed(more: number): number {
+    return Math.ceil((this.open + more - this.parts.movableClients()) / FIXED_PER_WORKER);
+  }
+
+  /** Gives out the held connections whose workers have started, will not start, or take too long. */
+  releaseHeld(): void {
+    if (this.held.length === 0) return;
+    const { askForWorkers, clock } = this.parts;
+    const oldestMs = this.awake().length === 0 ? Number.NEGATIVE_INFINITY : clock.uptimeMs() - MAX_HOLD_MS;
+    for (const held of this.held.splice(0)) {
+      if (held.sinceMs > oldestMs && askForWorkers(held.workers)) this.held.push(held);
+      else this.hand(held.socket, held.port, -1);
     }
   }
 
@@ -90,14 +140,23 @@ export class NewConnections {
     return worker;
   }
 
-  /** The number of open connections of all workers. */
+  /** The number of open connections of all workers, and of those that wait for a new one. */
   get open(): number {
-    return this.handed.reduce((sum, _, worker) => sum + this.openOf(worker), 0);
+    return this.handed.reduce((sum, _, worker) => sum + this.openOf(worker), this.held.length);
   }
 
   isStuck(worker: number): boolean {
     const { access, clock } = this.parts;
     return access.heartbeats.ageMs(FIRST_WORKER + worker, clock.monotonicMs()) > STUCK_MS;
+  }
+
+  private inService(): number[] {
+    return Array.from({ length: this.parts.access.owners.inService }, (_, worker) => worker);
+  }
+
+  /** Returns the workers in service that are not stuck. */
+  private awake(): number[] {
+    return this.inService().filter((worker) => !this.isStuck(worker));
   }
 
   private refuse(socket: net.Socket, port: PortKind, text: string): void {
@@ -121,12 +180,11 @@ export class NewConnections {
    * connections can move when the load grows, so the others go to all workers.
    */
   private choose(port: PortKind): number {
-    const all = Array.from({ length: this.parts.access.owners.inService }, (_, worker) => worker);
-    const awake = all.filter((worker) => !this.isStuck(worker));
+    const awake = this.awake();
     const candidates =
       awake.length > 0
         ? awake.slice(0, port === 'tcp' && this.open < FEW_CONNECTIONS ? this.parts.serving() : undefined)
-        : all;
+        : this.inService();
     return candidates.reduce((best, worker) => (this.openOf(worker) < this.openOf(best) ? worker : best));
   }
 }

@@ -53,7 +53,7 @@ export function createProcessMemory(
   maxDataBytes: number,
   starts: readonly MainStart[],
 ): ProcessMemory {
-  const workers = maxWorkers(settings.number('max-workers'), firstWorkers);
+  const workers = maxWorkers(settings.number('max-workers'), settings.number('workers'));
   const limits = addressLimits();
   const capacity = poolCapacity(limits, shards, maxDataBytes);
   const databases = settings.number('databases');

@@ -2,7 +2,7 @@
  * How many workers serve connections. A worker with few ready sockets sleeps and wakes for each command, which costs more than the command.
  * So connections stay together until their workers are busy.
  *
- * The number grows quickly and as far as there are cores, because a saturated worker does not show how much load waits. It falls slowly.
+ * The number grows quickly and as far as the caller and the cores allow, because a saturated worker does not show how much load waits. It falls slowly.
  */
 
 /** The mean busy share of the serving workers above which more of them serve. */
@@ -27,7 +27,7 @@ export class ServingWorkers {
   /** The counts that the last rounds have asked for, oldest first. */
   private requests: number[] = [];
 
-  /** Updates `count`, once per round. `max` is the number of workers in service. */
+  /** Updates `count`, once per round. `max` is the number of workers that are in service or may start. */
   update(demand: Demand, max: number): void {
     this.count = Math.min(this.count, max);
     const requests = [...this.requests, Math.min(this.request(demand), max)].slice(-ROUNDS_TO_SHRINK);

@@ -1,5 +1,5 @@
 /**
- * Starts and ends worker threads as the setting `workers` says. It runs on the acceptor. See docs/internals/worker-pool.md.
+ * Starts and ends worker threads as the load needs them and the settings allow. It runs on the acceptor. See docs/internals/worker-pool.md.
  *
  * Invariant 1: one change runs at a time, so a thread that is about to end does not return to service.
  * Invariant 2: all workers have their rings to a new worker before it starts.
@@ -9,10 +9,15 @@ import { FIRST_WORKER, LOADING_BITS } from '../../storage/shard/shared-memory.ts
 import type { SocketPassage } from '../net/socket-passage.ts';
 import { startWorkerThread, type WorkerLink } from '../threads/supervisor.ts';
 import type { Rings, SocketSource, ThreadStart } from '../threads/thread-messages.ts';
-import { wantedWorkers } from '../threads/worker-count.ts';
+import { type WorkerRange, workerRange } from '../threads/worker-count.ts';
 import type { Acceptor } from './acceptor.ts';
+import { WorkerDemand } from './worker-demand.ts';
 
 const RING_BYTES = 1 << 20;
+/** Loading this much takes about as long as starting a thread. */
+const LOAD_BYTES_PER_WORKER = 16 << 20;
+/** After a thread has failed to start, the load starts none for this long. */
+const RETRY_AFTER_MS = 30_000;
 
 /** What is the same in the first message of all workers. */
 type CommonStart = Omit<ThreadStart, 'thread' | 'worker' | 'sockets' | 'rings'>;
@@ -26,6 +31,9 @@ export class WorkerPool {
   private rings: Rings = [];
   private lastChange: Promise<unknown> = Promise.resolve();
   private changes = 0;
+  private readonly demand = new WorkerDemand();
+  /** The uptime from which the load may start threads again. */
+  private retryMs = 0;
 
   /** `connectionsOf` includes connections that are on their way to the worker. */
   constructor(acceptor: Acceptor, sockets: SocketPassage, connectionsOf: (worker: number) => number) {
@@ -43,28 +51,76 @@ export class WorkerPool {
     await Promise.all(links.map((link, worker) => this.start(worker, sources[worker], link)));
   }
 
-  /** Returns null when the wanted workers are in service, or why they are not. It does not wait for threads to end. */
+  get range(): WorkerRange {
+    return workerRange(this.acceptor.settings, this.acceptor.memory.shared.maxWorkers);
+  }
+
+  /** Returns null when the workers in service are as many as the settings allow, or why they are not. It does not wait for threads to end. */
   follow(): Promise<string | null> {
-    const { wanted } = this;
-    if (this.changes === 0 && wanted === this.acceptor.access.owners.inService) return Promise.resolve(null);
-    return this.inTurn(() => this.resize(wanted));
+    const { min, max } = this.range;
+    const { owners } = this.acceptor.access;
+    const allowed = (): number => Math.min(Math.max(owners.inService, min), max);
+    if (this.changes === 0 && allowed() === owners.inService) return Promise.resolve(null);
+    return this.inTurn(() => this.resize(allowed()));
+  }
+
+  /** Asks for this many workers. Returns true if more than are in service will come. */
+  askFor(workers: number): boolean {
+    const { access, shutdown } = this.acceptor;
+    const { inService } = access.owners;
+    if (workers <= inService || shutdown.hasBegun) return false;
+    const wanted = this.noteNeed(workers);
+    if (wanted > inService && this.changes === 0) this.changeTo(wanted);
+    return wanted > inService;
+  }
+
+  /** Starts workers to share the loading of files with this many bytes. If they cannot start, those in service load everything. */
+  async prepareLoad(bytes: () => number): Promise<void> {
+    const { owners } = this.acceptor.access;
+    const useful = Math.min(this.range.max, owners.ofShard.length);
+    if (useful <= owners.inService) return;
+    const wanted = this.noteNeed(Math.min(Math.ceil(bytes() / LOAD_BYTES_PER_WORKER), useful));
+    if (wanted > owners.inService) await this.inTurn(() => this.resize(Math.min(wanted, this.range.max)));
   }
 
   /**
-   * Follows the setting, and ends surplus threads. Called ten times a second. This also covers a CONFIG SET inside EXEC, which cannot wait
-   * for the acceptor.
+   * Follows the load and the settings, and ends surplus threads. Called ten times a second. This also covers a CONFIG SET inside EXEC, which
+   * cannot wait for the acceptor.
    */
   tick(): void {
-    const { host, access, shutdown } = this.acceptor;
+    const { host, access, shutdown, router } = this.acceptor;
+    const wanted = this.noteNeed(Math.max(router.wanted, this.workersToKeep()));
     if (this.changes > 0 || shutdown.hasBegun) return;
-    if (this.wanted !== access.owners.inService) return host.watch(this.follow());
+    if (wanted !== access.owners.inService) return this.changeTo(wanted);
     for (const worker of access.owners.running())
       if (this.mayEnd(worker)) host.watch(this.inTurn(() => this.end(worker)));
   }
 
-  private get wanted(): number {
-    const { settings, memory } = this.acceptor;
-    return wantedWorkers(settings.number('workers'), memory.shared.maxWorkers);
+  /** Returns how many of the workers in service stay, whatever their load reports say. */
+  private workersToKeep(): number {
+    const { access, newConnections } = this.acceptor;
+    const { owners } = access;
+    // A worker that loads or is stuck reports no load, and retiring a thread that cannot end would free nothing.
+    const keepsAll =
+      (access.stateBits() & LOADING_BITS) !== 0 ||
+      owners.running().some((worker) => newConnections.isStuck(worker)) ||
+      !this.sockets.letsThreadsEnd;
+    return keepsAll ? owners.inService : Math.min(newConnections.workersForFixed(0), owners.inService);
+  }
+
+  /** Notes that this many workers are needed now. Returns the number that should be in service. */
+  private noteNeed(workers: number): number {
+    const { host, settings, access } = this.acceptor;
+    const { min, max } = this.range;
+    const nowMs = host.clock.uptimeMs();
+    this.demand.note(Math.max(workers, min), nowMs, settings.number('worker-idle-time') * 1000);
+    this.demand.limitTo(nowMs < this.retryMs ? Math.min(Math.max(access.owners.inService, min), max) : max);
+    return this.demand.count;
+  }
+
+  private changeTo(workers: number): void {
+    const { host, newConnections } = this.acceptor;
+    host.watch(this.inTurn(() => this.resize(workers)).then(() => newConnections.releaseHeld()));
   }
 
   private inTurn<T>(change: () => Promise<T>): Promise<T> {
@@ -73,7 +129,7 @@ export class WorkerPool {
   }
 
   private async resize(workers: number): Promise<string | null> {
-    const { access, balancer, log, settings, shutdown } = this.acceptor;
+    const { host, access, balancer, log, settings, shutdown } = this.acceptor;
     const before = access.owners.inService;
     if (workers === before) return null;
     const errorText = (await this.startMissing(workers)) ?? (shutdown.hasBegun ? 'the server is shutting down' : null);
@@ -81,7 +137,8 @@ export class WorkerPool {
       balancer.resize(workers);
       log.line('notice', `Workers in service: ${workers}, before: ${before}`);
     } else {
-      settings.change(() => (this.wanted === workers ? new Map([['workers', before]]) : null));
+      this.retryMs = host.clock.uptimeMs() + RETRY_AFTER_MS;
+      settings.change(() => (this.range.min === workers ? new Map([[this.range.minSetting, before]]) : null));
       log.line('warning', `The number of workers stays ${before}: ${errorText}`);
     }
     return errorText;

@@ -3,6 +3,7 @@
  * the acceptor at the start, in the order of the methods: open, recover, load, takeOver.
  */
 
+import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { enumWord } from '../../config/settings-table.ts';
@@ -141,6 +142,16 @@ export class DataDirectory {
 
   get hasDataSet(): boolean {
     return this.dataSet !== null;
+  }
+
+  /** Returns the size of the files that `load` will read. Throws like `recover`. */
+  bytesToLoad(): number {
+    const { location, dataSet, redis, snapshotPath } = this;
+    const sizeOf = (files: readonly { path: string }[]): number =>
+      files.reduce((sum, { path }) => sum + (systemFiles.exists(path) ? statSync(path).size : 0), 0);
+    if (redis !== null) return sizeOf(redis.files);
+    if (dataSet !== null) return sizeOf(scanOrders(location, dataSet).flatMap(({ files }) => files));
+    return this.skipsFiles ? 0 : sizeOf([{ path: snapshotPath }]);
   }
 
   /** Checks the journal files, cuts them to the greatest consistent cut and opens the journals. Throws if data is damaged. */

@@ -7,6 +7,8 @@ import { readdirSync, readFileSync } from 'node:fs';
 /** The number of files that are reserved for the server. */
 const RESERVED = 32;
 const RESERVED_PER_SHARD = 2;
+/** The number of files that a thread's event loop needs. */
+const FILES_PER_WORKER = 5;
 const MAX_CLIENT_RECORDS = 1 << 20;
 
 /** Returns how many files this process may have open, or Infinity if that is unknown. */
@@ -24,10 +26,10 @@ export function clientCapacity(): number {
   return Math.min(openFileLimit(), MAX_CLIENT_RECORDS);
 }
 
-/** Returns the maximum number of simultaneous connections. `clients` is their current number. */
-export function maxClients(clients: number, shards: number): number {
+/** Returns the maximum number of simultaneous connections. `clients` is their current number. `laterWorkers` may still start. */
+export function maxClients(clients: number, shards: number, laterWorkers: number): number {
   const limit = openFileLimit();
   if (limit === Number.POSITIVE_INFINITY) return MAX_CLIENT_RECORDS - RESERVED;
-  const own = readdirSync('/proc/self/fd').length - clients;
+  const own = readdirSync('/proc/self/fd').length - clients + FILES_PER_WORKER * laterWorkers;
   return Math.max(Math.min(limit - own, MAX_CLIENT_RECORDS) - RESERVED - RESERVED_PER_SHARD * shards, 0);
 }

@@ -1,14 +1,15 @@
-/** The numbers that the settings `workers` and `max-workers` stand for. */
+/** The numbers that the settings `workers`, `min-workers` and `max-workers` stand for. */
 import { availableParallelism } from 'node:os';
+import { enumWord, type SettingName } from '../../config/settings-table.ts';
 
-/** This is read once, because reading opens files, and the pool of workers asks ten times a second. */
+/** It respects a container's CPU limit. It is read once, because reading opens files, and the pool of workers asks ten times a second. */
 const CORES = availableParallelism();
 
 /** Latches know 63 threads, and three of them are not workers. */
 const WORKER_LIMIT = 60;
 const MIN_CAPACITY = 8;
 
-/** Returns the number of workers that shared memory is sized for, from the setting `max-workers` and the number of workers at the start. */
+/** Returns the number of workers that shared memory is sized for, from the settings `max-workers` and `workers` at the start. */
 export function maxWorkers(setting: number, workers: number): number {
   return Math.max(workers, setting || Math.min(Math.max(MIN_CAPACITY, CORES), WORKER_LIMIT));
 }
@@ -16,4 +17,24 @@ export function maxWorkers(setting: number, workers: number): number {
 /** Returns the number that the setting `workers` stands for. 0 means one worker per core, up to `max`. */
 export function wantedWorkers(workers: number, max: number): number {
   return workers || Math.min(CORES, max);
+}
+
+/** The fewest and the most workers in service. In between, the load decides. */
+export interface WorkerRange {
+  readonly min: number;
+  readonly max: number;
+  /** The setting that `min` comes from. */
+  readonly minSetting: 'workers' | 'min-workers';
+}
+
+/** Returns the range that the settings allow. `capacity` is the result of `maxWorkers`. */
+export function workerRange(settings: { number(name: SettingName): number }, capacity: number): WorkerRange {
+  const max = wantedWorkers(settings.number('workers'), capacity);
+  // These settings send connections or commands to every worker, whatever the load is.
+  const needsAll =
+    enumWord('connection-routing', settings.number('connection-routing')) === 'even' ||
+    enumWord('cross-shard', settings.number('cross-shard')) === 'ring' ||
+    settings.number('cluster-ports') === 1;
+  if (needsAll) return { min: max, max, minSetting: 'workers' };
+  return { min: Math.min(settings.number('min-workers'), max), max, minSetting: 'min-workers' };
 }

@@ -26,8 +26,6 @@ import type { WorkerPart } from './worker-part.ts';
 /** A rewrite of the journal must end within 20 s. */
 const RETRY_MS = 2;
 const RETRIES = 10_000;
-/** The number of file descriptors that a thread's event loop needs. */
-const FILES_PER_WORKER = 5;
 
 export interface SettingsTargets {
   host: Host;
@@ -112,19 +110,27 @@ function configureTls({ settings, tls, log }: SettingsTargets): string | null {
   return TLS_REFUSED;
 }
 
-function checkClients({ settings, journal, clients }: SettingsTargets): string | null {
-  const max = maxClients(clients(), journal.shards);
+/** Returns the number of workers that the setting `workers` allows, and that do not run. */
+function laterWorkers({ settings, access, maxWorkers }: SettingsTargets): number {
+  const wanted = wantedWorkers(settings.number('workers'), maxWorkers);
+  return wanted - access.owners.running().filter((worker) => worker < wanted).length;
+}
+
+function checkClients(targets: SettingsTargets): string | null {
+  const { settings, journal, clients } = targets;
+  const max = maxClients(clients(), journal.shards, laterWorkers(targets));
   if (settings.number('maxclients') <= max) return null;
   return `The operating system is not able to handle the specified number of clients, try with ${max}`;
 }
 
 /** Only checks the new number of workers. The acceptor starts and ends the threads (src/server/main/worker-pool.ts). */
-function checkWorkers({ settings, access, journal, clients, maxWorkers }: SettingsTargets): string | null {
+function checkWorkers(targets: SettingsTargets): string | null {
+  const { settings, journal, clients, maxWorkers } = targets;
   const wanted = wantedWorkers(settings.number('workers'), maxWorkers);
   if (wanted > maxWorkers) return `this server was started with max-workers ${maxWorkers}`;
-  const added = wanted - access.owners.running().filter((worker) => worker < wanted).length;
+  const added = laterWorkers(targets);
   if (added === 0) return null;
-  const max = maxClients(clients(), journal.shards) - added * FILES_PER_WORKER;
+  const max = maxClients(clients(), journal.shards, added);
   if (settings.number('maxclients') <= max) return null;
   return `more threads need more open files than the system allows, try with maxclients ${Math.max(max, 1)}`;
 }

@@ -23,6 +23,8 @@ const POLL_EVERY_MS = 10;
 /** The script runs this many times as long as clients are served. */
 const SHARE_OF_SCRIPT = 10;
 const BUFFER_BYTES = 64 * 1024;
+/** The messages that do not wait for the script: connections, and those without which no other worker could start to take SCRIPT KILL. */
+const URGENT: ReadonlySet<ToWorker['kind']> = new Set(['client', 'client-arrives', 'add-rings', 'check-ring']);
 
 export interface SlowScriptPollerParts {
   host: Host;
@@ -59,6 +61,11 @@ export class SlowScriptPoller {
   /** STATE.scriptBusy or STATE.functionBusy while commands must answer BUSY, otherwise 0. */
   get bits(): number {
     return this.ownBits | this.otherBits;
+  }
+
+  /** True while `poll` does the work of the event loop, in the middle of a script. */
+  get isPolling(): boolean {
+    return this.ownBits !== 0;
   }
 
   /** Looks for slow scripts of other threads. Called before each batch of a client. */
@@ -104,11 +111,11 @@ export class SlowScriptPoller {
     log(`A slow script is still running after ${ms} milliseconds; ${verb} ends it. Script name is: ${name}.`);
   }
 
-  /** Accepts new connections. Other messages of the acceptor wait for the event loop. */
+  /** Handles the urgent messages of the acceptor. The others wait for the event loop. */
   private takeMessages(): void {
     const { host, takeMessage, onMessage } = this.parts;
     for (let message = takeMessage(); message !== undefined; message = takeMessage()) {
-      if (message.kind === 'client' || message.kind === 'client-arrives') onMessage(message);
+      if (URGENT.has(message.kind)) onMessage(message);
       else if (this.later.push(message) === 1) host.soon(this.handleLater);
     }
   }

@@ -82,7 +82,11 @@ export function workerHandlers(worker: WorkerThread): MessageHandlers<CoreToWork
       worker.rings.add(rings);
       control.send({ kind: 'rings-added' });
     },
-    'check-ring': ({ to }) => control.send({ kind: 'ring-checked', isEmpty: dispatcher.transport.isDelivered(to) }),
+    'check-ring': ({ to }) => {
+      // A script that is still running may have a reply for that worker.
+      const isEmpty = !worker.slowScripts.isPolling && dispatcher.transport.isDelivered(to);
+      control.send({ kind: 'ring-checked', isEmpty });
+    },
     retire: () => endIfIdle(worker),
     stop: ({ now }) => {
       hurried = hurried || now;

@@ -4,6 +4,7 @@ import { COUNTER } from '../../engine/stats/server-counters.ts';
 import { ROUND_MS } from '../net/load-meter.ts';
 import { IDLE_INTERVAL_MS, type PeriodicTask } from '../threads/periodic-tasks.ts';
 import { ANY_WORKER } from '../threads/routing-messages.ts';
+import { wantedWorkers } from '../threads/worker-count.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
 export function workerTasks(worker: WorkerThread): PeriodicTask[] {
@@ -51,11 +52,11 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
       name: 'report the load, for the routing of connections',
       everyMs: ROUND_MS,
       run: () => {
-        const { loadMeter, start, access, control } = worker;
+        const { loadMeter, start, control } = worker;
         const report = loadMeter.report();
         if (report !== null) control.send({ kind: 'load-report', worker: start.worker, report });
-        loadMeter.isOn =
-          start.movesConnections && access.owners.inService > 1 && settings.text('connection-routing') === 'slot';
+        const hasChoice = wantedWorkers(settings.number('workers'), start.shared.maxWorkers) > 1;
+        loadMeter.isOn = start.movesConnections && hasChoice && settings.text('connection-routing') === 'slot';
       },
     },
     {

@@ -24,6 +24,8 @@ async function unusedPort(): Promise<number> {
 
 function configOf({ port, password }: LoadTarget, settings: TrialSettings): string {
   const own = [`port ${port}`, 'bind 127.0.0.1', `requirepass ${password}`, 'save ""'];
+  // Between its turns a server is idle. Its workers would end, and the next turn would measure their start.
+  own.push(`min-workers ${settings.workers}`);
   return [...own, ...TUNED.map((name) => `${name} ${settings[name]}`), ...durabilityLines(settings.fsync), ''].join(
     '\n',
   );

@@ -10,7 +10,7 @@ const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 
 test.each<[string, number, Options]>([
-  ['commands run in place', MOVES, { 'connection-routing': 'slot' }],
+  ['commands run in place', MOVES, { 'connection-routing': 'slot', 'min-workers': 3 }],
   ['commands are forwarded', MOVES / 5, { 'cross-shard': 'ring' }],
   ['replies wait for the disk', MOVES / 5, { appendonly: 'yes', appendfsync: 'always' }],
 ])('%s: %i moves', async (_, moves, options) => {

@@ -12,7 +12,8 @@ afterEach(() => servers.removeAll());
 
 /** `admin` uses the Unix socket, so it never moves. */
 async function start(options: Options = {}, other: Partial<StartOptions> = {}) {
-  const skeinOptions = { workers: 2, shards: 2, 'enable-debug-command': 'yes', unixsocket: 'admin.sock', ...options };
+  const threads = { workers: 2, 'min-workers': 2 };
+  const skeinOptions = { ...threads, shards: 2, 'enable-debug-command': 'yes', unixsocket: 'admin.sock', ...options };
   const server = await servers.start({ command: SKEIN, skeinOptions, ...other });
   const admin = await RespClient.connect(join(server.directory, 'admin.sock'));
   const info = async (field: string): Promise<number> =>
@@ -162,13 +163,12 @@ test('if Node.js cannot move connections, all workers serve clients', async () =
   expect(await Promise.all(fields.map(info))).toEqual([1, 3, 2, 0]);
 });
 
-test('a busy worker gives connections to another one if a core is idle', async () => {
+test('a busy worker gives connections to a new one if a core is idle', async () => {
   const idle = { file: 'src/env/idle-cores.ts', text: 'if (before === null) return 0;', replacement: 'return 4;' };
-  const { server, info } = await start({ 'connection-routing': 'slot' }, planted([idle]));
+  const { server, info } = await start({ 'connection-routing': 'slot', 'min-workers': 1 }, planted([idle]));
   const clients = await Promise.all(Array.from({ length: 4 }, () => clientAfter(server)));
-  expect(await info('worker1_clients')).toBe(0);
   await workUntil(
-    waitUntil('worker 1 serves', async () => (await info('worker1_clients')) > 0),
+    waitUntil('worker 1 serves', async () => (await info('workers')) === 2 && (await info('worker1_clients')) > 0),
     clients.map((client) => [client, new Array(20).fill(['DEBUG', 'SLEEP', 0.005])]),
   );
 });

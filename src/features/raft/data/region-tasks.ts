@@ -8,6 +8,7 @@
  * Invariant 1: a region stays `deposed` until every worker has failed all that waits for it. Only then do its durable positions jump over
  *              records that were not committed (rule "a deposed leader answers exactly").
  */
+import { statSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
 import { MessageChannel } from 'node:worker_threads';
 import { DurabilityRules } from '../../../engine/api/durability-rules.ts';
@@ -132,8 +133,10 @@ export class RegionTasks {
     const { acceptor } = this;
     const { region, shards } = order;
     await this.empty(order);
-    if (path !== null)
+    if (path !== null) {
+      await acceptor.pool.prepareLoad(() => statSync(path).size);
       await this.loads(() => loadRdbFile(path, { keepsExpired: true, checksSums: true, shards }, acceptor));
+    }
     await this.changes(() => this.setMode(region, MODE.following, () => recountByRules(acceptor.access)));
     this.raft.regions[region].isRepairing = false;
   }

@@ -12,6 +12,8 @@ import type { SyncLoaded, SyncSource } from '../sync-messages.ts';
 
 /** Loads the snapshot on the workers. Resolves with the outcome when no worker loads any more, also after a failure. */
 export async function loadHidden(acceptor: Acceptor, source: SyncSource): Promise<SyncLoaded> {
+  // The size of a snapshot that is still arriving is unknown. It is often about that of the data which it replaces.
+  await acceptor.pool.prepareLoad(() => (typeof source === 'string' ? fileBytes(source) : acceptor.access.liveBytes()));
   const of = loadingWorkers(acceptor.access);
   // The pipe has a reader for each worker that could run.
   if (typeof source !== 'string') new BroadcastPipe(source).removeAll(of);
@@ -37,6 +39,10 @@ export async function loadHidden(acceptor: Acceptor, source: SyncSource): Promis
   }
 }
 
+function fileBytes(path: string): number {
+  return statSync(path, { throwIfNoEntry: false })?.size ?? 0;
+}
+
 /** Returns a database that the snapshot uses and clients cannot select, or -1. A cluster of Valkey can have several, this one only one. */
 function missingDatabase({ access, settings, memory }: Acceptor, streamDb: number): number {
   const { databases } = memory.shared;
@@ -50,8 +56,8 @@ function missingDatabase({ access, settings, memory }: Acceptor, streamDb: numbe
 async function loadBy(acceptor: Acceptor, source: SyncSource, share: LoadShare): Promise<SyncLoaded> {
   const { host, settings, supervisor, access } = acceptor;
   const worker = share.part;
-  const bytes = typeof source === 'string' ? statSync(source, { throwIfNoEntry: false })?.size : 0;
-  beginShardLoad(access.headers[worker], host.clock.monotonicMs(), bytes ?? 0);
+  const bytes = typeof source === 'string' ? fileBytes(source) : 0;
+  beginShardLoad(access.headers[worker], host.clock.monotonicMs(), bytes);
   const sumShare = settings.flag('rdbchecksum') ? share : UNSUMMED;
   const freesFirst = !settings.flag('replica-lazy-flush');
   const done = supervisor.next(worker, 'sync-loaded');

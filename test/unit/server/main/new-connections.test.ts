@@ -4,6 +4,7 @@ import type { Heartbeats } from '../../../../native-free-shm/heartbeats.ts';
 import type { SettingsStore } from '../../../../src/config/settings-store.ts';
 import { systemClock } from '../../../../src/env/clock.ts';
 import { NewConnections } from '../../../../src/server/main/new-connections.ts';
+import type { PortKind } from '../../../../src/server/threads/thread-messages.ts';
 import { createShardOwners, ShardOwners } from '../../../../src/storage/shard/shard-owners.ts';
 import { FIRST_WORKER, PROCESS } from '../../../../src/storage/shard/shared-memory.ts';
 
@@ -16,15 +17,23 @@ function setUp(workers: number, maxclients: number, serving = workers) {
   } as unknown as Heartbeats;
   const settings = { flag: () => false, number: () => maxclients } as unknown as SettingsStore;
   const sent: (number | string)[] = [];
+  /** The pool starts workers up to `limit`. `asked` is the most that it was asked for. */
+  const pool = { limit: workers, asked: 0, movable: 0, nowMs: 0 };
   const connections = new NewConnections({
     ...{
       settings,
-      clock: systemClock,
+      clock: { ...systemClock, uptimeMs: () => pool.nowMs },
       workers,
       access: { process, heartbeats, owners },
       counters: new Float64Array(8),
     },
     serving: () => serving,
+    canMove: () => true,
+    movableClients: () => pool.movable,
+    askForWorkers(count) {
+      pool.asked = Math.max(pool.asked, count);
+      return Math.min(count, pool.limit) > owners.inService;
+    },
     isOpen: () => true,
     workerOfNode: (node) => node,
     send: (worker) => sent.push(worker),
@@ -32,12 +41,12 @@ function setUp(workers: number, maxclients: number, serving = workers) {
   });
   const socket = { on() {}, write: (text: string) => sent.push(text) } as unknown as Socket;
   /** Accepts `count` connections and returns where they were sent. */
-  const connect = (count: number) => {
-    for (let i = 0; i < count; i++) connections.accept(socket, 'tcp');
+  const connect = (count: number, port: PortKind = 'tcp') => {
+    for (let i = 0; i < count; i++) connections.accept(socket, port);
     return sent.splice(0);
   };
   const close = (worker: number) => process[PROCESS.finished + FIRST_WORKER + worker]++;
-  return { connections, connect, close, stuck };
+  return { connections, connect, close, stuck, pool, owners };
 }
 
 test('connections wait until the server is ready for clients', () => {
@@ -91,4 +100,39 @@ test('with many connections, new ones are spread over all workers', () => {
   const { connections, connect } = setUp(3, 100, 1);
   connections.acceptAll();
   expect(connect(20).slice(15)).toEqual([0, 1, 2, 1, 2]);
+});
+
+/** One of three workers is in service. */
+function setUpWithOne(maxclients: number) {
+  const all = setUp(3, maxclients);
+  all.owners.change([0], 1);
+  all.connections.acceptAll();
+  return all;
+}
+
+test('connections that cannot move wait for the workers that start for them, and count for maxclients', () => {
+  const { connections, connect, pool, owners } = setUpWithOne(12);
+  pool.movable = connect(3).length;
+  expect(connect(9, 'tls')).toEqual([0, 0, 0, 0]);
+  expect(connect(1)).toEqual(['-ERR max number of clients reached\r\n']);
+  expect(pool.asked).toBe(3);
+  owners.change([0], 2);
+  connections.releaseHeld();
+  expect(connect(0)).toEqual([1, 1, 1, 1]);
+  // The third worker has failed to start.
+  pool.limit = 2;
+  connections.releaseHeld();
+  expect(connect(0)).toEqual([1]);
+});
+
+test('such a connection waits for long only while all workers are stuck', () => {
+  const { connections, connect, pool, stuck } = setUpWithOne(10);
+  stuck.add(0);
+  expect([connect(1, 'tls'), connect(1)]).toEqual([[], [0]]);
+  pool.nowMs = 60_000;
+  connections.releaseHeld();
+  expect(connect(0)).toEqual([]);
+  stuck.clear();
+  connections.releaseHeld();
+  expect(connect(0)).toEqual([0]);
 });

@@ -1,0 +1,67 @@
+/** How many workers the router asks for, and how many the pool keeps. */
+import { expect, test } from 'vitest';
+import type { SettingsStore } from '../../../../src/config/settings-store.ts';
+import { ConnectionRouter } from '../../../../src/server/main/connection-router.ts';
+import { WorkerDemand } from '../../../../src/server/main/worker-demand.ts';
+
+/** Returns the count after each need. They come once a second, and the period is three seconds. */
+function countsFor(needs: number[]): number[] {
+  const demand = new WorkerDemand();
+  return needs.map((needed, second) => {
+    demand.note(needed, second * 1000, 3000);
+    return demand.count;
+  });
+}
+
+test('the number rises at once, and falls to the most that a whole period has needed', () => {
+  expect(countsFor([1, 4, 1, 2, 1, 1, 1, 1])).toEqual([1, 4, 4, 4, 2, 2, 2, 1]);
+});
+
+test('a load that returns within the period keeps its workers', () => {
+  expect(countsFor([3, 1, 1, 3, 1, 1, 3, 1])).toEqual(new Array(8).fill(3));
+});
+
+test('a need above a lowered limit does not come back', () => {
+  const demand = new WorkerDemand();
+  demand.note(8, 0, 3000);
+  demand.note(6, 1000, 3000);
+  demand.limitTo(2);
+  demand.note(1, 3000, 3000);
+  expect(demand.count).toBe(2);
+});
+
+/** Returns the numbers of workers that the router asks for, one after the other, while each serving worker is saturated. */
+function growthWith(connections: number, inService: number, limit: number): number[] {
+  const owners = { inService };
+  let nowMs = 0;
+  const router = new ConnectionRouter({
+    settings: { text: (name: string) => (name === 'cross-shard' ? 'auto' : 'slot') } as unknown as SettingsStore,
+    ...{ owners, counters: new Float64Array(100), uptimeMs: () => nowMs, idleCores: () => 0 },
+    ...{ openConnections: () => connections, workerLimit: () => limit, isStuck: () => false, send() {} },
+  });
+  router.canMove = true;
+  const asked = new Set<number>();
+  for (; nowMs < 3000; nowMs += 100) {
+    const busyWorkers = Math.min(router.serving, connections);
+    const active = Math.floor(connections / busyWorkers);
+    const movable = Array.from({ length: active }, (_, id) => ({ id, home: -1, load: 1 / active }));
+    for (let worker = 0; worker < busyWorkers; worker++)
+      router.noteReport(worker, { busy: 1, cpu: 1, isContended: false, active, local: 0, movable });
+    router.tick();
+    asked.add(router.wanted);
+    owners.inService = Math.max(owners.inService, router.wanted);
+  }
+  return [...asked];
+}
+
+test('saturated workers double, up to the limit', () => {
+  expect(growthWith(48, 1, 12)).toEqual([1, 2, 4, 8, 12]);
+});
+
+test('the workers in service serve before another one starts', () => {
+  expect(growthWith(48, 3, 6)).toEqual([1, 3, 6]);
+});
+
+test('no more workers start than there are busy connections', () => {
+  expect([growthWith(1, 1, 8), growthWith(2, 1, 8)]).toEqual([[1], [1, 2]]);
+});
