@@ -24,6 +24,17 @@ set_variable redis_port_count 45
 # The sentinels also watch a master that does not exist. They must not look for it on another machine.
 sed -i 's/ 10\.0\.0\.1 30000 / 127.0.0.1 1 /' "$work/tests/sentinel/tests/includes/sentinel.conf"
 
+# On a busy machine even an empty snapshot can take a replica over a second to load. Commands then get LOADING, so they are sent again.
+cat >>"$work/tests/instances.tcl" <<'TCL'
+rename R R_once
+proc R {n args} {
+    while {[set failed [catch {R_once $n {*}$args} reply]] && [string match LOADING* $reply]} {after 50}
+    return -code $failed $reply
+}
+TCL
+# A start can take more than five seconds there, too.
+sed -i 's/\(server_is_up .* \$port\) 100\]/\1 900]/' "$work/tests/instances.tcl"
+
 units=("$@")
 [[ ${1:-} != --short ]] || units=("${SHORT[@]}")
 run_units "${units[@]}"

@@ -136,11 +136,12 @@ test('prefetching is safe even if other threads have overwritten the memory', ()
       fc.array(fc.integer(), { minLength: 1, maxLength: 20 }),
       fc.array(fc.integer(), { minLength: 64 }),
       (hashes, noise) => {
-        const words = arena.i32[0];
-        const kept = words.slice(0, 1 << 16);
+        // The pool cuts pages from the end of a segment.
+        const words = arena.i32[ks.root(0) >>> 26].subarray(-(1 << 17));
+        const kept = words.slice();
         const roots = ks.roots.slice();
-        // This corrupts everything below a valid root: directory, buckets and entries.
-        for (let i = 0; i < 1 << 16; i++) words[i] = noise[i % noise.length] ^ (i * 0x9e3779b1);
+        // This corrupts the table: its root, directory, buckets and entries.
+        for (let i = 0; i < words.length; i++) words[i] = noise[i % noise.length] ^ (i * 0x9e3779b1);
         for (const hash of hashes) prefetcher.add(ks, 0, hash);
         prefetcher.run();
         words.set(kept);
