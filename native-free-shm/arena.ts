@@ -272,6 +272,20 @@ export class Arena {
     return block <= PAGE_BYTES ? CLASS_BYTES[CLASS_OF[(bytes + 15) >> 4]] === block : bytes * 2 >= block;
   }
 
+  /**
+   * Returns true if moving a live block helps to free its slab (block-mover.ts): the slab is at most four fifths full, and the next block
+   * of its class comes from another slab that exists already. Long blocks, which alone can be pinned, never move.
+   */
+  isInSparseSlab(handle: number): boolean {
+    const page = handle >>> 8;
+    const meta = this.table[page << 2];
+    if ((meta & KIND) !== SLAB) return false;
+    const slab = page - ((meta >>> LENGTH_SHIFT) & 15);
+    const sizeClass = meta >>> CLASS_SHIFT;
+    const isSparse = this.table[(slab << 2) + SLAB_LIVE] * 5 <= CLASS_BLOCKS[sizeClass] * 4;
+    return isSparse && slab !== this.ctl[CTL_PARTIAL + sizeClass];
+  }
+
   // ---- access to long blocks (over 16 KiB) without the latch, see pinned-blocks.ts
 
   /**

@@ -10,7 +10,9 @@
  * Invariant 2: an overflow bucket has at least one entry.
  * Invariant 3: dividing m entries into a + b needs no more overflow buckets than the m entries had.
  */
+
 import type { Arena } from './arena.ts';
+import type { BlockMover } from './block-mover.ts';
 
 const OFFSET_MASK = 0x3ffffff;
 const SLOTS = 12;
@@ -179,6 +181,12 @@ export class BucketChains {
       block = words[at + NEXT];
       at = (block & OFFSET_MASK) << 2;
     }
+  }
+
+  /** Moves the chain's overflow buckets out of sparse slabs. */
+  moveOverflows(mover: BlockMover): void {
+    let block = mover.moveAt(this.home, this.homeWord + NEXT);
+    while (block !== 0) block = mover.moveAt(block, NEXT);
   }
 
   /** Frees the chain's overflow buckets, but not their entries. */

@@ -13,8 +13,10 @@
  * Invariant 2: the entry at a position has this position in its back word.
  * Invariant 3: pages exist for positions 0 … count - 1, plus at most one page.
  */
+
 import type { Arena } from './arena.ts';
 import type { LayoutField } from './arena-layout.ts';
+import type { BlockMover } from './block-mover.ts';
 
 const OFFSET_MASK = 0x3ffffff;
 const COUNT = 0;
@@ -113,6 +115,16 @@ export class ExpiryHeap {
   moved(root: number, position: number, newEntry: number): void {
     this.goTo(this.arena.i32[root >>> 26], (root & OFFSET_MASK) << 2, position);
     this.put(position, this.expiries[this.expiryAt], newEntry);
+  }
+
+  /** Moves the directory, or the only page, out of a sparse slab. The pages of a directory are too long for slabs. */
+  moveDirectory(root: number, mover: BlockMover): void {
+    mover.moveAt(root, DIRECTORY);
+  }
+
+  /** Returns the position of an entry that is in a heap. */
+  positionOf(entry: number): number {
+    return this.arena.i32[entry >>> 26][((entry & OFFSET_MASK) << 2) + this.backWord];
   }
 
   /** Returns the earliest expiry time, or Infinity if the heap is empty. */

@@ -22,8 +22,10 @@
  * Invariant 5: a division needs no overflow bucket beyond those of the chain it divides; a merge that would need one is postponed.
  *              So only insert allocates: at most growthBytes(root, n) for n inserts.
  */
+
 import type { Arena } from './arena.ts';
 import type { LayoutField } from './arena-layout.ts';
+import type { BlockMover } from './block-mover.ts';
 import { BucketChains } from './bucket-chains.ts';
 import { LastView } from './bytes.ts';
 
@@ -322,6 +324,23 @@ export class HashTable {
     this.visitBucket(r, at, home, visit);
     if (home < r[at + SPLIT]) this.visitBucket(r, at, home + mask + 1, visit);
     return reverse32((reverse32(cursor | ~mask) + 1) | 0) >>> 0;
+  }
+
+  /** Moves the overflow buckets that `scan` visits with this cursor out of sparse slabs. */
+  moveOverflows(root: number, cursor: number, mover: BlockMover): void {
+    const r = this.segments[root >>> 26];
+    const at = (root & OFFSET_MASK) << 2;
+    if (r[at + OVERFLOWS] === 0) return;
+    const mask = r[at + MASK];
+    for (let bucket = cursor & mask; bucket < this.buckets(r, at); bucket += mask + 1) {
+      this.goTo(r, at, bucket);
+      this.chains.moveOverflows(mover);
+    }
+  }
+
+  /** Moves the directory, or the only page, out of a sparse slab. The pages of a directory are too long for slabs. */
+  moveDirectory(root: number, mover: BlockMover): void {
+    mover.moveAt(root, DIRECTORY);
   }
 
   /** Returns a random entry, or 0 if the table is empty. All entries have the same chance, except in chains of more than 28. */

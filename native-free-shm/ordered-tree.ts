@@ -21,6 +21,7 @@
  *              most three quarters of a node; so two such neighbours fill more, or nothing has been removed from them.
  * Invariant 5: only create and insert allocate: at most growthBytes(n, root) for n inserts. Every change of a block is announced.
  */
+import type { BlockMover, EntryMove } from './block-mover.ts';
 import { checkTree } from './tree-check.ts';
 import {
   CAPACITY,
@@ -344,6 +345,55 @@ export class OrderedTree extends TreeNodes {
     this.keysAt = (at >> 1) + HEADER_F64;
     this.entries = words;
     this.entriesAt = at + HEADER_WORDS + words[at + CAPACITY] * 2;
+  }
+
+  // ---- defragmentation
+
+  /**
+   * Moves one leaf, the nodes above it and its entries out of sparse slabs. `cursor` 0 starts; returns the next cursor, 0 at the end. It goes
+   * from the last leaf to the first, so that appending cannot prolong the walk. `moveEntry` must not use this object.
+   */
+  moveLeaf(root: number, cursor: number, mover: BlockMover, moveEntry?: EntryMove): number {
+    const count = this.count(root);
+    if (count === 0) return 0;
+    const old = this.descendToRank(root, (cursor > 0 && cursor < count ? cursor : count) - 1);
+    const { pathNode, pathAt } = this;
+    let node = mover.moveAt(root, TOP);
+    for (let depth = 0; depth < this.depth; depth++) {
+      pathNode[depth] = node;
+      node = mover.moveAt(node, CHILDREN + pathAt[depth]);
+    }
+    if (node !== old) this.relinkLeaf(root, node);
+    if (moveEntry !== undefined) this.moveEntries(node, moveEntry);
+    return this.before;
+  }
+
+  /** Makes its neighbours, or the root at an end of the tree, refer to a leaf that has moved. */
+  private relinkLeaf(root: number, leaf: number): void {
+    const words = this.i32[leaf >>> 26];
+    const at = (leaf & OFFSET_MASK) << 2;
+    if (words[at + PREVIOUS] === 0) this.setWord(root, FIRST_LEAF, leaf);
+    else this.setWord(words[at + PREVIOUS], NEXT, leaf);
+    if (words[at + NEXT] === 0) this.setWord(root, LAST_LEAF, leaf);
+    else this.setWord(words[at + NEXT], PREVIOUS, leaf);
+  }
+
+  /** Moves the entries of the leaf at the end of the path. */
+  private moveEntries(leaf: number, moveEntry: EntryMove): void {
+    const words = this.i32[leaf >>> 26];
+    const at = (leaf & OFFSET_MASK) << 2;
+    const first = HEADER_WORDS + words[at + CAPACITY] * 2;
+    for (let index = 0; index < words[at + FILLED]; index++) {
+      const entry = moveEntry(words[at + first + index]);
+      if (entry === words[at + first + index]) continue;
+      this.setWord(leaf, first + index, entry);
+      if (index === 0) this.setFirsts(this.depth - 1, this.f64[leaf >>> 26][(at >> 1) + HEADER_F64], entry);
+    }
+  }
+
+  private setWord(block: number, word: number, value: number): void {
+    this.arena.willChange(block);
+    this.i32[block >>> 26][((block & OFFSET_MASK) << 2) + word] = value;
   }
 
   // ---- growth

@@ -168,6 +168,20 @@ export interface ServerSettings {
   'lfu-log-factor'?: number;
   /** Minutes after which the LFU access counter is reduced by 1. 0 = never. Default: 1. */
   'lfu-decay-time'?: number;
+  /** Move values out of sparsely used pages, so that these become free. Default: yes. */
+  activedefrag?: boolean | 'yes' | 'no';
+  /** Fragmentation, in bytes, at which activedefrag starts. Default: 16777216. */
+  'active-defrag-ignore-bytes'?: number | string;
+  /** Fragmentation, in percent, at which activedefrag starts. Default: 10. */
+  'active-defrag-threshold-lower'?: number;
+  /** Fragmentation, in percent, at which activedefrag works most. Default: 40. */
+  'active-defrag-threshold-upper'?: number;
+  /** Share of a worker's time for activedefrag at the lower threshold, in percent. Default: 1. */
+  'active-defrag-cycle-min'?: number;
+  /** Share of a worker's time for activedefrag at the upper threshold, in percent. It never gets more than about 50. Default: 25. */
+  'active-defrag-cycle-max'?: number;
+  /** Keys or elements that activedefrag visits while it keeps a shard locked. It never takes more than about 128. Default: 1000. */
+  'active-defrag-max-scan-fields'?: number;
   /** Maximum number of fields in a hash with the listpack encoding. Default: 512. */
   'hash-max-listpack-entries'?: number;
   /** Maximum size of a field or value in such a hash, in bytes. Default: 64. */

@@ -54,7 +54,7 @@ function describe(setting: Setting): string {
   return [...lines, ...shown].join('\n');
 }
 
-/** Returns the text of skein.conf. A server that reads it has Redis's defaults. */
+/** Returns the text of skein.conf. A server that reads it has the defaults for a configuration file. */
 export function settingsDocument(): string {
   const parts = [PREAMBLE];
   for (const [title, settings] of SETTING_THEMES) {

@@ -53,6 +53,8 @@ const ADVICE: Record<LatencyEvent, string> = {
   'aof-write': 'Writing to the journal files blocks: the disk is busy or slow. Other programs should leave it alone.',
   'aof-fsync-always':
     'Syncing the journal takes long, and with appendfsync always replies wait for it. Use a faster disk, or appendfsync everysec.',
+  'active-defrag-cycle':
+    'Defragmentation works for a millisecond at a time, so the machine probably gave this process too little time. Look for swapping, or lower active-defrag-cycle-max.',
 };
 
 function mean(values: readonly number[]): number {

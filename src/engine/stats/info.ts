@@ -176,7 +176,7 @@ function memory(source: InfoSource, fields: InfoFields): void {
   fields.add('mem_not_counted_for_evict', use.notCountedBytes);
   fields.zeros('allocator_muzzy');
   fields.add('mem_allocator', 'skein-arena');
-  fields.zeros('active_defrag_running');
+  fields.add('active_defrag_running', highest(source, 'defragEffort'));
   fields.add(
     'lazyfree_pending_objects',
     sum(source.spaces, ({ values }) => values.objectsPending),
@@ -302,14 +302,21 @@ const PLAIN_STATS: readonly [field: string, counter: CounterName][] = [
   ['sync_full', 'fullSyncs'],
   ['sync_partial_ok', 'partialSyncs'],
   ['sync_partial_err', 'refusedPartialSyncs'],
+  ['active_defrag_hits', 'defragHits'],
+  ['active_defrag_misses', 'defragMisses'],
+  ['active_defrag_key_hits', 'defragKeyHits'],
+  ['active_defrag_key_misses', 'defragKeyMisses'],
 ];
 
 /** Fields of features that do not exist in this version. */
 const UNUSED_STATS: readonly string[] = [
   ...['total_forks', 'latest_fork_usec', 'io_threaded_reads_processed', 'io_threaded_writes_processed'],
-  ...['active_defrag_hits', 'active_defrag_misses', 'active_defrag_key_hits', 'active_defrag_key_misses'],
-  ...['total_active_defrag_time', 'current_active_defrag_time'],
 ];
+
+/** Returns the highest count of any thread, for work that threads do side by side. */
+function highest(source: InfoSource, counter: CounterName): number {
+  return Math.round(Math.max(...source.counters.perThread(counter)));
+}
 
 function stats(source: InfoSource, fields: InfoFields): void {
   const { counters, samples } = source;
@@ -337,6 +344,8 @@ function stats(source: InfoSource, fields: InfoFields): void {
   fields.add('total_error_replies', source.errorStats.total());
   fields.add('instantaneous_input_repl_kbps', (samples.masterBytesPerSecond() / 1024).toFixed(2));
   fields.add('instantaneous_output_repl_kbps', (samples.replicaBytesPerSecond() / 1024).toFixed(2));
+  fields.add('total_active_defrag_time', highest(source, 'defragTotalMs'));
+  fields.add('current_active_defrag_time', highest(source, 'defragCurrentMs'));
   fields.zeros(...UNUSED_STATS);
 }
 

@@ -11,7 +11,7 @@ import { underWordLock } from '../../../native-free-shm/word-lock.ts';
 
 export const LATENCY_EVENTS = [
   ...(['command', 'fast-command', 'command-unblocking'] as const),
-  ...(['expire-cycle', 'eviction-cycle', 'aof-write', 'aof-fsync-always'] as const),
+  ...(['expire-cycle', 'eviction-cycle', 'aof-write', 'aof-fsync-always', 'active-defrag-cycle'] as const),
 ] as const;
 export type LatencyEvent = (typeof LATENCY_EVENTS)[number];
 

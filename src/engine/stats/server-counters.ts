@@ -13,6 +13,8 @@ export const KEPT_COUNTERS: readonly string[] = [
   'busyMs',
   'localExpiries',
   'cachedLinks',
+  'defragEffort',
+  'defragCurrentMs',
 ];
 
 export const COUNTER_NAMES = [
@@ -51,6 +53,13 @@ export const COUNTER_NAMES = [
   'deniedKeys',
   'deniedChannels',
   'expiredFields',
+  'defragHits',
+  'defragMisses',
+  'defragKeyHits',
+  'defragKeyMisses',
+  'defragEffort',
+  'defragTotalMs',
+  'defragCurrentMs',
   'scriptHeapBytes',
   'busyMs',
   'replicaOutputBytes',

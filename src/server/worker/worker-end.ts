@@ -15,6 +15,8 @@ export function endIfIdle(worker: WorkerThread): void {
   worker.pushes.log.want(WANT.redirects, false);
   counters[COUNTER.scriptHeapBytes] = 0;
   counters[COUNTER.cachedLinks] = 0;
+  counters[COUNTER.defragEffort] = 0;
+  counters[COUNTER.defragCurrentMs] = 0;
   access.heartbeats.markIdle(start.thread);
   worker.doorbell.close();
   control.send({ kind: 'retired', ends: true });

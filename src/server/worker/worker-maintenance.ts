@@ -1,11 +1,14 @@
 /** Maintenance of a worker's own shards, and of those whose worker is stuck (rule "stuck workers"). */
+import { ActiveDefrag } from '../../engine/dispatch/active-defrag.ts';
 import { ShardMaintenance } from '../../engine/dispatch/shard-maintenance.ts';
 import { FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
-import { IDLE_INTERVAL_MS } from '../threads/periodic-tasks.ts';
+import { IDLE_INTERVAL_MS, type PeriodicTask } from '../threads/periodic-tasks.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
 /** Other workers maintain the shards of a worker whose event loop has not turned for this long. */
 const STUCK_MS = 1000;
+/** A worker looks for fragmentation this often. */
+const DEFRAG_CHECK_MS = 100;
 
 export interface Maintenance {
   /** Does some maintenance at the clock of the batch, and continues in the next event loop iteration if there is more. */
@@ -70,4 +73,26 @@ export function shardMaintenance(worker: WorkerThread): Maintenance {
     return Math.max(Math.min(shards.nextExpiry() - host.clock.wallMs(), IDLE_INTERVAL_MS), everyMs);
   };
   return { run, hurry, idleMs };
+}
+
+/** Returns the task that defragments the worker's own shards. */
+export function defragTask({ host, access, start, settings, counters, executor, latency }: WorkerThread): PeriodicTask {
+  const defrag = new ActiveDefrag({
+    ...{ access, settings, counters, uptimeMs: host.clock.uptimeMs },
+    owns: (shard) => access.owners.ofShard[shard] === start.worker,
+    isLoading: (shard) => executor.ctx.placement?.isLoading(shard) === true,
+  });
+  return {
+    name: 'move blocks out of sparse slabs',
+    get everyMs() {
+      return defrag.intervalMs(DEFRAG_CHECK_MS);
+    },
+    get idleMs() {
+      return defrag.intervalMs(IDLE_INTERVAL_MS);
+    },
+    run() {
+      const beganMs = host.clock.uptimeMs();
+      if (defrag.tick()) latency.note('active-defrag-cycle', host.clock.uptimeMs() - beganMs);
+    },
+  };
 }

@@ -2,7 +2,9 @@
  * Everything that the core needs to know of a type of values, in one object. With it, a key of the type can be deleted, expired, evicted,
  * renamed, copied, dumped, saved, replicated, migrated and read from a snapshot. Strings have no such object: they lie in their entries.
  */
+
 import type { Arena } from '../../../native-free-shm/arena.ts';
+import type { BlockMover } from '../../../native-free-shm/block-mover.ts';
 import type { BlockView } from '../../../native-free-shm/block-view.ts';
 import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
 import type { RdbReader } from '../types/rdb-reader.ts';
@@ -32,6 +34,11 @@ export interface DataType {
   copy(encoding: number): CopyMethod;
   /** Adds the value of entry `h` to `digest`, with the functions of value-digest.ts. */
   digest(digest: Buffer, ks: Keyspace, h: number): void;
+  /**
+   * Moves the blocks of a value out of sparse slabs, with the methods of `mover`. Returns true if a loop of `mover` was interrupted; the next
+   * step then calls it again. The keyspace moves the root block itself, so no block of the value may refer to the root.
+   */
+  defragment(ks: Keyspace, root: number, encoding: number, mover: BlockMover): boolean;
 }
 
 /** Who must be able to read the result of a writer. */

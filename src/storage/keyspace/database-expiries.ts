@@ -61,6 +61,11 @@ export class DatabaseExpiries {
     this.heap.update(this.roots[this.firstRoot + db], position, expiry);
   }
 
+  /** Records that an entry of the heap has moved to the block `entry`. */
+  moved(db: number, entry: number): void {
+    this.heap.moved(this.roots[this.firstRoot + db], this.heap.positionOf(entry), entry);
+  }
+
   remove(db: number, position: number): void {
     const { account } = this.arena;
     this.arena.account = NO_KEY;

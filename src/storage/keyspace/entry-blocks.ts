@@ -5,7 +5,9 @@
  * Results that are more than a number are in registers: `value` fills vBuf, vView, vStart and vEnd, `key` fills kBuf, kStart and kEnd.
  * Registers are valid until the next allocation.
  */
+
 import type { Arena } from '../../../native-free-shm/arena.ts';
+import type { BlockMover } from '../../../native-free-shm/block-mover.ts';
 import { copyByView, LastView, MAX_VIEW_COPY } from '../../../native-free-shm/bytes.ts';
 import {
   CLOCK_MASK,
@@ -328,6 +330,13 @@ export class EntryBlocks {
   }
 
   // ---- copies
+
+  /** Moves the block of a LARGE string, or the root of a structure, out of a sparse slab. */
+  moveValueBlock(h: number, mover: BlockMover): void {
+    const meta = this.meta(h);
+    if (this.typeOf(h) !== TYPE_STRING) mover.moveAt(h, WORD_VALUE);
+    else if ((meta & LARGE) !== 0) mover.moveAt(h, this.largeWord(h, meta) - ((h & OFFSET_MASK) << 2));
+  }
 
   /** Copies the entry's own block under another key and expiry time. Both entries then refer to the same LARGE value or structure. */
   protected copyEntry(h: number, hash: number, kBuf: Buffer, kStart: number, kEnd: number, expiry: number): number {

@@ -50,6 +50,15 @@ export class FieldExpiries extends DatabaseExpiries {
     if (root !== 0) this.removeHash(db, root);
   }
 
+  /** Records that entry `h`, or the root of its value, has moved to another block. */
+  override moved(db: number, h: number): void {
+    const root = this.timedRoot(h);
+    if (root === 0) return;
+    this.arena.willChange(root);
+    this.arena.i32[root >>> 26][((root & OFFSET_MASK) << 2) + ROOT_ENTRY] = h;
+    if (this.heap.positionOf(root) >= 0) super.moved(db, root);
+  }
+
   private addHash(db: number, h: number, root: number, expiry: number): void {
     this.arena.willChange(root);
     this.arena.i32[root >>> 26][((root & OFFSET_MASK) << 2) + ROOT_ENTRY] = h;

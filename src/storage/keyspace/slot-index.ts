@@ -4,12 +4,14 @@
  *   root words   the directory of each database, 0 = none | the first dropped directory | bytes of the index (Float64)
  *   directory    the table of each of the 16 384 slots | if dropped: the next dropped directory, the number of freed slots
  *
- * Only Keyspace changes it. Every method but `bytes` is called under the shard's latch.
+ * Only Keyspace and defragmentation change it. Every method but `bytes` is called under the shard's latch.
  *
  * Invariant 1: an entry is in the table of its database exactly if it is in the table of its slot.
  * Invariant 2: a slot without keys has no table.
  */
+
 import type { Arena } from '../../../native-free-shm/arena.ts';
+import type { BlockMover } from '../../../native-free-shm/block-mover.ts';
 import type { HashTable } from '../../../native-free-shm/hash-table.ts';
 import { HAS_EXPIRY, HEADER_BYTES, HEADER_BYTES_WITH_EXPIRY, KEY_BYTES_MASK, WORD_META } from './entry.ts';
 import { SLOTS, slotOf } from './slot.ts';
@@ -156,6 +158,18 @@ export class SlotIndex {
     }
     this.endCharging();
     return roots[this.droppedRoot] !== 0;
+  }
+
+  /** Moves the tables of a database out of sparse slabs, but not their entries. Returns true if the next step must continue. */
+  defragment(db: number, mover: BlockMover): boolean {
+    const directory = this.roots[this.firstRoot + db];
+    if (directory === 0) return false;
+    return mover.repeat((slot) => {
+      if (mover.moveTable(this.table, mover.moveAt(directory, slot))) return null;
+      let next = slot + 1;
+      while (next < SLOTS && this.word(directory, next) === 0) next++;
+      return next % SLOTS;
+    });
   }
 
   /** Throws on a broken invariant. `entries` are those of the database's table. Tests and DEBUG use it. */

@@ -8,9 +8,11 @@
  * Everything runs under the shard's latch, except reads of pinned blocks.
  *
  * Invariant 1: the heap has exactly the entries with HAS_EXPIRY, each at the position in its word 5.
- * Invariant 2: a method that moves an entry updates table and heap, and returns the new handle.
+ * Invariant 2: except for `moveEntry`, a method that moves an entry updates table and heap, and returns the new handle.
  */
+
 import type { Arena } from '../../../native-free-shm/arena.ts';
+import type { BlockMover } from '../../../native-free-shm/block-mover.ts';
 import { copyInto } from '../../../native-free-shm/bytes.ts';
 import { ExpiryHeap } from '../../../native-free-shm/expiry-heap.ts';
 import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
@@ -288,6 +290,16 @@ export class HashFields {
       this.vBuf = arena.buf[segment];
       this.vStart = at;
     }
+    return entry;
+  }
+
+  /** Moves an entry and the block of its value out of sparse slabs. Returns the entry, which the caller stores in the table. */
+  moveEntry(heap: number, old: number, mover: BlockMover): number {
+    const entry = mover.move(old);
+    const i32 = this.arena.i32[entry >>> 26];
+    const w = (entry & OFFSET_MASK) << 2;
+    if (entry !== old && (i32[w + WORD_META] & HAS_EXPIRY) !== 0) this.heap.moved(heap, i32[w + WORD_POSITION], entry);
+    if ((i32[w + WORD_META] & LARGE) !== 0) mover.moveAt(entry, largeWord(i32, w) - w);
     return entry;
   }
 

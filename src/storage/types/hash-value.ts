@@ -13,7 +13,9 @@
  * Invariant 2: only field-expiries.ts of the keyspace uses words 2 and 3 of an encoding-2 root.
  * Invariant 3: a field is *lapsed* from its expiry time until it is removed: `locate` finds it, `find` and the cursor do not.
  */
+
 import type { Arena } from '../../../native-free-shm/arena.ts';
+import type { BlockMover } from '../../../native-free-shm/block-mover.ts';
 import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
 import { CompactList } from './compact-list.ts';
 import { HashFields, MAX_EMBEDDED_BYTES, NO_FIELD_EXPIRY } from './hash-fields.ts';
@@ -131,6 +133,16 @@ export class Hashes implements ValueKind {
     const entries = seen === 0 ? 0 : (bytes / seen) * count;
     const timed = encoding === TIMED ? ROOT_BYTES + heap.bytes(this.word(root, WORD_HEAP)) : 0;
     return Math.round(entries + table.bytes(tableRoot) + timed);
+  }
+
+  /** See DataType.defragment. */
+  defragment(root: number, encoding: number, mover: BlockMover): boolean {
+    if (encoding === LIST) return false;
+    const { fields } = this;
+    const table = encoding === TIMED ? mover.moveAt(root, 0) : root;
+    const heap = encoding === TIMED ? mover.moveAt(root, WORD_HEAP) : 0;
+    if (heap !== 0) fields.heap.moveDirectory(heap, mover);
+    return mover.moveTable(fields.table, table, (entry) => fields.moveEntry(heap, entry, mover));
   }
 
   /** Throws on a broken invariant. For tests and DEBUG. */

@@ -33,6 +33,13 @@ export class PendingByTime {
       throw new Error('stream: a pending entry is missing in the order of time');
   }
 
+  /** Puts the copy of an entry in its place. The old block must still be readable. */
+  replace(root: number, entry: number): void {
+    if (root === 0) return;
+    this.entries.loadId(entry, this.order.probe);
+    this.tree.replaceEntry(root, this.entries.timeKey(entry), entry);
+  }
+
   /** Makes the tree for all entries of `byId`, the root of a tree in the order of ids. */
   create(byId: number): number {
     const { tree } = this;

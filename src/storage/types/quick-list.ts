@@ -1,26 +1,30 @@
 /**
  * Long lists: a chain of compact lists.
  *
- *   root (16 bytes):  | first node | last node | elements | nodes |
+ *   root (32 bytes):  | first node | last node | elements | nodes | bookmark |
  *   node:             | previous node, 0 = none | next node, 0 = none | … | compact list |              list-nodes.ts
  *
- * A list is the handle of its root, which never changes. A *position* is a node and an offset in its compact list. Methods that seek or
+ * A list is the handle of its root, which only defragmentation changes. A *position* is a node and an offset in its compact list. Methods that seek or
  * change leave one in `node` and `at`; all other positions are invalid after a change.
  *
  * Invariant 1: no node is empty; a root without nodes exists only within the command that created or emptied it.
  * Invariant 2: a node grows only within the limits of the settings; an element that exceeds them has a node of its own.
  * Invariant 3: when a node gets another handle, `moved` updates its root and neighbours.
+ * Invariant 4: the bookmark is 0 or a node of the chain. Defragmentation continues there, because it could not seek in a short step.
  */
+
 import type { Arena } from '../../../native-free-shm/arena.ts';
+import type { BlockMover } from '../../../native-free-shm/block-mover.ts';
 import { LIST_NODE, LIST_NODE_LEAD_BYTES, ListNodes } from './list-nodes.ts';
 import type { SizeLimits } from './size-limits.ts';
 
 const OFFSET_MASK = 0x3ffffff;
-const ROOT_BYTES = 16;
+const ROOT_BYTES = 32;
 const FIRST = 0;
 const LAST = 1;
 const ELEMENTS = 2;
 const NODES = 3;
+const BOOKMARK = 4;
 const PREV = LIST_NODE.prev;
 const NEXT = LIST_NODE.next;
 const NODE_LEAD_BYTES = LIST_NODE_LEAD_BYTES;
@@ -141,6 +145,7 @@ export class QuickList {
   /** Updates the references to a node that has got another handle. */
   private moved(root: number, old: number, node: number): void {
     if (old === node) return;
+    if (this.word(root, BOOKMARK) === old) this.setWord(root, BOOKMARK, node);
     const prev = this.prev(node);
     const next = this.next(node);
     if (prev === 0) this.setWord(root, FIRST, node);
@@ -171,6 +176,7 @@ export class QuickList {
     else this.setWord(prev, NEXT, next);
     if (next === 0) this.setWord(root, LAST, prev);
     else this.setWord(next, PREV, prev);
+    if (this.word(root, BOOKMARK) === node) this.setWord(root, BOOKMARK, next);
     this.setWord(root, NODES, this.nodeCount(root) - 1);
     this.arena.release(node);
   }
@@ -354,6 +360,8 @@ export class QuickList {
     const next = this.next(last);
     this.setWord(prev === 0 ? root : prev, prev === 0 ? FIRST : NEXT, next);
     this.setWord(next === 0 ? root : next, next === 0 ? LAST : PREV, prev);
+    // The bookmark may be among the detached nodes.
+    if (this.word(root, BOOKMARK) !== 0) this.setWord(root, BOOKMARK, next);
     this.setWord(root, NODES, this.nodeCount(root) - count);
     this.changeCount(root, before - behind);
     this.setWord(first, PREV, 0);
@@ -435,6 +443,22 @@ export class QuickList {
     return false;
   }
 
+  /** Moves the nodes out of sparse slabs. The position of the loop counts the nodes that are left, so that pushes cannot prolong it. */
+  defragment(root: number, mover: BlockMover): boolean {
+    let node = this.word(root, BOOKMARK);
+    const hasMore = mover.repeat((left) => {
+      if (left === 0) node = this.first(root);
+      if (node === 0) return 0;
+      const next = this.next(node);
+      if (mover.mayChange(this.prev(node)) && mover.mayChange(next)) this.moved(root, node, mover.move(node));
+      node = next;
+      return Math.max((left === 0 ? this.nodeCount(root) : left) - 1, 0);
+    });
+    const bookmark = hasMore ? node : 0;
+    if (this.word(root, BOOKMARK) !== bookmark) this.setWord(root, BOOKMARK, bookmark);
+    return hasMore;
+  }
+
   /** Returns the bytes of all blocks, estimated from `samples` nodes (0 means all). */
   bytes(root: number, samples: number): number {
     let bytes = 0;
@@ -452,6 +476,7 @@ export class QuickList {
     let count = 0;
     let elements = 0;
     let prev = 0;
+    let hasBookmark = this.word(root, BOOKMARK) === 0;
     for (let node = this.first(root); node !== 0; node = this.next(node)) {
       nodes.check(node);
       if (nodes.count(node) === 0) throw new Error('quick list: an empty node');
@@ -459,7 +484,9 @@ export class QuickList {
       elements += nodes.count(node);
       count++;
       prev = node;
+      hasBookmark ||= node === this.word(root, BOOKMARK);
     }
+    if (!hasBookmark) throw new Error('quick list: the bookmark is not in the chain');
     if (this.last(root) !== prev) throw new Error('quick list: wrong last node');
     if (count !== this.nodeCount(root)) throw new Error(`quick list: ${count} nodes, ${this.nodeCount(root)} counted`);
     if (elements !== this.count(root)) throw new Error(`quick list: ${elements} elements, ${this.count(root)} counted`);

@@ -9,7 +9,9 @@
  * Invariant 1: table and tree hold the same entries; the score of an entry is its key in the tree, and is not NaN.
  * Invariant 2: the score of an entry changes only while the entry is not in the tree.
  */
+
 import type { Arena } from '../../../native-free-shm/arena.ts';
+import type { BlockMover } from '../../../native-free-shm/block-mover.ts';
 import { copyInto, LastView } from '../../../native-free-shm/bytes.ts';
 import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
 import { HashTable } from '../../../native-free-shm/hash-table.ts';
@@ -262,6 +264,21 @@ export class SortedSetIndex implements TieBreak {
   }
 
   private readonly releaseEntry = (entry: number): void => this.arena.release(entry);
+
+  /** See DataType.defragment. */
+  defragment(root: number, mover: BlockMover): boolean {
+    const table = mover.moveAt(root, 0);
+    const moveEntry = (old: number): number => {
+      const entry = mover.move(old);
+      if (entry !== old)
+        this.table.replace(table, this.arena.i32[entry >>> 26][(entry & OFFSET_MASK) << 2], old, entry);
+      return entry;
+    };
+    return mover.inTurn(
+      () => mover.moveTree(this.tree, mover.moveAt(root, 1), moveEntry),
+      () => mover.moveTable(this.table, table),
+    );
+  }
 
   memoryBytes(root: number, samples: number): number {
     const tree = this.treeOf(root);

@@ -11,10 +11,12 @@
  *   own        ordered tree by id of the entries that are pending with this consumer
  *
  * Invariant 1: `pending` holds exactly the entries of all `own` trees, and those that are nacked; the others name their consumer.
- * Invariant 2: blocks of groups and consumers never move.
+ * Invariant 2: only defragmentation moves the blocks of groups and consumers.
  * Invariant 3: entries read is -1 if their number is unknown; active ms is -1 if the consumer never got an entry.
  */
+
 import type { Arena } from '../../../native-free-shm/arena.ts';
+import type { BlockMover } from '../../../native-free-shm/block-mover.ts';
 import { copyInto } from '../../../native-free-shm/bytes.ts';
 import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
 import { HashTable } from '../../../native-free-shm/hash-table.ts';
@@ -41,6 +43,8 @@ const MAX_WORD = 0xffffffff;
 const MAX_HIGH = 0x7fffffff;
 /** Blocks of a group or consumer besides its pending entries. */
 const GROUP_EFFORT = 6;
+/** A consumer with more pending entries does not move, because all of them name it and would have to change in one step. */
+const MAX_PENDING_TO_MOVE = 64;
 
 /** Reads and changes the consumer groups and consumers of a shard's streams. Both are handles; the caller holds the latch. */
 export class StreamGroups {
@@ -378,6 +382,42 @@ export class StreamGroups {
     this.unlinkGroup(table, group);
     this.arena.release(group);
     return true;
+  }
+
+  // ---- defragmentation
+
+  /** Moves the groups of a table, which may be 0, with all their blocks. Returns true if the next step must continue. */
+  defragment(table: number, mover: BlockMover): boolean {
+    const moveConsumer = (consumer: number): number => this.moveConsumer(consumer, mover);
+    const moveOwn = (consumer: number) => mover.moveTree(this.pending.own, mover.moveAt(consumer, CONSUMER_OWN));
+    return mover.moveTable(this.groupTable, table, mover.move, (group) =>
+      mover.inTurn(
+        () => this.movePending(group, mover),
+        () => mover.moveTree(this.pending.byTime.tree, mover.moveAt(group, GROUP_BY_TIME)),
+        () => mover.moveTable(this.consumerTable, mover.moveAt(group, GROUP_CONSUMERS), moveConsumer, moveOwn),
+      ),
+    );
+  }
+
+  private movePending(group: number, mover: BlockMover): boolean {
+    return mover.moveTree(this.pending.tree, mover.moveAt(group, GROUP_PENDING), (old) => {
+      const entry = mover.copy(old);
+      if (entry !== old) this.pending.replace(group, this.ownerTree(entry), old, entry);
+      return entry;
+    });
+  }
+
+  private moveConsumer(old: number, mover: BlockMover): number {
+    const count = this.ownCount(old);
+    const consumer = count > MAX_PENDING_TO_MOVE ? old : mover.move(old);
+    if (consumer === old) return old;
+    const { own, entries } = this.pending;
+    for (let more = own.first(this.ownOf(consumer)); more; more = own.next()) {
+      this.arena.willChange(own.entry());
+      entries.setConsumer(own.entry(), consumer);
+    }
+    mover.budget -= count;
+    return consumer;
   }
 
   // ---- sizes and checks

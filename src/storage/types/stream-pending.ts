@@ -168,6 +168,18 @@ export class StreamPending {
     this.arena.release(entry);
   }
 
+  /**
+   * Puts the copy of an entry into its consumer's tree `own` (0 if it has no consumer) and the tree by time, and frees the old block. The
+   * caller updates the group's tree.
+   */
+  replace(group: number, own: number, old: number, entry: number): void {
+    const { probe } = this.order;
+    this.entries.loadId(entry, probe);
+    if (own !== 0) this.own.replaceEntry(own, probe.treeKey(), entry);
+    this.byTime.replace(this.byTimeOf(group), entry);
+    this.arena.release(old);
+  }
+
   /** Removes all pending entries of a consumer, and frees its tree. */
   removeAllOf(group: number, own: number): void {
     const { order, arena } = this;

@@ -14,7 +14,9 @@
  * Invariant 1: both chains are in the order of adding. A producer moves to the end of its chain with each new id.
  * Invariant 2: no producer is without an id.
  */
+
 import type { Arena } from '../../../native-free-shm/arena.ts';
+import type { BlockMover } from '../../../native-free-shm/block-mover.ts';
 import { copyInto } from '../../../native-free-shm/bytes.ts';
 import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
 import { HashTable } from '../../../native-free-shm/hash-table.ts';
@@ -269,6 +271,41 @@ export class StreamProducers {
     this.setWord(h, 1, name.length);
     copyInto(arena.buf[h >>> 26], (at << 2) + PRODUCER_NAME_AT, name, 0, name.length);
     return h;
+  }
+
+  // ---- defragmentation
+
+  /** Moves the producers and their ids. `root` may be 0. Returns true if the next step must continue. */
+  defragment(root: number, mover: BlockMover): boolean {
+    if (root === 0) return false;
+    const moveIds = (producer: number): boolean =>
+      mover.moveTable(this.table, mover.moveAt(producer, PRODUCER_IDS), (id) => this.moveId(producer, id, mover));
+    const table = mover.moveAt(root, PRODUCERS_TABLE);
+    return mover.moveTable(this.table, table, (producer) => this.moveProducer(root, producer, mover), moveIds);
+  }
+
+  private moveProducer(root: number, old: number, mover: BlockMover): number {
+    const producer = mover.move(old);
+    if (producer === old) return old;
+    const previous = this.word(producer, PRODUCER_PREVIOUS);
+    const next = this.word(producer, NEXT_PRODUCER);
+    if (previous === 0) this.change(root, FIRST_PRODUCER, producer);
+    else this.change(previous, NEXT_PRODUCER, producer);
+    if (next === 0) this.change(root, LAST_PRODUCER, producer);
+    else this.change(next, PRODUCER_PREVIOUS, producer);
+    return producer;
+  }
+
+  private moveId(producer: number, old: number, mover: BlockMover): number {
+    const id = mover.move(old);
+    if (id === old) return old;
+    const previous = this.word(id, PREVIOUS_ID);
+    const next = this.word(id, NEXT_ID);
+    if (previous === 0) this.change(producer, PRODUCER_FIRST_ID, id);
+    else this.change(previous, NEXT_ID, id);
+    if (next === 0) this.change(producer, PRODUCER_LAST_ID, id);
+    else this.change(next, PREVIOUS_ID, id);
+    return id;
   }
 
   // ---- sizes, freeing, checks

@@ -13,7 +13,9 @@
  * Invariant 2: no entry, except deleted ones, has an id greater than last id. Removing entries does not change last id.
  * Invariant 3: encoding 0 is a stream. The others are never the value of a key, but parts that were removed and are freed in steps.
  */
+
 import type { Arena } from '../../../native-free-shm/arena.ts';
+import type { BlockMover } from '../../../native-free-shm/block-mover.ts';
 import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
 import { OrderedTree } from '../../../native-free-shm/ordered-tree.ts';
 import type { SizeLimits } from './size-limits.ts';
@@ -55,7 +57,7 @@ MAX_ID.setMax();
 /** What `trim` deletes: the oldest entries beyond a maximal length, or all before an id. */
 export const TRIM = { none: 0, maxLength: 1, minId: 2 } as const;
 
-/** Reads and changes the streams of a shard. A stream is its root handle, which never changes. The caller holds the latch. */
+/** Reads and changes the streams of a shard. A stream is its root handle, which only defragmentation changes. The caller holds the latch. */
 export class Streams implements ValueKind {
   readonly cursor: StreamCursor;
   readonly groups: StreamGroups;
@@ -516,6 +518,15 @@ export class Streams implements ValueKind {
       (groups === 0 ? 0 : this.groups.allBytes(groups, samples)) +
       (producers === 0 ? 0 : this.producers.memoryBytes(producers));
     return Math.round(ROOT_BYTES + nodes + tree.bytes(nodesRoot) + parts);
+  }
+
+  /** See DataType.defragment. */
+  defragment(root: number, mover: BlockMover): boolean {
+    return mover.inTurn(
+      () => mover.moveTree(this.tree, mover.moveAt(root, STREAM_NODES), mover.move),
+      () => this.groups.defragment(mover.moveAt(root, STREAM_GROUPS), mover),
+      () => this.producers.defragment(mover.moveAt(root, STREAM_PRODUCERS), mover),
+    );
   }
 
   /** Throws on a broken invariant. For tests and DEBUG. */

@@ -45,7 +45,17 @@ const BUSY_LATCHES: Plant = {
   text: 'tryLatchMore(shards: Int32Array, count: number): boolean {',
   replacement: 'tryLatchMore(shards: Int32Array, count: number): boolean { if (count > 0) return false;',
 };
-const BUILD = planted([withFeature(new URL('sample-feature.ts', import.meta.url), 'SAMPLE'), BUSY_LATCHES]);
+/** Defragmentation moves every block that is in a slab. */
+const SPARSE_SLABS: Plant = {
+  file: 'native-free-shm/arena.ts',
+  text: 'return isSparse && slab !== this.ctl[CTL_PARTIAL + sizeClass];',
+  replacement: 'return true;',
+};
+const BUILD = planted([
+  withFeature(new URL('sample-feature.ts', import.meta.url), 'SAMPLE'),
+  BUSY_LATCHES,
+  SPARSE_SLABS,
+]);
 const OPTIONS = { workers: 1, shards: 4, 'enable-debug-command': 'yes' };
 
 const servers = new ServerGroup();
@@ -140,6 +150,21 @@ describe('a value stays the same through', () => {
     expect(await shown(reader, ':copied')).toEqual(values);
     expect(await shown(reader, ':restored')).toEqual(values);
     reader.close();
+  });
+
+  test('defragmentation, which is no change for WATCH', async () => {
+    const eager = ['active-defrag-ignore-bytes', 1, 'active-defrag-threshold-lower', 0];
+    const keys = Number(await client.must('DBSIZE'));
+    await client.must('WATCH', ...KEYS.map(({ key }) => key));
+    await client.must('CONFIG', 'SET', ...eager);
+    await waitUntil('all keys have moved', async () => {
+      const stats = String(await client.must('INFO', 'stats'));
+      return Number(/active_defrag_key_hits:(\d+)/.exec(stats)![1]) >= keys;
+    });
+    await client.must('CONFIG', 'SET', 'activedefrag', 'no');
+    await untilShown(client, /active_defrag_running:0/);
+    expect(await client.pipeline([['MULTI'], ['DBSIZE'], ['EXEC']])).toEqual(['OK', 'QUEUED', [keys]]);
+    await expectAll(client);
   });
 
   test('a script that is undone', async () => {

@@ -82,4 +82,6 @@ export const TALLY: DataType = {
   skip: (_rdbType, from) => void from.skip(TALLY_BYTES),
   copy: () => 'block',
   digest: (digest, ks, h) => mixInto(digest, Buffer.from(talliesOf(ks).read(ks.structure(h)).join(' '))),
+  // The root is the only block, and the keyspace moves that.
+  defragment: () => false,
 };

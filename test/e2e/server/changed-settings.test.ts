@@ -45,6 +45,6 @@ test('a setting that fails after EXEC returns to its old value', async () => {
 });
 
 test('the log reports a setting that has no effect', async () => {
-  await client.must('CONFIG', 'SET', 'activedefrag', 'yes');
-  await waitUntil('the line', () => server.log().includes('CONFIG SET activedefrag is accepted, but has no effect'));
+  await client.must('CONFIG', 'SET', 'activerehashing', 'no');
+  await waitUntil('the line', () => server.log().includes('CONFIG SET activerehashing is accepted, but has no effect'));
 });

@@ -71,6 +71,7 @@ export interface InProcessOptions {
   /** If this exceeds `databases`, the additional databases are hidden. */
   rootCount?: number;
   arenaBytes?: number;
+  hasSlotIndex?: boolean;
   /** If false, nothing is recorded. */
   journalled?: boolean;
   /** If true, commands run like journal records that are replayed at startup. */
@@ -247,6 +248,7 @@ export class InProcess {
       arenaBytes: options.arenaBytes ?? 2 ** 31,
       // A test that sets the capacity fills one shard at a time.
       pools: options.arenaBytes === undefined ? 1 : shards,
+      hasSlotIndex: options.hasSlotIndex === true,
       hashKey: [0x12345678, 0x0abcdef0],
     }));
     const access = (this.access = new ShardAccess(shared, FIRST_WORKER, FIRST_WORKER));

@@ -171,9 +171,9 @@ describe('loadSettings', () => {
   });
 
   test('settings without effect are reported when they differ from their default', () => {
-    const text = 'io-threads 4\nrepl-timeout 60\nactivedefrag yes\nmaxmemory-policy allkeys-lru\nport 9';
+    const text = 'io-threads 4\nrepl-timeout 60\nactiverehashing no\nmaxmemory-policy allkeys-lru\nport 9';
     const { withoutEffect } = loadSettings(['/a'], world({ '/a': text }));
-    expect(withoutEffect).toEqual(['io-threads', 'activedefrag']);
+    expect(withoutEffect).toEqual(['io-threads', 'activerehashing']);
   });
 
   test.each([

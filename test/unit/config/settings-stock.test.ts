@@ -43,6 +43,8 @@ const OWN: string[] = [
   ...SHARED_RAFT_SETTINGS,
   ...RAFT_SETTINGS,
 ].map((row) => row.name);
+/** Skein defragments by default, and earlier than Redis would. */
+const OTHER_DEFAULTS = ['activedefrag', 'active-defrag-ignore-bytes', 'active-defrag-threshold-upper'];
 /** Redis 7.2 renamed these settings. Redis 7.0 knows them only by their aliases. */
 const RENAMED = ['server-cpulist', 'bio-cpulist', 'aof-rewrite-cpulist', 'bgsave-cpulist'];
 
@@ -175,7 +177,8 @@ describeWith([STOCK.program], 'settings compared with Redis', () => {
       const name = flat[i];
       const row = settingByName(name);
       if (row === undefined) missing.push(name);
-      else if (!started.includes(name)) expect([name, row.codec.format(row.defaultValue)]).toEqual([name, flat[i + 1]]);
+      else if (![...started, ...OTHER_DEFAULTS].includes(name))
+        expect([name, row.codec.format(row.defaultValue)]).toEqual([name, flat[i + 1]]);
     }
     expect(missing).toEqual([]);
     const known = new Set(flat.filter((_, i) => i % 2 === 0));
@@ -206,6 +209,7 @@ describeWith([STOCK.program], 'settings compared with Redis', () => {
 
   test('CONFIG SET of any value gives the same reply and the same resulting value', async () => {
     const store = new SettingsStore(SettingsStore.create({ 'enable-protected-configs': 'yes', save: '' }));
+    expect(skeinSet(store, [...(await stockGet(...OTHER_DEFAULTS))])).toBeNull();
     const rows = SETTINGS.filter(
       (row) =>
         ![...NEWER, ...OWN].includes(row.name) &&
@@ -339,7 +343,7 @@ describeWith([STOCK.program], 'settings compared with Redis', () => {
       const name = flat[i];
       const row = settingByName(name)!;
       // The oracle gets these on its command line.
-      if (['port', 'save', 'dir', 'bind', 'appendonly'].includes(name)) continue;
+      if (['port', 'save', 'dir', 'bind', 'appendonly'].includes(name) || OTHER_DEFAULTS.includes(name)) continue;
       expect([name, row.codec.format(values.get(row.name)!)]).toEqual([name, flat[i + 1]]);
     }
     expect(load(readFileSync(DEBIAN_CONF, 'latin1')).values.get('daemonize')).toBe(1);

@@ -40,6 +40,7 @@ export const HASH_TYPE: DataType = {
   skip: skipHash,
   copy: (encoding) => (encoding === COMPACT ? 'block' : fieldCopier),
   digest: addHash,
+  defragment: (ks, root, encoding, mover) => ks.values.hashes.defragment(root, encoding, mover),
 };
 
 function hashWriter(blocks: BlockView, out: RdbWriter): StructureWriter {

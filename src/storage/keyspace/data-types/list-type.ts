@@ -42,6 +42,8 @@ export const LIST_TYPE: DataType = {
   // The reader takes over whole nodes, which is fast enough to do at once.
   copy: (encoding) => (encoding === LIST_ENCODING.compact ? 'block' : 'whole'),
   digest: addList,
+  defragment: (ks, root, encoding, mover) =>
+    encoding === LIST_ENCODING.quick && ks.values.lists.quick.defragment(root, mover),
 };
 
 function addList(digest: Buffer, ks: Keyspace, h: number): void {

@@ -29,6 +29,8 @@ export const SET_TYPE: DataType = {
   skip: (rdbType, from) => from.skipStrings(rdbType === RDB_TYPE.set ? from.length() : 1),
   copy: (encoding) => (encoding === SET_ENCODING.table ? memberCopier : 'block'),
   digest: addSet,
+  defragment: (ks, root, encoding, mover) =>
+    encoding === SET_ENCODING.table && mover.moveTable(ks.values.sets.table, root, mover.move),
 };
 
 function memberCopier({ values: { sets } }: Keyspace): CopyBuilder {

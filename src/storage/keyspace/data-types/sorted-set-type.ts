@@ -44,6 +44,7 @@ export const SORTED_SET_TYPE: DataType = {
   },
   copy: (encoding) => (encoding === COMPACT ? 'block' : memberCopier),
   digest: addSortedSet,
+  defragment: (ks, root, encoding, mover) => encoding !== COMPACT && ks.values.sortedSets.index.defragment(root, mover),
 };
 
 class SortedSetWriter implements StructureWriter {

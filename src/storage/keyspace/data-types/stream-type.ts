@@ -35,6 +35,7 @@ export const STREAM_TYPE: DataType = {
   // The reader takes over whole nodes, which is fast enough to do at once.
   copy: () => 'whole',
   digest: addStream,
+  defragment: (ks, root, _encoding, mover) => ks.values.streams.defragment(root, mover),
 };
 
 function streamWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
