@@ -5,6 +5,7 @@
 import { mkdirSync, writeSync } from 'node:fs';
 import { type Clock, microsecondClock, systemClock } from './clock.ts';
 import { collectGarbage } from './compiler.ts';
+import { trimHeapsOfLibc } from './page-advice.ts';
 
 export interface ProcessEvents {
   onSignal(name: 'SIGTERM' | 'SIGINT'): void;
@@ -83,7 +84,10 @@ export const processHost: Host = {
     process.chdir(dir);
   },
   exit: (code) => process.exit(code),
-  trimMemory: collectGarbage,
+  trimMemory() {
+    collectGarbage();
+    trimHeapsOfLibc();
+  },
   kill: (signal) => void process.kill(process.pid, signal),
   atExit() {},
 };

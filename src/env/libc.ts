@@ -20,6 +20,8 @@ export interface Libc {
   addressOf(bytes: Uint8Array): bigint;
   /** Returns 0 on success. See madvise(2). */
   madvise(address: bigint, bytes: bigint, advice: number): number;
+  /** See malloc_trim(3). It is null for C libraries other than glibc. */
+  readonly mallocTrim: ((keptBytes: bigint) => number) | null;
 }
 
 let loaded: Libc | null | undefined;
@@ -42,9 +44,18 @@ function load(): Libc | null {
       pageBytes: open('getpagesize')(),
       addressOf: (bytes) => ffi.getRawPointer(bytes),
       madvise: open('madvise', 'uint64', 'uint64', 'int32'),
+      mallocTrim: ifPresent(() => open('malloc_trim', 'uint64')),
     };
   } catch {
     // The permission model, or a policy against executable memory, forbids foreign calls. INFO reports the consequence.
+    return null;
+  }
+}
+
+function ifPresent(open: () => Foreign): Foreign | null {
+  try {
+    return open();
+  } catch {
     return null;
   }
 }

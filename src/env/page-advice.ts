@@ -17,6 +17,11 @@ export function preferHugePages(bytes: Uint8Array): boolean {
   return functions !== null && advise(functions, bytes, MADV_HUGEPAGE);
 }
 
+/** Makes the C library return the free pages of its heaps, where buffers and the compiler's work have been. It takes some milliseconds. */
+export function trimHeapsOfLibc(): void {
+  libc()?.mallocTrim?.(0n);
+}
+
 /** Advises only on pages that lie wholly inside `bytes`: the rest of the others may be in use. */
 function advise({ pageBytes, addressOf, madvise }: Libc, bytes: Uint8Array, advice: number): boolean {
   const page = BigInt(pageBytes);

@@ -7,7 +7,7 @@ import { PURGE_STEP_BYTES } from '../../../native-free-shm/pool-keeper.ts';
 import type { ServerContext, Session } from '../../engine/api/session.ts';
 import { tableBytes } from '../../engine/stats/info.ts';
 import { MemoryUse, poolsOf } from '../../engine/stats/memory-use.ts';
-import { pageDiscarder } from '../../env/page-advice.ts';
+import { pageDiscarder, trimHeapsOfLibc } from '../../env/page-advice.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
@@ -180,5 +180,6 @@ export function memoryPurge({ server }: Session, _args: Args, reply: ReplyWriter
     let leftBytes = pool.sizes().dirtyBytes;
     for (let bytes = 1; leftBytes > 0 && bytes > 0; leftBytes -= bytes) bytes = pool.purge(PURGE_STEP_BYTES, discard);
   }
+  trimHeapsOfLibc();
   reply.ok();
 }
