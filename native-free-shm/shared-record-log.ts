@@ -33,7 +33,7 @@ function recordBytes({ name, body }: LogRecord): number {
 
 /** Builds one thread's state from the records of the log. */
 export interface RecordReader {
-  /** Applies a record. `body` is a view of the log, so copy what must be kept. */
+  /** Applies a record. `body` is a view of the log, so copy what must be kept, or see `whileUnchanged`. */
   apply(kind: number, name: string, body: Buffer): void;
   /** Forgets all records, because a new generation begins. */
   clear(): void;
@@ -65,6 +65,14 @@ export class SharedRecordLog {
     const { words } = this;
     if (Atomics.load(words, END) === this.at && words[GENERATION] === this.generation) return;
     underWordLock(words, LOCK, () => this.readOn());
+  }
+
+  /** Reads new records, and runs `section` while no thread changes the log. So `section` may read bodies where `apply` has seen them. */
+  whileUnchanged<T>(section: () => T): T {
+    return underWordLock(this.words, LOCK, () => {
+      this.readOn();
+      return section();
+    });
   }
 
   /**

@@ -1,7 +1,6 @@
 /** ACL commands that show or change users. */
 import { aclLine } from '../../engine/acl/acl-file.ts';
 import type { Selector } from '../../engine/acl/selector.ts';
-import type { User } from '../../engine/acl/user.ts';
 import { DEFAULT_USER } from '../../engine/acl/users.ts';
 import { arityError } from '../../engine/api/command.ts';
 import { ALLOWED, denialText, findDryRunDenial } from '../../engine/api/permission.ts';
@@ -57,18 +56,19 @@ export function aclSetuser(session: Session, args: Args, reply: ReplyWriter): vo
   const name = args.text(2);
   const rules = Array.from({ length: args.count - 3 }, (_, i) => args.text(3 + i));
   const errorText = users.set(name, rules);
-  if (errorText === null) return applyToSubscribers(session, reply, users.find(name));
+  if (errorText === null) return applyToSubscribers(session, reply, name);
   const { rule, message } = errorText;
   reply.error(rule === null ? `ERR ${message}` : `ERR Error in ACL SETUSER modifier '${rule}': ${message}`);
 }
 
-/** Replies OK once no client receives messages that its user may not have. `user` is null if the rights of several users have changed. */
-function applyToSubscribers(session: Session, reply: ReplyWriter, user: User | null): void {
-  const { clients, control, pushes } = session.server;
+/** Replies OK once no client receives messages that its user may not have. `name` is null if the rights of several users have changed. */
+function applyToSubscribers(session: Session, reply: ReplyWriter, name: string | null): void {
+  const { clients, control, pushes, users } = session.server;
+  if (pushes.channelCount() + pushes.patternCount() + pushes.shardChannelCount() === 0) return reply.ok();
+  const user = name === null ? null : users.find(name);
   const isAffected = ({ flags, userNumber }: ClientInfo): boolean =>
     (flags & CLIENT_FLAG.subscriber) !== 0 && (user === null || (userNumber === user.number && !user.isUnrestricted));
-  const subscriptions = pushes.channelCount() + pushes.patternCount() + pushes.shardChannelCount();
-  if (subscriptions > 0 && clients.list().some(isAffected)) control.ask(session, { kind: 'users-changed' });
+  if (clients.list().some(isAffected)) control.ask(session, { kind: 'users-changed' });
   else reply.ok();
 }
 
@@ -87,7 +87,7 @@ export function aclLoad(session: Session, _args: Args, reply: ReplyWriter): void
   const before = users.all();
   const errorText = control.loadUsers();
   if (errorText !== null) return reply.error(`ERR ${errorText}`);
-  killUsers(session, new Set(before.map(({ number }) => number).filter((number) => users.withNumber(number) === null)));
+  killUsers(session, new Set(before.map(({ number }) => number).filter((number) => !users.has(number))));
   applyToSubscribers(session, reply, null);
 }
 

@@ -1,6 +1,5 @@
 /** Parses and writes the text of an ACL file, which has a line `user <name> <rules …>` for each user. */
-import type { User } from './user.ts';
-import type { UserLine, Users } from './users.ts';
+import type { ListedUser, UserLine, Users } from './users.ts';
 
 const NOTHING_CHANGED = 'WARNING: ACL errors detected, no change to the previously active ACL rules was performed';
 
@@ -28,6 +27,6 @@ export function parseAclFile(text: string, path: string, users: Users): UserLine
 }
 
 /** Returns the user's line, as ACL LIST shows it. */
-export function aclLine(user: User): string {
+export function aclLine(user: ListedUser): string {
   return `user ${user.name} ${user.text}`;
 }

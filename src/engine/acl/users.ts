@@ -1,17 +1,18 @@
 /**
- * The users of the server, known to all threads: a log in shared memory (native-free-shm/shared-record-log.ts), and in each thread a User for
- * each user.
+ * The users of the server, known to all threads: a log in shared memory (native-free-shm/shared-record-log.ts), and in each thread an index
+ * of its records. A thread makes the User of a record only when it needs it, because that takes ten times the memory.
  *
  *   control   Int32: the words of the log, then the newest number of a user
- *   log       a record for each change:  set: name, "number rules" | deleted: name | history: the pattern of a history rule
+ *   log       a record for each change:  set: name, BODY | deleted: name | history: the pattern of a history rule
  *
  * Invariant 1: `announce` runs after each change and before the command that made it is answered. Each thread then calls `sync` before its
  *              next command.
- * Invariant 2: a thread keeps the object of a user until the user is deleted, and a deleted user has no rights. So a session that refers to
- *              its user always has the present rights.
+ * Invariant 2: a thread has one object for a user as long as anything refers to it. The object follows each change, and a deleted user has no
+ *              rights. So a session that refers to its user always has the present rights.
+ * Invariant 3: records are read only under the lock of the log, because another thread may write the log anew.
  */
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
-import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
+import { bufferOf, sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
 import { type LogRecord, RECORD_LOG_WORDS, SharedRecordLog } from '../../../native-free-shm/shared-record-log.ts';
 import type { CommandCatalog } from './command-catalog.ts';
 import { DerivedKeys } from './derived-keys.ts';
@@ -22,6 +23,8 @@ const LOG_BYTES = 1 << 28;
 const NEWEST_NUMBER = RECORD_LOG_WORDS;
 const CONTROL_WORDS = 16;
 const RECORD = { set: 1, deleted: 2, history: 3 } as const;
+/** Offsets in the body of a user's record: its number (Int32), the length of its text (Int32), its size on a heap (Float64), its text. */
+const BODY = { number: 0, textBytes: 4, heapBytes: 8, text: 16 } as const;
 
 export const DEFAULT_USER = 'default';
 const DEFAULT_NUMBER = 0;
@@ -38,7 +41,7 @@ const TOO_MANY_PATTERNS: RuleError = {
 const BAD_NAME: RuleError = { rule: null, message: "Usernames can't contain spaces or null characters" };
 const EMPTY_NAME: RuleError = { rule: null, message: "Usernames can't be empty" };
 
-/** Every thread has all users on its heap. These are estimates for a user, and for each of its rules besides the text. */
+/** A thread may need all users on its heap. These are estimates for a user, and for each of its rules besides the text. */
 const USER_HEAP_BYTES = 2048;
 const RULE_HEAP_BYTES = 512;
 
@@ -52,6 +55,9 @@ export interface UserLine {
   readonly name: string;
   readonly rules: readonly string[];
 }
+
+/** A user as it is listed. It does not follow later changes. */
+export type ListedUser = Pick<User, 'name' | 'number' | 'text'>;
 
 /** Allocates the shared memory for the users. `logBytes` is the capacity of the log of changes. */
 export function createUsers(logBytes = LOG_BYTES): UsersMemory {
@@ -67,7 +73,7 @@ export interface UsersParts {
   announce: () => void;
 }
 
-/** A thread's copy of all users. Changes go through the shared log, and `sync` reads those of other threads. */
+/** A thread's view of all users. Changes go through the shared log, and `sync` reads those of other threads. */
 export class Users {
   /** The user of connections that have not authenticated as another one. It cannot be deleted. */
   readonly default: User;
@@ -77,10 +83,13 @@ export class Users {
   private readonly words: Int32Array;
   private readonly log: SharedRecordLog;
   private readonly derivedKeys = new DerivedKeys();
-  private readonly byName = new Map<string, User>();
-  private readonly byNumber = new Map<number, User>();
-  /** The heap memory of each user by name, and of all. */
-  private readonly sizes = new Map<string, number>();
+  private readonly bytes: Buffer;
+  /** The offset in the log of the body of each user's newest record. The default user has none until it is changed. */
+  private readonly bodies = new Map<string, number>();
+  private readonly names = new Map<number, string>();
+  /** The objects that this thread has made, by number. */
+  private readonly objects = new Map<number, WeakRef<User>>();
+  /** The heap memory that the objects of all users would take. */
   private heapBytes = 0;
 
   constructor(parts: UsersParts) {
@@ -88,17 +97,18 @@ export class Users {
     this.words = new Int32Array(parts.memory.control);
     this.default = this.newUser(DEFAULT_USER, DEFAULT_NUMBER);
     this.default.apply(OPEN_TO_ALL, false);
-    this.enter(this.default);
+    this.objects.set(DEFAULT_NUMBER, new WeakRef(this.default));
+    this.bytes = bufferOf(parts.memory.log);
     this.server = this.newUser('', SERVER_NUMBER);
     this.server.apply(OPEN_TO_ALL, false);
     this.log = new SharedRecordLog(this.words, parts.memory.log, {
       apply: (kind, name, body) => {
-        if (kind === RECORD.set) this.readUser(name, body.toString('latin1'));
+        if (kind === RECORD.set) this.enter(name, body.byteOffset);
         else if (kind === RECORD.history) this.derivedKeys.addHistoryPattern(name);
         else this.forget(name);
       },
       clear: () => this.clear(),
-      lasting: () => [...this.all().map(recordOf), ...this.derivedKeys.historyPatterns.keys().map(historyRecord)],
+      lasting: () => [...this.listed().map(recordOf), ...this.derivedKeys.historyPatterns.keys().map(historyRecord)],
     });
     this.sync();
   }
@@ -111,17 +121,28 @@ export class Users {
   }
 
   find(name: string): User | null {
-    return this.byName.get(name) ?? null;
+    if (name === DEFAULT_USER) return this.default;
+    return this.bodies.has(name) ? this.log.whileUnchanged(() => this.objectOf(name)) : null;
   }
 
   /** Returns the user with this number, or null if it has been deleted. */
   withNumber(number: number): User | null {
-    return this.byNumber.get(number) ?? null;
+    if (number === DEFAULT_NUMBER) return this.default;
+    const name = this.names.get(number);
+    if (name === undefined) return null;
+    const user = this.objects.get(number)?.deref() ?? this.find(name);
+    // Another user may have got the name since the last `sync`.
+    return user?.number === number ? user : null;
+  }
+
+  /** Returns true if the user with this number has not been deleted. */
+  has(number: number): boolean {
+    return number === DEFAULT_NUMBER || this.names.has(number);
   }
 
   /** Returns all users, sorted by name. */
-  all(): User[] {
-    return [...this.byName.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
+  all(): ListedUser[] {
+    return this.log.whileUnchanged(() => this.listed()).sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
   /** True if clients may run commands without authentication. */
@@ -133,52 +154,76 @@ export class Users {
     return new User(name, number, this.parts.catalog, this.parts.opensChannels(), this.derivedKeys);
   }
 
-  private enter(user: User): void {
-    this.byName.set(user.name, user);
-    this.byNumber.set(user.number, user);
-    this.setSize(user.name, heapBytesOf(user.name, user.text.split(' ')));
+  // ---- the records. These methods run under the lock of the log (invariant 3).
+
+  private listed(): ListedUser[] {
+    return [...new Set([DEFAULT_USER, ...this.bodies.keys()])].map((name) => this.read(name)!);
   }
 
-  private setSize(name: string, bytes: number): void {
-    this.heapBytes += bytes - (this.sizes.get(name) ?? 0);
-    if (bytes === 0) this.sizes.delete(name);
-    else this.sizes.set(name, bytes);
+  private read(name: string): ListedUser | null {
+    const at = this.bodies.get(name);
+    if (at === undefined) return name === DEFAULT_USER ? this.default : null;
+    const { bytes } = this;
+    const text = bytes.toString('latin1', at + BODY.text, at + BODY.text + bytes.readInt32LE(at + BODY.textBytes));
+    return { name, number: bytes.readInt32LE(at + BODY.number), text };
+  }
+
+  private objectOf(name: string): User | null {
+    const at = this.bodies.get(name);
+    if (at === undefined) return null;
+    const number = this.bytes.readInt32LE(at + BODY.number);
+    let user = this.objects.get(number)?.deref();
+    if (user !== undefined) return user;
+    user = this.newUser(name, number);
+    user.replace(this.read(name)!.text);
+    this.objects.set(number, new WeakRef(user));
+    return user;
+  }
+
+  private sizeOf(name: string): number {
+    const at = this.bodies.get(name);
+    return at === undefined ? 0 : this.bytes.readDoubleLE(at + BODY.heapBytes);
   }
 
   /** Returns true if the users still fit into their share of the heap with this one. A change that frees memory is always possible. */
-  private hasCapacityFor(user: User): boolean {
-    const bytes = heapBytesOf(user.name, user.text.split(' '));
-    const growth = bytes - (this.sizes.get(user.name) ?? 0);
+  private hasCapacityFor({ name, text }: User): boolean {
+    const growth = heapBytesOf(name, text) - this.sizeOf(name);
     return growth <= 0 || this.heapBytes + growth <= HEAP_SHARE.users;
   }
 
-  private readUser(name: string, text: string): void {
-    const blank = text.indexOf(' ');
-    const number = Number(text.slice(0, blank));
-    const user = this.byNumber.get(number) ?? this.newUser(name, number);
-    user.replace(text.slice(blank + 1));
-    this.enter(user);
+  /** Takes note of a user's new record, whose body begins at `at`. */
+  private enter(name: string, at: number): void {
+    const number = this.bytes.readInt32LE(at + BODY.number);
+    this.heapBytes -= this.sizeOf(name);
+    this.bodies.set(name, at);
+    this.heapBytes += this.sizeOf(name);
+    this.names.set(number, name);
+    this.objects.get(number)?.deref()?.replace(this.read(name)!.text);
   }
 
   private forget(name: string): void {
-    const user = this.byName.get(name);
-    if (user === undefined) return;
-    user.revokeAll();
-    this.byName.delete(name);
-    this.setSize(name, 0);
-    this.byNumber.delete(user.number);
+    const at = this.bodies.get(name);
+    if (at === undefined) return;
+    const number = this.bytes.readInt32LE(at + BODY.number);
+    this.objects.get(number)?.deref()?.revokeAll();
+    this.objects.delete(number);
+    this.heapBytes -= this.sizeOf(name);
+    this.bodies.delete(name);
+    this.names.delete(number);
   }
 
   /** Forgets all users when the log begins anew. Users that it does not name again have been deleted. */
   private clear(): void {
-    for (const user of this.byNumber.values()) {
-      user.revokeAll();
-      if (this.byName.get(user.name) !== user) this.byNumber.delete(user.number);
+    for (const [number, object] of this.objects) {
+      object.deref()?.revokeAll();
+      if (!this.has(number)) this.objects.delete(number);
     }
-    this.byName.clear();
-    this.sizes.clear();
+    this.bodies.clear();
+    this.names.clear();
     this.heapBytes = 0;
   }
+
+  // ---- checks
 
   /** Returns the error that this name or these rules would cause for a new user, or null. */
   check({ name, rules }: UserLine): RuleError | null {
@@ -192,9 +237,9 @@ export class Users {
    */
   set(name: string, rules: readonly string[], isSetting = false): RuleError | null {
     return this.change(() => {
-      const known = this.byName.get(name);
+      const known = this.read(name);
       const user = this.newUser(name, known?.number ?? this.newNumber());
-      if (known !== undefined) user.replace(known.text);
+      if (known !== null) user.replace(known.text);
       const error = nameError(name) ?? user.apply(rules, this.parts.opensChannels());
       return error ?? (isSetting || this.hasCapacityFor(user) ? [recordOf(user)] : NO_CAPACITY);
     });
@@ -202,17 +247,17 @@ export class Users {
 
   /** Deletes those of the names that exist. */
   delete(names: readonly string[]): RuleError | null {
-    return this.change(() => names.filter((name) => this.byName.has(name)).map(deletion));
+    return this.change(() => names.filter((name) => this.bodies.has(name)).map(deletion));
   }
 
   /** Replaces all users (ACL LOAD). Those that exist already keep their connections. */
   replaceAll(lines: readonly UserLine[]): RuleError | null {
     return this.change(() => {
       const names = new Set(lines.map(({ name }) => name));
-      const records = [...this.byName.keys()].filter((name) => !names.has(name) && name !== DEFAULT_USER).map(deletion);
+      const records = [...this.bodies.keys()].filter((name) => !names.has(name) && name !== DEFAULT_USER).map(deletion);
       const all = names.has(DEFAULT_USER) ? lines : [{ name: DEFAULT_USER, rules: OPEN_TO_ALL }, ...lines];
       for (const { name, rules } of all) {
-        const user = this.newUser(name, this.byName.get(name)?.number ?? this.newNumber());
+        const user = this.newUser(name, this.read(name)?.number ?? this.newNumber());
         const errorText = user.apply(rules, this.parts.opensChannels());
         if (errorText !== null) return errorText;
         records.push(recordOf(user));
@@ -254,12 +299,17 @@ function nameError(name: string): RuleError | null {
   return isOneWord(name) ? null : BAD_NAME;
 }
 
-function heapBytesOf(name: string, rules: readonly string[]): number {
-  return rules.reduce((sum, rule) => sum + RULE_HEAP_BYTES + 2 * rule.length, USER_HEAP_BYTES + name.length);
+function heapBytesOf(name: string, text: string): number {
+  return text.split(' ').reduce((sum, rule) => sum + RULE_HEAP_BYTES + 2 * rule.length, USER_HEAP_BYTES + name.length);
 }
 
-function recordOf(user: User): LogRecord {
-  return { kind: RECORD.set, name: user.name, body: Buffer.from(`${user.number} ${user.text}`, 'latin1') };
+function recordOf({ name, number, text }: ListedUser): LogRecord {
+  const body = Buffer.allocUnsafe(BODY.text + text.length);
+  body.writeInt32LE(number, BODY.number);
+  body.writeInt32LE(text.length, BODY.textBytes);
+  body.writeDoubleLE(heapBytesOf(name, text), BODY.heapBytes);
+  body.write(text, BODY.text, 'latin1');
+  return { kind: RECORD.set, name, body };
 }
 
 function historyRecord(pattern: string): LogRecord {

@@ -1,6 +1,8 @@
+import { getHeapStatistics } from 'node:v8';
 import { describe, expect, test } from 'vitest';
 import { createUsers, Users } from '../../../../src/engine/acl/users.ts';
 import { aclCatalog } from '../../../../src/engine/api/permission.ts';
+import { collector } from '../../../../src/env/compiler.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
 
 const catalog = aclCatalog(COMMANDS);
@@ -69,6 +71,33 @@ describe('users', () => {
     expect(gone.selectors[0].text).toBe('resetchannels -@all');
     expect(one.set('big', [`~${'x'.repeat(5000)}`])?.message).toBe('There is no room for more users');
     expect(names(one)).toEqual(['alice', 'bob', 'default']);
+  });
+
+  test('a thread reads a user that it first needs after another thread has written the log anew', () => {
+    const { one, other } = twoThreads(4096);
+    for (const name of ['gone', 'replaced', 'alice']) one.set(name, ['on', `~${name}`, '+get']);
+    const { number } = one.find('replaced')!;
+    other.sync();
+    one.delete(['gone', 'replaced']);
+    one.set('replaced', ['on', '~*', '+@all']);
+    for (let i = 0; i < 200; i++) one.set('bob', ['resetkeys', `~${i}`]);
+    expect(other.withNumber(number)).toBeNull();
+    expect(other.find('gone')).toBeNull();
+    expect(other.find('alice')!.text).toBe(one.find('alice')!.text);
+    expect(other.withNumber(other.find('alice')!.number)).toBe(other.find('alice'));
+  });
+
+  test('users that a thread does not need take little of its heap', () => {
+    const { one, other } = twoThreads();
+    const heapBytes = (): number => {
+      collector()();
+      return getHeapStatistics().used_heap_size;
+    };
+    for (let i = 0; i < 5000; i++) one.set(`user${i}`, ['on', '>secret', `~app${i}:*`, '+get']);
+    const before = heapBytes();
+    other.sync();
+    expect((heapBytes() - before) / 5000).toBeLessThan(400);
+    expect(other.find('user4999')!.text).toBe(one.find('user4999')!.text);
   });
 
   test('replaceAll is atomic, and resets the default user to full access if it is not listed', () => {
