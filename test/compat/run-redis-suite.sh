@@ -82,6 +82,10 @@ sed -i 's/^        assert \({\[s used_memory_lua\] < 1024\*100}\)$/        wait_
   "$copy/tests/unit/scripting.tcl"
 # The kernel may keep 36 MB for a stopped replica (tcp_rmem and tcp_wmem), so the test must write more than that.
 sed -i 's/\(induce eviction" 100000\) 100 /\1 450 /' "$copy/tests/unit/maxmemory.tcl"
+# With maxmemory, twenty clients that do not read hold one reply of 100 KB each. The limits of the tests that expect evictions for them are
+# lowered, so that these 2 MB exceed them.
+[[ -n ${SERVER_UNDER_TEST:-} ]] ||
+  sed -i '1,10s/maxmemory 11mb/maxmemory 6400kb/; 1,20s/maxmemory-clients 3mb/maxmemory-clients 1mb/' "$copy/tests/unit/maxmemory.tcl"
 # Half a second is too short for a busy machine. The save that the test must not wait for takes two.
 sed -i '/Temp rdb will be deleted in signal handle/,/^}/ s/wait_for_condition 50 10/wait_for_condition 120 10/' "$copy/tests/unit/shutdown.tcl"
 # After a busy port the suite empties the log, but would wait forever for more "Ready" lines than the log had before.

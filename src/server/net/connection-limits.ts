@@ -19,6 +19,10 @@ export interface ConnectionLimits {
   bulkBytes: number;
   /** The limit for one reply, and for all unsent output of a client that has no hard limit. */
   replyBytes: number;
+  /** True with maxmemory. Keys are evicted for what a client leaves unread, so its replies are made in small steps. */
+  isFrugal: boolean;
+  /** A batch ends after this much output. */
+  batchBytes: number;
   /** COMMANDLOG records requests and replies from these sizes on. */
   loggedRequestBytes: number;
   loggedReplyBytes: number;
@@ -35,13 +39,25 @@ export const MAX_ANONYMOUS_OUTPUT_BYTES = 64 * 1024;
 /** Some data commands need a few words of the heap for each argument. */
 export const MAX_CLIENT_ARGUMENTS = Math.floor(HEAP_SHARE.request / 64);
 const MIN_REPLY_LIMIT = 2 ** 30;
+const BATCH_BYTES = 1 << 20;
+/** A write of this size still costs far more than the event loop iterations between two batches. */
+const FRUGAL_BATCH_BYTES = 64 * 1024;
 
 /** Returns placeholder limits, which `readConnectionLimits` must fill in before use. */
 export function newConnectionLimits(): ConnectionLimits {
   const output = Object.values(OUTPUT_CLASS).map(() => ({ hardBytes: 0, softBytes: 0, softMs: 0 }));
   const loggedRequestBytes = Number.POSITIVE_INFINITY;
   const loggedReplyBytes = Number.POSITIVE_INFINITY;
-  return { queryBytes: 0, bulkBytes: 0, replyBytes: MIN_REPLY_LIMIT, loggedRequestBytes, loggedReplyBytes, output };
+  return {
+    queryBytes: 0,
+    bulkBytes: 0,
+    replyBytes: MIN_REPLY_LIMIT,
+    isFrugal: false,
+    batchBytes: BATCH_BYTES,
+    loggedRequestBytes,
+    loggedReplyBytes,
+    output,
+  };
 }
 
 /** Overwrites `into` with the current settings. */
@@ -49,6 +65,8 @@ export function readConnectionLimits(settings: SettingsStore, into: ConnectionLi
   into.queryBytes = settings.number('client-query-buffer-limit');
   into.bulkBytes = settings.number('proto-max-bulk-len');
   into.replyBytes = Math.max(MIN_REPLY_LIMIT, 2 * into.bulkBytes);
+  into.isFrugal = settings.number('maxmemory') !== 0;
+  into.batchBytes = into.isFrugal ? FRUGAL_BATCH_BYTES : BATCH_BYTES;
   into.loggedRequestBytes = loggedFrom(settings, 'request');
   into.loggedReplyBytes = loggedFrom(settings, 'reply');
   const first = INDEX['client-output-buffer-limit'];

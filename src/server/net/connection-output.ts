@@ -16,6 +16,7 @@ import { isEncrypted } from './socket-adoption.ts';
 import { SocketWriter } from './socket-writer.ts';
 import { TlsWriter } from './tls-writer.ts';
 
+const PAUSE_BYTES = 1 << 20;
 const NO_LIMIT: OutputLimit = { hardBytes: Number.POSITIVE_INFINITY, softBytes: Number.POSITIVE_INFINITY, softMs: 0 };
 
 export interface OutputOwner {
@@ -65,6 +66,13 @@ export class ConnectionOutput implements OutputSink {
   /** The bytes that were written to the socket but not taken by the kernel, because the client does not read. */
   get pendingBytes(): number {
     return this.writer.pendingBytes;
+  }
+
+  /** True if so much is unsent that the client's commands should wait: PAUSE_BYTES in all, or more than a batch that it has not read. */
+  get isBackedUp(): boolean {
+    if (this.bytes > PAUSE_BYTES) return true;
+    // The output of a replica is the stream, which does not shrink if its acknowledgements wait.
+    return this.pendingBytes > this.limits.batchBytes && !this.owner.session.isReplica;
   }
 
   private get limit(): OutputLimit {

@@ -8,7 +8,7 @@
  *
  * Input is parsed in the worker's read buffer. Only what cannot run yet is copied (rule "waiting clients own their input").
  *
- * A batch ends after BATCH_OUTPUT_BYTES of replies or BATCH_MS, and continues in a later event loop iteration. No command runs while one is
+ * A batch ends after `limits.batchBytes` of replies or BATCH_MS, and continues in a later event loop iteration. No command runs while one is
  * parked, or while the client is throttled because it has much unsent output (`isPaused`).
  *
  * Many clients send a whole pipeline before they read the first reply. So a paused connection still reads input whenever the client may
@@ -16,7 +16,7 @@
  *
  * A connection that is to move to another worker pauses as soon as it is neutral, and leaves when its output has left (`isLeaving`).
  *
- * Invariant 1: beyond OUTPUT_PAUSE_BYTES, commands add no more output than there is unparsed input, plus BATCH_OUTPUT_BYTES and one reply.
+ * Invariant 1: once the output is backed up, commands add no more of it than there is unparsed input, plus a batch and one reply.
  * Invariant 2: something always resumes a paused connection: the reply of the parked command, more input, or output that leaves the
  *   outbox or the kernel's queue. With a backlog alone, `resume` is scheduled.
  */
@@ -48,8 +48,6 @@ import { UnparsedInput } from './unparsed-input.ts';
 
 /** The number of commands between two readings of the clock within a batch (rule "time per shard"). */
 const COMMANDS_PER_CLOCK = 64;
-const OUTPUT_PAUSE_BYTES = 1 << 20;
-const BATCH_OUTPUT_BYTES = 1 << 20;
 const BATCH_MS = 4;
 
 /** The destination of a connection that does not move. */
@@ -97,7 +95,7 @@ export class Connection implements Peer, OutputOwner {
   private inputEnded = false;
   private resuming = false;
   private resumeScheduled = false;
-  /** True while more than OUTPUT_PAUSE_BYTES of output are unsent. */
+  /** True while the output is backed up. */
   private draining = false;
   /** True if the unparsed input may begin with a whole command. */
   private hasBacklog = false;
@@ -196,7 +194,7 @@ export class Connection implements Peer, OutputOwner {
 
   /** Keeps the rest of a batch. */
   private keep(buf: Buffer, start: number, end: number): void {
-    this.input.keep(buf, start, end, this.frameBytes, this.hasBacklog);
+    this.input.keep(buf, start, end, this.frameBytes, this.hasBacklog && !this.thread.limits.isFrugal);
     this.checkInput(0);
   }
 
@@ -255,7 +253,7 @@ export class Connection implements Peer, OutputOwner {
     const open = session.server.users.isOpen;
     const { isAnonymous } = this;
     const capacity = this.output.hardCapacity();
-    let endsAt = reply.pos + Math.min(BATCH_OUTPUT_BYTES, capacity);
+    let endsAt = reply.pos + Math.min(limits.batchBytes, capacity);
     // Only beyond this output can a reply be large enough for COMMANDLOG.
     let stopAt = Math.min(endsAt, reply.pos + limits.loggedReplyBytes - 1);
     reply.max = reply.pos + capacity;
@@ -403,7 +401,7 @@ export class Connection implements Peer, OutputOwner {
   /** Called after the amount of output has changed. */
   private noteOutput(): void {
     const { bytes } = this.output;
-    if (bytes > OUTPUT_PAUSE_BYTES) this.draining = true;
+    if (bytes > this.thread.limits.batchBytes && this.output.isBackedUp) this.draining = true;
     if (this.draining && this.session.isProxied && this.acceptsInput) this.socket.resume();
     if (this.output.exceedsSoftLimit(this.session.nowMs)) this.closeOverOutput();
     if (bytes > 0 || this.input.buf !== null || this.parkedBytes > 0 || this.showsSizes) this.noteSizes();
@@ -536,7 +534,7 @@ export class Connection implements Peer, OutputOwner {
     if (this.closed || !this.draining) return;
     // A client that reads is not idle.
     this.session.nowMs = this.thread.readClock();
-    if (this.output.bytes <= OUTPUT_PAUSE_BYTES) this.draining = false;
+    if (!this.output.isBackedUp) this.draining = false;
     // Resume later, because the caller still has output of other connections to send.
     this.scheduleResume();
   }
