@@ -13,6 +13,7 @@
  * Invariant 3: appended bytes are plain stores. The owner publishes its head by an atomic store behind them, and readers load it atomically.
  */
 import { PAGE_BYTES, PAGES_PER_SEGMENT, SEGMENT_BYTES } from './arena-layout.ts';
+import { LastView } from './bytes.ts';
 import { createPoolMemory, PagePool, type PoolMemory } from './page-pool.ts';
 
 /** Indexes of the words in control memory. */
@@ -143,11 +144,7 @@ export abstract class ChainAppender {
   private bias = 0;
   private blockNumber = -1;
 
-  // Views of the last two sources of bytes.
-  private source: Uint8Array | null = null;
-  private sourceView: DataView;
-  private source2: Uint8Array | null = null;
-  private source2View: DataView;
+  private readonly sources = new LastView();
 
   constructor(pool: PoolMemory, { blockBytes, blocks }: ChainShape, words: ChainWords) {
     this.pool = PagePool.of(pool);
@@ -159,8 +156,6 @@ export abstract class ChainAppender {
     this.blocks = blocks;
     this.bytes = this.segments[0];
     this.view = this.segmentViews[0];
-    this.sourceView = this.view;
-    this.source2View = this.view;
   }
 
   /** Returns the position from which readers still need the bytes. */
@@ -221,21 +216,11 @@ export abstract class ChainAppender {
       for (let i = 0; i < length; i++) bytes[at + i] = buf[start + i];
       return;
     }
-    const from = buf === this.source ? this.sourceView : this.otherSource(buf);
+    const from = this.sources.of(buf);
     const to = this.view;
     const last = length - 8;
     for (let i = 0; i < last; i += 8) to.setBigInt64(at + i, from.getBigInt64(start + i));
     to.setBigInt64(at + last, from.getBigInt64(start + last));
-  }
-
-  /** Makes `buf` the first of the two remembered sources. */
-  private otherSource(buf: Buffer): DataView {
-    const view = buf === this.source2 ? this.source2View : new DataView(buf.buffer, buf.byteOffset, buf.byteLength);
-    this.source2 = this.source;
-    this.source2View = this.sourceView;
-    this.source = buf;
-    this.sourceView = view;
-    return view;
   }
 
   private appendAcross(buf: Buffer, start: number, end: number): void {

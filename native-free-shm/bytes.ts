@@ -5,12 +5,26 @@
  * per byte. Creating a view or subarray costs 20 to 48 ns, so these functions create none.
  */
 
+/** A longer private buffer holds one request or reply, and a cached view must not keep it alive. */
+export const LONG_BUFFER_BYTES = 2 ** 20;
+const NO_VIEW: DataView = new DataView(new ArrayBuffer(0));
+/** The caches of this thread that have seen a long buffer since `forgetLongViews`. */
+const withLongViews = new Set<LastView>();
+/** Threads that never call `forgetLongViews` must not gather caches without end. */
+const MAX_WITH_LONG_VIEWS = 1024;
+
+/** Empties the caches that may refer to a long private buffer, so that it can be collected. */
+export function forgetLongViews(): void {
+  for (const cache of withLongViews) cache.forget();
+  withLongViews.clear();
+}
+
 /**
  * Caches the DataViews of the last two buffers, for example those of keys and values. Creating a view costs more than it saves for one key.
  */
 export class LastView {
   private bytes: Uint8Array | null = null;
-  private view: DataView = new DataView(new ArrayBuffer(0));
+  private view: DataView = NO_VIEW;
   private earlierBytes: Uint8Array | null = null;
   private earlierView: DataView = this.view;
 
@@ -18,9 +32,21 @@ export class LastView {
     return bytes === this.bytes ? this.view : this.switchTo(bytes);
   }
 
+  forget(): void {
+    this.bytes = this.earlierBytes = null;
+    this.view = this.earlierView = NO_VIEW;
+  }
+
+  private newView({ buffer, byteOffset, byteLength }: Uint8Array): DataView {
+    if (byteLength > LONG_BUFFER_BYTES && buffer instanceof ArrayBuffer) {
+      if (withLongViews.size === MAX_WITH_LONG_VIEWS) forgetLongViews();
+      withLongViews.add(this);
+    }
+    return new DataView(buffer, byteOffset, byteLength);
+  }
+
   private switchTo(bytes: Uint8Array): DataView {
-    const isEarlier = bytes === this.earlierBytes;
-    const view = isEarlier ? this.earlierView : new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+    const view = bytes === this.earlierBytes ? this.earlierView : this.newView(bytes);
     this.earlierBytes = this.bytes;
     this.earlierView = this.view;
     this.bytes = bytes;

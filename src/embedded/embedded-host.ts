@@ -154,6 +154,13 @@ export class EmbeddedHost implements Host {
   /** Does nothing, because the program itself decides when it collects garbage. */
   readonly trimMemory = (): void => {};
 
+  /** The memory of the process is mostly the program's, and keys must not be evicted for that. Only maxmemory limits this server. */
+  readonly memoryLimit = (): number => 0;
+
+  /** The heap is the program's, too, so the server does not stop it for a collection. */
+  readonly bufferBytes = (): number => 0;
+  readonly collectBuffers = (): void => {};
+
   readonly kill = (signal: string): never => this.exit(1, `The server was ended by ${signal}`);
 
   readonly atExit = (free: () => void): void => {

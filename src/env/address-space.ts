@@ -1,6 +1,7 @@
 /** How much memory this process can use and address. */
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
+import { containerMemoryLimit } from './memory-limit.ts';
 
 export interface AddressLimits {
   /** The memory of the machine, or the limit of the container if that is lower. */
@@ -12,7 +13,7 @@ export interface AddressLimits {
 /** Reads the limits that are in force now. */
 export function addressLimits(): AddressLimits {
   return {
-    memoryBytes: Math.min(totalmem(), process.constrainedMemory() || Infinity),
+    memoryBytes: containerMemoryLimit() || totalmem(),
     addressBytes: maxAddressBytes(),
   };
 }

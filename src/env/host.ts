@@ -3,8 +3,10 @@
  * end and change. A server inside another program has one that does neither (src/embedded/embedded-host.ts).
  */
 import { mkdirSync, writeSync } from 'node:fs';
+import { getHeapStatistics } from 'node:v8';
 import { type Clock, microsecondClock, systemClock } from './clock.ts';
-import { collectGarbage } from './compiler.ts';
+import { collectGarbage, collector } from './compiler.ts';
+import { containerMemoryLimit } from './memory-limit.ts';
 import { trimHeapsOfLibc } from './page-advice.ts';
 
 export interface ProcessEvents {
@@ -47,6 +49,12 @@ export interface Host {
   exit(code: number, cause: string): never;
   /** Gives memory back that the start of this thread has used. */
   trimMemory(): void;
+  /** Returns the bytes at which the system ends the process, or 0 if there is no such limit or the server does not own the process. */
+  memoryLimit(): number;
+  /** Returns the bytes of this thread's buffers, garbage included, or 0 if the server does not own the thread. Shared memory does not count. */
+  bufferBytes(): number;
+  /** Frees the buffers of this thread that nothing refers to. It takes some milliseconds. */
+  collectBuffers(): void;
   /** Ends the server as a signal would. */
   kill(signal: 'SIGSEGV'): void;
   /** Has `free` called at the end of a server whose process goes on. It should release what the end of the process would. */
@@ -88,6 +96,9 @@ export const processHost: Host = {
     collectGarbage();
     trimHeapsOfLibc();
   },
+  memoryLimit: containerMemoryLimit,
+  bufferBytes: () => getHeapStatistics().external_memory,
+  collectBuffers: () => collector()(),
   kill: (signal) => void process.kill(process.pid, signal),
   atExit() {},
 };

@@ -11,6 +11,7 @@
  *   copied verbatim (journal, replicas). Inline commands, frames with line ends other than CR LF, and renamed commands (rename-command)
  *   have -1.
  */
+import { LONG_BUFFER_BYTES } from '../../native-free-shm/bytes.ts';
 import { keptBytes } from './lasting-buffers.ts';
 
 const FIRST_CAPACITY = 64;
@@ -68,6 +69,14 @@ export class Args {
     if (this.starts.length <= KEPT_CAPACITY || count > KEPT_CAPACITY) return;
     this.starts = new Int32Array(KEPT_CAPACITY);
     this.ends = new Int32Array(KEPT_CAPACITY);
+  }
+
+  /** Forgets a command that has ended if it lies in a long buffer, so that the buffer can be collected. */
+  dropLongBuffer(): void {
+    if (this.buf.length <= LONG_BUFFER_BYTES) return;
+    this.buf = NO_BYTES;
+    this.count = 0;
+    this.frameStart = -1;
   }
 
   /** Returns the length of argument i in bytes. */

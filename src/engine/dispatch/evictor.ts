@@ -1,5 +1,6 @@
 /**
- * Evicts keys while the data exceeds maxmemory, or the keys of a memory rule exceed its limit. Runs before commands, without their latches.
+ * Evicts keys while the data exceeds maxmemory or what the container leaves, or the keys of a memory rule exceed its limit. Runs before commands,
+ * without their latches.
  *
  *   sample some keys of a random shard (KeySampler) ──► delete the best candidate of all shards: DEL in the journal, event `evicted`
  *
@@ -146,7 +147,8 @@ export class Evictor {
   hasCapacity(bytes: number): boolean {
     if (!this.budget.isLimited) return true;
     if (!this.isBehind) this.ensureCapacity(bytes);
-    return !this.budget.isExceeded(bytes) && !this.budget.rules.isExceeded(bytes);
+    const { budget } = this;
+    return !budget.isExceeded(bytes) && !budget.rules.isExceeded(bytes) && !budget.isContainerFull(bytes);
   }
 
   private evictUntil({ limit, keys }: Eviction, bytes: number, endMs: number): void {

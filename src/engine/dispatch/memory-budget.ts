@@ -1,7 +1,11 @@
-/** The setting maxmemory: one limit for the data of all shards. One object per thread. */
+/** The limits for the data of all shards together: the setting maxmemory, and what the container leaves. One object per thread. */
 import type { CopyOnWriteStore } from '../../../native-free-shm/copy-on-write-store.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import { ContainerLimit } from '../stats/container-limit.ts';
 import { RuleLimits } from './rule-limits.ts';
+
+/** Connections may use this share of maxmemory before keys are evicted for them, because a reply on its way is no reason to lose a key. */
+const CLIENT_SHARE = 1 / 32;
 
 /** A limit of memory for which keys are evicted: maxmemory, or that of a memory rule. */
 export interface MemoryLimit {
@@ -13,12 +17,13 @@ export interface MemoryLimit {
   isExceeded(bytes?: number): boolean;
 }
 
-/** Compares the memory in use with maxmemory, and holds the limits of the memory rules. */
+/** Compares the memory in use with maxmemory and the container's limit, and holds the limits of the memory rules. */
 export class MemoryBudget implements MemoryLimit {
   maxBytes = 0;
   canEvict = false;
-  /** There is a limit: maxmemory, or memory rules. */
+  /** There is a limit: maxmemory, memory rules, or that of the container. */
   isLimited = false;
+  container = new ContainerLimit();
   readonly rules: RuleLimits;
   private readonly spaces: readonly Keyspace[];
   private readonly snapshots: readonly CopyOnWriteStore[];
@@ -42,23 +47,36 @@ export class MemoryBudget implements MemoryLimit {
     this.clientBytes = clientBytes;
   }
 
-  /**
-   * Returns the bytes of data, tables, scripts and client connections. Blocks that only a running snapshot needs do not count, because eviction
-   * cannot free them.
-   */
-  usedBytes(): number {
-    let bytes = this.scriptBytes() + Math.min(this.clientBytes(), this.maxClientBytes);
+  /** Returns the bytes of data and tables. Blocks that only a running snapshot needs do not count, because eviction cannot free them. */
+  dataBytes(): number {
+    let bytes = 0;
     for (let shard = 0; shard < this.spaces.length; shard++)
       bytes += this.spaces[shard].arena.liveBytes() - this.snapshots[shard].heldBytes();
     return bytes;
   }
 
-  isExceeded(bytes = 0): boolean {
-    return this.maxBytes !== 0 && this.usedBytes() + bytes > this.maxBytes;
+  /** Returns the bytes that maxmemory counts: data, tables, scripts, and what client connections use beyond their share. */
+  usedBytes(): number {
+    const clientBytes = Math.min(this.clientBytes(), this.maxClientBytes) - Math.floor(this.maxBytes * CLIENT_SHARE);
+    return this.dataBytes() + this.scriptBytes() + Math.max(clientBytes, 0);
   }
 
-  /** Returns true if a command that needs memory must be refused. None is while memory waits to be freed. `bytes` is added to what is in use. */
+  isExceeded(bytes = 0): boolean {
+    if (this.maxBytes !== 0 && this.usedBytes() + bytes > this.maxBytes) return true;
+    return this.container.limitBytes !== 0 && this.dataBytes() + bytes > this.container.evictAbove;
+  }
+
+  /** Returns true if `bytes` more would bring the process so near the container's limit that writes cannot wait for evictions. */
+  isContainerFull(bytes = 0): boolean {
+    return this.container.limitBytes !== 0 && this.dataBytes() + bytes > this.container.refuseAbove;
+  }
+
+  /**
+   * Returns true if a command that needs memory must be refused. While memory waits to be freed, that is so only in a full container. `bytes` is
+   * added to what is in use.
+   */
   isRefusing(bytes = 0): boolean {
+    if (this.isContainerFull(bytes)) return true;
     return !this.canEvict && this.isExceeded(bytes) && !this.spaces.some((ks) => ks.hasDropped);
   }
 }

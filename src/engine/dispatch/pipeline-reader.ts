@@ -48,6 +48,11 @@ export class PipelineReader {
     this.inUse = false;
   }
 
+  /** Lets go of the long buffers of commands that have run. See Args.dropLongBuffer. */
+  dropLongBuffers(): void {
+    for (const args of this.args) args.dropLongBuffer();
+  }
+
   /**
    * Parses the first command in buf[pos, end) and, if it is complete, as many more as fit. `db` is the client's database. Returns the
    * result of RequestReader.read for the first.

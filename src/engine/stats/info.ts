@@ -155,6 +155,7 @@ function memory(source: InfoSource, fields: InfoFields): void {
   fields.bytes('maxmemory', source.settings.number('maxmemory'));
   fields.add('maxmemory_policy', source.settings.text('maxmemory-policy'));
   memoryRules(source, fields);
+  source.samples.container.addInfo(fields);
   fields.add('allocator_frag_ratio', ratio(active, allocated));
   fields.add('allocator_frag_bytes', active - allocated);
   fields.add('allocator_rss_ratio', ratio(resident, active));

@@ -5,6 +5,7 @@
  *               all, monotonic ms since when ]
  *             [ a ring of 16 rates per second for each of RATES ]
  */
+import { ContainerLimit, createContainerLimit } from './container-limit.ts';
 import type { CounterName, ServerCounters } from './server-counters.ts';
 
 const RING = 16;
@@ -26,19 +27,22 @@ const WORDS = AT_RINGS + RATES.length * RING;
 
 export interface ServerSamplesMemory {
   words: SharedArrayBuffer;
+  container: SharedArrayBuffer;
 }
 
 /** Allocates the shared memory for the rates and the memory peak. */
 export function createServerSamples(): ServerSamplesMemory {
-  return { words: new SharedArrayBuffer(WORDS * 8) };
+  return { words: new SharedArrayBuffer(WORDS * 8), container: createContainerLimit() };
 }
 
 /** A thread's view of the shared samples. Only one thread may call `sample`. All times are monotonic ms. */
 export class ServerSamples {
+  readonly container: ContainerLimit;
   private readonly f64: Float64Array;
 
   constructor(memory: ServerSamplesMemory) {
     this.f64 = new Float64Array(memory.words);
+    this.container = new ContainerLimit(memory.container);
   }
 
   /** Takes a sample. `usedBytes` is the memory that the data uses now. `maxBytes` is maxmemory, or 0 for no limit. */

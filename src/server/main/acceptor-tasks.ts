@@ -16,10 +16,17 @@ export function acceptorTasks(acceptor: Acceptor): PeriodicTask[] {
       everyMs: 100,
       run: (nowMs) => samples.sample(nowMs, counters, usedBytes(), settings.number('maxmemory')),
     },
+    {
+      name: 'keep the process within the memory limit of its container',
+      get everyMs() {
+        return acceptor.containerWatch.everyMs;
+      },
+      run: (nowMs) => acceptor.containerWatch.tick(nowMs),
+    },
     { name: 'end the process if a shard is half changed', everyMs: 100, run: () => shutdown.checkShards() },
     { name: 'take snapshots at save points, rewrite journals', everyMs: 100, run: () => saving.tick() },
     { name: 'route connections', everyMs: ROUND_MS, run: () => acceptor.router.tick() },
-    { name: 'prefault pages, and return unused ones', everyMs: 100, run: () => freePages.tick() },
+    { name: 'prefault pages, and return unused ones', everyMs: 100, run: () => freePages.tick(!acceptor.containerWatch.isNear) },
     { name: 'start journal threads that are needed', everyMs: 100, run: () => journalThreads.tick() },
     { name: 'start and end workers', everyMs: 100, run: () => acceptor.pool.tick() },
     {

@@ -49,6 +49,7 @@ import { loadUsers } from '../threads/user-settings.ts';
 import { acceptorHandlers } from './acceptor-messages.ts';
 import { acceptorTasks } from './acceptor-tasks.ts';
 import { ConnectionRouter } from './connection-router.ts';
+import { ContainerWatch, measureMemory } from './container-watch.ts';
 import type { DataKeeper, MainFeatures, MainPart, PreparedStart } from './feature.ts';
 import { JournalThreads } from './journal-threads.ts';
 import { LatchHoldReport } from './latch-hold-report.ts';
@@ -79,6 +80,7 @@ export class Acceptor {
   readonly clientRecords: ClientRecords;
   readonly runningScripts: RunningScripts;
   readonly samples: ServerSamples;
+  readonly containerWatch: ContainerWatch;
   readonly supervisor: Supervisor;
   readonly pool: WorkerPool;
   readonly balancer: ShardBalancer;
@@ -147,6 +149,11 @@ export class Acceptor {
     const saves = (this.saves = new Float64Array(memory.saves));
     const counters = (this.counters = new Counters(memory.counters, COUNTER_NAMES, workers + 1));
     this.samples = new ServerSamples(memory.samples);
+    this.containerWatch = new ContainerWatch({
+      ...{ shared: this.samples.container, log, readLimit: host.memoryLimit },
+      measure: () => measureMemory(access),
+      maxmemory: () => settings.number('maxmemory'),
+    });
     this.clientRecords = new ClientRecords(memory.clients, -1);
     const runningScripts = (this.runningScripts = new RunningScripts(memory.scripts));
     this.sockets = new SocketPassage(workerLinks[0].isLocal === true ? 'transfer' : socketWay());
@@ -263,6 +270,7 @@ export class Acceptor {
     // This comes after listening, because if the port is taken, the pid file may be that of the other server.
     startup.writePidFile();
     startup.announce();
+    this.containerWatch.tick(host.clock.monotonicMs());
     this.manager.loading();
     await this.startThreads(staticReader);
     this.limitClients();

@@ -13,6 +13,12 @@ const LONG_FROM_BYTES = 8 * 1024;
 export class InputBuffers {
   private short: Buffer | null = null;
   private long: Buffer | null = null;
+  /** Is told the size of each lasting buffer that is allocated for a huge frame. */
+  readonly onLasting: (bytes: number) => void;
+
+  constructor(onLasting: (bytes: number) => void = () => {}) {
+    this.onLasting = onLasting;
+  }
 
   /** Returns a buffer of at least `bytes` bytes. `isBrief` means that it will be released soon, so it may be much longer than necessary. */
   take(bytes: number, isBrief: boolean): Buffer {

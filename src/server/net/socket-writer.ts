@@ -8,8 +8,9 @@ import type { Socket } from 'node:net';
 import { OutputQueue } from './output-queue.ts';
 import { handleOf, learnFrom, type WriteHandle, type WriteRequest, writeDirectly } from './write-requests.ts';
 
-/** Views of longer ranges are not cached: they could keep a huge buffer alive. */
+/** Views of longer ranges, or into longer buffers, are not cached: they could keep a huge buffer alive. */
 const CACHED_BYTES = 4096;
+const CACHED_BUFFER_BYTES = 4 * 2 ** 20;
 const CACHED_VIEWS = 256;
 /** With this many unfinished writes, further output waits in a queue. Each write keeps objects and a whole reply buffer alive. */
 const MAX_UNFINISHED_WRITES = 16;
@@ -25,6 +26,7 @@ const cachedEnds = new Int32Array(CACHED_VIEWS);
 export function viewOf(buf: Buffer, start: number, end: number): Buffer {
   if (end - start > CACHED_BYTES) return buf.subarray(start, end);
   if (buf !== cachedBuf) {
+    if (buf.length > CACHED_BUFFER_BYTES) return buf.subarray(start, end);
     cachedBuf = buf;
     cached.fill(null);
     cachedEnds.fill(-1);

@@ -14,11 +14,6 @@ const LONG_BYTES = 64 * 1024;
 const HUGE_FRAME_BYTES = 4 * 2 ** 20;
 const LAST_READ_BYTES = 512 * 1024;
 
-function newBuffer(minBytes: number, frameBytes: number): Buffer {
-  if (frameBytes > HUGE_FRAME_BYTES) return lastingBuffer(Math.max(minBytes, frameBytes + LAST_READ_BYTES));
-  return Buffer.allocUnsafeSlow(Math.max(minBytes, frameBytes));
-}
-
 /** Holds the bytes that a connection has received but not run, as buf[start, end). */
 export class UnparsedInput {
   /** The buffer, or null if there is no input. */
@@ -78,7 +73,7 @@ export class UnparsedInput {
     }
     const into =
       frameBytes > HUGE_FRAME_BYTES
-        ? newBuffer(length, frameBytes)
+        ? this.newBuffer(length, frameBytes)
         : this.buffers.take(Math.max(length, frameBytes), isBrief);
     buf.copy(into, 0, start, end);
     if (buf === this.buf) this.buffers.give(buf);
@@ -95,12 +90,19 @@ export class UnparsedInput {
     this.end += length;
   }
 
+  private newBuffer(minBytes: number, frameBytes: number): Buffer {
+    if (frameBytes <= HUGE_FRAME_BYTES) return Buffer.allocUnsafeSlow(Math.max(minBytes, frameBytes));
+    const bytes = Math.max(minBytes, frameBytes + LAST_READ_BYTES);
+    this.buffers.onLasting(bytes);
+    return lastingBuffer(bytes);
+  }
+
   /** Reuses the buffer if half of it is used and it is not lasting; else takes one of the frame's length, or of twice the size. */
   private ensureCapacity(length: number, frameBytes: number): void {
     const { buf, start, end, bytes } = this;
     const old = buf === null ? 0 : buf.length;
     const reuses = buf !== null && bytes <= start && bytes + length <= old && !isLasting(buf);
-    const into = reuses ? buf : newBuffer(Math.max(bytes + length, bytes * 2 > old ? old * 2 : old), frameBytes);
+    const into = reuses ? buf : this.newBuffer(Math.max(bytes + length, bytes * 2 > old ? old * 2 : old), frameBytes);
     buf?.copy(into, 0, start, end);
     this.buf = into;
     this.start = 0;

@@ -25,11 +25,11 @@ export class FreePages {
     this.host = host;
   }
 
-  /** Plans the next steps. It is called a few times a second. */
-  tick(): void {
+  /** Plans the next steps. It is called a few times a second. Without `mayPrefault` no page is taken ahead of its use. */
+  tick(mayPrefault: boolean): void {
     const dataBytes = this.access.liveBytes();
     if (dataBytes >= MIN_HUGE_BYTES && !this.hasAskedForHugePages) this.askForHugePages();
-    const maxGrowthBytes = (this.settings.number('maxmemory') || Infinity) - dataBytes;
+    const maxGrowthBytes = mayPrefault ? (this.settings.number('maxmemory') || Infinity) - dataBytes : 0;
     for (const keeper of this.keepers) keeper.plan(this.host.clock.uptimeMs(), maxGrowthBytes);
     this.schedule();
   }

@@ -18,7 +18,7 @@ export function readEvictionSettings(
 ): void {
   readKeyUsage(settings, usage);
   memory.maxBytes = settings.number('maxmemory');
-  memory.isLimited = memory.maxBytes !== 0 || settings.text('memory-rule') !== '';
+  memory.isLimited = memory.maxBytes !== 0 || settings.text('memory-rule') !== '' || memory.container.limitBytes !== 0;
   evictor.setPolicy(evictionPolicy(settings.text('maxmemory-policy')));
   evictor.samples = settings.number('maxmemory-samples');
   evictor.timeoutMs = timeoutOf(settings.number('maxmemory-eviction-tenacity'));

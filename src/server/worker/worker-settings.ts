@@ -21,6 +21,7 @@ export function copySettings(worker: WorkerThread): void {
   worker.server.hotKeys.refresh();
   // Limits of 0 make connections note every command.
   if (worker.server.hotKeys.isActive) limits.loggedRequestBytes = limits.loggedReplyBytes = 0;
+  executor.memory.container = worker.server.samples.container;
   readEvictionSettings(settings, worker.access.usage, executor.memory, worker.evictor);
   worker.scripting.maxMemory = executor.memory.maxBytes;
   const clientBytes = settings.number('maxmemory-clients');

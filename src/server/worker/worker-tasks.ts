@@ -38,8 +38,14 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
       get idleMs() {
         return evictor.isBehind ? 1 : IDLE_INTERVAL_MS;
       },
-      run: () => evictor.ensureCapacity(),
+      run: () => {
+        const { memory } = worker.executor;
+        // A container can get its limit while the server runs.
+        if (memory.container.limitBytes !== 0) memory.isLimited = true;
+        evictor.ensureCapacity();
+      },
     },
+    { name: 'free the buffers of large requests and replies', everyMs: 1000, run: () => worker.bufferCollector.tick() },
     {
       name: 'free removed scripts, report libraries that cannot be loaded, measure the memory of both',
       everyMs: 1000,

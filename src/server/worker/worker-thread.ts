@@ -1,6 +1,7 @@
 /** A worker: its parts, and what its event loop does for them. */
 
 import type { Socket } from 'node:net';
+import { forgetLongViews } from '../../../native-free-shm/bytes.ts';
 import { Counters } from '../../../native-free-shm/counters.ts';
 import { DeferredCleanup } from '../../../native-free-shm/deferred-cleanup.ts';
 import { SettingsStore } from '../../config/settings-store.ts';
@@ -43,6 +44,7 @@ import { endIdleMode, IdleMode } from '../threads/idle-mode.ts';
 import { handleMessage, type MessageHandlers } from '../threads/message-handlers.ts';
 import { runPeriodically } from '../threads/periodic-tasks.ts';
 import type { AcceptorLink, ThreadStart, ToWorker } from '../threads/thread-messages.ts';
+import { BufferCollector } from './buffer-collector.ts';
 import { LatencyMonitor } from './latency-monitor.ts';
 import { ShardSteps } from './shard-steps.ts';
 import { SlowScriptPoller } from './slow-script-poller.ts';
@@ -82,7 +84,8 @@ export class WorkerThread implements ConnectionThread {
   readonly reply = new ReplyWriter();
   readonly args = new Args();
   readonly limits = newConnectionLimits();
-  readonly inputs = new InputBuffers();
+  readonly inputs = new InputBuffers((bytes) => this.bufferCollector.noteRequest(bytes));
+  readonly bufferCollector: BufferCollector;
   readonly parts: WorkerParts;
   readonly executor;
   readonly pipeline;
@@ -190,6 +193,15 @@ export class WorkerThread implements ConnectionThread {
       unsaved: () => this.unsaved(),
       schedule: host.soon,
       pacing: new SyncPacing({ connections: () => this.clients.count, syncsAlone: () => durability.syncsAlone() }),
+    });
+    this.bufferCollector = new BufferCollector({
+      host,
+      clientBytes: () => this.clientRecords.totalBytes(),
+      dropReferences: () => {
+        pipeline.dropLongBuffers();
+        this.args.dropLongBuffer();
+        forgetLongViews();
+      },
     });
     this.loadMeter = new LoadMeter(this.counters);
     this.clients = new WorkerClients({

@@ -145,6 +145,7 @@ export class MasterCommands implements OwingClient {
     this.stop = this.runInput(input);
     this.applier.endTurn();
     this.errors.report(this.parts.failed);
+    this.pipeline.dropLongBuffers();
     return this.pos;
   }
 

@@ -1,0 +1,163 @@
+/**
+ * Keeps the process within the memory limit of its container. It measures the process, and turns the result into two bounds for the size of
+ * the data. Workers compare them before each write, as they do with maxmemory, so a burst between two measurements is stopped, too.
+ *
+ *   0 ──────── needed: resident, without free pages ────────► soft ────────► hard ────────► limit
+ *                                                          evict, or OOM     OOM          the kernel ends the process
+ *
+ * Invariant 1: deleting a key lowers no bound. The hole that it leaves in a page counts as room until the allocator takes new pages in spite
+ *              of it. Otherwise each eviction would call for the next one.
+ * Invariant 2: while the process stays above the soft mark, at most a quarter of the data is evicted for that. The cause may be memory that
+ *              no eviction frees.
+ */
+import type { ContainerLimit, DataBounds } from '../../engine/stats/container-limit.ts';
+import { humanBytes } from '../../engine/stats/human-bytes.ts';
+import type { Log } from '../../engine/stats/log.ts';
+import { residentBytes } from '../../engine/stats/resident-memory.ts';
+import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+
+const MIB = 2 ** 20;
+/** The room above the soft mark is for buffers, heaps, and what the kernel charges to the container. */
+const RESERVE_SHARE = 0.1;
+const MIN_RESERVE_BYTES = 32 * MIB;
+const KEPT_SHARE = 0.75;
+/** Above the hard mark, this much may be written between two measurements while it fits into the holes of deleted keys. */
+const TRIAL_BYTES = MIB;
+/** With less room than this, the buffers of a burst could use it up between two measurements at the usual interval. */
+const NEAR_BYTES = 256 * MIB;
+const INTERVAL_MS = { near: 20, far: 100, unlimited: 1000 } as const;
+/** The limit of a running container can be changed. */
+const READ_LIMIT_MS = 5000;
+const WARN_AGAIN_MS = 60_000;
+
+export interface ProcessUse {
+  /** The resident size without the pages that the allocator can use again. */
+  readonly neededBytes: number;
+  /** The pages that hold data, with the holes in them. */
+  readonly pageBytes: number;
+  /** See MemoryBudget.dataBytes. */
+  readonly dataBytes: number;
+}
+
+/** Returns the bytes of the pages that are resident, but free for new data. */
+function reusableBytes({ pools }: ShardAccess): number {
+  return pools.reduce((sum, pool) => sum + pool.sizes().readyBytes, 0);
+}
+
+/** Measures this process. It takes no latch. */
+export function measureMemory(access: ShardAccess): ProcessUse {
+  return {
+    neededBytes: residentBytes() - reusableBytes(access),
+    pageBytes: access.spaces.reduce((sum, { arena }) => sum + arena.usedPageBytes(), 0),
+    dataBytes: access.snapshots.reduce((sum, snapshot) => sum - snapshot.heldBytes(), access.liveBytes()),
+  };
+}
+
+export interface ContainerWatchParts {
+  readonly shared: ContainerLimit;
+  readonly log: Pick<Log, 'line'>;
+  /** See Host.memoryLimit. */
+  readLimit(): number;
+  measure(): ProcessUse;
+  /** Returns the setting maxmemory. */
+  maxmemory(): number;
+}
+
+/** Runs on the acceptor, as a periodic task. */
+export class ContainerWatch {
+  /** True if little room is left. Nothing should then take memory ahead of its use. */
+  isNear = false;
+  private readonly parts: ContainerWatchParts;
+  private limitBytes = 0;
+  private nextReadMs = 0;
+  private nextWarningMs = 0;
+  /** The value of maxmemory that was last compared with the limit. */
+  private checkedMaxmemory = 0;
+  private lastPageBytes = 0;
+  /** The bytes of the holes in pages that new data has not fitted into (invariant 1). */
+  private lostBytes = 0;
+  /** The bytes of the pages that were taken above the hard mark, since the holes were last given up. */
+  private trialGrowth = 0;
+  /** No key is evicted from data of this size (invariant 2). */
+  private keptBytes = 0;
+
+  constructor(parts: ContainerWatchParts) {
+    this.parts = parts;
+  }
+
+  /** The time until the next call of `tick`. */
+  get everyMs(): number {
+    if (this.limitBytes === 0) return INTERVAL_MS.unlimited;
+    return this.isNear ? INTERVAL_MS.near : INTERVAL_MS.far;
+  }
+
+  /** Measures the process and publishes the bounds. `nowMs` is the monotonic time. */
+  tick(nowMs: number): void {
+    if (nowMs >= this.nextReadMs) this.followLimit(nowMs);
+    const { limitBytes, parts } = this;
+    if (limitBytes === 0) return;
+    const reserve = Math.min(Math.max(limitBytes * RESERVE_SHARE, MIN_RESERVE_BYTES), limitBytes / 4);
+    const soft = limitBytes - reserve;
+    const use = parts.measure();
+    const bounds = this.boundsFor(use, soft, limitBytes - reserve / 2);
+    parts.shared.set(limitBytes, use.neededBytes, bounds);
+    this.isNear = soft - use.neededBytes < NEAR_BYTES;
+    this.checkMaxmemory(soft - (use.neededBytes - use.pageBytes));
+    if (use.neededBytes > soft - MIB) this.warnOfLimit(use, nowMs);
+  }
+
+  private followLimit(nowMs: number): void {
+    const { readLimit, log, shared } = this.parts;
+    this.nextReadMs = nowMs + READ_LIMIT_MS;
+    const bytes = readLimit();
+    if (bytes === this.limitBytes) return;
+    this.limitBytes = bytes;
+    this.checkedMaxmemory = 0;
+    log.line('notice', `The memory limit of the container is ${bytes === 0 ? 'lifted' : humanBytes(bytes)}`);
+    if (bytes !== 0) return;
+    shared.clear();
+    this.isNear = false;
+  }
+
+  private boundsFor({ neededBytes, pageBytes, dataBytes }: ProcessUse, soft: number, hard: number): DataBounds {
+    const holeBytes = Math.max(0, pageBytes - dataBytes);
+    const grownBytes = Math.max(0, pageBytes - this.lastPageBytes);
+    this.lastPageBytes = pageBytes;
+    // Above the hard mark, a few new pages show that the holes are of no use.
+    this.trialGrowth = neededBytes > hard ? this.trialGrowth + grownBytes : 0;
+    const isAllLost = this.trialGrowth >= TRIAL_BYTES;
+    if (isAllLost) this.trialGrowth = 0;
+    this.lostBytes = isAllLost ? holeBytes : Math.min(holeBytes, this.lostBytes + grownBytes);
+    const usableBytes = holeBytes - this.lostBytes;
+    const trialBytes = usableBytes >= TRIAL_BYTES ? TRIAL_BYTES : Number.NEGATIVE_INFINITY;
+    // A process may be above the soft mark from its first measurement on.
+    if (neededBytes <= soft || this.keptBytes === 0) this.keptBytes = dataBytes * KEPT_SHARE;
+    return {
+      evictAbove: Math.max(dataBytes + usableBytes + soft - neededBytes, this.keptBytes),
+      refuseAbove: dataBytes + Math.max(hard - neededBytes, trialBytes),
+    };
+  }
+
+  /** Warns once for each value of maxmemory that is more than `roomBytes`. */
+  private checkMaxmemory(roomBytes: number): void {
+    const maxmemory = this.parts.maxmemory();
+    if (maxmemory === this.checkedMaxmemory) return;
+    this.checkedMaxmemory = maxmemory;
+    if (maxmemory === 0 || maxmemory <= roomBytes) return;
+    this.parts.log.line(
+      'warning',
+      `maxmemory ${humanBytes(maxmemory)} does not fit into the container's memory limit of ${humanBytes(this.limitBytes)}, ` +
+        `which leaves about ${humanBytes(Math.max(0, Math.floor(roomBytes)))} for data. Lower maxmemory, or raise the limit.`,
+    );
+  }
+
+  private warnOfLimit({ neededBytes, dataBytes }: ProcessUse, nowMs: number): void {
+    if (nowMs < this.nextWarningMs) return;
+    this.nextWarningMs = nowMs + WARN_AGAIN_MS;
+    this.parts.log.line(
+      'warning',
+      `Memory is near the container's limit of ${humanBytes(this.limitBytes)}: the process needs ${humanBytes(neededBytes)}, ` +
+        `${humanBytes(dataBytes)} of it for data. Writes of clients evict keys by maxmemory-policy, or get OOM.`,
+    );
+  }
+}

@@ -1,0 +1,40 @@
+/** The resident size stays under the rule in docs/guide/memory.md, while the sizes of values drift and the journal is rewritten. */
+import { readFileSync } from 'node:fs';
+import { afterEach, expect, test } from 'vitest';
+import { SKEIN } from '../../support/server-command.ts';
+import { ServerGroup } from '../../support/server-process.ts';
+import { infoNumber } from '../../support/worker-churn.ts';
+
+const MB = 2 ** 20;
+const MAXMEMORY_MB = 100;
+const WORKERS = 2;
+const SNAPSHOT_MB = 64;
+const RULE_MB = 1.4 * MAXMEMORY_MB + 160 + 40 * (WORKERS - 1 + 2) + SNAPSHOT_MB;
+
+const servers = new ServerGroup();
+afterEach(() => servers.removeAll());
+
+test('a cache stays under the sizing rule, and the parts in INFO add up to its resident size', async () => {
+  const server = await servers.start({
+    command: SKEIN,
+    options: { maxmemory: MAXMEMORY_MB * MB, 'maxmemory-policy': 'allkeys-random', appendonly: 'yes' },
+    skeinOptions: { workers: WORKERS, shards: 8 },
+  });
+  const client = await server.connect();
+  for (const size of [1000, 3000, 7000, 30_000]) {
+    const value = Buffer.alloc(size, 'v');
+    const keysPerBatch = Math.floor(MB / size);
+    for (let batch = 0; batch < MAXMEMORY_MB; batch++)
+      await client.pipeline(Array.from({ length: keysPerBatch }, (_, i) => ['SET', `${size}:${batch}:${i}`, value]));
+  }
+  const peakMb = Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${server.pid}/status`, 'latin1'))![1]) / 1024;
+  expect(await infoNumber(client, 'evicted_keys')).toBeGreaterThan(50_000);
+  expect(peakMb).toBeLessThan(RULE_MB);
+
+  const info = String(await client.must('INFO', 'memory'));
+  const field = (name: string): number => Number(new RegExp(`^${name}:(\\d+)`, 'm').exec(info)![1]);
+  const parts = ['allocator_allocated', 'allocator_frag_bytes', 'allocator_rss_bytes', 'mem_logs_and_snapshots', 'mem_runtime'];
+  expect(parts.reduce((sum, name) => sum + field(name), 0)).toBe(field('used_memory_rss'));
+  // This part is the rest, so it would hide pages that the pool has lost count of.
+  expect(field('mem_runtime') / MB).toBeLessThan(160 + 40 * (WORKERS - 1 + 2));
+});

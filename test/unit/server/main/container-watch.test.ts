@@ -1,0 +1,117 @@
+/** Runs commands in a process whose resident size is made up: the pages of its arenas, plus a number that the test sets. */
+import { expect, test } from 'vitest';
+import { ContainerWatch } from '../../../../src/server/main/container-watch.ts';
+import { InProcess } from '../../commands/in-process.ts';
+
+const MIB = 2 ** 20;
+/** The soft mark of this limit is at 900 MiB, and the hard one at 950. */
+const LIMIT = 1000 * MIB;
+const VALUE = 'v'.repeat(1000);
+
+/** Returns a server that has room for about 4 MiB of data. */
+function contained(policy: string) {
+  const server = new InProcess({ shards: 2 });
+  server.run('CONFIG', 'SET', 'maxmemory-policy', policy, 'maxmemory-eviction-tenacity', 100);
+  const { memory, ctx } = server.parts().executor;
+  memory.container = server.server.samples.container;
+  const system = { limitBytes: LIMIT, otherBytes: 896 * MIB, maxmemory: 0, nowMs: 0 };
+  const lines: string[] = [];
+  const pageBytes = (): number => ctx.spaces.reduce((sum, { arena }) => sum + arena.usedPageBytes(), 0);
+  const watch = new ContainerWatch({
+    shared: memory.container,
+    log: { line: (_level, text) => void lines.push(text) },
+    readLimit: () => system.limitBytes,
+    measure: () => ({
+      neededBytes: system.otherBytes + pageBytes(),
+      pageBytes: pageBytes(),
+      dataBytes: memory.dataBytes(),
+    }),
+    maxmemory: () => system.maxmemory,
+  });
+  /** Measures several times. The commands in between let keys be evicted. */
+  const measure = (times = 1): void => {
+    for (let i = 0; i < times; i++) {
+      watch.tick((system.nowMs += 100));
+      server.run('DEL', 'absent');
+    }
+  };
+  /** Sets keys with no measurement in between, and returns how many were accepted. */
+  const write = (prefix: string, count: number): number =>
+    Array.from({ length: count }, (_, i) => server.run('SET', prefix + i, VALUE)).filter((one) => one[0] === '+')
+      .length;
+  measure();
+  return { server, system, lines, measure, write, keys: () => Number(server.run('DBSIZE').slice(1)) };
+}
+
+test('a burst of writes is refused at the limit, and deleting makes room although no page becomes free', () => {
+  const { server, lines, measure, write } = contained('noeviction');
+  const accepted = write('a', 6000);
+  expect(accepted).toBeGreaterThan(3000);
+  expect(accepted).toBeLessThan(4200);
+  measure();
+  expect(server.run('SET', 'k', VALUE)).toMatch(/^-OOM/);
+  expect(lines.at(-1)).toContain("near the container's limit");
+  for (let i = 0; i < accepted; i += 2) expect(server.run('DEL', `a${i}`)).toBe(':1\r\n');
+  measure(5);
+  expect(write('b', 1000)).toBe(1000);
+});
+
+test('a cache evicts instead, and the holes of evicted keys evict no more', () => {
+  const { measure, write, keys } = contained('allkeys-random');
+  expect(write('a', 6000)).toBe(6000);
+  measure(50);
+  expect(keys()).toBeGreaterThan(3300);
+  expect(keys()).toBeLessThan(4200);
+});
+
+test('memory that no eviction frees costs at most a quarter of the keys, and writes run again when it is gone', () => {
+  const { system, measure, write, keys } = contained('allkeys-random');
+  write('a', 3000);
+  measure();
+  system.otherBytes += 80 * MIB;
+  measure(200);
+  expect(write('b', 100)).toBe(0);
+  expect(keys()).toBeGreaterThan(2100);
+  expect(keys()).toBeLessThan(3000);
+  system.otherBytes -= 80 * MIB;
+  measure();
+  expect(write('b', 100)).toBe(100);
+});
+
+test('above the hard mark, writes may fill the holes of deleted keys until they need new pages', () => {
+  const { server, system, measure, write } = contained('noeviction');
+  system.otherBytes -= 4 * MIB;
+  measure();
+  expect(write('a', 6000)).toBe(6000);
+  measure();
+  system.otherBytes += 55 * MIB;
+  measure();
+  expect(write('b', 1)).toBe(0);
+  for (let i = 0; i < 6000; i += 2) server.run('DEL', `a${i}`);
+  measure();
+  expect(write('b', 500)).toBe(500);
+  measure();
+  expect(server.run('SET', 'long', 'v'.repeat(MIB))).toBe('+OK\r\n');
+  measure();
+  expect(server.server.samples.container.refuseAbove).toBeLessThan(server.parts().executor.memory.dataBytes());
+});
+
+test('the log and INFO show the limit, and a lifted limit refuses nothing', () => {
+  const { server, system, lines, measure, write } = contained('noeviction');
+  expect(server.run('INFO', 'memory')).toContain(`container_memory_limit:${LIMIT}\r\n`);
+  for (const maxmemory of [MIB, 10 * MIB]) {
+    system.maxmemory = maxmemory;
+    measure(2);
+  }
+  expect(lines).toEqual([
+    expect.stringMatching(/is 1000.00M$/),
+    expect.stringMatching(/^maxmemory 10.00M does not fit/),
+  ]);
+  system.otherBytes = LIMIT;
+  measure();
+  expect(write('a', 1)).toBe(0);
+  system.limitBytes = 0;
+  measure(50);
+  expect(write('a', 1)).toBe(1);
+  expect(server.run('INFO', 'memory')).toContain('container_memory_limit:0\r\n');
+});
