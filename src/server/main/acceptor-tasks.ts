@@ -26,7 +26,11 @@ export function acceptorTasks(acceptor: Acceptor): PeriodicTask[] {
     { name: 'end the process if a shard is half changed', everyMs: 100, run: () => shutdown.checkShards() },
     { name: 'take snapshots at save points, rewrite journals', everyMs: 100, run: () => saving.tick() },
     { name: 'route connections', everyMs: ROUND_MS, run: () => acceptor.router.tick() },
-    { name: 'prefault pages, and return unused ones', everyMs: 100, run: () => freePages.tick(!acceptor.containerWatch.isNear) },
+    {
+      name: 'prefault pages, and return unused ones',
+      everyMs: 100,
+      run: () => freePages.tick(!acceptor.containerWatch.isNear),
+    },
     { name: 'start journal threads that are needed', everyMs: 100, run: () => journalThreads.tick() },
     { name: 'start and end workers', everyMs: 100, run: () => acceptor.pool.tick() },
     {

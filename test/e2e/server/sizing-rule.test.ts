@@ -33,7 +33,13 @@ test('a cache stays under the sizing rule, and the parts in INFO add up to its r
 
   const info = String(await client.must('INFO', 'memory'));
   const field = (name: string): number => Number(new RegExp(`^${name}:(\\d+)`, 'm').exec(info)![1]);
-  const parts = ['allocator_allocated', 'allocator_frag_bytes', 'allocator_rss_bytes', 'mem_logs_and_snapshots', 'mem_runtime'];
+  const parts = [
+    'allocator_allocated',
+    'allocator_frag_bytes',
+    'allocator_rss_bytes',
+    'mem_logs_and_snapshots',
+    'mem_runtime',
+  ];
   expect(parts.reduce((sum, name) => sum + field(name), 0)).toBe(field('used_memory_rss'));
   // This part is the rest, so it would hide pages that the pool has lost count of.
   expect(field('mem_runtime') / MB).toBeLessThan(160 + 40 * (WORKERS - 1 + 2));
