@@ -166,13 +166,17 @@ export class Arena {
     const { setAside } = this;
     const serves =
       setAside.canServe(bytes, largestBytes) || this.pool.setAside(setAside, bytes, largestBytes, this.usesSpare);
-    this.ctl[CTL_SURE_PAGES] = setAside.lengthOf(setAside.headOfLongest());
+    this.ctl[CTL_SURE_PAGES] = setAside.longest;
     return serves;
   }
 
   /** Gives the pool back what a large reservation has set aside. This ends the promise of `reserve`, so call it between operations. */
   trim(): void {
     if (this.setAside.pages > 2 * MIN_SET_ASIDE_PAGES) this.returnFreePages();
+  }
+
+  get holdsPages(): boolean {
+    return this.ctl[CTL_USED_PAGES] + this.setAside.pages > 0;
   }
 
   /** Works like `trim`, but keeps no free page. An arena without live blocks can be dropped afterwards. */

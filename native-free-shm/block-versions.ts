@@ -122,7 +122,7 @@ export class BlockVersions implements CaptureSink {
     const { words } = this;
     if (words[WORD.table] === 0) words[WORD.table] = this.table.create();
     // The other half is for the CopyOnWriteStore, which cannot give up.
-    words[WORD.limit] = Math.min(limitBytes, this.store.pool.capacityBytes / 4);
+    words[WORD.limit] = Math.min(limitBytes, this.store.pool.capacityBytes / 8);
     const reader = this.newRecord(epoch);
     this.link(words[WORD.newest], reader);
     this.link(reader, 0);

@@ -76,6 +76,11 @@ export class FreeRuns {
     return this.ctl[CTL_BIN_RUNS + SLAB_BIN];
   }
 
+  /** The pages of the run that `headOfLongest` returns. No run is more than an eighth longer. */
+  get longest(): number {
+    return this.lengthOf(this.headOfLongest());
+  }
+
   /** Returns the pages of the run that begins or ends at `page`, or 0 if `page` is 0. */
   lengthOf(page: number): number {
     return this.table[page << 2] >>> LENGTH_SHIFT;

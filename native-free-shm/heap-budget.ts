@@ -3,10 +3,11 @@
  * it is allocated. The shares follow the heap limit (--max-old-space-size).
  */
 import { getHeapStatistics } from 'node:v8';
+import { resourceLimits } from 'node:worker_threads';
 
 const MIB = 2 ** 20;
 /** V8 reports a limit that includes the young generation, which has up to this size and cannot hold lasting objects. */
-const YOUNG_GENERATION_BYTES = 192 * MIB;
+const YOUNG_GENERATION_BYTES = (resourceLimits.maxYoungGenerationSizeMb ?? 192) * MIB;
 /** A larger heap gives no larger shares, because a Map holds at most 2^24 entries. */
 const MAX_HEAP_BYTES = 8192 * MIB;
 

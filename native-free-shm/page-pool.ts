@@ -217,19 +217,18 @@ export class PagePool {
   // ---- runs that are set aside for an arena
 
   /**
-   * Replaces the runs in `own` with runs that can serve the requests, see FreeRuns.canServe. Returns false, and leaves `own` empty, if the
-   * pool has none.
+   * Replaces the runs in `own` with runs that can serve the requests, see FreeRuns.canServe. Returns false if the pool has none. `own` is then
+   * as good as before, because a command goes on under its first reservation when an optional one fails.
    */
   setAside(own: FreeRuns, bytes: number, largestBytes: number, usesSpare: boolean): boolean {
+    if (Math.min(bytes, largestBytes) > SEGMENT_BYTES) return false;
+    const [oldPages, oldLongest] = [own.pages, own.longest];
     lockWord(this.ctl, LOCK);
-    this.returnRuns(own);
-    const isPossible = bytes <= this.freeBytes(usesSpare) && Math.min(bytes, largestBytes) <= SEGMENT_BYTES;
-    let serves = isPossible && this.lendRuns(own, bytes, largestBytes, usesSpare);
-    if (isPossible && !serves) {
-      this.returnRuns(own);
-      serves = this.joinCleanAndDirty() && this.lendRuns(own, bytes, largestBytes, usesSpare);
-    }
-    if (!serves) this.returnRuns(own);
+    const isPossible = bytes <= this.freeBytes(usesSpare) + oldPages * PAGE_BYTES;
+    const lend = (): boolean => this.lendRuns(own, bytes, largestBytes, usesSpare);
+    const serves = isPossible && (lend() || (this.joinCleanAndDirty() && lend()));
+    // The old runs are in the lists, perhaps as parts of longer ones, and the longest are taken first.
+    if (!serves) while (own.pages < oldPages && this.lendRun(own, oldLongest, usesSpare));
     unlockWord(this.ctl, LOCK);
     return serves;
   }
@@ -250,23 +249,29 @@ export class PagePool {
     return own.cutEnd(run, pages);
   }
 
+  /** Works like `setAside`, but leaves `own` empty if it fails. */
   private lendRuns(own: FreeRuns, bytes: number, largestBytes: number, usesSpare: boolean): boolean {
-    const { clean, dirty, spare } = this;
+    this.returnRuns(own);
     const wanted = Math.max(pagesInOneRun(bytes) + 1, MIN_SET_ASIDE_PAGES);
-    const longest = (list: FreeRuns): number => list.lengthOf(list.headOfLongest());
+    if (this.clean.longest < wanted) this.widenDirtyRun(wanted);
+    while (this.lendRun(own, wanted, usesSpare)) if (own.canServe(bytes, largestBytes)) return true;
+    this.returnRuns(own);
+    return false;
+  }
+
+  /** Moves up to `wanted` pages of the longest run to `own`. Returns false if no run holds a slab. */
+  private lendRun(own: FreeRuns, wanted: number, usesSpare: boolean): boolean {
+    const { clean, dirty, spare } = this;
     // Clean pages are best, because what is set aside is rarely used.
-    if (longest(clean) < wanted) this.widenDirtyRun(wanted);
-    do {
-      let list = longest(clean) >= Math.min(wanted, longest(dirty)) ? clean : dirty;
-      if (usesSpare && longest(list) < Math.min(wanted, longest(spare))) list = spare;
-      const run = list.headOfLongest();
-      const pages = Math.min(list.lengthOf(run), wanted);
-      if (pages < SLAB_PAGES) return false;
-      list.cutStart(run, pages);
-      own.link(run, pages);
-      this.table[(run << 2) + PAGE_IS_DIRTY] = list === dirty ? 1 : 0;
-      if (list !== dirty) Atomics.add(this.ctl, CLEAN_SET_ASIDE, pages);
-    } while (!own.canServe(bytes, largestBytes));
+    let list = clean.longest >= Math.min(wanted, dirty.longest) ? clean : dirty;
+    if (usesSpare && list.longest < Math.min(wanted, spare.longest)) list = spare;
+    const run = list.headOfLongest();
+    const pages = Math.min(list.longest, wanted);
+    if (pages < SLAB_PAGES) return false;
+    list.cutStart(run, pages);
+    own.link(run, pages);
+    this.table[(run << 2) + PAGE_IS_DIRTY] = list === dirty ? 1 : 0;
+    if (list !== dirty) Atomics.add(this.ctl, CLEAN_SET_ASIDE, pages);
     return true;
   }
 
@@ -304,7 +309,7 @@ export class PagePool {
   prefault(maxBytes: number): number {
     const { ctl, clean } = this;
     lockWord(ctl, LOCK);
-    const pages = Math.min(Math.ceil(maxBytes / PAGE_BYTES), clean.lengthOf(clean.headOfLongest()));
+    const pages = Math.min(Math.ceil(maxBytes / PAGE_BYTES), clean.longest);
     const page = pages === 0 ? 0 : clean.take(pages);
     if (page !== 0) this.markTaken(page, pages);
     unlockWord(ctl, LOCK);

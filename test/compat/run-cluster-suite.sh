@@ -42,6 +42,10 @@ sed -n 's/^- in runtest-cluster, `\(.*\)`: .*/\1/p' test/compat/SKIPS.md >"$work
 sed -i "s|^proc test {descr code} {|&\n    if {\$descr in [split [exec cat $work/skips] \\\\n]} {return [puts \"\$descr: SKIPPED\"]}|" "$work/tests/instances.tcl"
 # On a busy machine a start can take more than five seconds.
 sed -i 's/\(server_is_up .* \$port\) 100\]/\1 900]/' "$work/tests/instances.tcl"
+# There, a replica can also take over a second to load an empty snapshot, and answers LOADING meanwhile. The reset is then sent again.
+sed -i -e 's/^        R \$id MULTI$/        while {[catch {R $id MULTI/' \
+  -e 's/^        R \$id EXEC$/        R $id EXEC} e]} {if {![string match *LOADING* $e]} {error $e}; catch {R $id DISCARD}; after 50}/' \
+  "$tests/includes/init-tests.tcl"
 # These tests use a replica without waiting for its first synchronization.
 in_sync='wait_for_condition 1000 50 {[RI 1 master_link_status] eq {up}} else {fail "no sync"}'
 sed -i "s/^ *\(.primary SET a 1\|set replica_digest \)/$in_sync; &/" "$tests"/{16,22}-*.tcl

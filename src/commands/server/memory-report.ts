@@ -5,8 +5,7 @@
 
 import { PURGE_STEP_BYTES } from '../../../native-free-shm/pool-keeper.ts';
 import type { ServerContext, Session } from '../../engine/api/session.ts';
-import { tableBytes } from '../../engine/stats/info.ts';
-import { MemoryUse, poolsOf } from '../../engine/stats/memory-use.ts';
+import { expiryBytes, MemoryUse, poolsOf, slotIndexBytes, tableBytes } from '../../engine/stats/memory-use.ts';
 import { pageDiscarder, trimHeapsOfLibc } from '../../env/page-advice.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -44,13 +43,13 @@ class MemoryStats extends MemoryUse {
     this.peak = server.samples.peakBytes(this.usedBytes);
     this.clients = sum(clients, (client) => client.totalBytes);
     this.clientCount = clients.length;
-    this.overhead += sum(spaces, (space) => space.slots?.bytes ?? 0);
+    this.overhead += sum(spaces, slotIndexBytes);
     let keys = 0;
     for (let db = 0; db < spaces[0].rootCount; db++) {
       const here = sum(spaces, (space) => space.count(db));
       if (here === 0) continue;
       const table = sum(spaces, (space) => tableBytes(space, db));
-      const expiries = sum(spaces, (space) => space.expiries.bytes(db));
+      const expiries = sum(spaces, (space) => expiryBytes(space, db));
       this.overhead += table + expiries;
       if (db >= server.databases) continue;
       keys += here;

@@ -28,6 +28,8 @@ export interface Past {
 
 /** The pasts of one thread's clients. They are opened under all latches. */
 export interface PastOpener {
+  /** True until `sweep` has given the pages of all copies back to the pool. The thread must not end before that. */
+  readonly holdsPages: boolean;
   /** The number of open snapshots of all threads, and the old bytes that they keep. */
   readonly count: number;
   readonly keptBytes: number;

@@ -10,9 +10,9 @@ import { REDIS_VERSION, SKEIN_VERSION } from '../../config/version.ts';
 import { pageDiscarder } from '../../env/page-advice.ts';
 import { CLIENT_FLAG } from './client-records.ts';
 import { InfoFields } from './info-fields.ts';
-import type { InfoCommand, InfoSource, InfoSpace } from './info-source.ts';
+import type { InfoCommand, InfoSource } from './info-source.ts';
 import { sendsRedirects } from './info-source.ts';
-import { MemoryUse } from './memory-use.ts';
+import { expiryBytes, MemoryUse, slotIndexBytes, tableBytes } from './memory-use.ts';
 import { SAVE } from './save-state.ts';
 import type { CounterName } from './server-counters.ts';
 
@@ -44,15 +44,10 @@ function sum<T>(items: readonly T[], of: (item: T) => number): number {
   return total;
 }
 
-/** Returns the size of a database's hash table in one shard. */
-export function tableBytes(space: Pick<InfoSpace, 'root' | 'table'>, db: number): number {
-  return space.root(db) === 0 ? 0 : space.table.bytes(space.root(db));
-}
-
 function overheadBytes({ spaces }: InfoSource): number {
-  let bytes = sum(spaces, (space) => space.slots?.bytes ?? 0);
+  let bytes = sum(spaces, slotIndexBytes);
   for (const space of spaces)
-    for (let db = 0; db < space.rootCount; db++) bytes += tableBytes(space, db) + space.expiries.bytes(db);
+    for (let db = 0; db < space.rootCount; db++) bytes += tableBytes(space, db) + expiryBytes(space, db);
   return bytes;
 }
 

@@ -7,12 +7,37 @@
  *                                     | blocks of data | free in slabs     |
  */
 import type { PagePool } from '../../../native-free-shm/page-pool.ts';
-import type { InfoSource } from './info-source.ts';
+import type { InfoSource, InfoSpace } from './info-source.ts';
 import { residentBytes } from './resident-memory.ts';
 
 /** Returns the pools of the shards, each of them once. */
 export function poolsOf({ spaces }: Pick<InfoSource, 'spaces'>): PagePool[] {
   return [...new Set(spaces.map(({ arena }) => arena.pool))];
+}
+
+/** Returns the size of a structure, or 0 if another thread frees it meanwhile. The arena then throws, because a handle is no longer live. */
+function sizeWithoutLatch(read: () => number): number {
+  try {
+    return read();
+  } catch {
+    return 0;
+  }
+}
+
+/** Returns the size of a database's hash table in one shard. */
+export function tableBytes(space: InfoSpace, db: number): number {
+  const root = space.root(db);
+  return root === 0 ? 0 : sizeWithoutLatch(() => space.table.bytes(root));
+}
+
+/** Returns the size of a database's heap of expiry times in one shard. */
+export function expiryBytes(space: InfoSpace, db: number): number {
+  return sizeWithoutLatch(() => space.expiries.bytes(db));
+}
+
+/** Returns the size of a shard's index by hash slot, or 0 outside cluster mode. */
+export function slotIndexBytes(space: InfoSpace): number {
+  return sizeWithoutLatch(() => space.slots?.bytes ?? 0);
 }
 
 /** The sizes of one moment, in bytes. */

@@ -26,7 +26,7 @@ import { createReplicationMemory } from '../../storage/backlog/replication-memor
 import type { Sharding } from '../../storage/files/data-set.ts';
 import { createJournalMemory } from '../../storage/journal/journal-memory.ts';
 import { SLOTS } from '../../storage/keyspace/slot.ts';
-import { poolCapacity, spareBytes } from '../../storage/shard/pool-capacity.ts';
+import { logCapacity, poolCapacity } from '../../storage/shard/pool-capacity.ts';
 import { createSharedMemory } from '../../storage/shard/shared-memory.ts';
 import { createTopologyMemory } from '../../storage/shard/topology.ts';
 import { TlsStore } from '../net/tls-store.ts';
@@ -70,12 +70,14 @@ export function createProcessMemory(
     hasSlotIndex: settings.flag('cluster-enabled'),
     isStriped,
   });
+  const { backlogBytes, streamBytes } = logCapacity(capacity, shards);
   const pools = shared.shards.map(({ arena }) => arena.pool);
   return {
     shared,
     settings: settingsMemory,
     journal: createJournalMemory(shards, {
       pools,
+      backlogBytes,
       lanes: Math.min(shards - 1, MAX_SYNC_LANES),
       isStriped,
       feedsRaftLog: settings.flag('raft'),
@@ -102,6 +104,6 @@ export function createProcessMemory(
     topology: createTopologyMemory(settings.flag('cluster-enabled')),
     features: Object.assign({}, ...starts.map((start) => start.createMemory?.(shared))),
     saves: createSaveState(startedMs),
-    replication: createReplicationMemory(workers, newHistoryId(), spareBytes(capacity.arenaBytes), pools[0]),
+    replication: createReplicationMemory(workers, newHistoryId(), streamBytes, pools[0]),
   };
 }

@@ -222,7 +222,9 @@ export class Snapshots {
   /** Returns how many old bytes the snapshot may keep. */
   private memoryBound(): number {
     const { settings, access } = this.parts;
-    return snapshotMemoryBound(settings.number('snapshot-memory'), access.liveBytes());
+    const freeBytes = access.pools.reduce((sum, pool) => sum + pool.sizes().freeBytes, 0);
+    // Old bytes cannot be refused, so they must leave pages for the logs.
+    return Math.min(snapshotMemoryBound(settings.number('snapshot-memory'), access.liveBytes()), freeBytes / 4);
   }
 
   /** Returns how to save the use of keys, or null. As in Redis, files have it only if the policy needs it. */

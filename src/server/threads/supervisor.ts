@@ -19,6 +19,8 @@ export interface SupervisorParts {
 const STACK_MB = 32;
 /** The address space for a thread's machine code. V8 would reserve 512 MB for each thread; until Node.js 22 it was this much. */
 const CODE_RANGE_MB = 128;
+/** V8 would let the space for young objects grow to 192 MB in each thread; until Node.js 22 it was this much. */
+const YOUNG_GENERATION_MB = 48;
 
 /** A worker as the acceptor sees it: a thread, or a part of the acceptor's own (src/embedded/local-worker.ts). */
 export interface WorkerLink {
@@ -49,7 +51,11 @@ export function startWorkerThread(worker: number): Worker {
   return new Worker(threadUrl('shard'), {
     name: `skein-worker-${worker}`,
     trackUnmanagedFds: false, // One thread may close a file that another opened.
-    resourceLimits: { stackSizeMb: STACK_MB, codeRangeSizeMb: CODE_RANGE_MB },
+    resourceLimits: {
+      stackSizeMb: STACK_MB,
+      codeRangeSizeMb: CODE_RANGE_MB,
+      maxYoungGenerationSizeMb: YOUNG_GENERATION_MB,
+    },
   });
 }
 

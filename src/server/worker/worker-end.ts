@@ -32,11 +32,13 @@ function isIdle({
   clientRecords,
   localExpiries,
   featureParts,
+  server,
 }: WorkerThread): boolean {
   return (
     clientRecords.countOf(start.worker) === 0 &&
     dispatcher.isIdle &&
     cleanup.isDone &&
+    !server.pasts.holdsPages &&
     featureParts.every((part) => part.isIdle?.() !== false) &&
     !access.latchPriority.requested() &&
     localExpiries.isEmpty

@@ -159,8 +159,8 @@ export class Journal extends RecordLog {
     const used = (i32[words.headLow] - i32[words.writtenLow]) >>> 0;
     const share = inTransaction ? TRANSACTION_SHARE : 1;
     if (used + bytes + 2 * this.blockBytes > this.capacityBytes * share) return false;
-    // The pool's spare pages are enough for the backlog of all shards, so only a long record has to ask.
-    return bytes <= MAX_UNASKED_BYTES || bytes + this.backlogBytes <= this.pool.sizes().freeBytes * share;
+    // The pool's spare pages are enough for the backlog of all shards, so only a long record has to ask. The stream may get it, too.
+    return bytes <= MAX_UNASKED_BYTES || 2 * bytes + this.backlogBytes <= this.pool.sizes().freeBytes * share;
   }
 
   // ---- without the latch -----------------------------------------------------------------------------------------

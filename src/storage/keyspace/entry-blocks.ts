@@ -3,7 +3,7 @@
  * tables and expiry heaps.
  *
  * Results that are more than a number are in registers: `value` fills vBuf, vView, vStart and vEnd, `key` fills kBuf, kStart and kEnd.
- * Registers are valid until the next allocation.
+ * Registers are valid until the next allocation or release.
  */
 
 import type { Arena } from '../../../native-free-shm/arena.ts';

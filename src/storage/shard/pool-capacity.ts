@@ -9,6 +9,8 @@ const GIB = 2 ** 30;
 /** Handles reach 64 GiB, including the spare pages. */
 const MAX_POOL_BYTES = 60 * GIB;
 const MAX_SPARE_BYTES = 4 * GIB;
+/** Writes to a shard wait while more than this is not in its journal file. */
+const MAX_BACKLOG_BYTES = 64 * MIB;
 const MIN_SPARE_BYTES = 16 * MIB;
 /** A command sets aside twice the bytes that it can need, and a value can have 512 MiB. */
 const SLACK_BYTES = 2 * GIB;
@@ -38,4 +40,19 @@ export function poolCapacity(
 /** Returns the spare bytes of a pool with `dataBytes` for data. */
 export function spareBytes(dataBytes: number): number {
   return Math.min(Math.max(dataBytes / 2, MIN_SPARE_BYTES), MAX_SPARE_BYTES);
+}
+
+/**
+ * Returns the bounds for those who take spare pages without asking. In a small address space they get a quarter of them each, as do the two
+ * kinds of snapshots.
+ */
+export function logCapacity(
+  { arenaBytes }: PoolCapacity,
+  shards: number,
+): { backlogBytes: number; streamBytes: number } {
+  return {
+    backlogBytes: Math.min(MAX_BACKLOG_BYTES, Math.floor(spareBytes(arenaBytes) / 4 / shards)),
+    // The stream keeps half of its capacity.
+    streamBytes: arenaBytes / 4,
+  };
 }

@@ -9,7 +9,8 @@ const MB = 2 ** 20;
 const MAXMEMORY_MB = 100;
 const WORKERS = 2;
 const SNAPSHOT_MB = 64;
-const RULE_MB = 1.4 * MAXMEMORY_MB + 160 + 40 * (WORKERS - 1 + 2) + SNAPSHOT_MB;
+const RUNTIME_MB = 160 + 80 * (WORKERS - 1) + 2 * 40;
+const RULE_MB = 1.4 * MAXMEMORY_MB + RUNTIME_MB + SNAPSHOT_MB;
 
 const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
@@ -42,5 +43,5 @@ test('a cache stays under the sizing rule, and the parts in INFO add up to its r
   ];
   expect(parts.reduce((sum, name) => sum + field(name), 0)).toBe(field('used_memory_rss'));
   // This part is the rest, so it would hide pages that the pool has lost count of.
-  expect(field('mem_runtime') / MB).toBeLessThan(160 + 40 * (WORKERS - 1 + 2));
+  expect(field('mem_runtime') / MB).toBeLessThan(RUNTIME_MB);
 });

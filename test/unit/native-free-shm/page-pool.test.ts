@@ -64,6 +64,14 @@ it('a reservation holds although another arena takes every free page meanwhile',
   user.check();
 });
 
+it.each([13, 20, 30])('a reservation holds after one of %i MiB has failed', (mebibytes) => {
+  const memory = createPoolMemory(24 * MIB);
+  const [arena, greedy] = [0, 1].map(() => new Arena(createArenaIn(memory)));
+  expect([arena.reserve(2 * MIB), arena.reserve(mebibytes * MIB, MIB)]).toEqual([true, false]);
+  while (greedy.allocatePrivate(20_000) !== 0);
+  for (let bytes = 0; bytes < 2 * MIB; bytes += 17) arena.allocate(17);
+});
+
 it('what one arena frees serves the next, so no more pages become resident', () => {
   const memory = createPoolMemory(256 * MIB);
   for (const bytes of [100, 3000, 100_000, 100, 16 * MIB]) {

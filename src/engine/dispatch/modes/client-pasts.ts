@@ -124,4 +124,8 @@ export class ClientPasts implements PastOpener {
     if (this.open.size === 0) this.oldCopies?.releasePages();
     this.trimCopies();
   }
+
+  get holdsPages(): boolean {
+    return this.oldCopies?.builder.arena.holdsPages === true;
+  }
 }

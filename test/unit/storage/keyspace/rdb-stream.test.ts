@@ -76,7 +76,7 @@ it('copying a corrupt value gives an error and changes nothing', () => {
   space.forEach(0, (h) => streams.tree.first(streams.nodesOf(space.structure(h))));
   streams.nodes.openEntries(streams.tree.entry());
   // Set the first entry's flags to a value that no server writes.
-  streams.nodes.reader.u8[streams.nodes.reader.p] = 7;
+  streams.nodes.reader.buf[streams.nodes.reader.p] = 7;
   for (const words of [
     ['COPY', from, same],
     ['COPY', from, other, 'REPLACE'],
