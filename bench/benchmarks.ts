@@ -15,6 +15,10 @@ const BENCHMARKS: NamedRuns = {
   'hit-ratio': ['how good eviction is, and what it costs', 'node bench/server/hit-ratio.ts'],
   tls: ['GET and SET over TLS', 'node bench/server/tls.ts'],
   memory: ['resident memory and bytes per key, beside Redis and Valkey', 'node bench/server/memory/memory.ts'],
+  'memory-over-time': [
+    'half an hour of a changing load beside the sizing rule',
+    'node bench/server/memory/changing-load.ts',
+  ],
   footprint: ['start, memory and idle CPU of the package', 'node build.ts && node bench/server/footprint.ts'],
   'start-time': ['time and CPU of a start', 'node bench/server/start-time.ts'],
   pause: ['the longest pause while keys are loaded', 'node bench/server/load-pause.ts'],

@@ -5,9 +5,10 @@ import { runInNewContext } from 'node:vm';
 /**
  * V8 stops inlining when a function has about a kilobyte of bytecode. Four times as much compiles the whole path of a command into one
  * piece of machine code (bench/micro/micro-command.ts: GET of a hot key 168 -> 122 ns, INCR 322 -> 290, LPUSH 522 -> 445); twice that gains
- * nothing more.
+ * nothing more. A limit on the command line of Node.js stands.
  */
 export function favourInlining(): void {
+  if (process.execArgv.some((arg) => arg.startsWith('--max-inlined-bytecode-size'))) return;
   setFlagsFromString('--max-inlined-bytecode-size-cumulative=4000');
   setFlagsFromString('--max-inlined-bytecode-size=1000');
 }

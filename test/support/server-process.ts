@@ -60,6 +60,11 @@ const PREPARED: Readonly<Record<string, string>> = {
   NODE_COMPILE_CACHE: join(tmpdir(), 'node-compile-cache'),
   ...(needsHugePagesFromLibc() ? { GLIBC_TUNABLES: 'glibc.malloc.hugetlb=1' } : {}),
 };
+/**
+ * This is V8's default, which the server then does not raise. Most servers of tests live for a second: more inlining only costs them CPU, and
+ * a changed flag makes each later thread compile its modules anew. Redis's suites and the benchmarks run without this.
+ */
+const SHORT_LIVED = process.env['VITEST'] === undefined ? [] : ['--max-inlined-bytecode-size=460'];
 const LOG_LIMIT_BYTES = 4 << 20;
 
 const alive = new Set<ChildProcess>();
@@ -241,7 +246,9 @@ function environmentOf({ command, env, startsOver }: StartOptions): NodeJS.Proce
 function commandLine(start: StartOptions, port: number, directory: string): [string, string[]] {
   const { command } = start;
   const skein = command.kind === 'skein';
-  const args = [...(skein ? (start.nodeOptions ?? []) : []), ...command.args.map((arg) => fromProject(arg))];
+  const isPlainNode = skein && command.program === process.execPath && start.startsOver !== true;
+  const nodeOptions = [...(isPlainNode ? SHORT_LIVED : []), ...(skein ? (start.nodeOptions ?? []) : [])];
+  const args = [...nodeOptions, ...command.args.map((arg) => fromProject(arg))];
   if (start.config !== undefined) {
     const file = join(directory, 'server.conf');
     writeFileSync(file, start.config);

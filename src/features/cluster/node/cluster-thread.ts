@@ -131,6 +131,8 @@ export class ClusterThread implements SocketOwner {
   private runCommand({ request, command }: NumberedCommand): void {
     if (command.name === 'kill-link' || command.name === 'drop-packets')
       return this.post({ type: 'reply', request, reply: this.disturbLinks(command) });
+    // A replica that has just stopped must not take over, so the facts of the last tick are too old.
+    if (command.name === 'failover') this.tick();
     if (command.name !== 'meet') return this.handle({ type: 'command', request, command });
     const address = checkedAddress(command.address);
     if (address !== null) return this.handle({ type: 'command', request, command: { name: 'meet', address } });
