@@ -30,7 +30,11 @@ const QUICK = [
 const FAULT_RUNS = 'test/e2e/raft/raft-fault-runs.test.ts';
 
 /** These test the checkers and not the server: each plants a fault that must be found. test/tidy keeps their texts up to date. */
-const PLANTS = 'test/e2e/faults/planted-{blocking,move,record,retirement,rights,script,transaction}-faults.test.ts';
+const PLANTS =
+  'test/e2e/faults/planted-{blocking,move,raft,record,retirement,rights,script,transaction}-faults.test.ts';
+
+/** All hostile clients at once. It keeps both cores busy for half a minute, so it is a long run. */
+const ATTACKS = 'test/e2e/soak/attacks.test.ts';
 
 /** Crash tests are in both projects. */
 const TALLY = 'test/e2e/crash/tally-total.ts';
@@ -76,12 +80,13 @@ export default defineConfig({
           ...withServers,
           name: 'servers',
           include: ['test/**/*.test.ts'],
-          exclude: [PARTS, FAULT_RUNS, PLANTS, ...QUICK],
+          exclude: [PARTS, FAULT_RUNS, PLANTS, ATTACKS, ...QUICK],
         },
       },
       { test: { ...withServers, name: 'quick', include: QUICK } },
       { test: { ...withServers, name: 'fault-runs', include: [FAULT_RUNS] } },
       { test: { ...withServers, name: 'plants', include: [PLANTS] } },
+      { test: { ...withServers, name: 'attacks', include: [ATTACKS] } },
       { test: { ...inProcess, name: 'large-parts', include: LARGE_PARTS } },
       { test: { ...inProcess, name: 'parts', include: [PARTS], exclude: LARGE_PARTS } },
     ],

@@ -58,13 +58,18 @@ const SPREAD: Options = process.env['VITEST'] === undefined ? {} : { 'connection
 /** src/main.ts would set these environment variables itself. */
 const PREPARED: Readonly<Record<string, string>> = {
   NODE_COMPILE_CACHE: join(tmpdir(), 'node-compile-cache'),
-  ...(needsHugePagesFromLibc() ? { GLIBC_TUNABLES: 'glibc.malloc.hugetlb=1' } : {}),
+  // Clearing huge pages costs the short servers of tests more than it gains.
+  ...(process.env['VITEST'] !== undefined && { SKEIN_HUGE_PAGES: 'no' }),
+  ...(process.env['VITEST'] === undefined && needsHugePagesFromLibc()
+    ? { GLIBC_TUNABLES: 'glibc.malloc.hugetlb=1' }
+    : {}),
 };
 /**
- * This is V8's default, which the server then does not raise. Most servers of tests live for a second: more inlining only costs them CPU, and
- * a changed flag makes each later thread compile its modules anew. Redis's suites and the benchmarks run without this.
+ * Most servers of tests live for a second, so what pays off over days only costs them CPU: threads that help to collect garbage, and more
+ * inlining than V8's default, which is named here. Redis's suites and the benchmarks run without these options.
  */
-const SHORT_LIVED = process.env['VITEST'] === undefined ? [] : ['--max-inlined-bytecode-size=460'];
+const SHORT_LIVED =
+  process.env['VITEST'] === undefined ? [] : ['--max-inlined-bytecode-size=460', '--single-threaded-gc'];
 const LOG_LIMIT_BYTES = 4 << 20;
 
 const alive = new Set<ChildProcess>();

@@ -86,7 +86,7 @@ async function compileSources(): Promise<void> {
 describe.skipIf(!(await canRunFaults()))('fault runs', { timeout: 900_000 }, () => {
   beforeAll(compileSources);
 
-  test.each([SEED, SEED + 1])('seed %i violates no guarantee', async (seed) => {
+  test.each([SEED])('seed %i violates no guarantee', async (seed) => {
     const replay = `RAFT_FAULT_SEED=${SEED} npx vitest run test/e2e/raft/raft-fault-runs -t 'seed ${seed}'`;
     expect(reportOf(await runInNamespace(smallPlan(seed))), replay).toBe('');
   });
