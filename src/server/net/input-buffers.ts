@@ -13,7 +13,7 @@ const LONG_FROM_BYTES = 8 * 1024;
 export class InputBuffers {
   private short: Buffer | null = null;
   private long: Buffer | null = null;
-  /** Is told the size of each lasting buffer that is allocated for a huge frame. */
+  /** This function gets the size of each lasting buffer that is allocated for a huge frame. */
   readonly onLasting: (bytes: number) => void;
 
   constructor(onLasting: (bytes: number) => void = () => {}) {
