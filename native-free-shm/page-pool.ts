@@ -11,7 +11,7 @@
  * refuse, which are logs and the old bytes of snapshots, after the data has taken all others.
  *
  * Invariant 1: the three lists are used under the pool's lock. It is taken last, and held for no system call or page fault in a segment.
- * Invariant 2: a page is in one list, or belongs to whoever took it. `purge` and `prefault` take the pages that they work on, so a page
+ * Invariant 2: a page is in one list, or belongs to the caller that took it. `purge` and `prefault` take the pages that they work on, so a page
  *              that is in use is never returned to the system.
  */
 import {

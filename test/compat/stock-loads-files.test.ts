@@ -1,4 +1,4 @@
-/** As docs/internals/formats.md promises, a shard's directory is an append-only directory that Redis and its tools accept. */
+/** A shard's directory is an append-only directory that Redis and its tools accept (docs/internals/formats.md). */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';

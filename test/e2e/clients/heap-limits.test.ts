@@ -69,7 +69,7 @@ test('a transaction that exceeds its memory limit gets an OOM error', async () =
   expect(reply).toMatch(/^-OOM there is no room for another queued command/);
 });
 
-test('a client that exceeds the tracking limit is told to flush its cache, and is tracked again', async () => {
+test('a client that exceeds the tracking limit gets a message to flush its cache, and is tracked again', async () => {
   const [client, writer] = [await connect(3), await connect()];
   await client.must('CLIENT', 'TRACKING', 'ON');
   await client.must('EXISTS', ...names(40_000, 8));

@@ -20,7 +20,7 @@ const DAMAGES: Record<string, (pair: Pair) => unknown> = {
   },
 };
 
-/** As in Redis, a replica rejects REPLICAOF while it loads from its socket. Its link must time out first. */
+/** A replica rejects REPLICAOF while it loads from its socket, as in Redis. Its link must time out first. */
 async function endLoading({ link, replica }: Pair): Promise<void> {
   link.dropPacketsTo(replica.end);
   await replica.set({ 'repl-timeout': 1 });

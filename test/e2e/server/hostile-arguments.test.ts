@@ -5,7 +5,7 @@ import { SKEIN } from '../../support/server-command.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
 
 const servers = new ServerGroup();
-/** As a string, this is larger than the heap. HUGE_ARGUMENT_MIB=512 exceeds V8's max string length. */
+/** This argument would not fit into the heap as a string. HUGE_ARGUMENT_MIB=512 exceeds V8's max string length. */
 const HUGE = Buffer.alloc(Number(process.env['HUGE_ARGUMENT_MIB'] ?? 100) << 20, 'X');
 let server: ServerProcess;
 let admin: RespClient;

@@ -134,7 +134,7 @@ export class RigClient {
   readonly pushes: string[] = [];
   /** The shards whose journal positions the last reply depends on. */
   positions: number[] = [];
-  /** For each shard, the journal position that the last reply depends on, or 0 for none. */
+  /** This array has the journal position that the last reply depends on in each shard, or 0 for none. */
   shown: number[] = [];
   /** Counts how often a parked command went on to block. */
   waits = 0;
