@@ -227,6 +227,8 @@ export class Connection implements Peer, OutputOwner {
     // Earlier pushes leave before the replies of these commands.
     if (session.isSubscriber || session.tracking !== null) thread.pushes.catchUp();
     if (this.closed) return;
+    // CLIENT KILL has already answered, but its wake-up may reach this worker later than the input.
+    if (thread.clientRecords.killWanted(session.record)) return this.close();
     const start = thread.reply.pos;
     session.nowMs = thread.readClock();
     this.hasBacklog = false;

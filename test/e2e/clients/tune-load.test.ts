@@ -91,16 +91,6 @@ function against(command: ServerCommand): void {
     expect((await calls())['set']).toBe(24);
   });
 
-  test('an error reply or a lost connection fails the run', async () => {
-    await admin.must('RPUSH', 'string:000000000', 'x');
-    await expect(generator.measure(target, { ...SMALL, mix: { get: 1 }, keys: 1 }, 0)).rejects.toThrow('WRONGTYPE');
-    await prepare(SMALL);
-    const failure = generator.measure(target, { ...SMALL, mix: { incr: 1 } }, 600_000).catch((error) => error);
-    await waitUntil('the load runs', async () => 'incr' in (await calls()));
-    await admin.must('CLIENT', 'KILL', 'TYPE', 'normal');
-    expect(String(await failure)).toMatch(/closed|ECONNRESET|EPIPE/);
-  });
-
   test('a recording describes the workload, and the recorder only reads stats', async () => {
     await prepare({ ...SMALL, valueBytes: 500 });
     const other = await server.connect();
@@ -151,6 +141,17 @@ function against(command: ServerCommand): void {
     const recording = await record(recorded(...access, 'secret'), 1, () => admin.must('INCR', 'n'));
     expect(recording).toMatchObject({ workload: { mix: { incr: 1 } }, fsync: null });
     await expect(record(recorded(...access, 'wrong'), 1)).rejects.toThrow('WRONGPASS');
+  });
+
+  // This test is the last one, because a batch that another worker has begun may still write after CLIENT KILL has answered.
+  test('an error reply or a lost connection fails the run', async () => {
+    await admin.must('RPUSH', 'string:000000000', 'x');
+    await expect(generator.measure(target, { ...SMALL, mix: { get: 1 }, keys: 1 }, 0)).rejects.toThrow('WRONGTYPE');
+    await prepare(SMALL);
+    const failure = generator.measure(target, { ...SMALL, mix: { incr: 1 } }, 600_000).catch((error) => error);
+    await waitUntil('the load runs', async () => 'incr' in (await calls()));
+    await admin.must('CLIENT', 'KILL', 'TYPE', 'normal');
+    expect(String(await failure)).toMatch(/closed|ECONNRESET|EPIPE/);
   });
 }
 

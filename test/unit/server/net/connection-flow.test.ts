@@ -524,3 +524,12 @@ describe('settings', () => {
     expect(world.socket.destroyed).toBe(true);
   });
 });
+
+test('a client that CLIENT KILL has marked runs no further batch, even before its worker is woken', () => {
+  const world = new World();
+  world.send(echo('before'));
+  world.records.kill(world.session.record, world.session.id);
+  expect(world.send(echo('after'))).toBe(false);
+  expect(world.ran).toHaveLength(1);
+  expect(world.socket.destroyed).toBe(true);
+});
