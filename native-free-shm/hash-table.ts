@@ -6,6 +6,7 @@
  *   bucket page        up to 1024 buckets; the first page grows from 1 bucket, the others are 64 KiB
  *   bucket (64 bytes)  | 12 tags of 1 byte | 12 entry handles | overflow bucket handle |   words 0..2, 3..14, 15
  *   entry              word 0 hash; word 1 bits 0..23 key bytes, bit 28: the key starts at the later of two offsets
+ *   short entry        word 1 has bit 31; word 2 bits 24..31 key bytes; the key starts at byte 12, or at 20 with bit 28
  *
  * The table grows one bucket at a time (linear hashing). With n = mask + 1, buckets 0 … split-1 have been divided: bit n of the hash
  * decides whether their entries are in b or b + n. Buckets split … n-1 have not. A division or merge changes two buckets, so there
@@ -54,6 +55,8 @@ const HIGH_BITS = 0x80808080 | 0;
 
 const KEY_BYTES_MASK = 0xffffff;
 const HAS_EXPIRY = 1 << 28;
+const SHORT_KEY_WORD = 3;
+const LATER_SHORT_KEY_WORD = 5;
 /** Longer keys are compared by Buffer.compare. */
 const COMPARE_LOOP_LIMIT = 192;
 
@@ -95,7 +98,7 @@ export class HashTable {
   private readonly keyWord: number;
   private readonly laterKeyWord: number;
 
-  /** `keyAt` and `laterKeyAt` are the byte offsets of the key in an entry without and with bit 28. Both are multiples of 4. */
+  /** `keyAt` and `laterKeyAt` are the byte offsets of the key without and with bit 28, unless the entry is short. Both are multiples of 4. */
   constructor(arena: Arena, keyAt: number, laterKeyAt: number) {
     this.arena = arena;
     this.keyWord = keyAt >> 2;
@@ -202,8 +205,14 @@ export class HashTable {
   ): boolean {
     const meta = e[entryAt + 1];
     const length = end - start;
-    if ((meta & KEY_BYTES_MASK) !== length) return false;
-    let word = entryAt + ((meta & HAS_EXPIRY) !== 0 ? this.laterKeyWord : this.keyWord);
+    let word = entryAt;
+    if (meta < 0) {
+      if (e[entryAt + 2] >>> 24 !== length) return false;
+      word += (meta & HAS_EXPIRY) !== 0 ? LATER_SHORT_KEY_WORD : SHORT_KEY_WORD;
+    } else {
+      if ((meta & KEY_BYTES_MASK) !== length) return false;
+      word += (meta & HAS_EXPIRY) !== 0 ? this.laterKeyWord : this.keyWord;
+    }
     if (length > COMPARE_LOOP_LIMIT) {
       const keyStart = word << 2;
       return this.arena.buf[entry >>> 26].compare(bytes, start, end, keyStart, keyStart + length) === 0;

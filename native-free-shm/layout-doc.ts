@@ -21,11 +21,13 @@ import { CLASS_BLOCKS, CLASS_BYTES, CLASS_COUNT, MAX_SMALL_BYTES } from './size-
 import { TREE_ROOT_FIELDS } from './tree-nodes.ts';
 
 /** Increment when bytes in shared memory change their meaning. */
-export const LAYOUT_VERSION = 2;
+export const LAYOUT_VERSION = 3;
 
 const KEY_BYTES = 16;
 const ENTRY_HEADER_BYTES = 16;
 const ENTRY_HEADER_BYTES_WITH_EXPIRY = 28;
+const SHORT_HEADER_BYTES = 12;
+const SHORT_HEADER_BYTES_WITH_EXPIRY = 20;
 const HEAP_NODE_BYTES = 12;
 /** Start of one whole level of the table; the index is largest in the middle of a level. */
 const LEVEL_START = 9 * 2 ** 14;
@@ -72,8 +74,8 @@ function budgetTable(): string {
   const arena = new Arena(createArenaMemory(2 ** 20));
   const index = indexBudget();
   const rows = [8, 64, 256].map((valueBytes) => {
-    const block = arena.blockBytes(arena.allocate(ENTRY_HEADER_BYTES + KEY_BYTES + valueBytes));
-    const withExpiry = arena.blockBytes(arena.allocate(ENTRY_HEADER_BYTES_WITH_EXPIRY + KEY_BYTES + valueBytes));
+    const block = arena.blockBytes(arena.allocate(SHORT_HEADER_BYTES + KEY_BYTES + valueBytes));
+    const withExpiry = arena.blockBytes(arena.allocate(SHORT_HEADER_BYTES_WITH_EXPIRY + KEY_BYTES + valueBytes));
     const all = (index.mean + block).toFixed(1);
     const max = (index.max + block).toFixed(1);
     return `| ${valueBytes} | ${block} | ${all} | ${max} | ${withExpiry} | ${(index.mean + withExpiry + HEAP_NODE_BYTES).toFixed(1)} |`;
@@ -82,7 +84,7 @@ function budgetTable(): string {
     `Index per key: ${index.mean.toFixed(2)} bytes on average while the table grows, ${index.max.toFixed(2)} at most (measured`,
     'with tables of more than a few thousand keys).',
     '',
-    `| value bytes, ${KEY_BYTES}-byte key | entry block | total, mean | total, max | block with deadline | total with deadline, mean |`,
+    `| value bytes, ${KEY_BYTES}-byte key | entry block | total, mean | total, max | block with expiry | total with expiry, mean |`,
     '|---|---|---|---|---|---|',
     ...rows,
   ].join('\n');
@@ -138,6 +140,8 @@ ${sizeClassTable()}
 | 0 | hash | HalfSipHash-1-3 of the key |
 | 1 | meta | bits 0..23 bytes of the key; bit 28: the key starts at byte ${ENTRY_HEADER_BYTES_WITH_EXPIRY} instead of ${ENTRY_HEADER_BYTES} |
 
+If word 1 has bit 31, the entry is short: the top byte of word 2 is the length of the key, which starts at byte ${SHORT_HEADER_BYTES}, or at ${SHORT_HEADER_BYTES_WITH_EXPIRY} with bit 28.
+
 The rest of an entry belongs to its user; for keys see src/storage/keyspace/entry.ts.
 
 ## Hash table
@@ -150,13 +154,13 @@ Bucket (64 bytes, in pages of up to 1024):
 
 ${table('word', BUCKET_FIELDS)}
 
-## Deadline heap
+## Expiry heap
 
 Root:
 
 ${table('word', HEAP_ROOT_FIELDS)}
 
-A page has room for n nodes (4096; the first page 4 … 4096): n float64 deadlines in unix ms, then n entry handles.
+A page has room for n nodes (4096; the first page 4 … 4096): n float64 expiry times in unix ms, then n entry handles.
 
 ## Ordered tree
 

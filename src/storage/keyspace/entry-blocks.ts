@@ -11,30 +11,32 @@ import type { BlockMover } from '../../../native-free-shm/block-mover.ts';
 import { copyByView, LastView, MAX_VIEW_COPY } from '../../../native-free-shm/bytes.ts';
 import {
   CLOCK_MASK,
+  canEmbed,
   ENCODING_SHIFT,
+  expiryOf,
   HAS_EXPIRY,
-  HEADER_BYTES,
-  HEADER_BYTES_WITH_EXPIRY,
+  headerBytesOf,
   KEEP_EXPIRY,
-  KEY_BYTES_MASK,
+  keyBytesOf,
   LARGE,
-  MAX_EMBEDDED_BYTES,
   NO_EXPIRY,
   RAW,
+  stringMeta,
   TYPE_MASK,
   TYPE_SHIFT,
   TYPE_STRING,
+  valueWordOf,
   WORD_CLOCK,
-  WORD_EXPIRY_HIGH,
-  WORD_EXPIRY_LOW,
   WORD_HASH,
   WORD_META,
   WORD_VALUE,
+  writeExpiry,
+  writeHeader,
+  writeValueBytes,
 } from './entry.ts';
 import { type KeyUsage, USAGE } from './key-usage.ts';
 
 const OFFSET_MASK = 0x3ffffff;
-const TWO_32 = 4294967296;
 /** The max number of spare bytes that a growing string gets. */
 const MAX_SPARE_BYTES = 1 << 20;
 
@@ -83,25 +85,18 @@ export class EntryBlocks {
   key(h: number): void {
     const segment = h >>> 26;
     const base = (h & OFFSET_MASK) << 4;
-    const meta = this.arena.i32[segment][(base >> 2) + WORD_META];
+    const i32 = this.arena.i32[segment];
+    const meta = i32[(base >> 2) + WORD_META];
     this.kBuf = this.arena.buf[segment];
-    this.kStart = base + ((meta & HAS_EXPIRY) !== 0 ? HEADER_BYTES_WITH_EXPIRY : HEADER_BYTES);
-    this.kEnd = this.kStart + (meta & KEY_BYTES_MASK);
+    this.kStart = base + headerBytesOf(meta);
+    this.kEnd = this.kStart + keyBytesOf(i32, base >> 2, meta);
   }
 
   /** Returns the expiry time in unix ms, or NO_EXPIRY. */
   expiryOf(h: number): number {
     const i32 = this.arena.i32[h >>> 26];
     const w = (h & OFFSET_MASK) << 2;
-    if ((i32[w + WORD_META] & HAS_EXPIRY) === 0) return NO_EXPIRY;
-    return i32[w + WORD_EXPIRY_HIGH] * TWO_32 + (i32[w + WORD_EXPIRY_LOW] >>> 0);
-  }
-
-  protected writeExpiry(h: number, expiry: number): void {
-    const i32 = this.arena.i32[h >>> 26];
-    const w = (h & OFFSET_MASK) << 2;
-    i32[w + WORD_EXPIRY_HIGH] = Math.floor(expiry / TWO_32);
-    i32[w + WORD_EXPIRY_LOW] = expiry >>> 0;
+    return expiryOf(i32, w, i32[w + WORD_META]);
   }
 
   // ---- usage bits (key-usage.ts). No snapshot and no undo needs the old ones, so there is no willChange.
@@ -151,7 +146,9 @@ export class EntryBlocks {
 
   /** Returns the length of a string value in bytes. */
   valueBytes(h: number): number {
-    return this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + WORD_VALUE];
+    const i32 = this.arena.i32[h >>> 26];
+    const w = (h & OFFSET_MASK) << 2;
+    return valueWordOf(i32, w, i32[w + WORD_META]);
   }
 
   /** Fills the v registers with the string value of the entry. */
@@ -161,12 +158,12 @@ export class EntryBlocks {
     const base = (h & OFFSET_MASK) << 4;
     const i32 = arena.i32[segment];
     const meta = i32[(base >> 2) + WORD_META];
-    const at = base + ((meta & HAS_EXPIRY) !== 0 ? HEADER_BYTES_WITH_EXPIRY : HEADER_BYTES) + (meta & KEY_BYTES_MASK);
+    const at = base + headerBytesOf(meta) + keyBytesOf(i32, base >> 2, meta);
     if ((meta & LARGE) === 0) {
       this.vBuf = arena.buf[segment];
       this.vView = arena.view[segment];
       this.vStart = at;
-      this.vEnd = at + i32[(base >> 2) + WORD_VALUE];
+      this.vEnd = at + valueWordOf(i32, base >> 2, meta);
       return;
     }
     const block = i32[(at + 3) >> 2];
@@ -184,8 +181,8 @@ export class EntryBlocks {
   }
 
   private largeWord(h: number, meta: number): number {
-    const header = (meta & HAS_EXPIRY) !== 0 ? HEADER_BYTES_WITH_EXPIRY : HEADER_BYTES;
-    return (((h & OFFSET_MASK) << 4) + header + (meta & KEY_BYTES_MASK) + 3) >> 2;
+    const w = (h & OFFSET_MASK) << 2;
+    return w + ((headerBytesOf(meta) + keyBytesOf(this.arena.i32[h >>> 26], w, meta) + 3) >> 2);
   }
 
   /**
@@ -204,8 +201,9 @@ export class EntryBlocks {
   ): number {
     const arena = this.arena;
     const keyBytes = kEnd - kStart;
-    const header = expiry >= 0 ? HEADER_BYTES_WITH_EXPIRY : HEADER_BYTES;
-    const large = length > MAX_EMBEDDED_BYTES;
+    const meta = stringMeta(keyBytes, length, expiry) | (raw ? RAW : 0);
+    const header = headerBytesOf(meta);
+    const large = (meta & LARGE) !== 0;
     const block = given !== 0 ? given : large ? arena.allocate(length) : 0;
     const h = arena.allocate(large ? ((header + keyBytes + 3) & ~3) + 4 : header + keyBytes + length);
     const segment = h >>> 26;
@@ -213,11 +211,8 @@ export class EntryBlocks {
     const i32 = arena.i32[segment];
     const w = base >> 2;
     i32[w + WORD_HASH] = hash;
-    i32[w + WORD_META] =
-      keyBytes | (TYPE_STRING << TYPE_SHIFT) | (expiry >= 0 ? HAS_EXPIRY : 0) | (raw ? RAW : 0) | (large ? LARGE : 0);
-    i32[w + WORD_VALUE] = length;
-    i32[w + WORD_CLOCK] = this.clock & CLOCK_MASK;
-    if (expiry >= 0) this.writeExpiry(h, expiry);
+    writeHeader(i32, w, meta, this.clock & CLOCK_MASK, keyBytes, length);
+    if (expiry >= 0) writeExpiry(i32, w, expiry);
     this.copyTo(kBuf, kStart, segment, base + header, keyBytes);
     const at = base + header + keyBytes;
     if (large) {
@@ -242,14 +237,13 @@ export class EntryBlocks {
     const i32 = arena.i32[segment];
     const w = base >> 2;
     const meta = i32[w + WORD_META];
-    if (((meta >>> TYPE_SHIFT) & TYPE_MASK) !== TYPE_STRING || (meta & LARGE) !== 0 || length > MAX_EMBEDDED_BYTES)
+    if (((meta >>> TYPE_SHIFT) & TYPE_MASK) !== TYPE_STRING || (meta & LARGE) !== 0 || !canEmbed(meta, length))
       return false;
     if (expiry === NO_EXPIRY ? (meta & HAS_EXPIRY) !== 0 : expiry !== KEEP_EXPIRY) return false;
-    const at = base + ((meta & HAS_EXPIRY) !== 0 ? HEADER_BYTES_WITH_EXPIRY : HEADER_BYTES) + (meta & KEY_BYTES_MASK);
-    if (i32[w + WORD_VALUE] !== length && !arena.fits(old, at - base + length)) return false;
+    const at = base + headerBytesOf(meta) + keyBytesOf(i32, base >> 2, meta);
+    if (valueWordOf(i32, w, meta) !== length && !arena.fits(old, at - base + length)) return false;
     arena.willChange(old);
-    i32[w + WORD_META] = raw ? meta | RAW : meta & ~RAW;
-    i32[w + WORD_VALUE] = length;
+    writeValueBytes(i32, w, raw ? meta | RAW : meta & ~RAW, length);
     this.vBuf = arena.buf[segment];
     this.vView = arena.view[segment];
     this.vStart = at;
@@ -278,8 +272,7 @@ export class EntryBlocks {
       i32[this.largeWord(h, i32[w + WORD_META])] = next;
       arena.release(block);
     }
-    i32[w + WORD_VALUE] = newBytes;
-    i32[w + WORD_META] |= RAW;
+    writeValueBytes(i32, w, i32[w + WORD_META] | RAW, newBytes);
   }
 
   // ---- values of other types
@@ -316,15 +309,14 @@ export class EntryBlocks {
     expiry: number,
   ): number {
     const keyBytes = kEnd - kStart;
-    const header = expiry >= 0 ? HEADER_BYTES_WITH_EXPIRY : HEADER_BYTES;
+    const meta = (type << TYPE_SHIFT) | (expiry >= 0 ? HAS_EXPIRY : 0);
+    const header = headerBytesOf(meta);
     const h = this.arena.allocate(header + keyBytes);
     const i32 = this.arena.i32[h >>> 26];
     const w = (h & OFFSET_MASK) << 2;
     i32[w + WORD_HASH] = hash;
-    i32[w + WORD_META] = keyBytes | (type << TYPE_SHIFT) | (expiry >= 0 ? HAS_EXPIRY : 0);
-    i32[w + WORD_VALUE] = root;
-    i32[w + WORD_CLOCK] = (this.clock & CLOCK_MASK) | (encoding << ENCODING_SHIFT);
-    if (expiry >= 0) this.writeExpiry(h, expiry);
+    writeHeader(i32, w, meta, (this.clock & CLOCK_MASK) | (encoding << ENCODING_SHIFT), keyBytes, root);
+    if (expiry >= 0) writeExpiry(i32, w, expiry);
     this.copyTo(kBuf, kStart, h >>> 26, (w << 2) + header, keyBytes);
     return h;
   }
@@ -338,30 +330,26 @@ export class EntryBlocks {
     else if ((meta & LARGE) !== 0) mover.moveAt(h, this.largeWord(h, meta) - ((h & OFFSET_MASK) << 2));
   }
 
-  /** Copies the entry's own block under another key and expiry time. Both entries then refer to the same LARGE value or structure. */
+  /**
+   * Copies the entry's own block under another key and expiry time. Both entries then refer to the same LARGE value or structure.
+   * It changes the v registers.
+   */
   protected copyEntry(h: number, hash: number, kBuf: Buffer, kStart: number, kEnd: number, expiry: number): number {
-    const arena = this.arena;
-    const meta = this.meta(h);
-    const keyBytes = kEnd - kStart;
-    const from = (meta & HAS_EXPIRY) !== 0 ? HEADER_BYTES_WITH_EXPIRY : HEADER_BYTES;
-    const to = expiry >= 0 ? HEADER_BYTES_WITH_EXPIRY : HEADER_BYTES;
+    const type = this.typeOf(h);
+    const next =
+      type === TYPE_STRING
+        ? this.copyString(h, hash, kBuf, kStart, kEnd, expiry)
+        : this.newStructure(hash, kBuf, kStart, kEnd, type, this.structure(h), this.encodingOf(h), expiry);
+    this.setClock(next, this.clockOf(h));
+    return next;
+  }
+
+  private copyString(h: number, hash: number, kBuf: Buffer, kStart: number, kEnd: number, expiry: number): number {
     const large = this.largeBlock(h);
-    const isString = ((meta >>> TYPE_SHIFT) & TYPE_MASK) === TYPE_STRING;
-    const embedded = isString && large === 0 ? this.valueBytes(h) : 0;
-    const next = arena.allocate(large !== 0 ? ((to + keyBytes + 3) & ~3) + 4 : to + keyBytes + embedded);
-    const source = arena.i32[h >>> 26];
-    const target = arena.i32[next >>> 26];
-    const sw = (h & OFFSET_MASK) << 2;
-    const tw = (next & OFFSET_MASK) << 2;
-    target[tw + WORD_HASH] = hash;
-    target[tw + WORD_META] = (meta & ~(KEY_BYTES_MASK | HAS_EXPIRY)) | keyBytes | (expiry >= 0 ? HAS_EXPIRY : 0);
-    target[tw + WORD_VALUE] = source[sw + WORD_VALUE];
-    target[tw + WORD_CLOCK] = source[sw + WORD_CLOCK];
-    this.copyTo(kBuf, kStart, next >>> 26, (tw << 2) + to, keyBytes);
-    const value = (sw << 2) + from + (meta & KEY_BYTES_MASK);
-    this.copyTo(arena.buf[h >>> 26], value, next >>> 26, (tw << 2) + to + keyBytes, embedded);
-    if (large !== 0) target[this.largeWord(next, target[tw + WORD_META])] = large;
-    if (expiry >= 0) this.writeExpiry(next, expiry);
+    this.value(h);
+    const { vBuf, vStart, vEnd } = this;
+    const next = this.newString(hash, kBuf, kStart, kEnd, vEnd - vStart, expiry, this.isRaw(h), large);
+    if (large === 0) this.fillValue(vBuf, vStart, vEnd - vStart);
     return next;
   }
 

@@ -26,6 +26,7 @@ import type { SizeLimits } from '../types/size-limits.ts';
 import { DatabaseExpiries } from './database-expiries.ts';
 import { DROPPED_TABLE_WORDS, DroppedTables, NO_DATABASE } from './dropped-tables.ts';
 import {
+  canHoldExpiry,
   HAS_EXPIRY,
   HEADER_BYTES,
   HEADER_BYTES_WITH_EXPIRY,
@@ -39,6 +40,7 @@ import {
   TYPE_STRING,
   WORD_HEAP_POSITION,
   WORD_META,
+  writeExpiry,
 } from './entry.ts';
 import { EntryBlocks } from './entry-blocks.ts';
 import { FieldExpiries } from './field-expiries.ts';
@@ -308,17 +310,16 @@ export class Keyspace extends EntryBlocks {
   setExpiry(db: number, h: number, expiry: number): number {
     const i32 = this.arena.i32[h >>> 26];
     const w = (h & OFFSET_MASK) << 2;
-    const has = (i32[w + WORD_META] & HAS_EXPIRY) !== 0;
-    if (has && expiry >= 0) {
-      this.arena.willChange(h);
-      this.writeExpiry(h, expiry);
-      this.expiries.update(db, i32[w + WORD_HEAP_POSITION], expiry);
-      return h;
-    }
-    return has === expiry >= 0 ? h : this.reshape(db, h, expiry);
+    const meta = i32[w + WORD_META];
+    if (expiry < 0) return (meta & HAS_EXPIRY) === 0 ? h : this.reshape(db, h, expiry);
+    if (!canHoldExpiry(meta, expiry)) return this.reshape(db, h, expiry);
+    this.arena.willChange(h);
+    writeExpiry(i32, w, expiry);
+    this.expiries.update(db, i32[w + WORD_HEAP_POSITION], expiry);
+    return h;
   }
 
-  /** Moves an entry to a block whose header has or lacks the expiry words. */
+  /** Moves an entry to a block whose header fits the expiry time. */
   private reshape(db: number, h: number, expiry: number): number {
     const hash = this.hashOf(h);
     this.key(h);

@@ -13,7 +13,7 @@
 import type { Arena } from '../../../native-free-shm/arena.ts';
 import type { BlockMover } from '../../../native-free-shm/block-mover.ts';
 import type { HashTable } from '../../../native-free-shm/hash-table.ts';
-import { HAS_EXPIRY, HEADER_BYTES, HEADER_BYTES_WITH_EXPIRY, KEY_BYTES_MASK, WORD_META } from './entry.ts';
+import { headerBytesOf, keyBytesOf, WORD_META } from './entry.ts';
 import { SLOTS, slotOf } from './slot.ts';
 
 const OFFSET_MASK = 0x3ffffff;
@@ -187,8 +187,9 @@ export class SlotIndex {
   /** Returns the slot of an entry's key. It does not use Keyspace.key, because callers of Keyspace rely on its registers. */
   private slotOfEntry(h: number): number {
     const meta = this.word(h, WORD_META);
-    const start = ((h & OFFSET_MASK) << 4) + ((meta & HAS_EXPIRY) !== 0 ? HEADER_BYTES_WITH_EXPIRY : HEADER_BYTES);
-    return slotOf(this.arena.buf[h >>> 26], start, start + (meta & KEY_BYTES_MASK));
+    const w = (h & OFFSET_MASK) << 2;
+    const start = (w << 2) + headerBytesOf(meta);
+    return slotOf(this.arena.buf[h >>> 26], start, start + keyBytesOf(this.arena.i32[h >>> 26], w, meta));
   }
 
   private word(block: number, at: number): number {

@@ -3,23 +3,19 @@ import type { BlockView } from '../../../native-free-shm/block-view.ts';
 import {
   CLOCK_MASK,
   ENCODING_SHIFT,
-  HAS_EXPIRY,
-  HEADER_BYTES,
-  HEADER_BYTES_WITH_EXPIRY,
-  KEY_BYTES_MASK,
+  expiryOf,
+  headerBytesOf,
+  keyBytesOf,
   LARGE,
   NO_EXPIRY,
   RAW,
   TYPE_MASK,
   TYPE_SHIFT,
+  TYPE_STRING,
+  valueWordOf,
   WORD_CLOCK,
-  WORD_EXPIRY_HIGH,
-  WORD_EXPIRY_LOW,
   WORD_META,
-  WORD_VALUE,
 } from './entry.ts';
-
-const TWO_32 = 4294967296;
 
 /** Decodes the header and key of an entry from a BlockView, which may show an earlier moment. */
 export class ViewedEntry {
@@ -49,15 +45,14 @@ export class ViewedEntry {
     const { i32 } = blocks;
     const w = blocks.byte >> 2;
     const meta = (this.meta = i32[w + WORD_META]);
-    const has = (meta & HAS_EXPIRY) !== 0;
     this.type = (meta >>> TYPE_SHIFT) & TYPE_MASK;
-    this.word = i32[w + WORD_VALUE];
-    this.encoding = i32[w + WORD_CLOCK] >>> ENCODING_SHIFT;
+    this.word = valueWordOf(i32, w, meta);
+    this.encoding = this.type === TYPE_STRING ? 0 : i32[w + WORD_CLOCK] >>> ENCODING_SHIFT;
     this.clock = i32[w + WORD_CLOCK] & CLOCK_MASK;
-    this.expiry = has ? i32[w + WORD_EXPIRY_HIGH] * TWO_32 + (i32[w + WORD_EXPIRY_LOW] >>> 0) : NO_EXPIRY;
+    this.expiry = expiryOf(i32, w, meta);
     this.keyBuf = blocks.buf;
-    this.keyStart = blocks.byte + (has ? HEADER_BYTES_WITH_EXPIRY : HEADER_BYTES);
-    this.keyEnd = this.keyStart + (meta & KEY_BYTES_MASK);
+    this.keyStart = blocks.byte + headerBytesOf(meta);
+    this.keyEnd = this.keyStart + keyBytesOf(i32, w, meta);
   }
 
   get isRaw(): boolean {
