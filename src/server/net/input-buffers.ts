@@ -1,21 +1,33 @@
 /**
- * Buffers for unparsed input. One short and one long buffer are reused by all connections of a worker: a client that sends a long pipeline
- * leaves something over with every read.
+ * Buffers for unparsed input, which all connections of a worker reuse. A client that sends a long pipeline or long values leaves something
+ * over with every read, and V8 lets 64 MB of such buffers pile up before it frees any.
  */
+import { isLasting, lastingBuffer } from '../../resp/lasting-buffers.ts';
 
 /** The size of the short buffer, which fits the rest of a usual frame. */
 const SHORT_BYTES = 512;
-/** The size of the long buffer, which fits everything that a batch can leave over. */
+/** This size fits everything that a batch can leave over. */
 const LONG_BYTES = 512 * 1024;
 const LONG_FROM_BYTES = 8 * 1024;
+const MAX_REUSED_BYTES = 4 * 2 ** 20;
+const MAX_SPARE_BYTES = 2 * MAX_REUSED_BYTES;
 
-/** Lends out buffers with `take`, and keeps one short and one long buffer that come back through `give`. */
+/** Rounds a size above SHORT_BYTES up to one of four steps per doubling, so that frames of similar sizes share buffers. */
+function capacityFor(bytes: number): number {
+  const step = 1 << (29 - Math.clz32(bytes - 1));
+  return Math.ceil(bytes / step) * step;
+}
+
+/** Lends out buffers with `take`, and keeps up to 8 MiB of those that come back through `give`. */
 export class InputBuffers {
   private short: Buffer | null = null;
-  private long: Buffer | null = null;
-  /** This function gets the size of each lasting buffer that is allocated for a huge frame. */
-  readonly onLasting: (bytes: number) => void;
+  /** The spare memory, by its length. */
+  private readonly spare = new Map<number, ArrayBufferLike[]>();
+  private spareBytes = 0;
+  private wasNeeded = false;
+  private readonly onLasting: (bytes: number) => void;
 
+  /** `onLasting` gets the size of each buffer that `takeLasting` allocates. */
   constructor(onLasting: (bytes: number) => void = () => {}) {
     this.onLasting = onLasting;
   }
@@ -27,14 +39,45 @@ export class InputBuffers {
       this.short = null;
       return short ?? Buffer.allocUnsafeSlow(SHORT_BYTES);
     }
-    if (!isBrief || bytes < LONG_FROM_BYTES || bytes > LONG_BYTES) return Buffer.allocUnsafeSlow(bytes);
-    const { long } = this;
-    this.long = null;
-    return long ?? Buffer.allocUnsafeSlow(LONG_BYTES);
+    if (bytes > MAX_REUSED_BYTES) return Buffer.allocUnsafeSlow(bytes);
+    const length = isBrief && bytes >= LONG_FROM_BYTES ? Math.max(bytes, LONG_BYTES) : bytes;
+    const capacity = capacityFor(length);
+    const memory = this.spare.get(capacity)?.pop();
+    if (memory !== undefined) this.spareBytes -= capacity;
+    this.wasNeeded = true;
+    return Buffer.from(memory ?? Buffer.allocUnsafeSlow(capacity).buffer, 0, length);
   }
 
+  /** Returns a buffer for a huge frame, which is never reused (lasting-buffers.ts). */
+  takeLasting(bytes: number): Buffer {
+    this.onLasting(bytes);
+    return lastingBuffer(bytes);
+  }
+
+  /** Takes back a buffer from `take` or `takeLasting`. Nothing may use its bytes afterwards, unless it is lasting. */
   give(buffer: Buffer): void {
     if (buffer.length === SHORT_BYTES) this.short = buffer;
-    else if (buffer.length === LONG_BYTES) this.long = buffer;
+    else if (buffer.length <= MAX_REUSED_BYTES && !isLasting(buffer)) this.keep(buffer.buffer);
+  }
+
+  private keep(memory: ArrayBufferLike): void {
+    const capacity = memory.byteLength;
+    // The older buffers go, because the sizes that clients send change.
+    if (this.spareBytes + capacity > MAX_SPARE_BYTES) this.dropSpare();
+    const alike = this.spare.get(capacity);
+    if (alike === undefined) this.spare.set(capacity, [memory]);
+    else alike.push(memory);
+    this.spareBytes += capacity;
+  }
+
+  /** Drops the spare buffers if none was needed since the last call. */
+  dropUnneeded(): void {
+    if (!this.wasNeeded) this.dropSpare();
+    this.wasNeeded = false;
+  }
+
+  private dropSpare(): void {
+    this.spare.clear();
+    this.spareBytes = 0;
   }
 }

@@ -5,7 +5,7 @@
  *
  * Invariant: n bytes that arrive in pieces cost O(n) copied bytes, however much of them is used in between.
  */
-import { isLasting, lastingBuffer } from '../../resp/lasting-buffers.ts';
+import { isLasting } from '../../resp/lasting-buffers.ts';
 import type { InputBuffers } from './input-buffers.ts';
 
 /** A longer buffer is replaced by a shorter one when half of it is used. */
@@ -91,10 +91,8 @@ export class UnparsedInput {
   }
 
   private newBuffer(minBytes: number, frameBytes: number): Buffer {
-    if (frameBytes <= HUGE_FRAME_BYTES) return Buffer.allocUnsafeSlow(Math.max(minBytes, frameBytes));
-    const bytes = Math.max(minBytes, frameBytes + LAST_READ_BYTES);
-    this.buffers.onLasting(bytes);
-    return lastingBuffer(bytes);
+    if (frameBytes <= HUGE_FRAME_BYTES) return this.buffers.take(Math.max(minBytes, frameBytes), false);
+    return this.buffers.takeLasting(Math.max(minBytes, frameBytes + LAST_READ_BYTES));
   }
 
   /** Reuses the buffer if half of it is used and it is not lasting; else takes one of the frame's length, or of twice the size. */
@@ -104,6 +102,7 @@ export class UnparsedInput {
     const reuses = buf !== null && bytes <= start && bytes + length <= old && !isLasting(buf);
     const into = reuses ? buf : this.newBuffer(Math.max(bytes + length, bytes * 2 > old ? old * 2 : old), frameBytes);
     buf?.copy(into, 0, start, end);
+    if (buf !== null && !reuses) this.buffers.give(buf);
     this.buf = into;
     this.start = 0;
     this.end = bytes;

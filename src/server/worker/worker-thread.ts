@@ -198,6 +198,7 @@ export class WorkerThread implements ConnectionThread {
       host,
       clientBytes: () => this.clientRecords.totalBytes(),
       dropReferences: () => {
+        this.inputs.dropUnneeded();
         pipeline.dropLongBuffers();
         this.args.dropLongBuffer();
         forgetLongViews();
