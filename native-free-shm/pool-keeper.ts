@@ -10,6 +10,8 @@ const PREFAULT_STEP_BYTES = 2 * MIB;
 /** Returning this much takes less than a millisecond, during which page faults of other threads can wait. */
 export const PURGE_STEP_BYTES = 8 * MIB;
 const MAX_READY_BYTES = 32 * MIB;
+/** Ready pages may never be needed, so they add at most this share to the pages in use. */
+const MAX_READY_SHARE = 1 / 16;
 /** Pages are kept ready as a multiple of the growth since the last plan. */
 const READY_FACTOR = 2;
 /** Slower growth does not need help: it meets a page fault only now and then. */
@@ -45,7 +47,7 @@ export class PoolKeeper {
     const growthBytes = usedBytes - this.lastUsedBytes;
     this.lastUsedBytes = usedBytes;
     if (growthBytes >= MIN_GROWTH_BYTES)
-      this.prepare(Math.min(growthBytes * READY_FACTOR, MAX_READY_BYTES, maxGrowthBytes));
+      this.prepare(Math.min(growthBytes * READY_FACTOR, usedBytes * MAX_READY_SHARE, MAX_READY_BYTES, maxGrowthBytes));
     if (uptimeMs - this.lastDecayMs < DECAY_MS) return;
     this.lastDecayMs = uptimeMs;
     this.purgeBytes = this.pool.unusedBytes() - KEPT_BYTES;
@@ -56,7 +58,8 @@ export class PoolKeeper {
     this.prefaultBytes = bytes - this.pool.sizes().readyBytes;
   }
 
-  step(): void {
+  /** Does one step, and returns the bytes that it has returned to the system. */
+  step(): number {
     const { pool } = this;
     if (this.prefaultBytes > 0) {
       const bytes = pool.prefault(PREFAULT_STEP_BYTES);
@@ -66,6 +69,8 @@ export class PoolKeeper {
       const discard = this.discarder();
       const bytes = discard === null ? 0 : pool.purge(Math.min(this.purgeBytes, PURGE_STEP_BYTES), discard);
       this.purgeBytes = bytes === 0 ? 0 : this.purgeBytes - bytes;
+      return bytes;
     }
+    return 0;
   }
 }

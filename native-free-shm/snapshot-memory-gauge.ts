@@ -59,14 +59,6 @@ export class SnapshotMemoryGauge {
   }
 }
 
-const BOUND_SHARE_OF_DATA = 0.3;
-const MIN_BOUND_BYTES = 64 * 1024 * 1024;
-
-/** Returns the bound in bytes: `chosenBytes`, or if that is 0, a bound that follows from the size of the data. */
-export function snapshotMemoryBound(chosenBytes: number, dataBytes: number): number {
-  return chosenBytes !== 0 ? chosenBytes : Math.max(dataBytes * BOUND_SHARE_OF_DATA, MIN_BOUND_BYTES);
-}
-
 export function granulesOf(bytes: number): number {
   return Math.ceil(bytes / GRANULE_BYTES);
 }

@@ -29,16 +29,15 @@ if (process.argv[2] === 'tune') {
   const { runTune } = await import('./tools/tune/run-tune.ts');
   process.exit(await runTune(process.argv.slice(3), import.meta.filename));
 }
-const { needsHugePagesFromLibc } = await import('./env/huge-pages.ts');
+const { libcTunables } = await import('./env/libc-tunables.ts');
 
 // What has to stand in the environment before a process starts. The process goes on under its own id.
-// - The C library asks for huge pages behind the shared memory, unless the server can do that itself.
+// - The C library keeps little free memory. It asks for huge pages behind the shared memory, unless the server can do that itself.
 // - The socket of systemd is opened, if there is one.
 // - Compiled code is kept on disk for all threads, and not only for what the first one loads from now on.
 const wanted: Record<string, string> = {};
 const { env } = process;
-if (env['GLIBC_TUNABLES'] === undefined && needsHugePagesFromLibc())
-  wanted['GLIBC_TUNABLES'] = 'glibc.malloc.hugetlb=1';
+if (env['GLIBC_TUNABLES'] === undefined && process.platform === 'linux') wanted['GLIBC_TUNABLES'] = libcTunables();
 if (env['NODE_COMPILE_CACHE'] === undefined && env['NODE_DISABLE_COMPILE_CACHE'] === undefined)
   wanted['NODE_COMPILE_CACHE'] = join(tmpdir(), 'node-compile-cache');
 if (typeof process.execve === 'function') {

@@ -123,7 +123,7 @@ export const OWN_SETTINGS = [
     '0',
     0,
     2 ** 35 - 1,
-    'Memory for old versions of data that changes while a snapshot is written. While it is full, writes wait. CLIENT SNAPSHOT may use as much again; beyond it the oldest snapshot ends. 0 = 30% of the data, at least 64mb.',
+    'Memory for old versions of data that changes while a snapshot is written. While it is full, writes wait. CLIENT SNAPSHOT may use as much again; beyond it the oldest snapshot ends. 0 = 30% of the data, at least 64mb or, if that is less, 30% of maxmemory, and never under 16mb.',
     { implemented: true },
   ),
 ] as const;

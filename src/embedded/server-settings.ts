@@ -28,7 +28,7 @@ export interface ServerSettings {
   'session-timeout'?: number;
   /** What to do if Redis files next to Skein's data have changed since Skein loaded them: refuse to start, or load them again and set Skein's data aside. Default: refuse. */
   'changed-redis-files'?: 'refuse' | 'load';
-  /** Memory for old versions of data that changes while a snapshot is written. While it is full, writes wait. CLIENT SNAPSHOT may use as much again; beyond it the oldest snapshot ends. 0 = 30% of the data, at least 64mb. Default: 0. */
+  /** Memory for old versions of data that changes while a snapshot is written. While it is full, writes wait. CLIENT SNAPSHOT may use as much again; beyond it the oldest snapshot ends. 0 = 30% of the data, at least 64mb or, if that is less, 30% of maxmemory, and never under 16mb. Default: 0. */
   'snapshot-memory'?: number | string;
   /** Addresses to listen on. A leading - makes an address optional. Default: 127.0.0.1. */
   bind?: string | readonly string[];

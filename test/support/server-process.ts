@@ -6,7 +6,7 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { needsHugePagesFromLibc } from '../../src/env/huge-pages.ts';
+import { libcTunables } from '../../src/env/libc-tunables.ts';
 import { freePort } from './free-port.ts';
 import { RespClient } from './resp-client.ts';
 import { PROJECT_DIRECTORY, type ServerCommand } from './server-command.ts';
@@ -59,10 +59,9 @@ const SPREAD: Options = process.env['VITEST'] === undefined ? {} : { 'connection
 const PREPARED: Readonly<Record<string, string>> = {
   NODE_COMPILE_CACHE: join(tmpdir(), 'node-compile-cache'),
   // Clearing huge pages costs the short servers of tests more than it gains.
-  ...(process.env['VITEST'] !== undefined && { SKEIN_HUGE_PAGES: 'no' }),
-  ...(process.env['VITEST'] === undefined && needsHugePagesFromLibc()
-    ? { GLIBC_TUNABLES: 'glibc.malloc.hugetlb=1' }
-    : {}),
+  ...(process.env['VITEST'] === undefined
+    ? { GLIBC_TUNABLES: libcTunables() }
+    : { GLIBC_TUNABLES: libcTunables(false), SKEIN_HUGE_PAGES: 'no' }),
 };
 /**
  * Most servers of tests live for a second, so what pays off over days only costs them CPU: threads that help to collect garbage, and more

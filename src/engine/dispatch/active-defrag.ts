@@ -5,8 +5,9 @@
  * is being filled, and slabs that are almost full stay. So after a pass that gained little, the waste is the shard's *floor*, and only what
  * comes on top counts as fragmentation.
  */
-import { snapshotMemoryBound } from '../../../native-free-shm/snapshot-memory-gauge.ts';
+
 import type { SettingsStore } from '../../config/settings-store.ts';
+import { snapshotMemoryBound } from '../../config/snapshot-bound.ts';
 import { DefragPass } from '../../storage/keyspace/defrag-pass.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { INTEREST, LOADING_BITS, SHARD, STATE } from '../../storage/shard/shared-memory.ts';
@@ -149,7 +150,7 @@ export class ActiveDefrag {
     if (!access.spaces[shard].arena.capturing()) return true;
     let keptBytes = access.snapshotMemory.usedBytes() + STEP_BYTES;
     for (const { blocks } of access.versions) keptBytes += blocks.neededBytes;
-    return keptBytes <= SNAPSHOT_SHARE * snapshotMemoryBound(settings.number('snapshot-memory'), access.liveBytes());
+    return keptBytes <= SNAPSHOT_SHARE * snapshotMemoryBound(settings, access.liveBytes());
   }
 
   /** Runs one step under the latch. Returns false if that is busy, or if the pass has to wait. */

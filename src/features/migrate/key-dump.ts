@@ -3,7 +3,7 @@
  * or a load.
  */
 import { VersionView } from '../../../native-free-shm/block-versions.ts';
-import { snapshotMemoryBound } from '../../../native-free-shm/snapshot-memory-gauge.ts';
+import { snapshotMemoryBound } from '../../config/snapshot-bound.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { MAX_LATCHED_COPY_BYTES, TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
@@ -37,7 +37,7 @@ export async function dumpKey(worker: WorkerThread, db: number, key: Buffer, inS
     const h = findKey(ks, db, key);
     if (h === 0) return null;
     if (inSteps && ks.memoryOf(h, SIZE_SAMPLES) > MAX_LATCHED_COPY_BYTES && versions.blocks.hasCapacity())
-      return new LargeDump(versions, h, snapshotMemoryBound(settings.number('snapshot-memory'), access.liveBytes()));
+      return new LargeDump(versions, h, snapshotMemoryBound(settings, access.liveBytes()));
     const { buf, pos } = payloadOf(ks, h, true);
     return { payload: [Buffer.from(buf.subarray(0, pos))], expiry: ks.expiryOf(h) };
   });

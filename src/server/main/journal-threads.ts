@@ -16,8 +16,8 @@ import type { JournalRenewal } from '../persistence/journal-renewal.ts';
 import type { Supervisor } from '../threads/supervisor.ts';
 import type { ProcessMemory } from './process-memory.ts';
 
-/** These threads run little code, for which V8 would reserve 512 MB of address space each. */
-const resourceLimits = { codeRangeSizeMb: 32 };
+/** These threads run little code, for which V8 would reserve 512 MB of address space each, and their objects die young. */
+const resourceLimits = { codeRangeSizeMb: 32, maxYoungGenerationSizeMb: 3 };
 
 export interface JournalThreadsParts {
   host: Host;

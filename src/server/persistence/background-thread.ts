@@ -82,7 +82,7 @@ async function startThread(host: Host): Promise<Piscina> {
       workerData: { needsFeatures: hasFeatureTypes() },
       trackUnmanagedFds: false,
       // The thread runs little code, and its objects die young.
-      resourceLimits: { codeRangeSizeMb: 32, maxYoungGenerationSizeMb: 12 },
+      resourceLimits: { codeRangeSizeMb: 32, maxYoungGenerationSizeMb: 3 },
     });
     // The pool replaces a thread that has failed, so several errors can come, also after destroy().
     pool.on('error', fail);

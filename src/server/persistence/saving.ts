@@ -146,7 +146,8 @@ export class Saving {
       host.watch(this.rewrite(null));
     } else {
       this.checkSavePoints();
-      snapshots.warmUp();
+      // The thread takes memory, which a cache that never saves should not pay for.
+      if (this.isJournalOn() || this.parts.settings.text('save') !== '') snapshots.warmUp();
     }
   }
 

@@ -6,9 +6,9 @@
  */
 
 import { PoolKeeper } from '../../../native-free-shm/pool-keeper.ts';
-import { snapshotMemoryBound } from '../../../native-free-shm/snapshot-memory-gauge.ts';
 import { needsUsage, readKeyUsage } from '../../commands/server/key-usage-setting.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
+import { snapshotMemoryBound } from '../../config/snapshot-bound.ts';
 import type { Log } from '../../engine/stats/log.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
 import type { Host } from '../../env/host.ts';
@@ -224,7 +224,7 @@ export class Snapshots {
     const { settings, access } = this.parts;
     const freeBytes = access.pools.reduce((sum, pool) => sum + pool.sizes().freeBytes, 0);
     // Old bytes cannot be refused, so they must leave pages for the logs.
-    return Math.min(snapshotMemoryBound(settings.number('snapshot-memory'), access.liveBytes()), freeBytes / 4);
+    return Math.min(snapshotMemoryBound(settings, access.liveBytes()), freeBytes / 4);
   }
 
   /** Returns how to save the use of keys, or null. As in Redis, files have it only if the policy needs it. */

@@ -8,6 +8,8 @@ import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 
 /** Less data than this fits into the processor's cache of addresses with small pages, too. */
 const MIN_HUGE_BYTES = 4 * 2 ** 20;
+/** When the data has shrunk by this much, the load that made it has probably left free space in the heap of the C library, too. */
+const TRIM_AFTER_BYTES = 128 * 2 ** 20;
 
 /** Runs the keepers of all pools, one step per iteration of the event loop. */
 export class FreePages {
@@ -16,6 +18,7 @@ export class FreePages {
   private readonly settings: SettingsStore;
   private readonly host: Host;
   private isScheduled = false;
+  private returnedBytes = 0;
   private hasAskedForHugePages = false;
 
   constructor(access: ShardAccess, settings: SettingsStore, host: Host) {
@@ -49,7 +52,10 @@ export class FreePages {
 
   private readonly step = (): void => {
     this.isScheduled = false;
-    this.keepers.find((keeper) => keeper.hasWork)?.step();
+    this.returnedBytes += this.keepers.find((keeper) => keeper.hasWork)?.step() ?? 0;
     this.schedule();
+    if (this.isScheduled) return;
+    if (this.returnedBytes >= TRIM_AFTER_BYTES) this.host.trimMemory();
+    this.returnedBytes = 0;
   };
 }

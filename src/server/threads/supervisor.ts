@@ -19,8 +19,8 @@ export interface SupervisorParts {
 const STACK_MB = 32;
 /** The address space for a thread's machine code. V8 would reserve 512 MB for each thread; until Node.js 22 it was this much. */
 const CODE_RANGE_MB = 128;
-/** V8 would let the space for young objects grow to 192 MB in each thread; until Node.js 22 it was this much. */
-const YOUNG_GENERATION_MB = 48;
+/** V8 would let the space for young objects grow to 192 MB in each thread. Commands make few objects, and those die at once. */
+const YOUNG_GENERATION_MB = 12;
 
 /** A worker as the acceptor sees it: a thread, or a part of the acceptor's own (src/embedded/local-worker.ts). */
 export interface WorkerLink {

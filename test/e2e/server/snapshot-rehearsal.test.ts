@@ -15,7 +15,7 @@ const threads = ({ pid }: ServerProcess): number => readdirSync(`/proc/${pid}/ta
 
 describeSkein('snapshot warm-up', () => {
   test.skipIf(!existsSync('/proc/self/task'))('starts with a large data set, before the first snapshot', async () => {
-    const start = { command: serverUnderTest(), options: { save: '' }, skeinOptions: { workers: 1, shards: 2 } };
+    const start = { command: serverUnderTest(), options: { save: [3600, 1] }, skeinOptions: { workers: 1, shards: 2 } };
     const server = await servers.start(start);
     const client = await server.connect();
     await client.must('SET', 'small', 'value');

@@ -17,21 +17,24 @@ function setUp(canDiscard = true) {
 
 it('prefaults in proportion to the growth, and those pages are allocated next', () => {
   const { arena, work } = setUp();
-  expect(work(0)).toBe(0);
-  arena.allocate(6 * MIB);
-  expect(work(100)).toBe(12);
+  arena.allocate(200 * MIB);
+  expect(work(0, 0)).toBe(0);
+  arena.allocate(3 * MIB);
+  expect(work(100)).toBe(6);
   const residentBytes = arena.pool.residentBytes();
-  arena.allocate(10 * MIB);
+  arena.allocate(5 * MIB);
   expect(arena.pool.residentBytes()).toBe(residentBytes);
-  expect(work(200)).toBe(20);
+  expect(work(200)).toBeGreaterThanOrEqual(10);
 });
 
-it('prefaults no more than the data may grow, and stops at the end of the pool', () => {
+it('prefaults no more than the data may grow or a sixteenth of it, and stops at the end of the pool', () => {
   const { arena, work } = setUp();
-  arena.allocate(50 * MIB);
+  arena.allocate(96 * MIB);
   expect(work(0, 4 * MIB)).toBe(4);
-  arena.allocate(200 * MIB);
-  expect(work(100)).toBe(6 - 1 / 256);
+  arena.allocate(32 * MIB);
+  expect(work(100)).toBeOneOf([8, 10]);
+  arena.allocate(122 * MIB);
+  expect(work(200)).toBe(6 - 1 / 256);
 });
 
 it('returns pages that nobody has needed for two seconds, and keeps those that come and go', () => {

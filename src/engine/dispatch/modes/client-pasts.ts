@@ -1,6 +1,6 @@
 /** The pasts that the clients of one thread read, and the copies of old values in the memory that they share. */
 import type { CleanupSteps, DeferredCleanup } from '../../../../native-free-shm/deferred-cleanup.ts';
-import { snapshotMemoryBound } from '../../../../native-free-shm/snapshot-memory-gauge.ts';
+import { snapshotMemoryBound } from '../../../config/snapshot-bound.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
 import type { CommandContext } from '../../api/command-context.ts';
@@ -72,7 +72,7 @@ export class ClientPasts implements PastOpener {
     // If there is no address space for the copies, this command fails, and not a later read.
     this.oldCopies ??= new OldCopies(this.access.spaces);
     ctx.versions!.switchOn();
-    this.limitBytes = snapshotMemoryBound(server.settings.number('snapshot-memory'), this.access.liveBytes());
+    this.limitBytes = snapshotMemoryBound(server.settings, this.access.liveBytes());
   }
 
   /** Finishes Past.find for a key that has not changed. */
