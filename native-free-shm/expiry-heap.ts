@@ -17,6 +17,7 @@
 import type { Arena } from './arena.ts';
 import type { LayoutField } from './arena-layout.ts';
 import type { BlockMover } from './block-mover.ts';
+import { blockBytesFor } from './size-classes.ts';
 
 const OFFSET_MASK = 0x3ffffff;
 const COUNT = 0;
@@ -161,14 +162,14 @@ export class ExpiryHeap {
     return this.arena.i32[root >>> 26][((root & OFFSET_MASK) << 2) + COUNT];
   }
 
-  /** Returns the bytes of root, directory and pages. */
+  /** Returns the bytes of root, directory and pages. It reads only the root and follows no handle, so it is safe without the latch. */
   bytes(root: number): number {
     const r = this.arena.i32[root >>> 26];
     const at = (root & OFFSET_MASK) << 2;
-    let bytes = ROOT_BYTES;
-    if (r[at + DIRECTORY_PAGES] !== 0) bytes += this.arena.blockBytes(r[at + DIRECTORY]);
-    for (let page = 0; page < r[at + PAGES]; page++) bytes += this.arena.blockBytes(this.pageOf(r, at, page));
-    return bytes;
+    const pages = r[at + PAGES];
+    if (pages === 0) return ROOT_BYTES;
+    const directoryBytes = r[at + DIRECTORY_PAGES] === 0 ? 0 : blockBytesFor(r[at + DIRECTORY_PAGES] * 4);
+    return ROOT_BYTES + directoryBytes + blockBytesFor(r[at + FIRST_CAPACITY] * NODE_BYTES) + (pages - 1) * PAGE_BYTES;
   }
 
   /** Frees the heap and its root, but not the entries. Takes about 100 ns per 4096 entries. */

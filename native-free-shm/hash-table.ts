@@ -28,6 +28,7 @@ import type { LayoutField } from './arena-layout.ts';
 import type { BlockMover } from './block-mover.ts';
 import { BucketChains } from './bucket-chains.ts';
 import { LastView } from './bytes.ts';
+import { blockBytesFor } from './size-classes.ts';
 
 const OFFSET_MASK = 0x3ffffff;
 const COUNT = 0;
@@ -416,15 +417,18 @@ export class HashTable {
     return false;
   }
 
-  /** Returns the bytes of root, directory, pages and overflow buckets, without entries. */
+  /**
+   * Returns the bytes of root, directory, pages and overflow buckets, without entries. It reads only the root and follows no handle, so it is
+   * safe without the latch.
+   */
   bytes(root: number): number {
     const r = this.segments[root >>> 26];
     const at = (root & OFFSET_MASK) << 2;
     let bytes = ROOT_BYTES + r[at + OVERFLOWS] * BUCKET_BYTES;
     if (r[at + DIRECTORY] === 0) return bytes;
-    bytes += this.arena.blockBytes(this.pageOf(r, at, 0));
-    if (r[at + DIRECTORY_PAGES] !== 0) bytes += this.arena.blockBytes(r[at + DIRECTORY]);
-    return bytes + ((this.buckets(r, at) - 1) >>> PAGE_BUCKETS_SHIFT) * PAGE_BYTES;
+    bytes += blockBytesFor(r[at + FIRST_PAGE_BUCKETS] * BUCKET_BYTES);
+    if (r[at + DIRECTORY_PAGES] !== 0) bytes += blockBytesFor(r[at + DIRECTORY_PAGES] * 4);
+    return bytes + ((r[at + MASK] + r[at + SPLIT]) >>> PAGE_BUCKETS_SHIFT) * PAGE_BYTES;
   }
 
   /** Throws on a broken invariant. For tests and DEBUG. */

@@ -41,6 +41,12 @@ function buildClassOf(): Uint8Array {
   return table;
 }
 
+/** Returns the size of the block that an arena allocates for `bytes` bytes. */
+export function blockBytesFor(bytes: number): number {
+  if (bytes > MAX_SMALL_BYTES) return Math.ceil(bytes / PAGE_BYTES) * PAGE_BYTES;
+  return CLASS_BYTES[CLASS_OF[Math.ceil(bytes / GRANULE_BYTES)]];
+}
+
 /**
  * Greatest ratio of the memory that a block takes (its share of a slab, or its pages) to the requested bytes, which count as 16 or more.
  */

@@ -5,7 +5,7 @@
 
 import { PURGE_STEP_BYTES } from '../../../native-free-shm/pool-keeper.ts';
 import type { ServerContext, Session } from '../../engine/api/session.ts';
-import { expiryBytes, MemoryUse, poolsOf, slotIndexBytes, tableBytes } from '../../engine/stats/memory-use.ts';
+import { MemoryUse, poolsOf, slotIndexBytes, tableBytes } from '../../engine/stats/memory-use.ts';
 import { pageDiscarder, trimHeapsOfLibc } from '../../env/page-advice.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -49,7 +49,7 @@ class MemoryStats extends MemoryUse {
       const here = sum(spaces, (space) => space.count(db));
       if (here === 0) continue;
       const table = sum(spaces, (space) => tableBytes(space, db));
-      const expiries = sum(spaces, (space) => expiryBytes(space, db));
+      const expiries = sum(spaces, (space) => space.expiries.bytes(db));
       this.overhead += table + expiries;
       if (db >= server.databases) continue;
       keys += here;

@@ -12,7 +12,7 @@ import { CLIENT_FLAG } from './client-records.ts';
 import { InfoFields } from './info-fields.ts';
 import type { InfoCommand, InfoSource } from './info-source.ts';
 import { sendsRedirects } from './info-source.ts';
-import { expiryBytes, MemoryUse, slotIndexBytes, tableBytes } from './memory-use.ts';
+import { MemoryUse, slotIndexBytes, tableBytes } from './memory-use.ts';
 import { SAVE } from './save-state.ts';
 import type { CounterName } from './server-counters.ts';
 
@@ -47,7 +47,7 @@ function sum<T>(items: readonly T[], of: (item: T) => number): number {
 function overheadBytes({ spaces }: InfoSource): number {
   let bytes = sum(spaces, slotIndexBytes);
   for (const space of spaces)
-    for (let db = 0; db < space.rootCount; db++) bytes += tableBytes(space, db) + expiryBytes(space, db);
+    for (let db = 0; db < space.rootCount; db++) bytes += tableBytes(space, db) + space.expiries.bytes(db);
   return bytes;
 }
 

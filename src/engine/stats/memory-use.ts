@@ -15,29 +15,17 @@ export function poolsOf({ spaces }: Pick<InfoSource, 'spaces'>): PagePool[] {
   return [...new Set(spaces.map(({ arena }) => arena.pool))];
 }
 
-/** Returns the size of a structure, or 0 if another thread frees it meanwhile. The arena then throws, because a handle is no longer live. */
-function sizeWithoutLatch(read: () => number): number {
-  try {
-    return read();
-  } catch {
-    return 0;
-  }
-}
-
-/** Returns the size of a database's hash table in one shard. */
+/** Returns the size of a database's hash table in one shard. A table that is dropped during the read counts as 0. */
 export function tableBytes(space: InfoSpace, db: number): number {
   const root = space.root(db);
-  return root === 0 ? 0 : sizeWithoutLatch(() => space.table.bytes(root));
-}
-
-/** Returns the size of a database's heap of expiry times in one shard. */
-export function expiryBytes(space: InfoSpace, db: number): number {
-  return sizeWithoutLatch(() => space.expiries.bytes(db));
+  const bytes = root === 0 ? 0 : space.table.bytes(root);
+  // The root of a dropped table may hold other data by now.
+  return space.root(db) === root ? bytes : 0;
 }
 
 /** Returns the size of a shard's index by hash slot, or 0 outside cluster mode. */
 export function slotIndexBytes(space: InfoSpace): number {
-  return sizeWithoutLatch(() => space.slots?.bytes ?? 0);
+  return space.slots?.bytes ?? 0;
 }
 
 /** The sizes of one moment, in bytes. */

@@ -84,14 +84,17 @@ export class DatabaseExpiries {
   /** Forgets all expiry times of a database. */
   clear(db: number): void {
     const at = this.firstRoot + db;
-    if (this.roots[at] !== 0) this.heap.releaseAll(this.roots[at]);
+    const root = this.roots[at];
+    // The root word is cleared first, so that `bytes` notices the release.
     this.roots[at] = 0;
+    if (root !== 0) this.heap.releaseAll(root);
   }
 
-  /** Returns the size of the database's heap in bytes. */
+  /** Returns the size of the database's heap in bytes. It needs no latch: a heap that is dropped during the read counts as 0. */
   bytes(db: number): number {
     const root = this.roots[this.firstRoot + db];
-    return root === 0 ? 0 : this.heap.bytes(root);
+    const bytes = root === 0 ? 0 : this.heap.bytes(root);
+    return this.roots[this.firstRoot + db] === root ? bytes : 0;
   }
 
   /** Throws on a broken invariant. Tests and DEBUG use it. */
