@@ -72,6 +72,15 @@ it.each([13, 20, 30])('a reservation holds after one of %i MiB has failed', (meb
   for (let bytes = 0; bytes < 2 * MIB; bytes += 17) arena.allocate(17);
 });
 
+it('a long reservation succeeds although clean and dirty runs alternate', () => {
+  const arena = new Arena(createArenaIn(createPoolMemory(24 * MIB)));
+  const blocks = Array.from({ length: 23 }, () => arena.allocate(MIB));
+  for (const block of blocks.filter((_, n) => n % 2 === 0)) arena.release(block);
+  while (arena.pool.purge(MIB, () => true) > 0);
+  for (const block of blocks.filter((_, n) => n % 2 === 1)) arena.release(block);
+  expect(arena.reserve(4 * MIB)).toBe(true);
+});
+
 it('what one arena frees serves the next, so no more pages become resident', () => {
   const memory = createPoolMemory(256 * MIB);
   for (const bytes of [100, 3000, 100_000, 100, 16 * MIB]) {

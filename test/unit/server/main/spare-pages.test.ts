@@ -1,0 +1,78 @@
+/** Logs and snapshots take pages without asking. So in a small pool each of them must stay within its share of the spare pages. */
+import { expect, test } from 'vitest';
+import { Arena, createArenaIn } from '../../../../native-free-shm/arena.ts';
+import { createPoolMemory, type PoolMemory } from '../../../../native-free-shm/page-pool.ts';
+import type { SettingsMemory } from '../../../../src/config/settings-store.ts';
+import { createProcessMemory } from '../../../../src/server/main/process-memory.ts';
+import { type SnapshotParts, Snapshots } from '../../../../src/server/persistence/snapshots.ts';
+import { Journal } from '../../../../src/storage/journal/journal.ts';
+import { createJournalMemory, openJournal, POLICY } from '../../../../src/storage/journal/journal-memory.ts';
+import { spareBytes } from '../../../../src/storage/shard/pool-capacity.ts';
+import { InProcess } from '../../commands/in-process.ts';
+import { MemoryFiles } from '../../storage/journal/memory-files.ts';
+
+const MIB = 2 ** 20;
+const DATA_BYTES = 32 * MIB;
+const SHARE_BYTES = spareBytes(DATA_BYTES) / 4;
+
+/** Takes the pages that data can get, without touching them. */
+function fillWithData(pool: PoolMemory): Arena {
+  const arena = new Arena(createArenaIn(pool));
+  while (arena.allocatePrivate(64 * 1024) !== 0);
+  return arena;
+}
+
+test('writes wait before the journals exceed their share, and the replication stream has one, too', () => {
+  const shards = 4;
+  const { settings } = new InProcess({ settings: { workers: '1', 'max-workers': '1' } });
+  const memory = createProcessMemory(settings, {} as SettingsMemory, 1, { shards }, 0, DATA_BYTES, []);
+  fillWithData(memory.journal.pools[0]);
+  const record = Buffer.alloc(10_000);
+  let unwrittenBytes = 0;
+  for (let shard = 0; shard < shards; shard++) {
+    openJournal(memory.journal, shard, { position: 0, fd: 1, fileBytes: 0, salt: 0, policy: POLICY.everysec });
+    const journal = new Journal(memory.journal, shard, new MemoryFiles());
+    while (!journal.backlogFull()) {
+      journal.begin(0);
+      journal.verbatim(0, record, 0, record.length);
+      journal.publish();
+    }
+    unwrittenBytes += journal.head();
+  }
+  // The last record of each shard may exceed the limit.
+  expect(unwrittenBytes).toBeLessThanOrEqual(SHARE_BYTES + shards * record.length);
+  // The stream keeps half of its capacity.
+  const { blocks, blockBytes } = memory.replication;
+  expect((blocks * blockBytes) / 2).toBeLessThanOrEqual(SHARE_BYTES);
+});
+
+test('a long record needs pages for the journal and for the replication stream', () => {
+  const pool = createPoolMemory(DATA_BYTES, 48 * MIB);
+  fillWithData(pool);
+  const journal = new Journal(createJournalMemory(1, { pools: [pool], backlogBytes: MIB }), 0, new MemoryFiles());
+  expect([journal.reserve(20 * MIB), journal.reserve(30 * MIB)]).toEqual([true, false]);
+});
+
+test('the snapshot of a connection ends when its old bytes exceed their share', () => {
+  const server = new InProcess({ arenaBytes: DATA_BYTES, journalled: false });
+  const reader = server.connect();
+  const value = Buffer.alloc(SHARE_BYTES / 64);
+  const write = (first: number, end: number): void => {
+    for (let key = first; key < end; key++) expect(server.run('SET', key, value)).toBe('+OK\r\n');
+  };
+  write(0, 96);
+  server.run('SET', 'unchanged', 'v');
+  server.runAs(reader, 'CLIENT', 'SNAPSHOT', 'ON');
+  write(0, 32);
+  expect(server.runAs(reader, 'STRLEN', 'unchanged')).toBe(':1\r\n');
+  write(32, 96);
+  expect(server.runAs(reader, 'STRLEN', 'unchanged')).toMatch(/^-.*snapshot/i);
+});
+
+test('a snapshot for a file may keep a quarter of the free pages', () => {
+  const { access, settings, shared } = new InProcess({ arenaBytes: DATA_BYTES });
+  const { pool } = fillWithData(shared.shards[0].arena.pool);
+  const host = { clock: { monotonicMs: () => 0 } };
+  const snapshots = new Snapshots({ access, settings, host } as SnapshotParts);
+  expect(snapshots['memoryBound']()).toBe(pool.sizes().freeBytes / 4);
+});
