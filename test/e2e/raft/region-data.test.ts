@@ -1,8 +1,9 @@
 /** Tests a member's data path beyond plain commands: leader transfers and snapshots under load, eviction, WAIT and client caches. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ReplyError } from '../../support/reply-reader.ts';
+import { defragment, writeSparseKeys } from '../../support/sparse-keys.ts';
 import { ask, RaftGroup, raftInfo } from './raft-group.ts';
-import { untilSameData } from './same-data.ts';
+import { dataOf, untilSameData } from './same-data.ts';
 
 const group = new RaftGroup();
 // The election timeout is long so that only the tests change the leader.
@@ -54,6 +55,19 @@ test('the messages of a transaction arrive, and applied log entries invalidate c
   await group.until('the pushes', () => subscriber.pushes.length === 3 && cache.pushes.length > 0);
   expect(subscriber.pushes.slice(1).map(({ items }) => items[2])).toEqual(['a', 'b']);
   expect(cache.pushes[0].items).toEqual(['invalidate', ['cached']]);
+});
+
+test('a follower defragments its data, and applies later log entries to the keys that have moved', async () => {
+  const leader = await group.leader();
+  const [follower] = group.others(leader);
+  const writer = await leader.connect();
+  const keys = await writeSparseKeys(writer, 'sparse');
+  await untilSameData(group);
+  await defragment(await follower.connect());
+  expect(await dataOf(follower)).toBe(await dataOf(leader));
+  await writer.pipeline(keys.map((key) => ['APPEND', key, 'more']));
+  await untilSameData(group);
+  expect(await writer.must('DEL', ...keys)).toBe(keys.length);
 });
 
 test('only the leader evicts', async () => {
