@@ -19,6 +19,7 @@ const BENCHMARKS: NamedRuns = {
     'half an hour of a changing load beside the sizing rule',
     'node bench/server/memory/changing-load.ts',
   ],
+  defrag: ['the CPU time of the steps of active defragmentation', 'node bench/micro/defrag-steps.ts'],
   footprint: ['start, memory and idle CPU of the package', 'node build.ts && node bench/server/footprint.ts'],
   'start-time': ['time and CPU of a start', 'node bench/server/start-time.ts'],
   pause: ['the longest pause while keys are loaded', 'node bench/server/load-pause.ts'],

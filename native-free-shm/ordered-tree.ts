@@ -351,12 +351,14 @@ export class OrderedTree extends TreeNodes {
 
   /**
    * Moves one leaf, the nodes above it and its entries out of sparse slabs. `cursor` 0 starts; returns the next cursor, 0 at the end. It goes
-   * from the last leaf to the first, so that appending cannot prolong the walk. `moveEntry` must not use this object.
+   * from the last entry to the first, so that appending cannot prolong the walk, and stops inside the leaf when the mover's budget is spent.
+   * `moveEntry` must not use this object.
    */
   moveLeaf(root: number, cursor: number, mover: BlockMover, moveEntry?: EntryMove): number {
     const count = this.count(root);
     if (count === 0) return 0;
-    const old = this.descendToRank(root, (cursor > 0 && cursor < count ? cursor : count) - 1);
+    const rank = (cursor > 0 && cursor < count ? cursor : count) - 1;
+    const old = this.descendToRank(root, rank);
     const { pathNode, pathAt } = this;
     let node = mover.moveAt(root, TOP);
     for (let depth = 0; depth < this.depth; depth++) {
@@ -364,8 +366,8 @@ export class OrderedTree extends TreeNodes {
       node = mover.moveAt(node, CHILDREN + pathAt[depth]);
     }
     if (node !== old) this.relinkLeaf(root, node);
-    if (moveEntry !== undefined) this.moveEntries(node, moveEntry);
-    return this.before;
+    const { before } = this;
+    return moveEntry === undefined ? before : before + this.moveEntries(node, rank - before, mover, moveEntry);
   }
 
   /** Makes its neighbours, or the root at an end of the tree, refer to a leaf that has moved. */
@@ -378,17 +380,19 @@ export class OrderedTree extends TreeNodes {
     else this.setWord(words[at + NEXT], PREVIOUS, leaf);
   }
 
-  /** Moves the entries of the leaf at the end of the path. */
-  private moveEntries(leaf: number, moveEntry: EntryMove): void {
+  /** Moves the entries of the leaf at the end of the path, from index `last` down, and at least one. Returns how many are left. */
+  private moveEntries(leaf: number, last: number, mover: BlockMover, moveEntry: EntryMove): number {
     const words = this.i32[leaf >>> 26];
     const at = (leaf & OFFSET_MASK) << 2;
     const first = HEADER_WORDS + words[at + CAPACITY] * 2;
-    for (let index = 0; index < words[at + FILLED]; index++) {
+    for (let index = last; index >= 0; index--) {
+      if (index < last && mover.budget <= 0) return index + 1;
       const entry = moveEntry(words[at + first + index]);
       if (entry === words[at + first + index]) continue;
       this.setWord(leaf, first + index, entry);
       if (index === 0) this.setFirsts(this.depth - 1, this.f64[leaf >>> 26][(at >> 1) + HEADER_F64], entry);
     }
+    return 0;
   }
 
   private setWord(block: number, word: number, value: number): void {

@@ -5,6 +5,7 @@
  * is being filled, and slabs that are almost full stay. So after a pass that gained little, the waste is the shard's *floor*, and only what
  * comes on top counts as fragmentation.
  */
+import type { Arena } from '../../../native-free-shm/arena.ts';
 import { snapshotMemoryBound } from '../../../native-free-shm/snapshot-memory-gauge.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { DefragPass } from '../../storage/keyspace/defrag-pass.ts';
@@ -17,6 +18,8 @@ import { SPIN_MICROS } from './command-latches.ts';
 const TICK_MS = 1;
 /** The max number of blocks per acquisition of the latch. They take some tens of microseconds. */
 const MAX_BLOCKS_PER_STEP = 128;
+/** During a snapshot a move can take far longer: it changes a page of a table or heap, which is then copied as a whole. */
+const MAX_CAPTURED_BLOCKS_PER_STEP = 16;
 /** A pass has gained little if it has freed less than this share of the waste. */
 const MIN_GAIN = 1 / 8;
 /** Snapshots keep the blocks that move. Beyond this share of snapshot-memory the passes wait, so that the rest is left to the clients. */
@@ -44,6 +47,11 @@ interface Run {
   /** The highest fragmentation during the pass, in percent. */
   percent: number;
   freedBytes: number;
+}
+
+/** Returns the max number of blocks that the next step in this arena may visit. */
+export function maxBlocksPerStep(arena: Arena): number {
+  return arena.capturing() ? MAX_CAPTURED_BLOCKS_PER_STEP : MAX_BLOCKS_PER_STEP;
 }
 
 /** Defragments the shards of one thread. A pass has no shared state: the next owner of a shard begins its own. */
@@ -170,7 +178,7 @@ export class ActiveDefrag {
     const { mover, keyHits, keyMisses } = pass;
     const { hits, misses } = mover;
     const usedBytes = arena.usedPageBytes();
-    const hasMore = pass.step(Math.min(settings.number('active-defrag-max-scan-fields'), MAX_BLOCKS_PER_STEP));
+    const hasMore = pass.step(Math.min(settings.number('active-defrag-max-scan-fields'), maxBlocksPerStep(arena)));
     counters[COUNTER.defragHits] += mover.hits - hits;
     counters[COUNTER.defragMisses] += mover.misses - misses;
     counters[COUNTER.defragKeyHits] += pass.keyHits - keyHits;

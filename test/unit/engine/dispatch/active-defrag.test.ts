@@ -139,6 +139,14 @@ test('during a snapshot it takes at most a quarter of snapshot-memory, and does 
   expect(rig.info('allocator_frag_bytes')).toBeLessThan(MB);
 });
 
+test('during a snapshot the steps are shorter', () => {
+  const [plain, captured] = [0, 1].map(() => new Rig().fill(oneIn(2), 3000));
+  for (const snapshot of captured.server.access.snapshots) snapshot.begin();
+  for (const rig of [plain, captured]) rig.defrag.tick();
+  expect(captured.visited).toBeGreaterThan(0);
+  expect(captured.visited).toBeLessThan(plain.visited / 2);
+});
+
 test('it does not end the snapshot of a connection', () => {
   const rig = new Rig({ 'snapshot-memory': '5mb' }).fill(oneIn(2), 14_000);
   const reader = rig.server.connect();

@@ -222,6 +222,23 @@ test('a pass in short steps reaches every block, except those that the databases
   expect(longest).toBeLessThan(150);
 });
 
+test('a step ends inside a leaf of a sorted set, because each member that moves can change another page of its table', () => {
+  const server = newServer();
+  const [ks] = server.access.spaces;
+  server.run('ZADD', 'z', ...range(400).flatMap((n) => [n, `m${n}`]));
+  moveEverything(ks);
+  const pass = new DefragPass(ks);
+  let most = 0;
+  for (let more = true; more; ) {
+    const { hits } = pass.mover;
+    more = pass.step(16);
+    most = Math.max(most, pass.mover.hits - hits);
+  }
+  expect(pass.mover.hits).toBeGreaterThan(400);
+  expect(most).toBeLessThan(16);
+  checkAll(server);
+});
+
 test('a move is no change for WATCH, versions, the journal, usage or memory rules', () => {
   const server = newServer();
   const [ks] = server.access.spaces;
