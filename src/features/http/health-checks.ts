@@ -8,7 +8,7 @@ export function answerLiveness(exchange: HttpExchange): void {
 
 /**
  * Answers 200 if the server has loaded its data (so commands do not get LOADING), has not stopped at an error as a replica, and needs no repair as
- * a Raft member. Otherwise it answers 503.
+ * a Raft member. Otherwise it answers 503. A server at maxmemory or at its container's limit is ready, because clients must reach it to read and to delete.
  */
 export function answerReadiness(exchange: HttpExchange): void {
   const { loading, replication, features } = exchange.client.server;

@@ -1,6 +1,6 @@
 /**
  * Fields of INFO as metrics with the names and types of redis_exporter, so that dashboards made for it work unchanged. It reads them from
- * INFO, too. To add a field of INFO, add it here.
+ * INFO, too. Fields that it does not know are `skein_…`. To add a field of INFO, add it here.
  */
 import type { MetricText } from './metric-text.ts';
 
@@ -112,6 +112,16 @@ const COUNTERS: readonly (readonly [string, string])[] = [
   ['acl_access_denied_channel', 'acl_access_denied_channel_total'],
 ];
 
+/** The gauges that redis_exporter does not have. */
+const SKEIN_GAUGES: readonly (readonly [string, string])[] = [
+  ['mem_runtime', 'memory_runtime_bytes'],
+  ['mem_logs_and_snapshots', 'memory_logs_and_snapshots_bytes'],
+  ['mem_returns_pages', 'memory_returns_pages'],
+  ['container_memory_limit', 'container_memory_limit_bytes'],
+  ['container_memory_used', 'container_memory_used_bytes'],
+  ['container_max_data', 'container_max_data_bytes'],
+];
+
 /** Fields that are labels of redis_instance_info. */
 const INSTANCE_LABELS = [
   'role',
@@ -133,14 +143,17 @@ export function addInfoMetrics(metrics: MetricText, info: string, nowMs: number)
     const colon = line.indexOf(':');
     if (colon > 0) fields.set(line.slice(0, colon), line.slice(colon + 1));
   }
-  const add = (field: string, name: string, type: 'gauge' | 'counter'): void => {
+  const add = (field: string, name: string, type: 'gauge' | 'counter', divisor = 1): void => {
     const text = fields.get(field);
     // Some fields exist only sometimes.
-    if (text !== undefined) metrics.single(`redis_${name}`, type, `${field} of INFO.`, WORDS[text] ?? Number(text));
+    if (text !== undefined) metrics.single(name, type, `${field} of INFO.`, (WORDS[text] ?? Number(text)) / divisor);
   };
-  for (const name of SAME_NAME) add(name, name, 'gauge');
-  for (const [field, name] of GAUGES) add(field, name, 'gauge');
-  for (const [field, name] of COUNTERS) add(field, name, 'counter');
+  for (const name of SAME_NAME) add(name, `redis_${name}`, 'gauge');
+  for (const [field, name] of GAUGES) add(field, `redis_${name}`, 'gauge');
+  for (const [field, name] of COUNTERS) add(field, `redis_${name}`, 'counter');
+  for (const [field, name] of SKEIN_GAUGES) add(field, `skein_${name}`, 'gauge');
+  add('total_active_defrag_time', 'skein_defrag_seconds_total', 'counter', 1000);
+  add('current_active_defrag_time', 'skein_defrag_current_seconds', 'gauge', 1000);
   metrics.single(
     'redis_latest_fork_seconds',
     'gauge',

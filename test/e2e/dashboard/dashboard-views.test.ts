@@ -41,6 +41,19 @@ describeWith([CHROMIUM], 'the dashboard', () => {
     expect(await page.getByRole('region', { name: 'Persistence' }).textContent()).toContain('Journal on');
   });
 
+  test('shows where the memory is, and when the container is full', async () => {
+    const page = await open('overview');
+    const card = page.getByRole('region', { name: 'Memory of the process' });
+    await card.getByText('Blocks moved').waitFor();
+    expect(await card.textContent()).toMatch(/Resident [\d.]+ [MG]B.*Runtime[\d.]+ [MG]B/);
+    // The page gets the INFO of a server in a container. Of two fields with one name it takes the last.
+    const fields = ['container_memory_limit:1048576', 'container_memory_used:1000000', 'container_max_data:0'];
+    const result = Buffer.from(`${await client.must('INFO')}${fields.join('\r\n')}`).toString('base64');
+    await page.route('**/pipeline', (route) => route.fulfill({ json: [{ result }] }));
+    await card.getByText('full: writes evict keys or are refused').waitFor();
+    expect(await card.textContent()).toContain('Limit1 MBUsed977 KB');
+  });
+
   test('says why a replica has stopped', async () => {
     const master = await new ScriptedMaster().listen();
     const replica = await tests.startServer({ options: { replicaof: master.address } });

@@ -4,11 +4,12 @@ import { BusiestCommands } from './busiest-commands.tsx';
 import type { Line } from './chart-options.ts';
 import type { Sample } from './live-rates.ts';
 import type { LiveStats } from './live-stats.ts';
+import { MemoryCard } from './memory-card.tsx';
 import { MemoryRules } from './memory-rules.tsx';
 import { useObserved } from './observable.ts';
 import { PersistenceCard } from './persistence-card.tsx';
 import { RANGES, type Range } from './sample-history.ts';
-import type { ServerSnapshot } from './server-snapshot.ts';
+import type { InfoFields, ServerSnapshot } from './server-snapshot.ts';
 import { ShardTable, WorkerTable } from './shard-table.tsx';
 import { TimeChart } from './time-chart.tsx';
 import { percent, shortBytes, shortMicros, shortNumber } from './units.ts';
@@ -43,6 +44,7 @@ export function Overview({ live }: { live: LiveStats }) {
         <div class="column">
           <ShardTable before={before} now={now} />
           <WorkerTable before={before} now={now} />
+          <MemoryCard info={now.info} />
           <MemoryRules info={now.info} />
         </div>
       </div>
@@ -64,21 +66,18 @@ function RangeChoice({ range, onChange }: { range: Range; onChange: (range: Rang
   );
 }
 
+function limitNote(info: InfoFields): string {
+  const [maxmemory, container] = [info.number('maxmemory'), info.number('container_memory_limit')];
+  if (maxmemory !== 0) return `limit ${shortBytes(maxmemory)}`;
+  return container === 0 ? 'no limit' : `container ${shortBytes(container)}`;
+}
+
 function Charts({ now, ...shown }: { now: ServerSnapshot; samples: readonly Sample[]; rangeMs: number }) {
-  const { info } = now;
-  const limit = info.number('maxmemory');
   return (
     <>
       <TimeChart title="Commands" lines={COMMANDS} format={shortNumber} {...shown} />
       <TimeChart title="Time per command" lines={LATENCY} format={shortMicros} isLogarithmic {...shown} />
-      <TimeChart
-        title="Memory"
-        lines={MEMORY}
-        format={shortBytes}
-        isBytes
-        note={limit === 0 ? 'no limit' : `limit ${shortBytes(limit)}`}
-        {...shown}
-      />
+      <TimeChart title="Memory" lines={MEMORY} format={shortBytes} isBytes note={limitNote(now.info)} {...shown} />
       <TimeChart title="Hit ratio" lines={HITS} format={percent} highest={1} {...shown} />
       <TimeChart title="Network" lines={NETWORK} format={(bytes) => `${shortBytes(bytes)}/s`} isBytes {...shown} />
       <TimeChart title="Clients" lines={CLIENTS} format={shortNumber} {...shown} />

@@ -1,7 +1,7 @@
 /** Shows the state of the journal and of snapshots, so that the user can see whether the data would survive a crash. */
-import type { ComponentChildren } from 'preact';
+import { Fact, Part } from './card-parts.tsx';
 import type { InfoFields, ServerSnapshot } from './server-snapshot.ts';
-import { percent, shortBytes, shortDuration, shortNumber } from './units.ts';
+import { shortBytes, shortDuration, shortNumber } from './units.ts';
 
 export function PersistenceCard({ now }: { now: ServerSnapshot }) {
   return (
@@ -12,35 +12,6 @@ export function PersistenceCard({ now }: { now: ServerSnapshot }) {
       <Journal info={now.info} />
       <Snapshot info={now.info} nowMs={now.timeMs} />
     </section>
-  );
-}
-
-interface PartProps {
-  readonly title: string;
-  readonly state: string;
-  readonly isBad?: boolean;
-  readonly progress?: number;
-  readonly children: ComponentChildren;
-}
-
-function Part({ title, state, isBad = false, progress, children }: PartProps) {
-  return (
-    <div class="part">
-      <h3>
-        {title} <span class={isBad ? 'tag bad' : 'tag'}>{state}</span>
-      </h3>
-      {progress === undefined ? null : <progress value={progress} aria-label={`${title}: ${percent(progress)}`} />}
-      <dl>{children}</dl>
-    </div>
-  );
-}
-
-function Fact({ name, children }: { name: string; children: ComponentChildren }) {
-  return (
-    <div>
-      <dt>{name}</dt>
-      <dd>{children}</dd>
-    </div>
   );
 }
 
