@@ -18,8 +18,8 @@ const SECONDS = Number(values.minutes) * 60;
 const MB = 2 ** 20;
 const MAXMEMORY_MB = 200;
 const REPLICA_LIMIT_MB = 64;
-/** Data; Node.js with one worker, the journal and snapshots; snapshot-memory; the backlog and the replica's output. */
-const RULE_MB = 1.4 * MAXMEMORY_MB + 220 + 2 * 40 + 64 + 1 + REPLICA_LIMIT_MB;
+/** Data; Node.js with one worker, large values, the journal and snapshots; snapshot-memory; the backlog and the replica's output. */
+const RULE_MB = 1.4 * MAXMEMORY_MB + 180 + 50 + 2 * 25 + 0.3 * MAXMEMORY_MB + 1 + REPLICA_LIMIT_MB;
 /** At this rate each phase replaces most of the data. */
 const BYTES_PER_SECOND = 4 * MB;
 const PHASE_SECONDS = 45;

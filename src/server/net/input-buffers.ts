@@ -62,22 +62,24 @@ export class InputBuffers {
 
   private keep(memory: ArrayBufferLike): void {
     const capacity = memory.byteLength;
-    // The older buffers go, because the sizes that clients send change.
-    if (this.spareBytes + capacity > MAX_SPARE_BYTES) this.dropSpare();
-    const alike = this.spare.get(capacity);
-    if (alike === undefined) this.spare.set(capacity, [memory]);
-    else alike.push(memory);
+    const alike = this.spare.get(capacity) ?? [];
+    if ((alike.length + 1) * capacity > MAX_SPARE_BYTES) return;
+    // Buffers of other sizes make room, because the sizes that clients send change.
+    if (this.spareBytes + capacity > MAX_SPARE_BYTES) {
+      this.spare.clear();
+      this.spareBytes = alike.length * capacity;
+    }
+    alike.push(memory);
+    this.spare.set(capacity, alike);
     this.spareBytes += capacity;
   }
 
   /** Drops the spare buffers if none was needed since the last call. */
   dropUnneeded(): void {
-    if (!this.wasNeeded) this.dropSpare();
+    if (!this.wasNeeded) {
+      this.spare.clear();
+      this.spareBytes = 0;
+    }
     this.wasNeeded = false;
-  }
-
-  private dropSpare(): void {
-    this.spare.clear();
-    this.spareBytes = 0;
   }
 }

@@ -8,8 +8,8 @@ import { infoNumber } from '../../support/worker-churn.ts';
 const MB = 2 ** 20;
 const MAXMEMORY_MB = 100;
 const WORKERS = 1;
-const SNAPSHOT_MB = 64;
-const RUNTIME_MB = 220 + 80 * (WORKERS - 1) + 2 * 40;
+const SNAPSHOT_MB = 0.3 * MAXMEMORY_MB;
+const RUNTIME_MB = 180 + 40 * (WORKERS - 1) + 2 * 25;
 const RULE_MB = 1.4 * MAXMEMORY_MB + RUNTIME_MB + SNAPSHOT_MB;
 
 const servers = new ServerGroup();
