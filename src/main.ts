@@ -40,11 +40,14 @@ const { env } = process;
 if (env['GLIBC_TUNABLES'] === undefined && process.platform === 'linux') wanted['GLIBC_TUNABLES'] = libcTunables();
 if (env['NODE_COMPILE_CACHE'] === undefined && env['NODE_DISABLE_COMPILE_CACHE'] === undefined)
   wanted['NODE_COMPILE_CACHE'] = join(tmpdir(), 'node-compile-cache');
-if (typeof process.execve === 'function') {
+// The C library may remove a variable again, so the process notes that it has started over. The permission model forbids that.
+const hasStartedOver = env['SKEIN_STARTED_OVER'] === String(process.pid);
+if (typeof process.execve === 'function' && !hasStartedOver && process.permission?.has('child') !== false) {
   const args = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
+  const next = { ...env, ...wanted, SKEIN_STARTED_OVER: String(process.pid) };
   const opener = startWithNotifySocket(args, env);
-  if (opener !== null) process.execve(opener.path, opener.args, { ...env, ...wanted, ...opener.env });
-  if (Object.keys(wanted).length > 0) process.execve(process.execPath, args, { ...env, ...wanted });
+  if (opener !== null) process.execve(opener.path, opener.args, { ...next, ...opener.env });
+  if (Object.keys(wanted).length > 0) process.execve(process.execPath, args, next);
 }
 const { enlargeYoungGeneration } = await import('./env/compiler.ts');
 enlargeYoungGeneration();

@@ -109,7 +109,7 @@ export class RequestQueue {
       this.bits.splice(0, this.first);
       this.first = 0;
     }
-    if (frames.bytes === 0 && frames.freeBytes > KEPT_BYTES) frames.forget();
+    if (frames.bytes === 0 && frames.freeBytes > KEPT_BYTES) frames.drop();
     return bits;
   }
 }
