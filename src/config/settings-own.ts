@@ -52,6 +52,13 @@ export const OWN_SETTINGS = [
     { implemented: true },
   ),
   choice(
+    'io-backend',
+    ['auto', 'uring', 'node'],
+    'auto',
+    'How clients without TLS are read and written. uring = by io_uring, which needs Node.js 26 and Linux 6.1; node = by Node.js; auto = uring where it works.',
+    { atStart: true, implemented: true },
+  ),
+  choice(
     'cross-shard',
     ['auto', 'ring'],
     'auto',

@@ -14,10 +14,18 @@ import { randomHex } from '../env/random.ts';
 import type { ServerSettings } from './server-settings.ts';
 
 /** The defaults that differ from those of a server without a configuration file. With them, nothing is written. */
-const DEFAULTS = { appendonly: 'no', save: '', shards: 1, 'max-workers': 1, bind: '127.0.0.1', supervised: 'no' };
-/** Settings that an embedded server refuses. It has one worker, and its program handles signals and reports to the init system itself. */
+const DEFAULTS = {
+  appendonly: 'no',
+  save: '',
+  shards: 1,
+  'max-workers': 1,
+  bind: '127.0.0.1',
+  supervised: 'no',
+  'io-backend': 'node',
+};
+/** Settings that an embedded server refuses. It has one worker on its program's event loop, and that program handles signals and reports to the init system itself. */
 export const WITHOUT_MEANING: readonly string[] = [
-  ...['workers', 'min-workers', 'max-workers', 'worker-idle-time', 'shard-balancing'],
+  ...['workers', 'min-workers', 'max-workers', 'worker-idle-time', 'shard-balancing', 'io-backend'],
   ...['shutdown-on-sigterm', 'shutdown-on-sigint', 'supervised', 'daemonize'],
 ];
 /** These settings, and those with `namesFile`, are paths relative to the program's working directory, not to `dir`. */

@@ -4,13 +4,36 @@
  */
 
 type Parameter = 'int32' | 'uint64';
-type Foreign = (...args: (number | bigint)[]) => number;
+type Foreign<Result = number> = (...args: (number | bigint)[]) => Result;
 
 interface Ffi {
   DynamicLibrary: new (
     path: string | null,
-  ) => { getFunction(name: string, signature: { return: 'int32'; arguments: Parameter[] }): Foreign };
+  ) => { getFunction<Result>(name: string, signature: { return: Parameter; arguments: Parameter[] }): Foreign<Result> };
   getRawPointer(bytes: Uint8Array): bigint;
+  toArrayBuffer(address: bigint, bytes: number, copies: boolean): ArrayBuffer;
+  getCurrentEventLoop(): bigint;
+}
+
+/** What io_uring needs. Functions that return a number return -1 for a failure; `errno` cannot be read, because V8 may have changed it. */
+export interface SystemCalls {
+  /** Calls syscall(2) with the arguments of io_uring_setup or io_uring_register. */
+  call(number: number, first: number, second: bigint, third: bigint, fourth: number): number;
+  /** Calls syscall(2) with the arguments of io_uring_enter. */
+  enter(number: number, fd: number, submissions: number, completions: number, flags: number, signals: bigint): number;
+  /** Maps a file, or new memory if `fd` is -1. Returns null for a failure. */
+  map(bytes: number, fd: number, offset: bigint): ArrayBuffer | null;
+  /** Unmaps what `map` has returned. Any later use of it ends the process. */
+  unmap(memory: ArrayBuffer): void;
+  /** Reads from a socket without waiting. See recv(2). */
+  receiveNow(fd: number, address: bigint, capacity: bigint): number;
+  /** Returns the end of a new pipe that is read. The other one is closed. */
+  openPipe(): number;
+  /** Makes `fd` the descriptor of a new eventfd that does not block. Returns false for a failure. */
+  replaceByEventFd(fd: number): boolean;
+  /** Returns the descriptor that can be read when this thread's event loop has events. */
+  eventLoopFd(): number;
+  close(fd: number): number;
 }
 
 export interface Libc {
@@ -22,6 +45,7 @@ export interface Libc {
   madvise(address: bigint, bytes: bigint, advice: number): number;
   /** See malloc_trim(3). It is null for C libraries other than glibc. */
   readonly mallocTrim: ((keptBytes: bigint) => number) | null;
+  systemCalls(): SystemCalls;
 }
 
 let loaded: Libc | null | undefined;
@@ -36,20 +60,66 @@ function load(): Libc | null {
   try {
     const ffi = withoutWarnings(() => process.getBuiltinModule('node:ffi') as Ffi | undefined);
     if (ffi === undefined) return null;
-    // Null names the program itself, which has the symbols of glibc or musl.
-    const program = new ffi.DynamicLibrary(null);
-    const open = (name: string, ...types: Parameter[]) =>
-      program.getFunction(name, { return: 'int32', arguments: types });
+    const open = (name: string, ...types: Parameter[]) => foreign<number>(ffi, 'int32', name, types);
     return {
       pageBytes: open('getpagesize')(),
       addressOf: (bytes) => ffi.getRawPointer(bytes),
       madvise: open('madvise', 'uint64', 'uint64', 'int32'),
       mallocTrim: ifPresent(() => open('malloc_trim', 'uint64')),
+      systemCalls: () => systemCalls(ffi),
     };
   } catch {
     // The permission model, or a policy against executable memory, forbids foreign calls. INFO reports the consequence.
     return null;
   }
+}
+
+/** Null names the program itself, which has the symbols of libuv, and of glibc or musl. A library object takes one signature per symbol. */
+function foreign<Result>(ffi: Ffi, result: Parameter, name: string, types: Parameter[]): Foreign<Result> {
+  return new ffi.DynamicLibrary(null).getFunction(name, { return: result, arguments: types });
+}
+
+const READ_AND_WRITE = 3;
+const MAP_SHARED = 1;
+const MAP_ANONYMOUS_PRIVATE = 0x22;
+const MAP_FAILED = 2n ** 64n - 1n;
+const MSG_DONTWAIT = 0x40;
+const O_CLOEXEC = 0x80000;
+const O_NONBLOCK = 0x800;
+
+function systemCalls(ffi: Ffi): SystemCalls {
+  // Pointers and sizes must be declared with 64 bits: the upper half of an int32 argument is undefined.
+  const [int, long] = ['int32', 'uint64'] as const;
+  const open = (name: string, ...types: Parameter[]) => foreign<number>(ffi, int, name, types);
+  const mmap = foreign<bigint>(ffi, long, 'mmap', [long, long, int, int, int, long]);
+  const munmap = open('munmap', long, long);
+  const recv = open('recv', int, long, long, int);
+  const close = open('close', int);
+  return {
+    call: open('syscall', int, int, long, long, int),
+    enter: open('syscall', int, int, int, int, int, long),
+    map(bytes, fd, offset) {
+      const address = mmap(0n, BigInt(bytes), READ_AND_WRITE, fd < 0 ? MAP_ANONYMOUS_PRIVATE : MAP_SHARED, fd, offset);
+      return address === MAP_FAILED ? null : ffi.toArrayBuffer(address, bytes, false);
+    },
+    unmap: (memory) => void munmap(ffi.getRawPointer(new Uint8Array(memory)), BigInt(memory.byteLength)),
+    receiveNow: (fd, address, capacity) => recv(fd, address, capacity, MSG_DONTWAIT),
+    openPipe() {
+      const ends = Buffer.allocUnsafeSlow(128);
+      if (open('pipe2', long, int)(ffi.getRawPointer(ends), O_CLOEXEC) < 0) return -1;
+      close(ends.readInt32LE(4));
+      return ends.readInt32LE(0);
+    },
+    replaceByEventFd(fd) {
+      const eventFd = open('eventfd', int, int)(0, O_CLOEXEC | O_NONBLOCK);
+      if (eventFd < 0) return false;
+      const result = open('dup3', int, int, int)(eventFd, fd, O_CLOEXEC);
+      close(eventFd);
+      return result === fd;
+    },
+    eventLoopFd: () => open('uv_backend_fd', long)(ffi.getCurrentEventLoop()),
+    close,
+  };
 }
 
 function ifPresent(open: () => Foreign): Foreign | null {

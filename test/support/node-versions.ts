@@ -12,12 +12,13 @@ import { bundleServer } from './server-bundle.ts';
 
 const PROJECT = join(import.meta.dirname, '../..');
 const INSTALLED = join(PROJECT, 'node_modules/.cache/node-versions');
-/** These files cover startup, saving and loading all types, and uses of Node.js internals: socket passing and Unix socket modes. */
+/** These files cover startup, saving and loading all types, and uses of Node.js internals: io_uring, socket passing and Unix socket modes. */
 const SHORT_FILES = [
   'test/compat/states-go-round.test.ts',
   'test/e2e/server/socket-passage.test.ts',
   'test/e2e/server/local-secrets.test.ts',
   'test/e2e/server/page-pool.test.ts',
+  'test/e2e/server/io-backend.test.ts',
 ];
 const FILES = [
   ...SHORT_FILES,

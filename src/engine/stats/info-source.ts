@@ -84,6 +84,8 @@ export interface InfoSource {
   readonly runId: string;
   readonly executablePath: string;
   readonly configFile: string;
+  /** The name of this thread's transport. */
+  readonly ioBackend: string;
   readonly pid: number;
   readonly loading: boolean;
   /** True while a replica serves its old data and loads a snapshot. */

@@ -73,6 +73,7 @@ function server(source: InfoSource, fields: InfoFields, _commands: unknown, coun
   fields.add('executable', source.executablePath);
   fields.add('config_file', source.configFile);
   fields.add('io_threads_active', 0);
+  fields.add('io_backend', source.ioBackend);
   const { shutdownMs } = source.replication;
   if (shutdownMs !== 0) fields.add('shutdown_in_milliseconds', Math.max(shutdownMs - source.monotonicMs(), 0));
   fields.add('workers', source.owners.inService);

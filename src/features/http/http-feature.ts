@@ -29,7 +29,8 @@ export const HTTP: Feature = {
         return settings.number('http-port') === 0 ? Number.POSITIVE_INFINITY : 1000;
       },
       run: () => {
-        counters[COUNTER.busyMs] = earlierBusyMs + performance.eventLoopUtilization().active;
+        counters[COUNTER.busyMs] =
+          earlierBusyMs + performance.eventLoopUtilization().active - worker.transport.waitedMs;
       },
     };
     return { ports: { http: (socket) => sockets.adopt(socket) }, tasks: [measureLoad], stop: () => sockets.close() };

@@ -265,6 +265,7 @@ export class Acceptor {
     if (!staticReader) log.line('notice', 'Connections are read through plain data events');
     // A socket with `data` events may hold bytes that it has read.
     this.router.canMove = staticReader && this.sockets.way === 'transfer' && this.firstWorkers[0].isLocal !== true;
+    const usesUring = startup.choosesUring();
     await this.listen();
     for (const part of featureParts) await part.beforeLoad?.();
     // This comes after listening, because if the port is taken, the pid file may be that of the other server.
@@ -272,7 +273,7 @@ export class Acceptor {
     startup.announce();
     this.containerWatch.tick(host.clock.monotonicMs());
     this.manager.loading();
-    await this.startThreads(staticReader);
+    await this.startThreads(staticReader, usesUring);
     this.limitClients();
     await this.listenUnix();
     const idleMode = new IdleMode(host, access, ACCEPTOR, this.counters);
@@ -374,7 +375,7 @@ export class Acceptor {
     log.line('warning', `maxclients has been reduced to ${max}: ${allowed}`);
   }
 
-  private async startThreads(staticReader: boolean): Promise<void> {
+  private async startThreads(staticReader: boolean, usesUring: boolean): Promise<void> {
     const { memory, threads } = this;
     const identity: Identity = {
       pid: process.pid,
@@ -384,7 +385,8 @@ export class Acceptor {
       configFile: this.loaded.configFile,
     };
     const movesConnections = this.router.canMove;
-    const ready = this.pool.begin(this.firstWorkers, { ...memory, threads, staticReader, movesConnections, identity });
+    const sockets = { staticReader, movesConnections, usesUring };
+    const ready = this.pool.begin(this.firstWorkers, { ...memory, ...sockets, threads, identity });
     if (this.settings.flag('appendonly')) this.journalThreads.start();
     await ready;
   }

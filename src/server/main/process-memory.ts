@@ -41,7 +41,7 @@ const MAX_SYNC_LANES = 3;
 /** What every worker gets. */
 export type ProcessMemory = Omit<
   ThreadStart,
-  'thread' | 'worker' | 'threads' | 'staticReader' | 'movesConnections' | 'sockets' | 'identity' | 'rings'
+  'thread' | 'worker' | 'threads' | 'staticReader' | 'usesUring' | 'movesConnections' | 'sockets' | 'identity' | 'rings'
 >;
 
 export function createProcessMemory(

@@ -12,6 +12,7 @@ import { DataSetError } from '../../storage/files/data-set.ts';
 import { LostDurableDataError } from '../../storage/files/greatest-cut.ts';
 import { raftDirectory } from '../../storage/files/raft-directory.ts';
 import { TruncatedError } from '../../storage/files/recovery.ts';
+import { mayHaveUring, uringError } from '../net/io-backend.ts';
 import { logSink } from '../threads/log-sink.ts';
 
 export const CANNOT_LOAD = 'The data cannot be loaded';
@@ -68,6 +69,17 @@ export class Startup {
       `${directory} has the data of a Raft group: start with --raft yes. ` +
         'To use the data without Raft, run SAVE on the leader, and copy its dump.rdb into an empty directory.',
     );
+  }
+
+  /** Returns true if the workers are to use io_uring. Ends the server if the setting io-backend demands it in vain. */
+  choosesUring(): boolean {
+    const wanted = this.settings.text('io-backend');
+    if (wanted === 'node' || (wanted === 'auto' && !mayHaveUring())) return false;
+    const error = uringError();
+    if (error === null) return true;
+    if (wanted === 'uring') this.fatal(`io-backend uring is not possible: ${error}`);
+    this.log.line('notice', `Clients are served without io_uring: ${error}`);
+    return false;
   }
 
   writePidFile(): void {

@@ -1,5 +1,4 @@
 /** The unsent output of a client (in the outbox, in the kernel's queue, pending pushes), and the limits on it. */
-import type { Socket } from 'node:net';
 import type { Session } from '../../engine/api/session.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Host } from '../../env/host.ts';
@@ -9,12 +8,10 @@ import {
   OUTPUT_CLASS,
   type OutputLimit,
 } from './connection-limits.ts';
-import { LocalSocket, type OutputWriter } from './local-socket.ts';
+import type { LocalSocket, OutputWriter } from './local-socket.ts';
 import type { HeldOutput, OutputSink } from './outbox.ts';
 import { PendingPushes } from './pending-pushes.ts';
-import { isEncrypted } from './socket-adoption.ts';
-import { SocketWriter } from './socket-writer.ts';
-import { TlsWriter } from './tls-writer.ts';
+import type { ClientSocket } from './transport.ts';
 
 const PAUSE_BYTES = 1 << 20;
 const NO_LIMIT: OutputLimit = { hardBytes: Number.POSITIVE_INFINITY, softBytes: Number.POSITIVE_INFINITY, softMs: 0 };
@@ -47,13 +44,10 @@ export class ConnectionOutput implements OutputSink {
   private overSoftSinceMs = 0;
   private lastUnsentBytes = 0;
 
-  constructor(socket: Socket | LocalSocket, owner: OutputOwner, thread: OutputThread) {
+  constructor(socket: ClientSocket | LocalSocket, owner: OutputOwner, thread: OutputThread) {
     const { host, counters, limits } = thread;
     this.owner = owner;
-    this.writer = writerFor(
-      socket,
-      host.guard(() => this.released(), undefined),
-    );
+    this.writer = socket.createWriter(host.guard(() => this.released(), undefined));
     this.counters = counters;
     this.limits = limits;
   }
@@ -137,11 +131,4 @@ export class ConnectionOutput implements OutputSink {
   end(): void {
     this.writer.end();
   }
-}
-
-/** Returns the right writer for the socket. `onDrain` is called when the other side has taken all pending bytes. */
-function writerFor(socket: Socket | LocalSocket, onDrain: () => void): OutputWriter {
-  if (!(socket instanceof LocalSocket)) return new (isEncrypted(socket) ? TlsWriter : SocketWriter)(socket, onDrain);
-  socket.onDrain = onDrain;
-  return socket;
 }

@@ -21,7 +21,6 @@
  *   outbox or the kernel's queue. With a backlog alone, `resume` is scheduled.
  */
 
-import type { Socket } from 'node:net';
 import type { Peer, Session } from '../../engine/api/session.ts';
 import { ANSWERED, LATER } from '../../engine/api/verdict.ts';
 import type { CommandTiming } from '../../engine/dispatch/command-timing.ts';
@@ -43,7 +42,7 @@ import { ConnectionOutput, type OutputOwner } from './connection-output.ts';
 import type { InputBuffers } from './input-buffers.ts';
 import { LocalSocket } from './local-socket.ts';
 import type { Outbox } from './outbox.ts';
-import { readNow } from './socket-adoption.ts';
+import type { ClientSocket } from './transport.ts';
 import { UnparsedInput } from './unparsed-input.ts';
 
 /** The number of commands between two readings of the clock within a batch (rule "time per shard"). */
@@ -72,7 +71,7 @@ export interface ConnectionThread {
   readonly timing: Pick<CommandTiming, 'openSegment' | 'closeSegment'>;
   readonly loadMeter: { noteBatch(connection: Connection, ms: number): void };
   /** Sends a connection to worker `to`, with its unparsed input. Called instead of `forget`. */
-  sendAway(session: Session, socket: Socket, input: Uint8Array, to: number): void;
+  sendAway(session: Session, handle: object, input: Uint8Array, to: number): void;
   /** Starts a batch: returns the monotonic time in ms, and brings `limits` up to date. */
   readClock(): number;
   /** Called once when the connection has closed. */
@@ -84,7 +83,7 @@ export interface ConnectionThread {
 /** Serves one client on a worker: runs the commands from its socket in order, and enforces its input and output limits. */
 export class Connection implements Peer, OutputOwner {
   readonly session: Session;
-  private readonly socket: Socket | LocalSocket;
+  private readonly socket: ClientSocket | LocalSocket;
   private readonly thread: ConnectionThread;
   private readonly reader = new RequestReader(MAX_CLIENT_ARGUMENTS);
   private readonly input: UnparsedInput;
@@ -113,7 +112,7 @@ export class Connection implements Peer, OutputOwner {
   private destination = STAYS;
   private hasLoggedIn = false;
 
-  constructor(socket: Socket | LocalSocket, session: Session, thread: ConnectionThread, isFixed: boolean) {
+  constructor(socket: ClientSocket | LocalSocket, session: Session, thread: ConnectionThread, isFixed: boolean) {
     this.isFixed = isFixed;
     this.socket = socket;
     this.input = new UnparsedInput(thread.inputs);
@@ -130,8 +129,8 @@ export class Connection implements Peer, OutputOwner {
 
   // ---- input
 
-  /** Handles newly read bytes. Returns false if the socket must not be read until it is resumed. */
-  onBytes(buf: Buffer, start: number, end: number): boolean {
+  /** Handles newly read bytes, see ByteSink. Returns false if the socket must not be read until it is resumed. */
+  onBytes(buf: Buffer, start: number, end: number, freeFrom = 0): boolean {
     const { counters } = this.thread;
     counters[COUNTER.netInputBytes] += end - start;
     counters[COUNTER.readsProcessed]++;
@@ -146,7 +145,7 @@ export class Connection implements Peer, OutputOwner {
       if (!this.isPaused) this.runInput();
       else if (this.isLeaving) this.scheduleResume();
     } else if (input.buf === null) this.run(buf, start, end);
-    else if (this.completesFrame(start, end)) this.run(buf, input.moveInFrontOf(buf, start), end);
+    else if (this.completesFrame(end - start, start - freeFrom)) this.run(buf, input.moveInFrontOf(buf, start), end);
     else {
       this.append(buf, start, end);
       this.runInput();
@@ -155,10 +154,10 @@ export class Connection implements Peer, OutputOwner {
     return this.acceptsInput;
   }
 
-  /** Returns true if the bytes [start, end) of the read buffer may complete the partial frame, and the frame's start fits before them. */
-  private completesFrame(start: number, end: number): boolean {
+  /** Returns true if `newBytes` may complete the partial frame, and its start fits into the `freeBytes` before them. */
+  private completesFrame(newBytes: number, freeBytes: number): boolean {
     const { bytes } = this.input;
-    return bytes <= start && bytes + end - start >= this.reader.needBytes;
+    return bytes <= freeBytes && bytes + newBytes >= this.reader.needBytes;
   }
 
   /** True while no command may run. */
@@ -346,7 +345,7 @@ export class Connection implements Peer, OutputOwner {
     if (this.isLeaving) this.moveTo(STAYS);
     const isIdle = !this.isPaused && !this.hasBacklog && this.input.buf === null && output.bytes === 0;
     if (!isIdle || session.isExecuting || this.inputEnded || session.busyState !== undefined) return;
-    const end = readNow(socket, buf);
+    const end = socket.readNow(buf);
     if (end === 0) return;
     thread.counters[COUNTER.netInputBytes] += end;
     let pos = 0;
@@ -554,6 +553,7 @@ export class Connection implements Peer, OutputOwner {
 
   private readonly resumeNow = (): void => {
     this.resumeScheduled = false;
+    if (this.destination !== STAYS) this.socket.flush();
     if (this.isLeaving && this.output.bytes === 0) this.leave();
     this.resume();
   };
@@ -587,15 +587,17 @@ export class Connection implements Peer, OutputOwner {
 
   private leave(): void {
     const { destination, input, session } = this;
-    const socket = this.socket as Socket;
+    const socket = this.socket as ClientSocket;
     this.destination = STAYS;
-    if (!this.canMove || socket.destroyed) return;
-    const unparsed = new Uint8Array(input.buf?.subarray(input.start, input.end) ?? []);
+    if (!this.canMove || socket.isDestroyed) return;
+    const released = socket.release();
+    const own = input.buf === null ? [] : [input.buf.subarray(input.start, input.end)];
+    const unparsed = new Uint8Array(Buffer.concat([...own, ...released.input]));
     input.drop();
     this.noteSizes();
     this.output.closed = true;
     session.peer = null;
-    this.thread.sendAway(session, socket, unparsed, destination);
+    this.thread.sendAway(session, released.handle, unparsed, destination);
   }
 
   /** Takes the input that the previous worker has not run. */
@@ -622,6 +624,7 @@ export class Connection implements Peer, OutputOwner {
   /** Closes as soon as the kernel has taken all output; `onOutputSent` calls this again. */
   endAfterOutput(): void {
     this.ending = true;
+    this.socket.flush();
     if (this.closed || this.owesOutput || this.output.pendingBytes > 0) return;
     this.onClose();
     this.output.end();

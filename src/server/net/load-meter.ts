@@ -3,6 +3,7 @@ import { performance } from 'node:perf_hooks';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { LoadReport } from '../threads/routing-messages.ts';
 import type { Connection } from './connection.ts';
+import type { Transport } from './transport.ts';
 
 /** How often a worker reports, and the acceptor decides. */
 export const ROUND_MS = 100;
@@ -19,11 +20,13 @@ export class LoadMeter {
   /** While this is false, the meter costs nothing. */
   isOn = false;
   private readonly counters: Float64Array;
+  private readonly transport: Pick<Transport, 'waitedMs'>;
   /** Connections with batches since the last report. */
   private active: Connection[] = [];
   private last = { activeMs: 0, idleMs: 0, cpuMs: 0, commands: 0, contended: 0 };
 
-  constructor(counters: Float64Array) {
+  constructor(counters: Float64Array, transport: Pick<Transport, 'waitedMs'>) {
+    this.transport = transport;
     this.counters = counters;
   }
 
@@ -60,10 +63,11 @@ export class LoadMeter {
 
   private totals(): typeof this.last {
     const { counters } = this;
+    const { waitedMs } = this.transport;
     const { active, idle } = performance.eventLoopUtilization();
     const { user, system } = process.threadCpuUsage();
     return {
-      ...{ activeMs: active, idleMs: idle, cpuMs: (user + system) / 1000 },
+      ...{ activeMs: active - waitedMs, idleMs: idle + waitedMs, cpuMs: (user + system) / 1000 },
       commands: counters[COUNTER.commandsProcessed],
       contended: counters[COUNTER.latchCollisions] + counters[COUNTER.forwardedCommands],
     };

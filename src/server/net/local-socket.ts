@@ -35,7 +35,7 @@ export interface OutputWriter {
 export class LocalSocket implements OutputWriter {
   pendingBytes = 0;
   /** Called when no bytes are pending any more. */
-  onDrain: () => void = () => {};
+  private onDrain: () => void = () => {};
   private readonly sink: ReplySink;
   private isOpen = true;
 
@@ -45,6 +45,12 @@ export class LocalSocket implements OutputWriter {
 
   get unsentBytes(): number {
     return this.pendingBytes;
+  }
+
+  /** See ClientSocket. */
+  createWriter(onDrain: () => void): OutputWriter {
+    this.onDrain = onDrain;
+    return this;
   }
 
   write(buf: Buffer, start: number, end: number): boolean {
@@ -61,6 +67,8 @@ export class LocalSocket implements OutputWriter {
 
   /** Does nothing. Commands can always be sent, because the connection keeps those that cannot run yet. */
   resume(): void {}
+
+  flush(): void {}
 
   sweep(): void {}
 

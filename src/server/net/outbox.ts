@@ -27,6 +27,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Journal } from '../../storage/journal/journal.ts';
 import { type CommitWait, JournalWait } from './commit-wait.ts';
 import type { SyncPacing } from './sync-pacing.ts';
+import type { Transport } from './transport.ts';
 
 /** Where the outbox sends the output of a connection. */
 export interface OutputSink {
@@ -84,8 +85,7 @@ export interface OutboxParts {
   durability: Durability;
   /** Makes the error that replaces the acknowledgement of a change which is not on disk. */
   unsaved: () => Buffer;
-  /** Runs a function in the next event loop iteration. */
-  schedule: (run: () => void) => void;
+  transport: Pick<Transport, 'afterTurn' | 'flush'>;
   pacing: SyncPacing;
 }
 
@@ -297,7 +297,7 @@ export class Outbox {
   private scheduleFlush(): void {
     if (this.scheduled) return;
     this.scheduled = true;
-    this.parts.schedule(this.flush);
+    this.parts.transport.afterTurn(this.flush);
   }
 
   /** Drains the journals that staged outputs depend on, then sends or holds the outputs. */
@@ -434,7 +434,7 @@ export class Outbox {
   private scheduleRelease(): void {
     if (this.releaseScheduled) return;
     this.releaseScheduled = true;
-    this.parts.schedule(this.release);
+    this.parts.transport.afterTurn(this.release);
   }
 
   /** Sends the held outputs that are durable now. Called when the journal thread wakes this worker. */
@@ -443,6 +443,7 @@ export class Outbox {
     if (this.holders.size === 0) return;
     this.releaseDurable();
     if (this.holders.size > 0 && !this.isRuled && !this.parts.pacing.hasReaders) {
+      this.parts.transport.flush();
       this.durability.syncHere();
       this.releaseDurable();
     }

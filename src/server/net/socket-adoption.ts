@@ -11,8 +11,11 @@ import type { Host } from '../../env/host.ts';
 import { decryptInto, decryptNow } from './tls-reading.ts';
 
 export interface ByteSink {
-  /** Handles buf[start, end), and may write before `start`. Returns false to stop reading until `resume`. */
-  onBytes(buf: Buffer, start: number, end: number): boolean;
+  /**
+   * Handles buf[start, end), and may write to buf[freeFrom, start). Returns false to stop reading until `resume`; bytes that are already
+   * received may still come.
+   */
+  onBytes(buf: Buffer, start: number, end: number, freeFrom?: number): boolean;
   onEnd(): void;
   onClose(): void;
 }
@@ -125,13 +128,18 @@ export function adoptSocket(
     'end',
     host.guard(() => target.onEnd(), undefined),
   );
-  adopted.on(
+  watchForClose(host, adopted, target);
+  adopted.resume();
+}
+
+/** Tells `sink` when the socket has closed, also after an error. */
+export function watchForClose(host: Pick<Host, 'guard'>, socket: net.Socket, sink: ByteSink): void {
+  socket.on(
     'close',
-    host.guard(() => target.onClose(), undefined),
+    host.guard(() => sink.onClose(), undefined),
   );
   // These are resets and broken pipes. A 'close' event follows.
-  adopted.on('error', () => adopted.destroy());
-  adopted.resume();
+  socket.on('error', () => socket.destroy());
 }
 
 let outcome: Promise<boolean> | null = null;

@@ -7,8 +7,8 @@ import { readdirSync, readFileSync } from 'node:fs';
 /** The number of files that are reserved for the server. */
 const RESERVED = 32;
 const RESERVED_PER_SHARD = 2;
-/** The number of files that a thread's event loop needs. */
-const FILES_PER_WORKER = 5;
+/** The number of files that a thread's event loop and its io_uring need. */
+const FILES_PER_WORKER = 7;
 const MAX_CLIENT_RECORDS = 1 << 20;
 
 /** Returns how many files this process may have open, or Infinity if that is unknown. */

@@ -78,6 +78,8 @@ export interface ThreadStart {
   rings: Rings;
   /** True if sockets read into a static buffer, false if they use `data` events. */
   staticReader: boolean;
+  /** True if the workers should use io_uring (the setting io-backend). */
+  usesUring: boolean;
   /** True if open connections can move between workers. */
   movesConnections: boolean;
   sockets: SocketSource;

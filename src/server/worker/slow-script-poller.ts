@@ -15,6 +15,7 @@ import type { Host } from '../../env/host.ts';
 import { Args } from '../../resp/args.ts';
 import { STATE } from '../../storage/shard/shared-memory.ts';
 import type { Outbox } from '../net/outbox.ts';
+import type { Transport } from '../net/transport.ts';
 import type { ToWorker } from '../threads/thread-messages.ts';
 import type { WorkerClients } from './worker-clients.ts';
 
@@ -32,6 +33,7 @@ export interface SlowScriptPollerParts {
   scripts: Scripts;
   clients: WorkerClients;
   outbox: Pick<Outbox, 'sendInScript'>;
+  transport: Pick<Transport, 'flush'>;
   /** Returns the next message of the acceptor, without the event loop. */
   takeMessage: () => ToWorker | undefined;
   thread: number;
@@ -93,6 +95,7 @@ export class SlowScriptPoller {
     outbox.sendInScript();
     this.buffer ??= Buffer.allocUnsafeSlow(BUFFER_BYTES);
     clients.serveInScript(this.buffer, this.args);
+    this.parts.transport.flush();
     this.ownBits = 0;
     const ended = this.parts.host.clock.uptimeMs();
     this.nextPollMs = ended + Math.max(POLL_EVERY_MS, (ended - now) * SHARE_OF_SCRIPT);

@@ -10,16 +10,9 @@ import { Connection, type ConnectionThread } from '../net/connection.ts';
 import { type CommandConnection, LocalSocket, type ReplySink } from '../net/local-socket.ts';
 import { packSession, unpackSession } from '../net/packed-session.ts';
 import { refuseTooMany } from '../net/refused-connections.ts';
-import {
-  addressText,
-  adoptSocket,
-  isEncrypted,
-  type ReadBuffer,
-  releaseHandle,
-  socketFd,
-  socketOf,
-} from '../net/socket-adoption.ts';
+import { addressText, socketFd, socketOf } from '../net/socket-adoption.ts';
 import type { TlsHandshakes } from '../net/tls-handshakes.ts';
+import type { ClientSocket, Transport } from '../net/transport.ts';
 import type { MovingClient } from '../threads/routing-messages.ts';
 import type { WorkerPart } from './worker-part.ts';
 
@@ -29,7 +22,7 @@ const INVALIDATE_ALL = Buffer.from('>2\r\n$10\r\ninvalidate\r\n_\r\n');
 export interface WorkerClientsParts {
   server: ServerContext;
   thread: ConnectionThread;
-  readBuffer: ReadBuffer | null;
+  transport: Transport;
   handshakes: TlsHandshakes;
   /** True if plain TCP connections can move to other workers. */
   canMove: boolean;
@@ -50,7 +43,7 @@ export class WorkerClients {
 
   /** Takes over a new socket. `unixPath` is the path of a Unix socket, or '' for TCP. See Session for `nodePort`. */
   adopt(socket: Socket, unixPath: string, nodePort = -1): void {
-    const { server, thread, readBuffer, finished } = this.parts;
+    const { server, thread, transport, finished } = this.parts;
     const isUnixSocket = unixPath !== '';
     // The acceptor has checked TCP connections.
     const isTooMany = isUnixSocket && this.records.count() >= server.settings.number('maxclients');
@@ -63,7 +56,7 @@ export class WorkerClients {
     }
     session.nodePort = nodePort;
     session.isTls = 'encrypted' in socket;
-    adoptSocket(thread.host, socket, readBuffer, (adopted) => this.connect(adopted, session));
+    transport.adopt(socket, (adopted) => this.connect(adopted, session));
   }
 
   /** Opens a connection for the HTTP port, which keeps `socket` and runs commands for it. Returns null if there are too many clients. */
@@ -101,9 +94,9 @@ export class WorkerClients {
     return session;
   }
 
-  private connect(socket: Socket | LocalSocket, session: Session): Connection {
+  private connect(socket: ClientSocket | LocalSocket, session: Session): Connection {
     const { thread, canMove } = this.parts;
-    const isFixed = !canMove || socket instanceof LocalSocket || session.isUnixSocket || isEncrypted(socket);
+    const isFixed = !canMove || socket instanceof LocalSocket || session.isUnixSocket || socket.isEncrypted;
     if (isFixed) thread.counters[COUNTER.fixedConnections]++;
     const connection = new Connection(socket, session, thread, isFixed);
     this.connections.set(session.id, connection);
@@ -151,21 +144,21 @@ export class WorkerClients {
   }
 
   /** Forgets a connection that moves, and returns what its next worker needs. */
-  pack(session: Session, socket: Socket, input: Uint8Array): MovingClient {
+  pack(session: Session, handle: object, input: Uint8Array): MovingClient {
     this.connections.delete(session.id);
     for (const state of session.stateList) state.close();
-    return { handle: releaseHandle(socket), session: packSession(session), input };
+    return { handle, session: packSession(session), input };
   }
 
   /** Takes over a connection from another worker. */
   unpack({ handle, session: packed, input }: MovingClient): void {
-    const { server, thread, readBuffer } = this.parts;
+    const { server, thread, transport } = this.parts;
     const session = unpackSession(server, packed);
     for (const part of this.parts.featureParts) part.restoreClient?.(session, packed.states);
     const socket = socketOf(handle);
     this.records.takeOver(session.record, socketFd(socket));
     thread.counters[COUNTER.connectionMoves]++;
-    adoptSocket(thread.host, socket, readBuffer, (adopted) => this.connect(adopted, session));
+    transport.adopt(socket, (adopted) => this.connect(adopted, session));
     const connection = this.connections.get(session.id)!;
     if (session.closeAfterReply || this.records.killWanted(session.record)) return connection.close();
     if (input.length > 0) connection.continueWith(Buffer.from(input.buffer));

@@ -33,6 +33,7 @@ export function workerContext(
     infoSections: infoSections(worker.features, worker.settings),
     ...waiting,
     ...identity,
+    ioBackend: worker.transport.name,
     settings: worker.settings,
     commands: worker.commands,
     clients: worker.clientRecords,

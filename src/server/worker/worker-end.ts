@@ -19,6 +19,7 @@ export function endIfIdle(worker: WorkerThread): void {
   counters[COUNTER.defragCurrentMs] = 0;
   access.heartbeats.markIdle(start.thread);
   worker.doorbell.close();
+  worker.transport.close();
   control.send({ kind: 'retired', ends: true });
   host.exit(0, '');
 }

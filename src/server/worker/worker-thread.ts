@@ -1,6 +1,5 @@
 /** A worker: its parts, and what its event loop does for them. */
 
-import type { Socket } from 'node:net';
 import { forgetLongViews } from '../../../native-free-shm/bytes.ts';
 import { Counters } from '../../../native-free-shm/counters.ts';
 import { DeferredCleanup } from '../../../native-free-shm/deferred-cleanup.ts';
@@ -32,13 +31,14 @@ import { ClientMemory } from '../net/client-memory.ts';
 import type { ConnectionThread } from '../net/connection.ts';
 import { newConnectionLimits } from '../net/connection-limits.ts';
 import { InputBuffers } from '../net/input-buffers.ts';
+import { createTransport } from '../net/io-backend.ts';
 import { LoadMeter } from '../net/load-meter.ts';
 import { Outbox } from '../net/outbox.ts';
-import { ReadBuffer } from '../net/socket-adoption.ts';
 import { receiveSockets } from '../net/socket-arrivals.ts';
 import { SyncPacing } from '../net/sync-pacing.ts';
 import { TlsHandshakes } from '../net/tls-handshakes.ts';
 import { TlsStore } from '../net/tls-store.ts';
+import type { Transport } from '../net/transport.ts';
 import { commandsNamedBy } from '../threads/command-names.ts';
 import { endIdleMode, IdleMode } from '../threads/idle-mode.ts';
 import { handleMessage, type MessageHandlers } from '../threads/message-handlers.ts';
@@ -65,6 +65,7 @@ const LONGEST_TIMER_MS = 2 ** 30;
 /** Builds and connects all parts of one worker thread, and runs them when it is woken or gets a message. */
 export class WorkerThread implements ConnectionThread {
   readonly host: Host;
+  readonly transport: Transport;
   readonly start: ThreadStart;
   readonly access: ShardAccess;
   readonly doorbell;
@@ -115,13 +116,15 @@ export class WorkerThread implements ConnectionThread {
   /** See SlowScriptPollerParts for `takeMessage`. */
   constructor(
     { features, commands: allCommands }: FeatureSet<WorkerFeature>,
-    host: Host,
+    threadHost: Host,
     start: ThreadStart,
     port: AcceptorLink,
     takeMessage: () => ToWorker | undefined,
   ) {
     this.features = features;
-    this.host = host;
+    const warn = (text: string): void => port.postMessage({ kind: 'log', level: 'warning', text });
+    const transport = (this.transport = createTransport(threadHost, start, warn));
+    const host = (this.host = yieldingTo(threadHost, transport));
     this.start = start;
     const { wallMs, uptimeMs, monotonicMs } = host.clock;
     const engineParts = { version: REDIS_VERSION, uptimeMs };
@@ -191,7 +194,7 @@ export class WorkerThread implements ConnectionThread {
     this.outbox = new Outbox({
       ...{ reply: this.reply, batch: executor.batch, ctx: executor.ctx, journals: durability.journals, durability },
       unsaved: () => this.unsaved(),
-      schedule: host.soon,
+      transport,
       pacing: new SyncPacing({ connections: () => this.clients.count, syncsAlone: () => durability.syncsAlone() }),
     });
     this.bufferCollector = new BufferCollector({
@@ -204,12 +207,12 @@ export class WorkerThread implements ConnectionThread {
         forgetLongViews();
       },
     });
-    this.loadMeter = new LoadMeter(this.counters);
+    this.loadMeter = new LoadMeter(this.counters, transport);
     this.clients = new WorkerClients({
       canMove: start.movesConnections,
       server,
       thread: this,
-      readBuffer: start.staticReader ? ReadBuffer.get() : null,
+      transport,
       handshakes: new TlsHandshakes({
         ...{ host, settings, store: new TlsStore(start.tls) },
         log: (text) => control.logAt('warning', text),
@@ -219,6 +222,7 @@ export class WorkerThread implements ConnectionThread {
     });
     this.slowScripts = new SlowScriptPoller({
       ...{ host, store, scripts: dispatcher.scripts, clients: this.clients, outbox: this.outbox, takeMessage, thread },
+      transport,
       log: (text) => control.logAt('warning', text),
       onMessage: (message) => this.onMessage(message),
     });
@@ -313,8 +317,8 @@ export class WorkerThread implements ConnectionThread {
     this.clients.forget(session);
   }
 
-  sendAway(session: Session, socket: Socket, input: Uint8Array, to: number): void {
-    const client = this.clients.pack(session, socket, input);
+  sendAway(session: Session, handle: object, input: Uint8Array, to: number): void {
+    const client = this.clients.pack(session, handle, input);
     this.control.send({ kind: 'client-leaves', from: this.start.worker, to, client }, [client.handle]);
   }
 
@@ -350,6 +354,7 @@ export class WorkerThread implements ConnectionThread {
    * news. Returns true if there is more to do.
    */
   private onWake(): boolean {
+    this.transport.yieldToLoop();
     this.beat();
     this.wakeTasks();
     this.outbox.release();
@@ -365,6 +370,15 @@ export class WorkerThread implements ConnectionThread {
     this.pushes.log.wakeListeners();
     return more || undelivered;
   }
+}
+
+/** Returns a host whose `soon` is not held up by a transport that waits for input. */
+function yieldingTo(host: Host, transport: Transport): Host {
+  const soon = (run: () => void): void => {
+    transport.yieldToLoop();
+    host.soon(run);
+  };
+  return transport.name === 'node' ? host : { ...host, soon };
 }
 
 /** Returns a function that sets the time of the next run, in monotonic ms. `run` may be called too early. */

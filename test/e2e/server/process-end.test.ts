@@ -87,7 +87,7 @@ describeSkein('shutdown', () => {
   test('before the threads have started is immediate', async () => {
     const pauseBefore: Plant = {
       file: 'src/server/main/acceptor.ts',
-      text: '    await this.startThreads(staticReader);',
+      text: '    await this.startThreads(staticReader, usesUring);',
       replacement:
         'await new Promise((resolve) => setTimeout(resolve, 60000, this.log.line("notice", "no threads yet")));',
     };

@@ -62,7 +62,7 @@ class RealDatabase implements Database {
         syncHere() {},
       },
       unsaved: () => Buffer.from('-MISCONF\r\n'),
-      schedule: (run) => process.defer(run),
+      transport: { afterTurn: (run) => process.defer(run), flush() {} },
       pacing: new SyncPacing({ connections: () => 1, syncsAlone: () => false }),
     });
     this.outbox.commitWait = new QuorumWaits({ raft, batch, journals, uptimeMs, wakeRaftThread, countError() {} });

@@ -339,6 +339,7 @@ export class InProcess {
       runId: 'f'.repeat(40),
       executablePath: '/usr/bin/skein',
       configFile: '',
+      ioBackend: 'node',
       pid: 1,
       control: { ...NO_CONTROL, ...options.control },
       pushes,

@@ -27,6 +27,7 @@ import { newConnectionLimits } from '../../../../src/server/net/connection-limit
 import { InputBuffers } from '../../../../src/server/net/input-buffers.ts';
 import { Outbox } from '../../../../src/server/net/outbox.ts';
 import { SyncPacing } from '../../../../src/server/net/sync-pacing.ts';
+import { ClientSocket } from '../../../../src/server/net/transport.ts';
 import { type Command, frame } from '../../../support/resp-client.ts';
 import { waitUntil } from '../../../support/wait-until.ts';
 
@@ -106,7 +107,7 @@ class World {
         syncHere() {},
       },
       unsaved: () => Buffer.alloc(0),
-      schedule: (run) => setImmediate(run),
+      transport: { afterTurn: (run) => setImmediate(run), flush() {} },
       pacing: new SyncPacing({ connections: () => 1, syncsAlone: () => false }),
     });
     const thread: ConnectionThread = {
@@ -143,7 +144,7 @@ class World {
       1,
     );
     this.session.record = this.records.open({ id: 1, addr: 'a', laddr: 'b', fd: 1, nowMs: this.nowMs });
-    this.connection = new Connection(this.socket as unknown as Socket, this.session, thread, true);
+    this.connection = new Connection(new ClientSocket(this.socket as unknown as Socket), this.session, thread, true);
   }
 
   private dispatch(args: Args, reply: ReplyWriter): number {

@@ -85,9 +85,12 @@ class World {
         syncHere: () => this.syncHere(),
       },
       unsaved: () => Buffer.from('-UNSAVED\r\n'),
-      schedule: (run) => {
-        this.turns++;
-        setImmediate(run);
+      transport: {
+        flush() {},
+        afterTurn: (run) => {
+          this.turns++;
+          setImmediate(run);
+        },
       },
       pacing: new SyncPacing({ connections: () => 100, syncsAlone: () => false }),
     });

@@ -1,0 +1,39 @@
+/** The setting io-backend: chooses the transport of a worker. */
+import { isBuiltin } from 'node:module';
+import type { Host } from '../../env/host.ts';
+import { IoUring, NoUringError } from '../../env/io-uring.ts';
+import { ReadBuffer } from './socket-adoption.ts';
+import { NodeTransport, type Transport } from './transport.ts';
+import { UringTransport } from './uring-transport.ts';
+
+/** Returns why this process cannot use io_uring, or null if it can. */
+export function uringError(): string | null {
+  try {
+    new IoUring().close();
+    return null;
+  } catch (error) {
+    if (error instanceof NoUringError) return error.message;
+    throw error;
+  }
+}
+
+/** Returns true if `io-backend auto` should try io_uring. Where Node.js or the system lack it, that is not worth a line in the log. */
+export function mayHaveUring(): boolean {
+  return process.platform === 'linux' && isBuiltin('node:ffi');
+}
+
+/** Creates the transport of a worker. If this worker cannot have the io_uring that the process has, it tells `warn` and does without. */
+export function createTransport(
+  host: Host,
+  { usesUring, staticReader }: { usesUring: boolean; staticReader: boolean },
+  warn: (text: string) => void,
+): Transport {
+  const ofNode = new NodeTransport(host, staticReader ? ReadBuffer.get() : null);
+  try {
+    return usesUring ? new UringTransport(host, ofNode) : ofNode;
+  } catch (error) {
+    if (!(error instanceof NoUringError)) throw error;
+    warn(`A worker serves its clients without io_uring: ${error.message}`);
+    return ofNode;
+  }
+}

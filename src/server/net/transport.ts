@@ -1,0 +1,101 @@
+/** How the bytes of client connections get to and from the kernel: through Node.js, or through io_uring (uring-transport.ts). */
+import type { Socket } from 'node:net';
+import type { Host } from '../../env/host.ts';
+import type { OutputWriter } from './local-socket.ts';
+import { adoptSocket, type ByteSink, isEncrypted, type ReadBuffer, readNow, releaseHandle } from './socket-adoption.ts';
+import { SocketWriter } from './socket-writer.ts';
+import { TlsWriter } from './tls-writer.ts';
+
+/** Each worker has one. */
+export interface Transport {
+  /** The value of the setting io-backend that stands for it. */
+  readonly name: 'node' | 'uring';
+  /** The time that the thread has waited here for input. Node.js counts it as active time. */
+  readonly waitedMs: number;
+  /** Starts to read a new, paused socket. `makeSink` returns the receiver of its bytes. */
+  adopt(socket: Socket, makeSink: (socket: ClientSocket) => ByteSink): void;
+  /** Runs `run` when the input that has arrived so far has been served. */
+  afterTurn(run: () => void): void;
+  /** Gives the kernel all writes so far. Call it before the thread does something slow. */
+  flush(): void;
+  /** Reports that the event loop has work, so the transport must not wait for input before its next iteration. */
+  yieldToLoop(): void;
+  /** Frees what the end of the thread would not. All sockets must be closed. */
+  close(): void;
+}
+
+/** A socket that leaves its worker, and the bytes that were received from it but not passed on. */
+export interface ReleasedSocket {
+  readonly handle: object;
+  readonly input: readonly Uint8Array[];
+}
+
+/** The socket of a client, as its connection uses it. Node.js reads and writes it. */
+export class ClientSocket {
+  protected readonly socket: Socket;
+
+  constructor(socket: Socket) {
+    this.socket = socket;
+  }
+
+  get isEncrypted(): boolean {
+    return isEncrypted(this.socket);
+  }
+
+  get isDestroyed(): boolean {
+    return this.socket.destroyed;
+  }
+
+  /** Returns the socket's only writer. `onDrain` is called when the kernel has taken all pending bytes. */
+  createWriter(onDrain: () => void): OutputWriter {
+    return new (this.isEncrypted ? TlsWriter : SocketWriter)(this.socket, onDrain);
+  }
+
+  /** Makes the `pendingBytes` of its writer exact: until then, the last write may count as taken although the kernel has not seen it. */
+  flush(): void {}
+
+  /** Reads again, after ByteSink.onBytes has returned false. */
+  resume(): void {
+    this.socket.resume();
+  }
+
+  /** Fills `buf` with bytes that have arrived, without the event loop. Returns their number. */
+  readNow(buf: Buffer): number {
+    return readNow(this.socket, buf);
+  }
+
+  /** Stops reading, so that the socket can go to another thread. Nothing may be pending. */
+  release(): ReleasedSocket {
+    return { handle: releaseHandle(this.socket), input: [] };
+  }
+
+  destroy(): void {
+    this.socket.destroy();
+  }
+}
+
+/** Leaves everything to the event loop of Node.js. It works everywhere. */
+export class NodeTransport implements Transport {
+  readonly name = 'node';
+  readonly waitedMs = 0;
+  readonly afterTurn: (run: () => void) => void;
+  private readonly host: Host;
+  private readonly readBuffer: ReadBuffer | null;
+
+  /** Without `readBuffer`, sockets are read through `data` events. */
+  constructor(host: Host, readBuffer: ReadBuffer | null) {
+    this.host = host;
+    this.afterTurn = host.soon;
+    this.readBuffer = readBuffer;
+  }
+
+  adopt(socket: Socket, makeSink: (socket: ClientSocket) => ByteSink): void {
+    adoptSocket(this.host, socket, this.readBuffer, (adopted) => makeSink(new ClientSocket(adopted)));
+  }
+
+  flush(): void {}
+
+  yieldToLoop(): void {}
+
+  close(): void {}
+}

@@ -1,0 +1,119 @@
+/**
+ * Every byte reaches the right side once and in order, however clients send, read and leave. The tests run on the transport that
+ * `io-backend auto` chooses: test/support/node-versions.ts runs them on a Node.js with io_uring, too.
+ */
+import { once } from 'node:events';
+import { readdirSync } from 'node:fs';
+import net from 'node:net';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { type Command, frame, type RespClient } from '../../support/resp-client.ts';
+import { serverUnderTest } from '../../support/server-command.ts';
+import { ServerGroup, ServerProcess } from '../../support/server-process.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+import { infoNumber } from '../../support/worker-churn.ts';
+
+const servers = new ServerGroup();
+let server: ServerProcess;
+let admin: RespClient;
+
+beforeAll(async () => {
+  const options = { appendonly: 'no', 'enable-debug-command': 'yes', 'busy-reply-threshold': 10 };
+  server = await servers.start({ command: serverUnderTest(), options, skeinOptions: { workers: 2, shards: 2 } });
+  admin = await server.connect();
+});
+afterAll(() => servers.removeAll());
+
+/** The lengths lie around the sizes at which the transport changes its way. */
+const LENGTHS = [1, 40, 2000, 2112, 4300, 8100, 8300, 70_000];
+
+function textsOf(client: number, count: number): string[] {
+  return Array.from({ length: count }, (_, n) =>
+    `${client}:${n};`.padEnd(LENGTHS[(client + n * n) % LENGTHS.length], `${n}`),
+  );
+}
+
+const echoes = (texts: readonly string[]): Command[] => texts.map((text) => ['ECHO', text]);
+const areEqual = (replies: unknown[], texts: string[]): boolean => texts.every((text, i) => replies[i] === text);
+
+test('io-backend uring either is in use or refuses to start, and auto agrees with it', async () => {
+  const other = servers.add(
+    await ServerProcess.spawn({ command: serverUnderTest(), skeinOptions: { 'io-backend': 'uring' } }),
+  );
+  const works = await other.ready();
+  if (!works) expect(other.log()).toContain('io-backend uring is not possible: ');
+  expect(await admin.must('INFO', 'server')).toContain(`io_backend:${works ? 'uring' : 'node'}\r`);
+  await other.remove();
+});
+
+test('300 clients that send at once get their own replies, while their connections move', async () => {
+  const clients = await Promise.all(Array.from({ length: 300 }, () => server.connect()));
+  for (let round = 0; round < 4; round++) {
+    const work = clients.map(async (client, i) => {
+      const texts = textsOf(i + round, 6);
+      return areEqual(await client.pipeline(echoes(texts)), texts);
+    });
+    await admin.must('DEBUG', 'SHUFFLE-CLIENTS');
+    expect(await Promise.all(work)).not.toContain(false);
+  }
+  for (const client of clients) client.close();
+});
+
+test('short replies keep their order when the client stops reading and the kernel takes only a part of one', async () => {
+  const client = await server.connect();
+  const value = 'v'.repeat(7001);
+  await admin.must('SET', 'short', value);
+  client.pause();
+  const replies: Promise<Buffer>[] = [];
+  const isBackedUp = async () => /omem=[1-9]/.test(String(await admin.must('CLIENT', 'LIST')));
+  // Each round trip of the other client separates two writes to this one.
+  for (let more = 20; more > 0; more -= +(await isBackedUp()))
+    replies.push(
+      ...client.pipelineEach([
+        ['GET', 'short'],
+        ['ECHO', replies.length],
+      ]),
+    );
+  client.resume();
+  const expected = replies
+    .map((_, i) => (i % 2 === 0 ? value : `${i - 1}`))
+    .map((text) => `$${text.length}\r\n${text}\r\n`);
+  expect(areEqual((await Promise.all(replies)).map(String), expected)).toBe(true);
+  client.close();
+});
+
+test('input that arrives during a slow script is answered in order', async () => {
+  const [runner, ...others] = await Promise.all(Array.from({ length: 7 }, () => server.connect()));
+  const script = runner.call('EVAL', 'while true do end', 0);
+  await waitUntil('the script is slow', async () => String(await admin.call('PING')).includes('BUSY'));
+  const after = runner.pipeline(echoes(textsOf(0, 30)));
+  const replies = await Promise.all(others.map((client, i) => client.callRaw(['ECHO', textsOf(i, 1)[0]])));
+  expect(replies.map((reply) => reply.toString('latin1', 0, 5))).toEqual(others.map(() => '-BUSY'));
+  await admin.must('SCRIPT', 'KILL');
+  await script;
+  expect(areEqual(await after, textsOf(0, 30))).toBe(true);
+  for (const client of [runner, ...others]) client.close();
+});
+
+test('clients that reset, half-close or quit leave no descriptor, and no bytes for the next client', async () => {
+  const descriptors = (): number => readdirSync(`/proc/${server.pid}/fd`).length;
+  await waitUntil('earlier clients are gone', async () => (await infoNumber(admin, 'connected_clients')) === 1);
+  const before = descriptors();
+  const visit = async (number: number): Promise<void> => {
+    const texts = textsOf(number, 3);
+    const socket = net.connect(server.port, '127.0.0.1');
+    await once(socket, 'connect');
+    socket.write(Buffer.concat(echoes(texts).map(frame)));
+    if (number % 3 === 0) return void socket.resetAndDestroy();
+    if (number % 3 === 1) socket.end();
+    else socket.write('QUIT\r\n');
+    const received = Buffer.concat(await socket.toArray()).toString();
+    const expected =
+      texts.map((text) => `$${text.length}\r\n${text}\r\n`).join('') + (number % 3 === 1 ? '' : '+OK\r\n');
+    expect(received === expected).toBe(true);
+  };
+  const lanes = Array.from({ length: 10 }, async (_, lane) => {
+    for (let n = 0; n < 30; n++) await visit(lane * 31 + n);
+  });
+  await Promise.all(lanes);
+  await waitUntil('the descriptors are closed', () => descriptors() <= before);
+});
