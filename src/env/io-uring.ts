@@ -29,7 +29,8 @@ const OP_CANCEL = 14;
 const OP_SEND = 26;
 const OP_RECEIVE = 27;
 /** IOSQE_BUFFER_SELECT and IORING_RECV_MULTISHOT, in their places in word 0 of a submission. */
-const MULTISHOT_WITH_BUFFERS = (32 << 8) | (2 << 16);
+const WITH_BUFFERS = 32 << 8;
+const MULTISHOT = 2 << 16;
 const POLLIN = 1;
 /** MSG_DONTWAIT and MSG_NOSIGNAL. */
 const SEND_FLAGS = 0x40 | 0x4000;
@@ -147,9 +148,12 @@ export class IoUring {
     return (this.sqTail - this.rings[this.at.sqHead]) | 0;
   }
 
-  /** Receives from a socket into free buffers again and again, until it fails, ends or is cancelled. Without a free buffer it fails. */
-  receive(tag: number, fd: number): void {
-    this.queue(tag, OP_RECEIVE | MULTISHOT_WITH_BUFFERS, fd, 0, 0, 0);
+  /**
+   * Receives from a socket into free buffers: `once`, or again and again until it fails, ends or is cancelled. Without a free buffer it
+   * fails.
+   */
+  receive(tag: number, fd: number, once: boolean): void {
+    this.queue(tag, OP_RECEIVE | WITH_BUFFERS | (once ? 0 : MULTISHOT), fd, 0, 0, 0);
   }
 
   /** Sends what the socket takes at once. It completes during the `enter` that starts it. */

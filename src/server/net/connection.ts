@@ -439,6 +439,8 @@ export class Connection implements Peer, OutputOwner {
     if (tracks) this.takeInvalidations();
     else this.takePushes();
     this.endBatch(start, !tracks);
+    // If this reply throttles the client, the commands behind it must still run before the connection ends.
+    if (this.input.buf !== null) this.hasBacklog = true;
     this.resume();
   }
 
@@ -451,6 +453,7 @@ export class Connection implements Peer, OutputOwner {
   }
 
   waits(): void {
+    this.socket.checkForEnd();
     this.endIfDone();
     // Pushes waited for the command's reply, which may now take long.
     this.flushPushes();
@@ -506,6 +509,7 @@ export class Connection implements Peer, OutputOwner {
   }
 
   get unsentBytes(): number {
+    this.socket.flush();
     return this.output.bytes;
   }
 
@@ -686,6 +690,7 @@ export class Connection implements Peer, OutputOwner {
   sweep(nowMs: number, timeoutSeconds: number): void {
     const { session, output } = this;
     output.sweep();
+    this.socket.checkForEnd();
     // A client that takes its output is not idle, however slow it is.
     if (output.hasMoved()) session.nowMs = Math.max(session.nowMs, nowMs);
     if (timeoutSeconds > 0 && session.mayTimeOut && nowMs - session.nowMs > timeoutSeconds * 1000) return this.close();

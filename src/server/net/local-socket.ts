@@ -70,6 +70,8 @@ export class LocalSocket implements OutputWriter {
 
   flush(): void {}
 
+  checkForEnd(): void {}
+
   sweep(): void {}
 
   end(): void {

@@ -54,6 +54,9 @@ export class ClientSocket {
   /** Makes the `pendingBytes` of its writer exact: until then, the last write may count as taken although the kernel has not seen it. */
   flush(): void {}
 
+  /** Ensures that the sink learns of it if the client has gone right after its last bytes. */
+  checkForEnd(): void {}
+
   /** Reads again, after ByteSink.onBytes has returned false. */
   resume(): void {
     this.socket.resume();

@@ -33,6 +33,8 @@ const ARRIVAL_WORDS = 4;
 export interface UringQueueEvents {
   /** Called when there is something to submit or to deliver. */
   onWork(): void;
+  /** See Transport. */
+  yieldToLoop(): void;
   /** Called when an operation of `awaitTime` or `awaitEventLoop` has completed. */
   onOwnCompletion(operation: number): void;
 }
@@ -84,6 +86,10 @@ export class UringQueue {
     this.freeSlots.push(socket.slot);
   }
 
+  yieldToLoop(): void {
+    this.events.yieldToLoop();
+  }
+
   // ---- operations
 
   /** Ensures that one operation with `bytes` of output can be queued. It may submit, which may close sockets. */
@@ -104,8 +110,8 @@ export class UringQueue {
   }
 
   /** Queues OPERATION.receive or OPERATION.awaitInput, after `makeRoom`. */
-  read({ slot, fd }: UringSocket, operation: number): void {
-    if (operation === OPERATION.receive) this.ring.receive((slot << OPERATION_BITS) | operation, fd);
+  read({ slot, fd, receivesOnce }: UringSocket, operation: number): void {
+    if (operation === OPERATION.receive) this.ring.receive((slot << OPERATION_BITS) | operation, fd, receivesOnce);
     else this.ring.awaitInput((slot << OPERATION_BITS) | operation, fd);
     this.events.onWork();
   }
@@ -231,7 +237,7 @@ export class UringQueue {
       const [tag, result, buffer, isLast] = this.arrivals.subarray(this.first, (this.first += ARRIVAL_WORDS));
       const socket = this.sockets[tag >> OPERATION_BITS]!;
       const start = buffer * RECEIVE_BUFFER_BYTES;
-      socket.keep(buffer < 0 ? null : this.ring.received.subarray(start, start + result), isLast !== 0);
+      socket.keep(result, buffer < 0 ? null : this.ring.received.subarray(start, start + result), isLast !== 0);
       this.giveBack(buffer, result);
       this.behind.add(socket);
     }

@@ -41,6 +41,12 @@ export class UringSocket extends ClientSocket {
   private hasEnded = false;
   private isDetached = false;
   private directReadsLeft = 0;
+  /** True if the running receive has brought bytes. */
+  private hasReceived = false;
+  /** The result of a receive that ended the input after the kept bytes, or null. */
+  private keptEnd: number | null = null;
+  /** Some kernels never report the end of a Unix socket to a receive that goes on, if it comes together with bytes. */
+  readonly receivesOnce: boolean;
   /** Input that arrived when it could not be passed on. */
   private readonly kept: Buffer[] = [];
 
@@ -48,11 +54,13 @@ export class UringSocket extends ClientSocket {
     super(socket);
     this.queue = queue;
     this.fd = socketFd(socket);
+    this.receivesOnce = socket.remoteFamily === undefined;
     this.slot = queue.add(this);
     const destroy = socket._destroy;
     // Node.js and the writer destroy the socket, too, and its event `close` comes only after the descriptor is gone.
     socket._destroy = (error, done) => {
       this.detach();
+      queue.yieldToLoop();
       destroy.call(socket, error, done);
     };
   }
@@ -79,7 +87,12 @@ export class UringSocket extends ClientSocket {
 
   /** Takes the bytes of a send that the kernel has not taken. If the send has failed, Node.js meets the error again and closes the socket. */
   sendRest(rest: Buffer): void {
-    this.writer!.writeByNode(rest);
+    this.writer!.writeByNode(rest, 0, rest.length);
+  }
+
+  /** Node.js begins to watch a full socket only in its next iteration. */
+  notePendingWrite(): void {
+    this.queue.yieldToLoop();
   }
 
   // ---- input
@@ -95,27 +108,29 @@ export class UringSocket extends ClientSocket {
     if (this.kept.length > 0) this.passKept();
     if (this.isDetached) return;
     if (operation === OPERATION.receive && result > 0) {
+      this.hasReceived = true;
       if (result >= LONG_INPUT_BYTES) this.directReadsLeft = SHORT_READS;
       // Most pauses end before the client sends more, and cost nothing if the receive goes on.
       const mustStop = this.isPaused || this.directReadsLeft > 0;
       this.isPaused = !this.sink!.onBytes(buf, start, start + result, start);
       if (mustStop) this.cancel();
     } else if (result > 0 || result === -ENOBUFS) this.readDirectly();
-    else if (result === 0) this.end();
-    else if (result !== -ECANCELED) this.destroy();
+    else if (result !== -ECANCELED) this.end(result);
     if (this.reading === NONE) this.continueReading();
   }
 
-  /** Keeps the bytes of a completion that cannot be handled now. An end or an error shows again when the socket is read next. */
-  keep(bytes: Buffer | null, isLast: boolean): void {
+  /** Keeps a completion that cannot be handled now. `bytes` are those that it has brought. */
+  keep(result: number, bytes: Buffer | null, isLast: boolean): void {
     if (isLast) this.noteLastCompletion();
     if (bytes !== null) this.kept.push(Buffer.from(bytes));
+    else if (result <= 0 && result !== -ECANCELED && result !== -ENOBUFS) this.keptEnd = result;
     this.cancel();
   }
 
   /** Passes on what `keep` has kept, and reads again. */
   catchUp(): void {
     this.passKept();
+    if (this.keptEnd !== null && !this.isDetached) this.end(this.keptEnd);
     this.continueReading();
   }
 
@@ -132,15 +147,24 @@ export class UringSocket extends ClientSocket {
     const bytes = queue.readDirectly(this.fd);
     // After a failure the next receive finds out what is wrong.
     if (bytes < 0) this.directReadsLeft = 0;
-    if (bytes === 0) this.end();
+    if (bytes === 0) this.end(0);
     if (bytes <= 0) return;
     this.directReadsLeft = bytes >= LONG_INPUT_BYTES ? SHORT_READS : Math.max(this.directReadsLeft - 1, 0);
     this.isPaused = !this.sink!.onBytes(queue.readBuffer, queue.readStart, queue.readStart + bytes, 0);
   }
 
-  private end(): void {
+  /** Handles the end of the input: `result` is 0, or a negated errno. The sink hears of an error at once, or a blocked client would be served. */
+  private end(result: number): void {
+    if (this.hasEnded) return;
     this.hasEnded = true;
-    this.sink!.onEnd();
+    if (result === 0) return this.sink!.onEnd();
+    this.sink!.onClose();
+    this.destroy();
+  }
+
+  /** A receive that goes on misses a reset which comes together with bytes. A new one meets it. */
+  override checkForEnd(): void {
+    if (this.hasReceived) this.cancel();
   }
 
   private continueReading(): void {
@@ -158,7 +182,7 @@ export class UringSocket extends ClientSocket {
 
   private noteLastCompletion(): void {
     this.reading = NONE;
-    this.isCancelled = false;
+    this.isCancelled = this.hasReceived = false;
     if (this.isDetached) this.queue.remove(this);
   }
 
@@ -205,10 +229,13 @@ class UringWriter extends SocketWriter {
   }
 
   override write(buf: Buffer, start: number, end: number): boolean {
-    return this.owner.trySend(buf, start, end) || super.write(buf, start, end);
+    return this.owner.trySend(buf, start, end) || this.writeByNode(buf, start, end);
   }
 
-  writeByNode(bytes: Buffer): void {
-    super.write(bytes, 0, bytes.length);
+  /** Works like `write`, without the ring. */
+  writeByNode(buf: Buffer, start: number, end: number): boolean {
+    const isReusable = super.write(buf, start, end);
+    if (this.pendingBytes > 0) this.owner.notePendingWrite();
+    return isReusable;
   }
 }

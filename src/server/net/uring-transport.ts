@@ -21,6 +21,8 @@ import { UringSocket } from './uring-socket.ts';
 
 /** The thread stays while requests come within this time of each other. */
 const STAY_MS = 1;
+/** Since Linux 6.13 a system call completes only 20 receives. This many calls about use up the buffers. */
+const MAX_CALLS_PER_TURN = 10;
 
 export class UringTransport implements Transport {
   readonly name = 'uring';
@@ -51,6 +53,7 @@ export class UringTransport implements Transport {
     this.eventLoopFd = this.ring.system.eventLoopFd();
     this.queue = new UringQueue(this.ring, ReadBuffer.get(), {
       onWork: () => this.scheduleVisit(),
+      yieldToLoop: () => this.yieldToLoop(),
       onOwnCompletion: (operation) => this.onOwnCompletion(operation),
     });
     this.signal = this.listenForSignals();
@@ -67,7 +70,12 @@ export class UringTransport implements Transport {
       ring.close();
       throw new NoUringError('there are too many open files');
     }
-    ring.signalTo(fd);
+    try {
+      ring.signalTo(fd);
+    } catch (error) {
+      socket.destroy();
+      throw error;
+    }
     return socket.resume();
   }
 
@@ -145,6 +153,7 @@ export class UringTransport implements Transport {
     queue.submit();
     if (this.stays && !queue.hasArrivals && !this.mustYield && this.tasks.length === 0) this.waitForInput();
     if (queue.hasArrivals) {
+      for (let calls = 1; calls < MAX_CALLS_PER_TURN && this.ring.hasWork; calls++) queue.submit();
       this.hadInput = true;
       queue.deliver();
     }

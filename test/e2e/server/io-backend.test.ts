@@ -5,6 +5,7 @@
 import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
 import net from 'node:net';
+import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Command, frame, type RespClient } from '../../support/resp-client.ts';
 import { serverUnderTest } from '../../support/server-command.ts';
@@ -17,7 +18,7 @@ let server: ServerProcess;
 let admin: RespClient;
 
 beforeAll(async () => {
-  const options = { appendonly: 'no', 'enable-debug-command': 'yes', 'busy-reply-threshold': 10 };
+  const options = { appendonly: 'no', 'enable-debug-command': 'yes', 'busy-reply-threshold': 10, unixsocket: 'a.sock' };
   server = await servers.start({ command: serverUnderTest(), options, skeinOptions: { workers: 2, shards: 2 } });
   admin = await server.connect();
 });
@@ -41,6 +42,9 @@ test('io-backend uring either is in use or refuses to start, and auto agrees wit
   );
   const works = await other.ready();
   if (!works) expect(other.log()).toContain('io-backend uring is not possible: ');
+  // Only the system may be in the way of a Node.js that has node:ffi.
+  const hasFfi = (await infoNumber(admin, 'mem_returns_pages')) === 1;
+  if (!works && hasFfi) expect(other.log()).toContain('seccomp');
   expect(await admin.must('INFO', 'server')).toContain(`io_backend:${works ? 'uring' : 'node'}\r`);
   await other.remove();
 });
@@ -55,6 +59,9 @@ test('300 clients that send at once get their own replies, while their connectio
     await admin.must('DEBUG', 'SHUFFLE-CLIENTS');
     expect(await Promise.all(work)).not.toContain(false);
   }
+  // Older versions of Node.js cannot move connections.
+  if ((await infoNumber(admin, 'fixed_clients')) === 0)
+    await waitUntil('connections have moved', async () => (await infoNumber(admin, 'connection_moves')) >= 300);
   for (const client of clients) client.close();
 });
 
@@ -64,9 +71,9 @@ test('short replies keep their order when the client stops reading and the kerne
   await admin.must('SET', 'short', value);
   client.pause();
   const replies: Promise<Buffer>[] = [];
-  const isBackedUp = async () => /omem=[1-9]/.test(String(await admin.must('CLIENT', 'LIST')));
+  const isBackedUp = async () => /omem=\d{6}/.test(String(await admin.must('CLIENT', 'LIST')));
   // Each round trip of the other client separates two writes to this one.
-  for (let more = 20; more > 0; more -= +(await isBackedUp()))
+  for (let more = 3; more > 0; more -= +(await isBackedUp()))
     replies.push(
       ...client.pipelineEach([
         ['GET', 'short'],
@@ -100,7 +107,8 @@ test('clients that reset, half-close or quit leave no descriptor, and no bytes f
   const before = descriptors();
   const visit = async (number: number): Promise<void> => {
     const texts = textsOf(number, 3);
-    const socket = net.connect(server.port, '127.0.0.1');
+    const isUnix = number % 3 !== 0 && number % 2 === 0;
+    const socket = isUnix ? net.connect(join(server.directory, 'a.sock')) : net.connect(server.port, '127.0.0.1');
     await once(socket, 'connect');
     socket.write(Buffer.concat(echoes(texts).map(frame)));
     if (number % 3 === 0) return void socket.resetAndDestroy();
@@ -116,4 +124,18 @@ test('clients that reset, half-close or quit leave no descriptor, and no bytes f
   });
   await Promise.all(lanes);
   await waitUntil('the descriptors are closed', () => descriptors() <= before);
+});
+
+test('a client that blocks and is reset at once is forgotten, and takes no element', async () => {
+  await waitUntil('earlier clients are gone', async () => (await infoNumber(admin, 'connected_clients')) === 1);
+  for (let n = 0; n < 20; n++) {
+    const socket = net.connect(server.port, '127.0.0.1');
+    socket.write('PING\r\n');
+    await once(socket, 'data');
+    socket.write('BLPOP jobs 0\r\n');
+    socket.resetAndDestroy();
+  }
+  await waitUntil('they are gone', async () => (await infoNumber(admin, 'connected_clients')) === 1);
+  await admin.must('RPUSH', 'jobs', 'one');
+  expect(await admin.must('LLEN', 'jobs')).toBe(1);
 });

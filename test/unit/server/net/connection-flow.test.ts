@@ -534,3 +534,16 @@ test('a client that CLIENT KILL has marked runs no further batch, even before it
   expect(world.ran).toHaveLength(1);
   expect(world.socket.destroyed).toBe(true);
 });
+
+test('commands behind a parked one run after a half-close, also if its reply throttles the client', async () => {
+  const world = new World();
+  world.socket.taking = false;
+  world.send(['PARK'], echo('last'));
+  world.connection.onEnd();
+  world.connection.complete(Buffer.from(bulk('x'.repeat(2 * MIB))));
+  await waitUntil('the end', () => {
+    world.socket.drain();
+    return world.socket.destroyed;
+  });
+  expect(world.ran).toEqual(['PARK', 'ECHO']);
+});
