@@ -23,25 +23,16 @@
 
 import type { Peer, Session } from '../../engine/api/session.ts';
 import { ANSWERED, LATER } from '../../engine/api/verdict.ts';
-import type { CommandTiming } from '../../engine/dispatch/command-timing.ts';
-import type { Dispatcher } from '../../engine/dispatch/dispatcher.ts';
-import type { Executor } from '../../engine/dispatch/executor.ts';
 import type { PipelineReader } from '../../engine/dispatch/pipeline-reader.ts';
-import type { PushHub } from '../../engine/pubsub/push-hub.ts';
 import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
-import type { ClientRecords } from '../../engine/stats/client-records.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
-import type { Host } from '../../env/host.ts';
 import { Args } from '../../resp/args.ts';
-import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { NEED_MORE, PROTOCOL_ERROR, RequestReader } from '../../resp/request-reader.ts';
-import type { ClientMemory } from './client-memory.ts';
 import { noteReply, noteRequest } from './command-sizes.ts';
-import { type ConnectionLimits, MAX_ANONYMOUS_INPUT_BYTES, MAX_CLIENT_ARGUMENTS } from './connection-limits.ts';
+import { MAX_ANONYMOUS_INPUT_BYTES, MAX_CLIENT_ARGUMENTS } from './connection-limits.ts';
 import { ConnectionOutput, type OutputOwner } from './connection-output.ts';
-import type { InputBuffers } from './input-buffers.ts';
+import type { ConnectionThread } from './connection-thread.ts';
 import { LocalSocket } from './local-socket.ts';
-import type { Outbox } from './outbox.ts';
 import type { ClientSocket } from './transport.ts';
 import { UnparsedInput } from './unparsed-input.ts';
 
@@ -53,32 +44,6 @@ const BATCH_MS = 4;
 const STAYS = -2;
 
 const NO_ARGS = new Args(0);
-
-/** What the connections of a worker share. */
-export interface ConnectionThread {
-  readonly host: Pick<Host, 'soon' | 'guard'>;
-  readonly dispatcher: Dispatcher;
-  readonly outbox: Outbox;
-  readonly executor: Pick<Executor, 'batch'>;
-  readonly pushes: PushHub;
-  readonly reply: ReplyWriter;
-  readonly pipeline: PipelineReader;
-  readonly counters: Float64Array;
-  readonly limits: ConnectionLimits;
-  readonly inputs: InputBuffers;
-  readonly clientRecords: ClientRecords;
-  readonly clientMemory: ClientMemory;
-  readonly timing: Pick<CommandTiming, 'openSegment' | 'closeSegment'>;
-  readonly loadMeter: { noteBatch(connection: Connection, ms: number): void };
-  /** Sends a connection to worker `to`, with its unparsed input. Called instead of `forget`. */
-  sendAway(session: Session, handle: object, input: Uint8Array, to: number): void;
-  /** Starts a batch: returns the monotonic time in ms, and brings `limits` up to date. */
-  readClock(): number;
-  /** Called once when the connection has closed. */
-  forget(session: Session): void;
-  /** Logs the client's line of CLIENT LIST between two texts. */
-  logClosing(session: Session, before: string, after: string): void;
-}
 
 /** Serves one client on a worker: runs the commands from its socket in order, and enforces its input and output limits. */
 export class Connection implements Peer, OutputOwner {

@@ -91,7 +91,7 @@ test('short replies keep their order when the client stops reading and the kerne
 test('input that arrives during a slow script is answered in order', async () => {
   const [runner, ...others] = await Promise.all(Array.from({ length: 7 }, () => server.connect()));
   const script = runner.call('EVAL', 'while true do end', 0);
-  await waitUntil('the script is slow', async () => String(await admin.call('PING')).includes('BUSY'));
+  await waitUntil('the script is slow', async () => String(await admin.callRaw(['GET', 'any'])).includes('BUSY'));
   const after = runner.pipeline(echoes(textsOf(0, 30)));
   const replies = await Promise.all(others.map((client, i) => client.callRaw(['ECHO', textsOf(i, 1)[0]])));
   expect(replies.map((reply) => reply.toString('latin1', 0, 5))).toEqual(others.map(() => '-BUSY'));

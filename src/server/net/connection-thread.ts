@@ -1,0 +1,41 @@
+/** What a connection needs of its worker. */
+import type { Session } from '../../engine/api/session.ts';
+import type { CommandTiming } from '../../engine/dispatch/command-timing.ts';
+import type { Dispatcher } from '../../engine/dispatch/dispatcher.ts';
+import type { Executor } from '../../engine/dispatch/executor.ts';
+import type { PipelineReader } from '../../engine/dispatch/pipeline-reader.ts';
+import type { PushHub } from '../../engine/pubsub/push-hub.ts';
+import type { ClientRecords } from '../../engine/stats/client-records.ts';
+import type { Host } from '../../env/host.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { ClientMemory } from './client-memory.ts';
+import type { Connection } from './connection.ts';
+import type { ConnectionLimits } from './connection-limits.ts';
+import type { InputBuffers } from './input-buffers.ts';
+import type { Outbox } from './outbox.ts';
+
+/** What the connections of a worker share. */
+export interface ConnectionThread {
+  readonly host: Pick<Host, 'soon' | 'guard'>;
+  readonly dispatcher: Dispatcher;
+  readonly outbox: Outbox;
+  readonly executor: Pick<Executor, 'batch'>;
+  readonly pushes: PushHub;
+  readonly reply: ReplyWriter;
+  readonly pipeline: PipelineReader;
+  readonly counters: Float64Array;
+  readonly limits: ConnectionLimits;
+  readonly inputs: InputBuffers;
+  readonly clientRecords: ClientRecords;
+  readonly clientMemory: ClientMemory;
+  readonly timing: Pick<CommandTiming, 'openSegment' | 'closeSegment'>;
+  readonly loadMeter: { noteBatch(connection: Connection, ms: number): void };
+  /** Sends a connection to worker `to`, with its unparsed input. Called instead of `forget`. */
+  sendAway(session: Session, handle: object, input: Uint8Array, to: number): void;
+  /** Starts a batch: returns the monotonic time in ms, and brings `limits` up to date. */
+  readClock(): number;
+  /** Called once when the connection has closed. */
+  forget(session: Session): void;
+  /** Logs the client's line of CLIENT LIST between two texts. */
+  logClosing(session: Session, before: string, after: string): void;
+}
