@@ -70,6 +70,10 @@ sed -i -e 's/^        \$master debug sleep 10$/        exec kill -SIGSTOP [srv 0
 # In the same way a signal keeps a replica away, whose link belongs to another worker than DEBUG SLEEP.
 sed -i '/\$slave multi/,/\$slave exec/c\exec kill -SIGSTOP [srv 0 pid]; $master client kill type replica; after [expr {int($delay*1000)}]; exec kill -SIGCONT [srv 0 pid]' \
   "$copy/tests/integration/replication-psync.tcl"
+# The write that must come before FAILOVER has another worker, so its reply is awaited. The replicas notice the lost link a moment later.
+sed -i -e '/^    test {failover aborts if target rejects sync request}/,$ {' -e 's/\$rd SET FOO BAR$/&; set written [$rd read]/; s/\[\$rd read\] "OK"/$written "OK"/' \
+  -e 's/# We need to make sure the nodes actually sync back up/wait_for_condition 100 100 {[s 0 sync_partial_ok] + [s 0 sync_full] >= $initial_psyncs + $initial_syncs + 2} else {fail "no syncs"}/' \
+  -e '}' "$copy/tests/integration/failover.tcl"
 # Another thread writes the log, so a line can come after the reply.
 sed -i 's/^proc verify_log_message .*/&\n    catch {wait_for_log_messages $srv_idx [list $pattern] $from_line 100 20}/' "$copy/tests/support/util.tcl"
 sed -i 's/.*r psync replicationid offset_str.*/&; verify_log_message 0 "*wrong offset*" 0/' "$copy/tests/integration/replication.tcl"
@@ -152,7 +156,9 @@ counts=(0 0 0)
 last_counts() { [[ $(tail -n 1 "$1") =~ ^([0-9]+)\ passed,\ ([0-9]+)\ failed,\ ([0-9]+)\ skipped$ ]]; }
 run() { # run SERVER UNIT...
   [[ $# -gt 1 ]] || return 0
-  XDG_CACHE_HOME=$work "$suite" ${SUITE_LOG:+-o "$SUITE_LOG"} -s "$skips" "$@" | tee "$work/log" | sed '$d' || true
+  XDG_CACHE_HOME=$work "$suite" -o "${SUITE_LOG:-$work/full}" -s "$skips" "$@" | tee "$work/log" | sed '$d' || true
+  # The suite names only the tests that failed. The lines after a name say why.
+  grep -aE -A 3 '^\[(err|exception|timeout)\]' "${SUITE_LOG:-$work/full}/log" | grep -avE '^(\[ok\]|--$)' | cut -c 1-400 | sed 's/^/  | /' || true
   if last_counts "$work/log"; then
     for i in 0 1 2; do counts[i]=$((counts[i] + BASH_REMATCH[i + 1])); done
   else

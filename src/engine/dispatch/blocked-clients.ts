@@ -230,7 +230,7 @@ export class BlockedClients implements WaitingClients {
     };
     session.blocked = blocked;
     session.park();
-    this.clients.setFlag(session.record, CLIENT_FLAG.waiting, true);
+    this.clients.setFlag(session.record, CLIENT_FLAG.blocked, true);
     this.blocked.set(session.id, blocked);
     if (awaited !== null) this.asking.add(blocked);
     if (deadlineMs === NEVER_MS) return;
@@ -267,7 +267,7 @@ export class BlockedClients implements WaitingClients {
     this.forget(blocked);
     session.blocked = null;
     if (session.peer === null) return;
-    this.clients.setFlag(session.record, CLIENT_FLAG.waiting, false);
+    this.clients.setFlag(session.record, CLIENT_FLAG.blocked, false);
     this.answers!.runAgain(session, command, args);
   }
 
@@ -421,7 +421,7 @@ export class BlockedClients implements WaitingClients {
     this.forget(blocked);
     session.blocked = null;
     if (session.peer === null) return;
-    this.clients.setFlag(session.record, CLIENT_FLAG.waiting, false);
+    this.clients.setFlag(session.record, CLIENT_FLAG.blocked, false);
     for (const shard of shards) executor.batch.touch(shard);
     // A timeout shows something too: that the keys were empty.
     for (const { shard } of blocked.requests) {

@@ -118,6 +118,8 @@ export const CLIENT_FLAG = {
   master: 1 << 12,
   /** The client has sent READONLY in cluster mode. */
   readsReplica: 1 << 13,
+  /** The client has a ticket in its claim word. ClientInfo shows it as `waiting` until some thread has claimed that. */
+  blocked: 1 << 14,
 } as const;
 
 export interface ClientRecordsMemory {
@@ -605,7 +607,7 @@ export class ClientRecords {
       fd: i32[w + FD],
       createdMs: f64[d + D_CREATED],
       lastMs: f64[d + D_LAST],
-      flags: i32[w + FLAGS],
+      flags: this.shownFlags(record),
       db: i32[w + DB],
       resp: i32[w + RESP],
       commandId: i32[w + COMMAND],
@@ -623,6 +625,13 @@ export class ClientRecords {
       outputBytes: f64[d + D_OUTPUT],
       totalBytes: f64[d + D_TOTAL],
     };
+  }
+
+  /** A client that another worker has served does not wait any more, although its own worker may not know that yet. */
+  private shownFlags(record: number): number {
+    const flags = this.i32[record * RECORD_WORDS + FLAGS];
+    const isUnserved = (flags & CLIENT_FLAG.blocked) !== 0 && (this.claimTicket(record) & 1) === 0;
+    return (flags & ~CLIENT_FLAG.blocked) | (isUnserved ? CLIENT_FLAG.waiting : 0);
   }
 
   private writeText(record: number, name: TextName, text: string): void {

@@ -44,6 +44,7 @@ import { createServerSamples, ServerSamples } from '../../../src/engine/stats/se
 import { createShardLoads, ShardLoads } from '../../../src/engine/stats/shard-loads.ts';
 import { createSlotLoads, SlotLoads } from '../../../src/engine/stats/slot-loads.ts';
 import { createSlowLog, SlowLog } from '../../../src/engine/stats/slow-log.ts';
+import { systemClock } from '../../../src/env/clock.ts';
 import { COMMANDS, FEATURES } from '../../../src/features/list.ts';
 import { Args } from '../../../src/resp/args.ts';
 import { ReplyWriter } from '../../../src/resp/reply-writer.ts';
@@ -225,7 +226,7 @@ export class InProcess {
   /** The Unix time in ms that the next commands see. Tests may change it. */
   nowMs = 1_700_000_000_000;
   /** The clock that measures command durations. */
-  uptimeMs: () => number = () => performance.now();
+  uptimeMs: () => number = systemClock.uptimeMs;
   readonly timing: CommandTiming;
   readonly blocked: BlockedClients;
   readonly watches: Watches;
@@ -280,9 +281,10 @@ export class InProcess {
         access.process[PROCESS.notify] |= NOTIFY.keyspaceEvents;
       },
     });
-    // Work that takes more than one event loop iteration is left for the test to continue.
+    // Work that takes more than one event loop iteration is left for the test to continue. Only a test's own clock ends a slice, because
+    // the system may suspend this thread at any time.
     const cleanup = new DeferredCleanup(
-      () => this.uptimeMs(),
+      () => (this.uptimeMs === systemClock.uptimeMs ? 0 : this.uptimeMs()),
       () => {},
     );
     const scripting = new ScriptRuntime(

@@ -40,6 +40,7 @@ import { createLatencyHistograms, LatencyHistograms } from '../../../../src/engi
 import { COUNTER_NAMES } from '../../../../src/engine/stats/server-counters.ts';
 import { createShardLoads, ShardLoads } from '../../../../src/engine/stats/shard-loads.ts';
 import { createSlowLog, SlowLog } from '../../../../src/engine/stats/slow-log.ts';
+import { systemClock } from '../../../../src/env/clock.ts';
 import { SlotPlacement } from '../../../../src/features/cluster/redirects/slot-placement.ts';
 import { createSlotTable, SlotTable } from '../../../../src/features/cluster/redirects/slot-table.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
@@ -204,9 +205,10 @@ export class RigWorker {
       byId: () => null,
       noteAllChanges() {},
     });
-    // Work that takes more than one event loop iteration is left for the test to continue.
+    // Work that takes more than one event loop iteration is left for the test to continue. Only a test's own clock ends a slice, because
+    // the system may suspend this thread at any time.
     const cleanup = new DeferredCleanup(
-      () => rig.uptimeMs(),
+      () => (rig.uptimeMs === systemClock.uptimeMs ? 0 : rig.uptimeMs()),
       () => {},
     );
     const scripting = new ScriptRuntime(
@@ -363,7 +365,7 @@ export class WorkerRig {
   readonly slotTable: SlotTable | null;
   nowMs = 1_700_000_000_000;
   /** The clock that measures command durations. */
-  uptimeMs: () => number = () => performance.now();
+  uptimeMs: () => number = systemClock.uptimeMs;
   private seed = 1;
 
   constructor(options: RigOptions = {}) {
