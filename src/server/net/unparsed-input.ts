@@ -14,6 +14,16 @@ const LONG_BYTES = 64 * 1024;
 const HUGE_FRAME_BYTES = 4 * 2 ** 20;
 const LAST_READ_BYTES = 512 * 1024;
 
+/**
+ * Returns the size of a buffer that needs `minBytes`, and would like `wantedBytes`. Long buffers of unknown final length get powers of two:
+ * with so few sizes, InputBuffers has a spare one for each.
+ */
+function grownBytes(minBytes: number, wantedBytes: number, frameBytes: number): number {
+  if (minBytes <= Math.max(LONG_BYTES, frameBytes) || minBytes > HUGE_FRAME_BYTES)
+    return Math.max(minBytes, wantedBytes);
+  return 2 ** Math.max(Math.ceil(Math.log2(minBytes)), Math.floor(Math.log2(wantedBytes)));
+}
+
 /** Holds the bytes that a connection has received but not run, as buf[start, end). */
 export class UnparsedInput {
   /** The buffer, or null if there is no input. */
@@ -100,7 +110,9 @@ export class UnparsedInput {
     const { buf, start, end, bytes } = this;
     const old = buf === null ? 0 : buf.length;
     const reuses = buf !== null && bytes <= start && bytes + length <= old && !isLasting(buf);
-    const into = reuses ? buf : this.newBuffer(Math.max(bytes + length, bytes * 2 > old ? old * 2 : old), frameBytes);
+    const into = reuses
+      ? buf
+      : this.newBuffer(grownBytes(bytes + length, bytes * 2 > old ? old * 2 : old, frameBytes), frameBytes);
     buf?.copy(into, 0, start, end);
     if (buf !== null && !reuses) this.buffers.give(buf);
     this.buf = into;
