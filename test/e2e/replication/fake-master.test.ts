@@ -142,14 +142,18 @@ test('no command of the master runs after CLIENT KILL', async () => {
   const { link, client, replica } = await group.start({ workers: 1 });
   const { offset } = link;
   await client.must('PING');
-  // The worker finds both sockets readable in the same event loop turn.
+  // The worker finds both sockets readable in the same event loop turn. With io_uring it may read the master first.
   replica.signal('SIGSTOP');
-  const killed = client.call('CLIENT', 'KILL', 'TYPE', 'master');
+  const replies = client.pipeline([
+    ['CLIENT', 'KILL', 'TYPE', 'master'],
+    ['EXISTS', 'late'],
+  ]);
   link.send([['SET', 'late', 1]]);
   replica.signal('SIGCONT');
-  expect(await killed).toBe(1);
-  expect((await group.master.next()).request).toEqual([HISTORY, String(offset + 1)]);
-  expect(await client.call('EXISTS', 'late')).toBe(0);
+  const [killed, existed] = await replies;
+  expect(killed).toBe(1);
+  expect((await group.master.next()).request).toEqual([HISTORY, String((existed === 1 ? link.offset : offset) + 1)]);
+  expect(await client.call('EXISTS', 'late')).toBe(existed);
 });
 
 test('failing commands can be skipped and counted, or made fatal with propagation-error-behavior', async () => {

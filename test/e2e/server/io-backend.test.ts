@@ -19,7 +19,11 @@ let admin: RespClient;
 
 beforeAll(async () => {
   const options = { appendonly: 'no', 'enable-debug-command': 'yes', 'busy-reply-threshold': 10, unixsocket: 'a.sock' };
-  server = await servers.start({ command: serverUnderTest(), options, skeinOptions: { workers: 2, shards: 2 } });
+  server = await servers.start({
+    command: serverUnderTest(),
+    options,
+    skeinOptions: { workers: 2, shards: 2, 'io-backend': 'auto' },
+  });
   admin = await server.connect();
 });
 afterAll(() => servers.removeAll());

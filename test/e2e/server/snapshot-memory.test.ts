@@ -47,7 +47,8 @@ describeSkein('the memory of a snapshot', () => {
     const server = await servers.start(start);
     const client = await server.connect();
     await fill(client);
-    await client.must('CONFIG', 'SET', 'rdb-key-save-delay', 200);
+    // The snapshot is slow until a write waits, however slow the writers are.
+    await client.must('CONFIG', 'SET', 'rdb-key-save-delay', 20_000);
     await client.must('BGSAVE');
     let over = false;
     const storm = Array.from({ length: WRITERS }, (_, share) => writeStorm(server, share, () => over));
@@ -57,6 +58,7 @@ describeSkein('the memory of a snapshot', () => {
       max = Math.max(max, await infoNumber(client, 'current_cow_size'));
       waited = Math.max(waited, await infoNumber(client, 'snapshot_waiting_writes'));
       expect(String(await client.call('GET', 'k:7')).length).toBe(600);
+      if (waited > 0) await client.must('CONFIG', 'SET', 'rdb-key-save-delay', 100);
     }
     const throttledWrites = await infoNumber(client, 'snapshot_throttled_writes');
     await client.must('SET', 'after', 'it goes on');

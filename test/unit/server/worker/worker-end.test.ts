@@ -18,6 +18,7 @@ function ends(inProcess: InProcess): boolean {
     featureParts: [],
     durability: { drainAll() {} },
     doorbell: { close() {} },
+    transport: { close() {} },
     control: { send() {} },
     host: { exit: () => (hasEnded = true) },
   } as unknown as WorkerThread);
