@@ -94,6 +94,8 @@ test('short replies keep their order when the client stops reading and the kerne
 
 test('input that arrives during a slow script is answered in order', async () => {
   const [runner, ...others] = await Promise.all(Array.from({ length: 7 }, () => server.connect()));
+  // Older versions of Node.js cannot give a connection to a worker that runs a script.
+  for (const client of others) await client.must('PING');
   const script = runner.call('EVAL', 'while true do end', 0);
   await waitUntil('the script is slow', async () => String(await admin.callRaw(['GET', 'any'])).includes('BUSY'));
   const after = runner.pipeline(echoes(textsOf(0, 30)));
