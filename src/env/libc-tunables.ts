@@ -2,9 +2,9 @@
 import { availableParallelism } from 'node:os';
 import { needsHugePagesFromLibc } from './huge-pages.ts';
 
-/** By default each thread has a heap that keeps its own peak. Only TLS calls malloc often, so this many cores can share a heap and its lock. */
+/** glibc would give each thread a heap that keeps its own peak. Commands rarely call malloc, so this many cores share a heap and its lock. */
 const CORES_PER_HEAP = 4;
-/** By default a heap keeps up to 64 MB of free space once a large block was freed. */
+/** These thresholds make a heap return free space. Without them it keeps up to 64 MB once a large block was freed. */
 const THRESHOLDS = [`mmap_threshold=${2 ** 20}`, `trim_threshold=${4 * 2 ** 20}`];
 
 /** Returns the value for GLIBC_TUNABLES. */

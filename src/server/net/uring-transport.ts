@@ -1,6 +1,6 @@
 /**
- * Serves the plain sockets of a worker through io_uring: a turn takes the input of all of them, runs it, and sends all replies, with one
- * system call. TLS stays with Node.js.
+ * Serves the plain sockets of a worker through io_uring: a turn takes the input of all of them, runs it, and sends all replies, with few
+ * system calls. TLS stays with Node.js.
  *
  * The thread has two things to wait in, the ring and the event loop of Node.js. Each watches the other:
  *
