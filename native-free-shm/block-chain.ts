@@ -180,6 +180,11 @@ export abstract class ChainAppender {
     releaseBlocks(this.pool, this.shape, this.chain, this.firstKeptBlock());
   }
 
+  /** Works like `resetChain`. No reader may need a byte of the chain, and every appender must call `moveTo` before it goes on. */
+  protected restartAt(position: number): void {
+    resetChain(this.pool.memory, this.shape, this.chain, position);
+  }
+
   private firstKeptBlock(): number {
     return Math.min(Math.floor(this.keptFrom() / this.blockBytes), this.chain.f64[this.chain.topBlock] + 1);
   }

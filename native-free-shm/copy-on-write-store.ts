@@ -25,11 +25,12 @@ const NOTE_BYTES = 16;
 const KEY_AT = 12;
 const KEY_BYTES = 4;
 const HELD = 1 << 24;
-const WORDS_BYTES = 40;
+const WORDS_BYTES = 48;
 /** Float64 words. "Others" are the readers of block-versions.ts. */
 const CAPTURING = 1;
 const STORED_BY_OTHERS = 2;
 const HELD_BY_OTHERS = 3;
+const REQUESTED_GRANULES = 4;
 /** The space to reserve besides a copy: for its note, and for growth of the table. */
 const NOTE_CAPACITY_BYTES = 512 * 1024;
 
@@ -96,6 +97,20 @@ export class CopyOnWriteStore implements CaptureSink {
   end(): void {
     this.counts[CAPTURING] = 0;
     this.live.endCapture();
+    this.withdrawRequest();
+  }
+
+  /** Announces a change that would keep `bytes` old bytes. If they exceed the gauge's bound, it is full until they fit or until `end`. */
+  requestCapacity(bytes: number): void {
+    const granules = granulesOf(bytes);
+    if (this.gauge?.request(granules) !== true) return;
+    this.withdrawRequest();
+    this.counts[REQUESTED_GRANULES] = granules;
+  }
+
+  private withdrawRequest(): void {
+    this.gauge?.withdraw(this.counts[REQUESTED_GRANULES]);
+    this.counts[REQUESTED_GRANULES] = 0;
   }
 
   /** Frees up to `budget` buckets of notes and what they keep. Returns true if there is more. Call after `end`. */

@@ -1,7 +1,8 @@
 /**
  * Counts the memory that all snapshots of the process use (copy-on-write-store.ts), and compares it with a bound.
  *
- *   words   Int32: | granules in use | bound in granules, 0 = none | times the bound was reached |       a granule is 16 bytes
+ *   words   Int32: | granules in use | bound in granules, 0 = none | times the bound was reached | granules that waiting writes need |
+ *           a granule is 16 bytes
  *
  * Any thread adds atomically; the thread that takes the snapshot sets the bound.
  *
@@ -12,6 +13,7 @@ export const SNAPSHOT_GAUGE_WORDS = 16;
 const USED = 0;
 const BOUND = 1;
 const TIMES = 2;
+const REQUESTED = 3;
 const GRANULE_BYTES = 16;
 
 /** Counts the memory of all snapshots in granules of 16 bytes, and calls `onFull` when it grows beyond the bound. */
@@ -36,14 +38,30 @@ export class SnapshotMemoryGauge {
     if (granules > 0 && bound !== 0 && used > bound && this.onFull()) Atomics.add(words, at + TIMES, 1);
   }
 
+  /** Counts granules that a write needs, and calls `onFull`. Returns false, and does neither, if they are within the bound. */
+  request(granules: number): boolean {
+    const { words, at } = this;
+    const bound = words[at + BOUND];
+    if (bound === 0 || Atomics.load(words, at + USED) + granules <= bound) return false;
+    Atomics.add(words, at + REQUESTED, granules);
+    if (this.onFull()) Atomics.add(words, at + TIMES, 1);
+    return true;
+  }
+
+  /** Takes back granules for which `request` has returned true. */
+  withdraw(granules: number): void {
+    Atomics.sub(this.words, this.at + REQUESTED, granules);
+  }
+
   setBound(bytes: number): void {
     Atomics.store(this.words, this.at + BOUND, Math.min(Math.ceil(bytes / GRANULE_BYTES), 2 ** 31 - 1));
   }
 
-  /** Returns true if less than three quarters of the bound is in use, or if there is no bound. */
+  /** Returns true if less than three quarters of the bound is in use or requested, or if there is no bound. */
   hasCapacity(): boolean {
     const bound = Atomics.load(this.words, this.at + BOUND);
-    return bound === 0 || Atomics.load(this.words, this.at + USED) < bound * 0.75;
+    const needed = Atomics.load(this.words, this.at + USED) + Atomics.load(this.words, this.at + REQUESTED);
+    return bound === 0 || needed < bound * 0.75;
   }
 
   usedBytes(): number {

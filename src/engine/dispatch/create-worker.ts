@@ -2,6 +2,7 @@
 
 import type { DeferredCleanup } from '../../../native-free-shm/deferred-cleanup.ts';
 import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
+import { pageDiscarder } from '../../env/page-advice.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { StreamLog } from '../../storage/backlog/stream-log.ts';
@@ -108,6 +109,8 @@ export function executorParts(parts: WorkerParts): Omit<ExecutorParts, 'ctx'> {
     latches: access.latches,
     headers: access.headers,
     versions: access.versions,
+    snapshots: access.snapshots,
+    pageDiscarder,
     process: access.process,
     latchPriority: access.latchPriority,
     doorbell: access.doorbells[FIRST_WORKER + rings.worker],

@@ -33,6 +33,7 @@ import type { ReadTracking } from '../pubsub/read-tracking.ts';
 import { BatchEffects } from './batch-effects.ts';
 import { CommandLatches, type CommandLatchParts } from './command-latches.ts';
 import { noteWaits } from './durability-waits.ts';
+import { type HugeWriteParts, HugeWrites, MIN_HUGE_VALUE_BYTES } from './huge-writes.ts';
 import { KeyLocks } from './key-locks.ts';
 import type { MemoryBudget } from './memory-budget.ts';
 import { VersionedCommands } from './modes/versioned-commands.ts';
@@ -57,7 +58,7 @@ const LARGEST_OWN_BLOCK_BYTES = 128 * 1024;
 /** Memory that commands with the flag `denyoom` leave to the others (EXPIRE, RENAME, LTRIM …). */
 const EMERGENCY_BYTES = 1 << 20;
 
-export interface ExecutorParts extends CommandLatchParts {
+export interface ExecutorParts extends CommandLatchParts, HugeWriteParts {
   commands: CommandTable;
   journals: readonly Journal[];
   headers: readonly ShardHeader[];
@@ -106,6 +107,7 @@ export class Executor {
   private readonly awaitShardTime: (() => void) | undefined;
   private readonly journals: readonly Journal[];
   private readonly shown: ShownKeys;
+  private readonly huge: HugeWrites;
   private readonly headers: readonly ShardHeader[];
   private readonly stateWords: Int32Array;
   private readonly fail: (error: unknown) => never;
@@ -127,6 +129,7 @@ export class Executor {
     this.memory = parts.memory;
     this.usage = ctx.ks.usage;
     this.large = ctx.large;
+    this.huge = new HugeWrites(parts);
     this.awaitJournal = parts.awaitJournal;
     this.fail = parts.fail;
     this.journals = parts.journals;
@@ -147,7 +150,7 @@ export class Executor {
       if (this.journalLags()) return BUSY;
       if (this.hasLargeValues(command, args)) {
         if (!latching.acquire()) return BUSY;
-        if (!this.copyLargeValues(command, args)) return GATE;
+        if (!this.copyLargeValues(command, args, db)) return GATE;
       }
     }
     const isFree = ctx.heldCount === 1 && latching.latches[ctx.held[0]].tryAcquire();
@@ -175,7 +178,7 @@ export class Executor {
       }
       if (this.hasLargeValues(command, args)) {
         if (!latching.acquireWaiting(priority)) return BUSY;
-        if (!this.copyLargeValues(command, args)) return GATE;
+        if (!this.copyLargeValues(command, args, db)) return GATE;
       }
     }
     return latching.acquireWaiting(priority) ? this.runHeld(command, args, reply, db, noTouch) : BUSY;
@@ -483,18 +486,18 @@ export class Executor {
    * Allocates private blocks for long values under the latches, releases the latches, and copies the values. If memory is short, the
    * command replies with the error later. Returns false if checkState does.
    */
-  private copyLargeValues(command: Command, args: Args): boolean {
+  private copyLargeValues(command: Command, args: Args, db: number): boolean {
+    const { ctx, huge } = this;
+    const valueArgs = longValueArgs(command, args);
+    const keyArgOf = (arg: number): number => (command.oneKey ? 1 : arg - 1);
+    const shardOf = (arg: number): number => (command.oneKey ? ctx.held[0] : ctx.shardOfArg[arg - 1]);
+    const hugeArgs = valueArgs.filter((arg) => args.length(arg) >= MIN_HUGE_VALUE_BYTES);
+    for (const arg of hugeArgs) huge.announce(args, keyArgOf(arg), shardOf(arg), db, args.length(arg));
     if (!this.checkState()) return false;
-    const ctx = this.ctx;
-    const { first, step } = command.spec.storedValues!;
-    for (let arg = first; arg < args.count; arg += step) {
-      if (args.length(arg) > MAX_LATCHED_BYTES) {
-        const { arena } = ctx.spaces[command.oneKey ? ctx.held[0] : ctx.shardOfArg[arg - 1]];
-        if (!this.large.prepare(arena, args, arg)) break;
-      }
-      if (step === 0) break;
-    }
+    for (const arg of hugeArgs) huge.prepare(shardOf(arg), args.length(arg));
+    for (const arg of valueArgs) if (!this.large.prepare(ctx.spaces[shardOf(arg)].arena, args, arg)) break;
     this.latching.release();
+    huge.finish();
     this.large.fill(args);
     return true;
   }
@@ -507,4 +510,13 @@ export class Executor {
       this.answerFailure(error, reply, start, command);
     }
   }
+}
+
+/** Returns the indices of the arguments that the command stores, and that are too long to copy under a latch. */
+function longValueArgs(command: Command, args: Args): number[] {
+  const { first, step } = command.spec.storedValues!;
+  const found: number[] = [];
+  for (let arg = first; arg < args.count; arg += step || args.count)
+    if (args.length(arg) > MAX_LATCHED_BYTES) found.push(arg);
+  return found;
 }

@@ -19,6 +19,8 @@ export class FreePages {
   private readonly host: Host;
   private isScheduled = false;
   private returnedBytes = 0;
+  private lastDataBytes = 0;
+  private ticksOfGrowth = 0;
   private hasAskedForHugePages = false;
 
   constructor(access: ShardAccess, settings: SettingsStore, host: Host) {
@@ -32,7 +34,11 @@ export class FreePages {
   tick(mayPrefault: boolean): void {
     const dataBytes = this.access.liveBytes();
     if (dataBytes >= MIN_HUGE_BYTES && !this.hasAskedForHugePages) this.askForHugePages();
-    const maxGrowthBytes = mayPrefault ? (this.settings.number('maxmemory') || Infinity) - dataBytes : 0;
+    this.ticksOfGrowth = dataBytes > this.lastDataBytes ? this.ticksOfGrowth + 1 : 0;
+    this.lastDataBytes = dataBytes;
+    // A single huge value, and its record in the journal, say nothing about what comes next.
+    const goesOn = this.ticksOfGrowth > 1 || this.access.snapshotMemory.usedBytes() >= MIN_HUGE_BYTES;
+    const maxGrowthBytes = mayPrefault && goesOn ? (this.settings.number('maxmemory') || Infinity) - dataBytes : 0;
     for (const keeper of this.keepers) keeper.plan(this.host.clock.uptimeMs(), maxGrowthBytes);
     this.schedule();
   }

@@ -101,6 +101,15 @@ export class Journal extends RecordLog {
     this.nowMs = nowMs;
   }
 
+  /** Gives all blocks back whose records are written, also the last one, which may lie in the middle of the others' pages. */
+  releaseWritten(): void {
+    const { i32, words } = this;
+    const head = this.latchedHead();
+    if (this.written() !== head) return this.trim();
+    i32[words.epoch]++;
+    this.restartAt(head);
+  }
+
   /** Returns the same as `head`, without atomic operations. The latch must be held. */
   latchedHead(): number {
     return this.f64[this.words.head];

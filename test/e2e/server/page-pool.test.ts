@@ -41,6 +41,19 @@ test('shards that peak one after the other share their pages, and a journal give
   );
 });
 
+test('a huge value that is set again and again takes turns with its record in the pages of two', async () => {
+  const { server, client } = await start('yes');
+  for (const fill of 'abcde') {
+    await client.must('SET', 'huge', Buffer.alloc(32 * MIB, fill));
+    expect(await infoNumber(client, 'allocator_resident')).toBeLessThan(80 * MIB);
+  }
+  await client.must('APPEND', 'huge', 'end');
+  await server.kill();
+  const options = { appendonly: 'yes' };
+  const again = await servers.start({ command: serverUnderTest(), options, directory: server.directory });
+  expect(String(await (await again.connect()).must('GETRANGE', 'huge', -4, -1))).toBe('eend');
+});
+
 test('free pages go back to the system if INFO says so, and the data beside them stays', async () => {
   const { client } = await start('no');
   const [doomed, kept] = [[], []] as string[][];

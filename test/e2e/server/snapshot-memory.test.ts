@@ -77,6 +77,26 @@ describeSkein('the memory of a snapshot', () => {
     for (let key = 0; key < KEYS; key += 7) expect(await reader.call('GET', `k:${key}`)).toBe(value(key, 0));
   });
 
+  test('a huge value that would exceed the limit waits before it takes memory, unless its key is new', async () => {
+    const start = { command: serverUnderTest(), skeinOptions: { shards: 1, 'snapshot-memory': '8mb' } };
+    const server = await servers.start(start);
+    const [client, writer] = [await server.connect(), await server.connect()];
+    const huge = (fill: string) => Buffer.alloc(17 * 2 ** 20, fill);
+    await fill(client);
+    await writer.must('SET', 'huge', huge('a'));
+    await client.must('CONFIG', 'SET', 'rdb-key-save-delay', 10_000_000);
+    await client.must('BGSAVE');
+    await writer.must('SET', 'new', huge('b'));
+    const replaced = writer.must('SET', 'huge', huge('c'));
+    await waitUntil('the write waits', async () => (await infoNumber(client, 'snapshot_waiting_writes')) === 1);
+    expect(String(await client.must('GETRANGE', 'huge', 0, 0))).toBe('a');
+    await client.must('CONFIG', 'SET', 'rdb-key-save-delay', 0);
+    await replaced;
+    expect(String(await client.must('GETRANGE', 'huge', 0, 0))).toBe('c');
+    await waitUntil('the snapshot', async () => (await infoNumber(client, 'rdb_bgsave_in_progress')) === 0);
+    expect(await infoNumber(client, 'rdb_last_cow_size')).toBeLessThan(BOUND_BYTES);
+  });
+
   test('aborting a snapshot resumes the waiting writes', async () => {
     const start = {
       command: serverUnderTest(),
