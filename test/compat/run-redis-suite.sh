@@ -70,6 +70,9 @@ sed -i -e 's/^        \$master debug sleep 10$/        exec kill -SIGSTOP [srv 0
 # In the same way a signal keeps a replica away, whose link belongs to another worker than DEBUG SLEEP.
 sed -i '/\$slave multi/,/\$slave exec/c\exec kill -SIGSTOP [srv 0 pid]; $master client kill type replica; after [expr {int($delay*1000)}]; exec kill -SIGCONT [srv 0 pid]' \
   "$copy/tests/integration/replication-psync.tcl"
+# Another worker serves PSYNC while EXEC runs, so a replica that is not stopped can be back before the backlog overflows.
+sed -i '/# force the replica to try another full sync/,/\$master exec/ {s/\$master multi/exec kill -SIGSTOP [srv -1 pid]; &/; s/\$master exec/&; wait_for_condition 100 10 {[s 0 connected_slaves] == 0} else {fail "not killed"}; exec kill -SIGCONT [srv -1 pid]/}' \
+  "$copy/tests/integration/replication.tcl"
 # The write that must come before FAILOVER has another worker, so its reply is awaited. The replicas notice the lost link a moment later.
 sed -i -e '/^    test {failover aborts if target rejects sync request}/,$ {' -e 's/\$rd SET FOO BAR$/&; set written [$rd read]/; s/\[\$rd read\] "OK"/$written "OK"/' \
   -e 's/# We need to make sure the nodes actually sync back up/wait_for_condition 100 100 {[s 0 sync_partial_ok] + [s 0 sync_full] >= $initial_psyncs + $initial_syncs + 2} else {fail "no syncs"}/' \

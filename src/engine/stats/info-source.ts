@@ -99,8 +99,8 @@ export interface InfoSource {
   diskBroken(): boolean;
   /** Returns how often commands have waited for a shard. */
   latchWaits(shard: number): number;
-  /** Returns the number of fsyncs that took longer than 2 s. */
-  delayedSyncs(): number;
+  /** Returns the number of fsyncs by group commits, of the group commits that had any, or of those that took longer than 2 s. */
+  syncStatistic(name: 'syncs' | 'commits' | 'delayedSyncs'): number;
   /** Returns the state of CLIENT PAUSE. `endMs` is a monotonic time, or 0 without a pause. `all` is true if it pauses reads, too. */
   pauseState(): { endMs: number; all: boolean };
   clockMicros(): number;

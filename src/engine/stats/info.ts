@@ -254,7 +254,9 @@ function persistence(source: InfoSource, fields: InfoFields): void {
   fields.add('aof_current_size', saves[SAVE.baseBytes] + sum(journals, (journal) => journal.fileBytes()));
   fields.add('aof_pending_rewrite', saves[SAVE.rewriteScheduled]);
   fields.add('aof_pending_bio_fsync', journals.filter((journal) => journal.written() > journal.durable()).length);
-  fields.add('aof_delayed_fsync', source.delayedSyncs());
+  fields.add('aof_delayed_fsync', source.syncStatistic('delayedSyncs'));
+  fields.add('aof_fsyncs', source.syncStatistic('syncs'));
+  fields.add('aof_group_commits', source.syncStatistic('commits'));
   fields.add(
     'aof_buffer_length',
     sum(journals, (journal) => journal.head() - journal.written()),

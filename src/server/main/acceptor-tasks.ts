@@ -32,6 +32,7 @@ export function acceptorTasks(acceptor: Acceptor): PeriodicTask[] {
       run: () => freePages.tick(!acceptor.containerWatch.isNear),
     },
     { name: 'start journal threads that are needed', everyMs: 100, run: () => journalThreads.tick() },
+    { name: 'create the commit log when it is needed', everyMs: 100, run: () => acceptor.commitLog.tick() },
     { name: 'start and end workers', everyMs: 100, run: () => acceptor.pool.tick() },
     {
       name: 'give out connections that wait for a worker',

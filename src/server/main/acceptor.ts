@@ -27,6 +27,7 @@ import { readerWorks } from '../net/socket-adoption.ts';
 import { NOTICES, SocketPassage, socketWay } from '../net/socket-passage.ts';
 import { TcpListeners } from '../net/tcp-listeners.ts';
 import { TlsStore } from '../net/tls-store.ts';
+import { CommitLogKeeper } from '../persistence/commit-log-keeper.ts';
 import { DataDirectory, dataSetLocation } from '../persistence/data-directory.ts';
 import { claimNumber, noteClaim } from '../persistence/directory-claim.ts';
 import { JournalRenewal } from '../persistence/journal-renewal.ts';
@@ -92,6 +93,7 @@ export class Acceptor {
   readonly saving: Saving;
   readonly freePages: FreePages;
   readonly journalThreads: JournalThreads;
+  readonly commitLog: CommitLogKeeper;
   readonly latchHolds: LatchHoldReport;
   readonly clientPause: ClientPause;
   readonly newConnections: NewConnections;
@@ -188,9 +190,11 @@ export class Acceptor {
     });
     this.clientPause = new ClientPause(access, () => access.wakeWorkers(), host);
     this.stream = new StreamLog(memory.replication, (worker) => access.wakeWorker(worker));
+    this.commitLog = new CommitLogKeeper({ host, settings, log, access, memory: journal });
     this.shutdown = new Shutdown({
       ...{ host, log, settings, access, journal, supervisor },
       hooks: this.featureParts,
+      removeCommitLog: () => this.commitLog.remove(),
       isBusy: () => runningScripts.isBusy(settings.number('busy-reply-threshold'), host.clock.uptimeMs()),
       hasJournalThread: () => this.journalThreads.startIfNeeded(),
       save: () => snapshots.save(() => {}, false),

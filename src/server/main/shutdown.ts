@@ -65,6 +65,8 @@ export interface ShutdownParts {
   isBusy: () => boolean;
   /** Starts the journal thread if the journal has just been turned on. Returns false if there never was a journal. */
   hasJournalThread: () => boolean;
+  /** Called when the files of all shards are complete and synced. */
+  removeCommitLog: () => void;
   /** Takes a snapshot. Returns null, or why it failed. */
   save: () => Promise<string | null>;
   stopSaving: () => Promise<void>;
@@ -225,6 +227,7 @@ export class Shutdown {
   /** Syncs the journals and exits. All workers must have stopped. */
   private async finish(): Promise<never> {
     const clean = await this.stopJournal();
+    if (clean) this.parts.removeCommitLog();
     if (clean) for (const hook of this.parts.hooks) hook.afterStop?.();
     this.parts.log.line(
       'warning',

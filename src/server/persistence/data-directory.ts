@@ -22,7 +22,7 @@ import {
   TOP_MANIFEST,
 } from '../../storage/files/data-set.ts';
 import { readAuxFields } from '../../storage/files/rdb-aux.ts';
-import { cutShards, type RecoveredShard, scanOrders, startOf } from '../../storage/files/recovery.ts';
+import { completeShards, cutShards, type RecoveredShard, scanOrders, startOf } from '../../storage/files/recovery.ts';
 import {
   findRedisJournal,
   findRedisSnapshot,
@@ -157,10 +157,12 @@ export class DataDirectory {
   /** Checks the journal files, cuts them to the greatest consistent cut and opens the journals. Throws if data is damaged. */
   async recover(supervisor: Supervisor, access: ShardAccess, memory: JournalMemory): Promise<void> {
     if (this.dataSet === null) return;
+    const warn = (text: string): void => this.log.line('warning', text);
+    completeShards(this.location, this.dataSet, warn);
     const scans = await scanShards(scanOrders(this.location, this.dataSet), supervisor, access);
     this.recovered = cutShards(this.location, scans, {
       loadTruncated: this.settings.flag('aof-load-truncated'),
-      warn: (text) => this.log.line('warning', text),
+      warn,
     });
     if (memory.feedsRaftLog) return;
     for (let shard = 0; shard < memory.shards; shard++) sweepShard(this.location, shard);

@@ -81,7 +81,7 @@ export function workerContext(
     loadProgress: () => loadProgress(access.headers),
     averageTtl: (db) => lifetimeOf(db, access.spaces, access.headers),
     latchWaits: (shard) => access.latches[shard].waits(),
-    delayedSyncs: () => durability.control.statistic('delayedSyncs'),
+    syncStatistic: (name) => durability.control.statistic(name),
     diskBroken: () => durability.diskBroken(),
     pauseState: () => access.pauseState(),
     clockMicros: worker.host.nowMicros,

@@ -6,6 +6,7 @@
  *   shard-0/appendonly.aof.manifest       names the files in order (aof-manifest.ts)              replaced as a whole
  *   shard-0/appendonly.aof.1.base.aof     state at some position; optional                        never changed
  *   shard-0/appendonly.aof.1.incr.aof     every record since                                      appended, cut by recovery
+ *   skein.commits                         copies of the newest bytes of the increments (commit-log-file.ts)     overwritten in place
  *   skein.taken-over                      if there are files of a Redis server: which (redis-files.ts)
  *
  * Invariant 1: a manifest names a file only after the file's content and name are on stable storage.
@@ -56,6 +57,7 @@ export interface DataSet extends Sharding {
 export class DataSetError extends Error {}
 
 export const TOP_MANIFEST = 'skein.manifest';
+export const COMMIT_LOG = 'skein.commits';
 /** The format of a manifest with a striped map. Versions that know only ranges refuse it. */
 const STRIPED_FORMAT = 2;
 /** Directory names of replaced data sets: one to keep, and one to remove. */
@@ -250,7 +252,7 @@ function moveToFinalPath(location: DataSetLocation, asideName = ASIDE): string |
   const aside = `${directory}/${asideName}${randomHex(4)}`;
   const present = files.list(directory);
   const old = present.filter((name) => {
-    if (name === TOP_MANIFEST) return true;
+    if (name === TOP_MANIFEST || name === COMMIT_LOG) return true;
     if (name === TAKEN_OVER) return incoming.has(name) || present.includes(TOP_MANIFEST);
     // A shard directory is old if the new data set still has one of that name to move, or has fewer shards; else it was moved here.
     const index = /^shard-(\d+)$/.exec(name)?.[1];

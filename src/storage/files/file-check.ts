@@ -3,11 +3,11 @@
  * reads.
  */
 import { basename, dirname } from 'node:path';
-import { type Files, OPEN, readFully, readWhole } from '../../env/files.ts';
-import { MAX_FILE_LINE_BYTES, parseFileLine } from './aof-lines.ts';
+import { type Files, readWhole } from '../../env/files.ts';
 import { parseManifest } from './aof-manifest.ts';
 import { ADVICE_FOR_DIRECTORIES, DamageError } from './damage.ts';
 import { parseTopManifest, shardDirectoryName, TOP_MANIFEST } from './data-set.ts';
+import { readFileLine } from './journal-file.ts';
 import { isRdbFile } from './rdb-file-reader.ts';
 import { surveyRdb, type ValueValidator } from './rdb-survey.ts';
 import { type RecordValidator, sizeOf, surveyRecords } from './record-survey.ts';
@@ -104,21 +104,10 @@ function checkManifest(files: Files, path: string, validators: RecordValidators)
 /** Returns the shard that these files belong to, or null if they are not journals of Skein. */
 function ownChain(files: Files, paths: readonly string[]): { shard: number; shards: number } | null {
   for (const path of paths) {
-    const line = fileLine(files, path);
+    const line = readFileLine(files, path);
     if (line !== null) return line;
   }
   return null;
-}
-
-function fileLine(files: Files, path: string): { shard: number; shards: number } | null {
-  const fd = files.open(path, OPEN.read);
-  try {
-    const head = Buffer.alloc(MAX_FILE_LINE_BYTES);
-    const parsed = parseFileLine(head.subarray(0, readFully(files, fd, head, head.length, 0)));
-    return 'line' in parsed ? parsed.line : null;
-  } finally {
-    files.close(fd);
-  }
 }
 
 /** Checks the files of a shard of Skein like a start does. */
@@ -145,7 +134,7 @@ function checkChain(
 
 /** Checks a single file. With `isLast` its end may be torn. */
 function checkOne(files: Files, path: string, isLast: boolean, validators: RecordValidators): CheckedFile {
-  const own = fileLine(files, path);
+  const own = readFileLine(files, path);
   if (own !== null) return checkChain(files, [path], own)[0];
   const lines: string[] = [];
   return outcome(path, lines, () => {

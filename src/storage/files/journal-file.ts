@@ -4,11 +4,11 @@
  * Invariant 1: files that these functions return are on stable storage, content and name, unless the comment says otherwise. So a
  *              manifest may name them.
  */
-import { closeQuietly, type Files, OPEN, writeAllParts } from '../../env/files.ts';
+import { closeQuietly, type Files, OPEN, readFully, writeAllParts } from '../../env/files.ts';
 import { random32 } from '../../env/random.ts';
 import { Journal } from '../journal/journal.ts';
 import { createJournalMemory, type JournalMemory, openJournal, POLICY } from '../journal/journal-memory.ts';
-import { formatFileLine } from './aof-lines.ts';
+import { type FileLine, formatFileLine, MAX_FILE_LINE_BYTES, parseFileLine } from './aof-lines.ts';
 import { baseFileName, incrementFileName, type ManifestFile } from './aof-manifest.ts';
 
 /** Which file to create. `start` is the position of its first record. */
@@ -64,6 +64,18 @@ export function beginIncrement(
   const line = formatFileLine({ shard, shards, start, salt });
   writeAllParts(files, fd, [line], 0);
   return { fd, salt, fileBytes: line.length };
+}
+
+/** Returns the first line of a journal file, or null if it is not that of one. Throws system errors. */
+export function readFileLine(files: Files, path: string): FileLine | null {
+  const fd = files.open(path, OPEN.read);
+  try {
+    const head = Buffer.alloc(MAX_FILE_LINE_BYTES);
+    const parsed = parseFileLine(head.subarray(0, readFully(files, fd, head, head.length, 0)));
+    return 'line' in parsed ? parsed.line : null;
+  } finally {
+    files.close(fd);
+  }
 }
 
 function createFile({ files, directory, sequence, shard, shards, start }: FileOrder, name: string): NewFile {

@@ -2,7 +2,8 @@
  * Recovery of a data set: scans all shards, computes the greatest consistent cut, cuts the files there and opens them for appending.
  *
  * After a crash at any point the next recovery computes the same cut (rule "consistent cut"), because of this order:
- *   1 scan, cut, checks   nothing is changed; if the start is refused, the files are as before
+ *   0 commit log          what a loss of power has taken from the files is put back (commit-log-file.ts)
+ *   1 scan, cut, checks   nothing is changed; if the start is refused, the files are as after step 0
  *   2 truncate and sync   file by file, the last one of a shard first. What is cut off belongs to no kept transaction. The increment before
  *                         the last one is synced too, because an interrupted rewrite may not have done so
  *   3 replay              by the caller (replay.ts), each shard on any thread
@@ -10,6 +11,7 @@
  */
 import { type Files, OPEN } from '../../env/files.ts';
 import type { JournalStart, Policy } from '../journal/journal-memory.ts';
+import { applyCommitLog, commitLogPath } from './commit-log-file.ts';
 import { DamageError } from './damage.ts';
 import { type DataSet, type DataSetLocation, readShardManifest, shardFiles } from './data-set.ts';
 import { checkSafe, greatestCut } from './greatest-cut.ts';
@@ -38,8 +40,15 @@ export interface RecoveredShard {
 /** Thrown if bytes would have to be cut off, but aof-load-truncated forbids it. */
 export class TruncatedError extends Error {}
 
-/** Runs steps 1 and 2. Throws DamageError, LostDurableDataError, TruncatedError and system errors. */
+/** Runs step 0. Throws DamageError and system errors. */
+export function completeShards(location: DataSetLocation, dataSet: DataSet, warn: (text: string) => void): void {
+  const bytes = applyCommitLog(location, dataSet);
+  if (bytes > 0) warn(`The journal files lacked ${bytes} bytes, which were restored from ${commitLogPath(location)}`);
+}
+
+/** Runs steps 0 to 2. Throws DamageError, LostDurableDataError, TruncatedError and system errors. */
 export function recoverShards(location: DataSetLocation, dataSet: DataSet, options: RecoveryOptions): RecoveredShard[] {
+  completeShards(location, dataSet, options.warn);
   return cutShards(location, scanAll(location, dataSet), options);
 }
 
@@ -78,7 +87,7 @@ export function scanOrders(location: DataSetLocation, { shards }: DataSet): Scan
   }));
 }
 
-/** Works like recoverShards, with the results of scans that the caller has done. */
+/** Runs the rest of recoverShards, after the caller has run step 0 and the scans. */
 export function cutShards(
   location: DataSetLocation,
   scans: readonly ScanResult[],

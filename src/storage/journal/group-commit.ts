@@ -12,6 +12,9 @@
  * - a thread has requested it (requestSyncOf), or
  * - a transaction over several shards has written to the shard since, and some shard needs syncs at all.
  *
+ * Between two seconds it syncs the commit log instead of these files, if there is one and their new bytes fit (commit-log.ts). A round
+ * that syncs files also syncs all those that have entries in the log.
+ *
  * Invariant 1: no transaction is cut by the heads of a round. A shard that is left out has no transaction part since its last sync. So
  *              after a loss of power, recovery finds a cut that includes all durable positions (rule "consistent cut").
  * Invariant 2: durable positions move after all syncs of the round have succeeded.
@@ -22,6 +25,7 @@
  */
 import type { Clock } from '../../env/clock.ts';
 import type { Files } from '../../env/files.ts';
+import { CommitLog } from './commit-log.ts';
 import { Journal } from './journal.ts';
 import { JournalControl } from './journal-control.ts';
 import { GLOBAL, type JournalMemory, JournalWords, POLICY, SYNC_STATISTIC } from './journal-memory.ts';
@@ -51,7 +55,10 @@ export class GroupCommit {
   private readonly i32: Int32Array;
   private readonly f64: Float64Array;
   private readonly lanes: SyncLanes;
+  private readonly commitLog: CommitLog;
   private readonly heads: Float64Array;
+  /** The size of each file when it had everything before the head. */
+  private readonly ends: Float64Array;
   /** Holds 1 for each shard whose sync a thread has requested in this round. */
   private readonly requested: Uint8Array;
   /** The number of the last round that this thread ran. */
@@ -67,6 +74,8 @@ export class GroupCommit {
     this.control = new JournalControl(memory);
     this.lanes = new SyncLanes(memory, parts.files);
     this.heads = new Float64Array(memory.shards);
+    this.ends = new Float64Array(memory.shards);
+    this.commitLog = new CommitLog(memory, this.words, parts.files);
     this.requested = new Uint8Array(memory.shards);
     for (let shard = 0; shard < memory.shards; shard++) {
       this.journals.push(new Journal(memory, shard, parts.files));
@@ -135,13 +144,27 @@ export class GroupCommit {
     this.takeRequests();
     this.control.captureHeads(this.heads);
     for (let shard = 0; shard < this.journals.length; shard++) if (!this.drainToHead(shard)) return false;
+    const dirty = this.dirtyShards(due, all);
+    if (dirty.length === 0 && !due && !all) return true;
+    const isLogged = !due && !all && this.commitLog.append(dirty, this.ends);
+    // The log begins again after a sync of files, so no shard may rely on it then.
+    if (!isLogged)
+      for (const words of this.words) if (isOnlyLogged(words) && !dirty.includes(words.shard)) dirty.push(words.shard);
+    if (!this.sync(dirty, isLogged ? [this.commitLog.fd] : undefined)) return false;
+    if (!isLogged) this.commitLog.rewind();
+    for (const shard of dirty) this.publish(shard, isLogged);
+    return true;
+  }
+
+  /** Returns the shards that need a sync, and notes the sizes of all files. */
+  private dirtyShards(due: boolean, all: boolean): number[] {
     const dirty: number[] = [];
     const promised = this.promised();
-    for (let shard = 0; shard < this.journals.length; shard++)
+    for (const { f64, fileBytes, shard } of this.words) {
+      this.ends[shard] = f64[fileBytes];
       if (this.needsSync(shard, due, all, promised)) dirty.push(shard);
-    if (!this.sync(dirty)) return false;
-    for (const shard of dirty) this.publish(shard);
-    return true;
+    }
+    return dirty;
   }
 
   /** Moves `unsyncedSince` to `syncingSince` *before* the heads are captured (journal.ts, Invariant 4). */
@@ -177,12 +200,12 @@ export class GroupCommit {
   private promised(): boolean {
     if (this.i32[GLOBAL.rulesPromise] !== 0 || this.requested.includes(1)) return true;
     for (const { i32, policy } of this.words) if (i32[policy] >= POLICY.everysec) return true;
-    return false;
+    return this.words.some(isOnlyLogged);
   }
 
   private needsSync(shard: number, due: boolean, all: boolean, promised: boolean): boolean {
     const words = this.words[shard];
-    const syncedTo = words.loadPosition(words.synced);
+    const syncedTo = words.loadPosition(words.durable);
     if (this.heads[shard] <= syncedTo) {
       // An earlier round has captured the records whose age this is.
       words.f64[words.syncingSince] = 0;
@@ -196,12 +219,12 @@ export class GroupCommit {
     return promised && words.loadPosition(words.lastPart) >= syncedTo;
   }
 
-  /** Syncs the files of these shards. Returns false if one failed; then no sync is tried again. */
-  private sync(shards: readonly number[]): boolean {
+  /** Syncs the files of these shards, or `fds` in their place. Returns false if one failed; then no sync is tried again. */
+  private sync(shards: readonly number[], fds = shards.map((shard) => this.fdOf(shard))): boolean {
     if (shards.length === 0) return true;
     const { clock } = this.parts;
     const begin = clock.uptimeMs();
-    const failed = this.lanes.sync(shards.map((shard) => this.words[shard].i32[this.words[shard].fd]));
+    const failed = this.lanes.sync(fds);
     if (failed >= 0) {
       this.control.reportSyncFailure(shards[failed], this.lanes.errno);
       // Threads that register later see the state.
@@ -211,7 +234,8 @@ export class GroupCommit {
     const took = clock.uptimeMs() - begin;
     const always = shards.some((shard) => this.words[shard].i32[this.words[shard].policy] === POLICY.always);
     if (always) this.parts.syncedForAlways?.(took);
-    this.statistic(SYNC_STATISTIC.syncs, shards.length);
+    this.statistic(SYNC_STATISTIC.syncs, fds.length);
+    this.statistic(SYNC_STATISTIC.commits, 1);
     if (took > DELAYED_SYNC_MS) this.statistic(SYNC_STATISTIC.delayedSyncs, 1);
     const at = GLOBAL.statistics;
     this.f64[at + SYNC_STATISTIC.lastSyncMs] = took;
@@ -219,11 +243,16 @@ export class GroupCommit {
     return true;
   }
 
-  private publish(shard: number): void {
+  private fdOf(shard: number): number {
+    return this.words[shard].i32[this.words[shard].fd];
+  }
+
+  private publish(shard: number, isLogged: boolean): void {
     const words = this.words[shard];
     words.f64[words.syncingSince] = 0;
-    words.storePosition(words.synced, this.heads[shard]);
+    words.f64[words.durableBytes] = this.ends[shard];
     words.storePosition(words.durable, this.heads[shard]);
+    if (!isLogged) words.storePosition(words.synced, this.heads[shard]);
   }
 
   /** Wakes the threads that wait for a durable position. They read the positions and the state of the disk again. */
@@ -234,4 +263,9 @@ export class GroupCommit {
   private statistic(word: number, add: number): void {
     this.f64[GLOBAL.statistics + word] += add;
   }
+}
+
+/** Returns true if some durable records of a shard are on stable storage only in the commit log. */
+function isOnlyLogged(words: JournalWords): boolean {
+  return words.loadPosition(words.synced) < words.loadPosition(words.durable);
 }

@@ -226,6 +226,26 @@ export class JournalControl {
     this.bell.ring();
   }
 
+  get hasCommitLog(): boolean {
+    return Atomics.load(this.i32, GLOBAL.commitLog) !== 0;
+  }
+
+  /** True if there is no commit log, and a group commit could have used one. */
+  get wantsCommitLog(): boolean {
+    return Atomics.load(this.i32, GLOBAL.commitLogWanted) !== 0 && !this.hasCommitLog;
+  }
+
+  /** Lets group commits use an empty commit log in the directory of the open journals, until one of them is closed or opened. */
+  useCommitLog(fd: number): void {
+    Atomics.store(this.i32, GLOBAL.commitLog, fd + 1);
+    Atomics.store(this.i32, GLOBAL.commitLogWanted, 0);
+  }
+
+  /** Returns the system's error number if a write to the commit log has failed since the last call, or 0. */
+  takeCommitLogErrno(): number {
+    return Atomics.exchange(this.i32, GLOBAL.commitLogErrno, 0);
+  }
+
   statistic(name: keyof typeof SYNC_STATISTIC): number {
     return this.f64[GLOBAL.statistics + SYNC_STATISTIC[name]];
   }
@@ -273,7 +293,7 @@ function switchFile(words: JournalWords, file: RotatedFile): void {
   words.i32[words.db] = -1;
   words.i32[words.fd] = file.fd;
   words.i32[words.salt] = file.salt | 0;
-  words.f64[words.fileBytes] = file.fileBytes;
+  words.f64[words.fileBytes] = words.f64[words.durableBytes] = file.fileBytes;
 }
 
 function closeJournal(words: JournalWords, files: Files): void {
@@ -282,6 +302,7 @@ function closeJournal(words: JournalWords, files: Files): void {
   words.storePosition(words.synced, head);
   words.storePosition(words.durable, head);
   words.i32[words.fd] = -1;
+  Atomics.store(words.i32, GLOBAL.commitLog, 0);
   Atomics.store(words.i32, words.policy, POLICY.none);
   if (fd >= 0) closeQuietly(files, fd);
 }

@@ -90,7 +90,7 @@ export class JournalDrain {
     const from = words.loadPosition(words.written);
     const to = from + ((Atomics.load(i32, words.headLow) - (from | 0)) >>> 0);
     if (i32[words.fd] < 0) return false;
-    const safe = words.loadPosition(words.durable);
+    const safe = words.loadPosition(words.synced);
     let start = from;
     while (start < to) {
       const mark = this.markOfPartAt(start);

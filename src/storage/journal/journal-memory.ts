@@ -12,7 +12,7 @@
  *   blocks  ───────────┬────────────────────────────┬───────────────────┬──────────┬──────────────
  *           reusable   │ in the file, not reused    │ published         │ staged   │ free
  *
- * Invariant 1: durable ≤ synced ≤ written ≤ head. Each of them only grows while the journal is open.
+ * Invariant 1: synced ≤ durable ≤ written ≤ head. Between the first two, only the commit log is on stable storage. Each of them only grows while the journal is open.
  * Invariant 2: all four are ends of operations, so no reader sees a part of a record or of an operation.
  * Invariant 3: the blocks of [written, head) are neither reused nor changed.
  * Invariant 4: the words of the appender and the chain are used only under the shard's latch. Exception: headLow.
@@ -58,14 +58,29 @@ export const GLOBAL = {
   /** The number of sync lanes that run, and a flag that is 1 if a group commit could have used more (sync-lanes.ts). */
   lanesRunning: 53,
   lanesWanted: 54,
+  /** The file descriptor of the commit log plus 1, or 0 if there is none (commit-log.ts). */
+  commitLog: 55,
+  /** It is 1 if a group commit could have used a commit log. */
+  commitLogWanted: 56,
+  /** The system's error number of a failed write to the commit log that has not been reported, or 0. */
+  commitLogErrno: 57,
   /** The words of the sync lanes. */
   lanes: 256,
 } as const;
+/** Float64 words of the global area. */
+export const GLOBAL_F64 = { commitLogEnd: 104 } as const;
 export const LANE_WORDS = 32;
 export const MAX_LANES = 16;
 
 /** Float64 words from GLOBAL.statistics on. Written during group commits. */
-export const SYNC_STATISTIC = { rounds: 0, syncs: 1, lastSyncMs: 2, longestSyncMs: 3, delayedSyncs: 4 } as const;
+export const SYNC_STATISTIC = {
+  rounds: 0,
+  syncs: 1,
+  lastSyncMs: 2,
+  longestSyncMs: 3,
+  delayedSyncs: 4,
+  commits: 5,
+} as const;
 
 /** Bits of GLOBAL.state. */
 export const JOURNAL_STATE = {
@@ -106,6 +121,7 @@ const SHARD_BYTE = {
   durable: 192,
   synced: 200,
   syncingSince: 208,
+  durableBytes: 216,
   // This changes rarely.
   policy: 256,
   // It is 1 if the next group commit must sync this shard, also with the policy `everysec` or `no`.
@@ -227,6 +243,7 @@ export class JournalWords implements ChainWords {
   readonly fileBytes: number;
   readonly batches: number;
   readonly syncingSince: number;
+  readonly durableBytes: number;
   readonly parts: number;
   // BigInt64
   readonly written: number;
@@ -263,6 +280,7 @@ export class JournalWords implements ChainWords {
     this.fileBytes = long(SHARD_BYTE.fileBytes);
     this.batches = long(SHARD_BYTE.batches);
     this.syncingSince = long(SHARD_BYTE.syncingSince);
+    this.durableBytes = long(SHARD_BYTE.durableBytes);
     this.parts = long(DATA_OFFSET);
     this.written = long(SHARD_BYTE.written);
     this.lastPart = long(SHARD_BYTE.lastPart);
@@ -353,7 +371,9 @@ function setStart(memory: JournalMemory, words: JournalWords, start: JournalStar
   i32[words.fd] = start.fd;
   i32[words.salt] = start.salt | 0;
   i32[words.writeError] = 0;
-  f64[words.fileBytes] = start.fileBytes;
+  f64[words.fileBytes] = f64[words.durableBytes] = start.fileBytes;
+  // The new file may be in another directory.
+  Atomics.store(i32, GLOBAL.commitLog, 0);
   i32[words.policy] = start.policy;
   words.storePosition(words.lastPart, -1);
   words.storePosition(words.synced, start.position);

@@ -216,7 +216,7 @@ export class Journal extends RecordLog {
 
   /** Appends an empty batch with the durable position. With it, recovery can tell damage of the last batch from a torn tail. */
   seal(): boolean {
-    return this.drainer.seal(this.durable());
+    return this.drainer.seal(this.words.loadPosition(this.words.synced));
   }
 
   /** Works like `seal` with a given durable position, for files that are synced before they are used. */

@@ -11,7 +11,7 @@ import type { Args } from '../../resp/args.ts';
 import { claimDirectory } from '../../server/persistence/directory-claim.ts';
 import { loadableCommand } from '../../server/persistence/redis-records.ts';
 import { DamageError } from '../../storage/files/damage.ts';
-import { DataSetError, TOP_MANIFEST } from '../../storage/files/data-set.ts';
+import { COMMIT_LOG, DataSetError, TOP_MANIFEST } from '../../storage/files/data-set.ts';
 import { type CheckedFile, checkFile, type RecordValidators } from '../../storage/files/file-check.ts';
 import { LostDurableDataError } from '../../storage/files/greatest-cut.ts';
 import { raftDirectory } from '../../storage/files/raft-directory.ts';
@@ -22,7 +22,7 @@ import { poolCapacity } from '../../storage/shard/pool-capacity.ts';
 import { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { createSharedMemory } from '../../storage/shard/shared-memory.ts';
 import { DamagedRdbError } from '../../storage/types/rdb-reader.ts';
-import { replayDataSet } from './data-set-replay.ts';
+import { completeDataSet, replayDataSet } from './data-set-replay.ts';
 import { replayMember } from './member-replay.ts';
 import { type Replayed, ReplayRefusedError } from './trial-replay.ts';
 
@@ -90,6 +90,7 @@ function checkPath(path: string, validators: RecordValidators, options: Options)
     const inUse = claimDirectory({ parent: dirname(directory), directory }, { atExit() {} });
     if (inUse !== null) return complain(`${directory} is in use by a server. Stop it first.`);
   }
+  for (const directory of directories) if (!settleCommitLog(directory, options)) return false;
   let isValid = true;
   for (const file of files)
     for (const checked of check(file, validators)) isValid = report(checked, options) && isValid;
@@ -100,6 +101,21 @@ function checkPath(path: string, validators: RecordValidators, options: Options)
     else process.stdout.write(`${directory}\n  its records were not run: --replay does that\n`);
   }
   return isValid;
+}
+
+/** Applies a commit log with --fix, so that no repair leaves out its records; else only mentions it. Returns false if it does not fit. */
+function settleCommitLog(directory: string, { fix }: Options): boolean {
+  const path = join(directory, COMMIT_LOG);
+  if (!systemFiles.exists(path)) return true;
+  const print = (text: string): void => void process.stdout.write(`${path}\n  ${text}\n`);
+  try {
+    if (fix) completeDataSet(directory, print);
+    else print('it was not read. After a loss of power it has the newest writes, which a start or --fix puts back');
+    return true;
+  } catch (error) {
+    if (![DamageError, DataSetError, ReplayRefusedError].some((kind) => error instanceof kind)) throw error;
+    return complain(`${path}\n  NOT VALID: ${(error as Error).message}`);
+  }
 }
 
 function complain(line: string): false {

@@ -17,7 +17,7 @@ import {
   TOP_MANIFEST,
 } from '../../storage/files/data-set.ts';
 import { isRdbFile } from '../../storage/files/rdb-file-reader.ts';
-import { filesToReplay } from '../../storage/files/recovery.ts';
+import { completeShards, filesToReplay } from '../../storage/files/recovery.ts';
 import { knowsRedisFiles } from '../../storage/files/redis-files.ts';
 import { type FileRange, replaySteps } from '../../storage/files/replay.ts';
 import { OfflineData } from './offline-data.ts';
@@ -31,8 +31,7 @@ const DEFAULT_DATABASES = 16;
  */
 export function replayDataSet(directory: string, databases: number | null): Replayed {
   const location = locationOfDirectory(directory);
-  const manifest = `${directory}/${TOP_MANIFEST}`;
-  const dataSet = parseTopManifest(manifest, readWhole(systemFiles, manifest));
+  const dataSet = readTopManifest(directory);
   const shardFiles = filesToReplay(location, dataSet);
   return replayByTrial((trial) => {
     const data = new OfflineData(dataSet, databases ?? DEFAULT_DATABASES);
@@ -45,6 +44,16 @@ export function replayDataSet(directory: string, databases: number | null): Repl
       fix: () => replaceFiles(location, dataSet, data),
     };
   });
+}
+
+/** Completes the files of the data set in `directory` from its commit log, as a start does. Throws the errors of a start. */
+export function completeDataSet(directory: string, warn: (text: string) => void): void {
+  completeShards(locationOfDirectory(directory), readTopManifest(directory), warn);
+}
+
+function readTopManifest(directory: string): DataSet {
+  const path = `${directory}/${TOP_MANIFEST}`;
+  return parseTopManifest(path, readWhole(systemFiles, path));
 }
 
 /** Returns the location of the data set in `directory`. The names of its files tell the setting appendfilename. */

@@ -67,15 +67,15 @@ const PHASES: readonly Phase[] = [
   phase(
     'synced, not yet marked durable',
     SYNC_ROUND,
-    'for (const shard of dirty) this.publish(shard);',
-    `if (dirty.length > 0) ${KILL} for (const shard of dirty) this.publish(shard);`,
+    'for (const shard of dirty) this.publish(shard, isLogged);',
+    `if (dirty.length > 0) ${KILL} for (const shard of dirty) this.publish(shard, isLogged);`,
   ),
   phase('some shards are marked durable', SYNC_ROUND, 'words.storePosition(words.durable, this.heads[shard]);'),
   phase(
     'durable, waiting threads not yet woken',
     SYNC_ROUND,
-    'for (const shard of dirty) this.publish(shard);',
-    `for (const shard of dirty) this.publish(shard); if (dirty.length > 0) ${KILL}`,
+    'for (const shard of dirty) this.publish(shard, isLogged);',
+    `for (const shard of dirty) this.publish(shard, isLogged); if (dirty.length > 0) ${KILL}`,
   ),
   phase(
     'a reply is sent',

@@ -5,12 +5,13 @@
  */
 import { existsSync, linkSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { COMMIT_LOG } from '../../../src/storage/files/data-set.ts';
 import { type Plant, planted } from '../../support/planted-server.ts';
 import { cutFile, fileBytes, increments, zeroBytes } from './data-files.ts';
 import { noteFaults } from './fault-tally.ts';
 
 const SYNC_LOG = 'synced-sizes.txt';
-/** This directory keeps hard links to the files that renames replaced. */
+/** This directory keeps hard links to the files that renames replaced, and the commit log as it was at its last sync. */
 const REPLACED = 'replaced';
 const PAGE_BYTES = 4096;
 
@@ -18,8 +19,13 @@ const NOTE_SYNCS: Plant = {
   file: 'src/env/files.ts',
   text: 'fs.fdatasyncSync(fd);',
   replacement: `const before = fs.fstatSync(fd).size;
+    const path = fs.readlinkSync('/proc/self/fd/' + fd);
     fs.fdatasyncSync(fd);
-    fs.appendFileSync(process.env.SKEIN_SYNC_LOG, before + ' ' + fs.readlinkSync('/proc/self/fd/' + fd) + '\\n');`,
+    if (path.endsWith('/${COMMIT_LOG}')) {
+      fs.copyFileSync(path, process.env.SKEIN_REPLACED + '/copying');
+      fs.renameSync /* as a whole */(process.env.SKEIN_REPLACED + '/copying', process.env.SKEIN_REPLACED + '/${COMMIT_LOG}');
+    }
+    fs.appendFileSync(process.env.SKEIN_SYNC_LOG, before + ' ' + path + '\\n');`,
 };
 
 /** A line of the log: a word, tab, paths with tabs between them. */
@@ -88,6 +94,8 @@ export function losePower(directory: string, shards: number, roll: (limit: numbe
   let dropped = 0;
   noteFaults('losses of power');
   loseNames(directory);
+  const [commitLog, syncedLog] = [join(directory, 'appendonlydir', COMMIT_LOG), join(directory, REPLACED, COMMIT_LOG)];
+  if (existsSync(commitLog) && existsSync(syncedLog)) renameSync(syncedLog, commitLog);
   const paths = Array.from({ length: shards }, (_, shard) => increments(directory, shard)).flat();
   for (const path of paths) {
     const synced = syncedBytes(directory, path);

@@ -8,6 +8,7 @@
 import { readdirSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
+import { COMMIT_LOG } from '../../../src/storage/files/data-set.ts';
 import { type Plant, planted, WITH_HUNTS } from '../../support/planted-server.ts';
 import { seedOf } from '../../support/property-seed.ts';
 import { ConnectionLost, type RespClient } from '../../support/resp-client.ts';
@@ -135,10 +136,13 @@ async function expectTidy(server: ServerProcess): Promise<void> {
   // a snapshot that was scheduled may be under way
   await waitUntil('nothing else is left', () => names().length === 1, settleMs).catch(() => {});
   expect(names()).toEqual(['appendonlydir']);
-  expect(readdirSync(home).sort()).toEqual(['shard-0', 'shard-1', 'skein.manifest']);
+  const always = readdirSync(home).filter((name) => name !== COMMIT_LOG);
+  expect(always.sort()).toEqual(['shard-0', 'shard-1', 'skein.manifest']);
   for (let shard = 0; shard < SHARDS; shard++) expect(readdirSync(join(home, `shard-${shard}`))).toHaveLength(3);
   const open = readdirSync(`/proc/${server.pid}/fd`).map((fd) => targetOf(`/proc/${server.pid}/fd/${fd}`));
-  expect(open.filter((path) => path.startsWith(server.directory))).toHaveLength(SHARDS);
+  expect(open.filter((path) => path.startsWith(server.directory) && !path.includes(COMMIT_LOG))).toHaveLength(SHARDS);
+  // The log of the last data set is closed within a tick, and before the next one is opened.
+  expect(open.filter((path) => path.includes(COMMIT_LOG)).length).toBeLessThanOrEqual(1);
 }
 
 function targetOf(link: string): string {

@@ -351,7 +351,7 @@ export class InProcess {
       averageTtl: (db) => lifetimeOf(db, access.spaces, access.headers),
       diskBroken: () => false,
       latchWaits: (shard) => access.latches[shard].waits(),
-      delayedSyncs: () => 0,
+      syncStatistic: () => 0,
       pauseState: () => access.pauseState(),
       clockMicros: () => this.nowMs * 1000,
       monotonicMs: () => this.nowMs,

@@ -1,0 +1,122 @@
+/** The file of the commit log (src/storage/journal/commit-log.ts): creates it, and completes the files of the shards from it. */
+import { crc32 } from 'node:zlib';
+import { closeQuietly, type Files, OPEN, readFully, readWhole, removeQuietly, writeAllParts } from '../../env/files.ts';
+import { COMMIT_LOG_BYTES, ENTRY, ENTRY_MAGIC } from '../journal/commit-log.ts';
+import { DamageError } from './damage.ts';
+import { COMMIT_LOG, type DataSet, type DataSetLocation, readShardManifest, shardFiles } from './data-set.ts';
+import { readFileLine } from './journal-file.ts';
+
+/** Longer writes would make the kernel cache the file in long pieces, and each later sync would have to go through a whole one. */
+const FILL_BYTES = 4096;
+
+/** Bytes that belong at `offset` of a journal file. */
+interface Copy {
+  readonly offset: number;
+  readonly bytes: Buffer;
+}
+
+interface Increment {
+  readonly path: string;
+  readonly salt: number;
+  readonly copies: Copy[];
+}
+
+export function commitLogPath({ directory }: DataSetLocation): string {
+  return `${directory}/${COMMIT_LOG}`;
+}
+
+/** Creates an empty log on stable storage, in place of one that is not needed. Returns its descriptor. Throws system errors. */
+export function createCommitLog(location: DataSetLocation, permissions?: number): number {
+  const { files } = location;
+  const path = commitLogPath(location);
+  files.remove(path);
+  const fd = files.open(path, OPEN.create, permissions);
+  try {
+    const zeros = Buffer.alloc(FILL_BYTES);
+    for (let at = 0; at < COMMIT_LOG_BYTES; at += FILL_BYTES) writeAllParts(files, fd, [zeros], at);
+    files.syncData(fd);
+    files.syncDirectory(location.directory);
+    return fd;
+  } catch (error) {
+    closeQuietly(files, fd);
+    removeQuietly(files, path);
+    throw error;
+  }
+}
+
+/**
+ * Writes what the files of the shards lack from the commit log, if there is one, and removes the log. Returns the number of bytes that
+ * were missing. It can be repeated after a crash. Throws system errors, and DamageError before it changes anything.
+ */
+export function applyCommitLog(location: DataSetLocation, { shards }: DataSet): number {
+  const { files } = location;
+  const path = commitLogPath(location);
+  if (!files.exists(path)) return 0;
+  const increments = Array.from({ length: shards }, (_, shard) => incrementsOf(location, shard));
+  sortEntries(readWhole(files, path), increments);
+  const copied = increments.flat().filter(({ copies }) => copies.length > 0);
+  const missingBytes = copied.reduce((sum, increment) => sum + countMissing(files, increment), 0);
+  for (const increment of copied) complete(files, increment);
+  // Recovery may cut the files next. Other bytes would follow there, so the log must not come back.
+  files.remove(path);
+  files.syncDirectory(location.directory);
+  return missingBytes;
+}
+
+function incrementsOf(location: DataSetLocation, shard: number): Increment[] {
+  return shardFiles(location, shard, readShardManifest(location, shard)).flatMap(({ path, isBase }) => {
+    const line = isBase ? null : readFileLine(location.files, path);
+    return line === null ? [] : [{ path, salt: line.salt, copies: [] }];
+  });
+}
+
+/** Adds each valid entry of the log to the increment that it belongs to. Others are torn, partly overwritten, or of files that are gone. */
+function sortEntries(log: Buffer, increments: readonly Increment[][]): void {
+  let at = log.indexOf(ENTRY_MAGIC);
+  while (at >= 0 && at + ENTRY.bytes <= log.length) {
+    const end = at + ENTRY.bytes + log.readUInt32LE(at + ENTRY.length);
+    const crc = log.readUInt32LE(at + ENTRY.crc);
+    const covered = log.subarray(at + ENTRY.shard, end);
+    const candidates = end <= log.length ? increments[log.readUInt32LE(at + ENTRY.shard)] : undefined;
+    const owner = candidates?.find(({ salt }) => crc32(covered, salt >>> 0) === crc);
+    const bytes = log.subarray(at + ENTRY.bytes, end);
+    // An entry is empty if the one before it has already reached beyond the head of its commit.
+    if (bytes.length > 0) owner?.copies.push({ offset: log.readDoubleLE(at + ENTRY.offset), bytes });
+    at = log.indexOf(ENTRY_MAGIC, owner === undefined ? at + 1 : end);
+  }
+  for (const { copies } of increments.flat()) copies.sort((a, b) => a.offset - b.offset);
+}
+
+/** Counts the bytes that a file lacks. A loss of power leaves them out or zero, so it throws DamageError for any other difference. */
+function countMissing(files: Files, { path, copies }: Increment): number {
+  const fd = files.open(path, OPEN.read);
+  try {
+    let size = files.size(fd);
+    let missingBytes = 0;
+    for (const { offset, bytes } of copies) {
+      if (offset > size) throw new DamageError(path, size, `it ends here, but ${COMMIT_LOG} goes on at ${offset}`);
+      const present = Buffer.alloc(bytes.length);
+      readFully(files, fd, present, present.length, offset);
+      for (let i = 0; i < bytes.length; i++) {
+        if (present[i] === bytes[i]) continue;
+        if (present[i] !== 0) throw new DamageError(path, offset + i, `it differs from its copy in ${COMMIT_LOG}`);
+        missingBytes++;
+      }
+      size = Math.max(size, offset + bytes.length);
+    }
+    return missingBytes;
+  } finally {
+    files.close(fd);
+  }
+}
+
+/** Writes all copies, also those that the file seems to have: after a failed sync the kernel may have them in its cache only. */
+function complete(files: Files, { path, copies }: Increment): void {
+  const fd = files.open(path, OPEN.update);
+  try {
+    for (const { offset, bytes } of copies) writeAllParts(files, fd, [bytes], offset);
+    files.syncData(fd);
+  } finally {
+    files.close(fd);
+  }
+}
