@@ -86,6 +86,6 @@ export class CommitLogKeeper {
   private warn(reason: string): void {
     const { host, log } = this.parts;
     this.quietUntilMs = host.clock.uptimeMs() + RETRY_MS;
-    log.line('warning', `The commit log cannot be written, so each commit syncs the files of its shards: ${reason}`);
+    log.line('warning', `Without a working commit log, each commit syncs the files of its shards: ${reason}`);
   }
 }
