@@ -61,7 +61,11 @@ const common = {
   hookTimeout: 120_000,
 };
 
-const withServers = { ...common, globalSetup: [TALLY, 'test/support/server-bundle.ts'] };
+const withServers = {
+  ...common,
+  globalSetup: [TALLY, 'test/support/server-bundle.ts'],
+  setupFiles: [...common.setupFiles, 'test/support/choose-transport.ts'],
+};
 // The files of these projects share the modules of their processes. The features are declared first, or their settings would exist or not
 // depending on the order of the files.
 const inProcess = {

@@ -54,8 +54,8 @@ export const OWN_SETTINGS = [
   choice(
     'io-backend',
     ['auto', 'uring', 'node'],
-    'node',
-    'How clients without TLS are read and written. uring = by io_uring, which needs Node.js 26 and Linux 6.1; node = by Node.js; auto = uring where it works. On a machine whose cores are all busy, uring can make local clients wait longer.',
+    'auto',
+    'How clients without TLS are read and written. uring = by io_uring, which needs Node.js 26 and Linux 6.1; node = by Node.js; auto = uring where it works.',
     { atStart: true, implemented: true },
   ),
   choice(

@@ -3,16 +3,17 @@
  *
  *   queue ──► submission ring ──► enter ──► kernel ──► completion ring ──► takeCompletion
  *
- * The kernel completes operations only during `enter` (IORING_SETUP_DEFER_TASKRUN). So between two calls it touches no buffer, and plain
- * loads and stores are enough for the rings. The layouts and numbers are those of <linux/io_uring.h>, the same on x86-64 and arm64.
+ * The kernel completes operations on this thread, whenever it returns from a system call or an interrupt (IORING_SETUP_COOP_TASKRUN). So
+ * stores need no barriers, only their order. With DEFER_TASKRUN it would do so only in `enter`, but newer kernels then signal the eventfd
+ * after a grace period of RCU, and a request to a sleeping thread waits 15 ms. The layouts and numbers are those of <linux/io_uring.h>, the same on x86-64 and arm64.
  *
  * Invariant: memory whose address the kernel has stays referenced until its operation has completed.
  */
 import { type Libc, libc, type SystemCalls } from './libc.ts';
 
 const SYSTEM_CALL = { setup: 425, enter: 426, register: 427 } as const;
-/** SUBMIT_ALL, TASKRUN_FLAG, SINGLE_ISSUER, DEFER_TASKRUN and CQSIZE. */
-const SETUP_FLAGS = (1 << 7) | (1 << 9) | (1 << 12) | (1 << 13) | (1 << 3);
+/** SUBMIT_ALL, COOP_TASKRUN, TASKRUN_FLAG, SINGLE_ISSUER and CQSIZE. */
+const SETUP_FLAGS = (1 << 7) | (1 << 8) | (1 << 9) | (1 << 12) | (1 << 3);
 const ENTER_GETEVENTS = 1;
 const REGISTER = { eventfd: 4, bufferRing: 22 } as const;
 const SUBMISSIONS_OFFSET = 0x10000000n;
@@ -210,11 +211,16 @@ export class IoUring {
     return this.queued !== 0 || (Atomics.load(this.rings, this.at.sqFlags) & HAS_WORK) !== 0;
   }
 
-  /** Starts all queued operations, and completes what is ready. With `waits`, it blocks until there is a completion or a signal. */
-  enter(waits: boolean): void {
+  /** True if `takeCompletion` has something to take. */
+  get hasCompletions(): boolean {
+    return this.rings[this.at.cqHead] !== Atomics.load(this.rings, this.at.cqTail);
+  }
+
+  /** Starts all queued operations, and completes what is ready. It blocks until the ring has `completions`, or a signal comes. */
+  enter(completions: number): void {
     const { system, fd } = this;
     this.rings[this.at.sqTail] = this.sqTail;
-    system.enter(SYSTEM_CALL.enter, fd, this.queued, waits ? 1 : 0, ENTER_GETEVENTS, 0n);
+    system.enter(SYSTEM_CALL.enter, fd, this.queued, completions, ENTER_GETEVENTS, 0n);
     for (let failures = 0; this.queued !== 0; failures++) {
       if (failures === MAX_FAILED_ENTERS) throw new Error('the kernel takes no operations of io_uring');
       system.enter(SYSTEM_CALL.enter, fd, this.queued, 0, ENTER_GETEVENTS, 0n);
@@ -238,12 +244,12 @@ export class IoUring {
 
   // ---- waking an event loop
 
-  /** Makes the kernel signal this eventfd when `hasWork` becomes true, while `signals` is on. Throws NoUringError. */
+  /** Makes the kernel signal this eventfd at each completion, while `signals` is on. Throws NoUringError. */
   signalTo(eventFd: number): void {
     this.register(REGISTER.eventfd, [BigInt(eventFd)]);
   }
 
-  /** After turning this on, check `hasWork` again (rule "register, then check again"). */
+  /** After turning this on, check `hasWork` and `hasCompletions` again (rule "register, then check again"). */
   set signals(isOn: boolean) {
     Atomics.store(this.rings, this.at.cqFlags, isOn ? 0 : EVENTFD_DISABLED);
   }

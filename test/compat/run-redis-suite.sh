@@ -152,6 +152,7 @@ export SKEIN_MAIN=$PWD/src/main.ts
 [[ -n ${SERVER_UNDER_TEST:-} ]] || SKEIN_MAIN=$(node test/support/server-bundle.ts)
 # with the default, one worker would serve all clients of a test; SUITE_ROUTING=slot runs that
 [[ -n ${SERVER_UNDER_TEST:-} ]] || printf '\nconnection-routing %s\n' "${SUITE_ROUTING:-even}" >>"$copy/tests/assets/default.conf"
+[[ -n ${SERVER_UNDER_TEST:-} ]] || printf 'io-backend %s\n' "${TEST_IO_BACKEND:-auto}" >>"$copy/tests/assets/default.conf"
 # Tests of replication break off many full syncs in a row, and expect a replica to go on behind a command that fails.
 [[ -n ${SERVER_UNDER_TEST:-} ]] || printf 'repl-sync-max-backoff 0\nreplica-ignore-apply-errors yes\n' >>"$copy/tests/assets/default.conf"
 server=${SERVER_UNDER_TEST:-node $SKEIN_MAIN}

@@ -25,6 +25,7 @@ const FILES = [
   'test/e2e/clients/blocking.test.ts',
   'test/e2e/clients/ioredis.test.ts',
   'test/e2e/clients/scripts.test.ts',
+  'test/e2e/http/waiting-requests.test.ts',
   'test/e2e/raft/region-splits.test.ts',
 ];
 

@@ -55,6 +55,8 @@ function syncOptions({ command, env }: StartOptions): Options {
  * vitest, and get the default.
  */
 const SPREAD: Options = process.env['VITEST'] === undefined ? {} : { 'connection-routing': 'even' };
+/** See choose-transport.ts. */
+const TRANSPORT: Options = process.env['TEST_IO_BACKEND'] === 'node' ? { 'io-backend': 'node' } : {};
 /** src/main.ts would set these environment variables itself. */
 const PREPARED: Readonly<Record<string, string>> = {
   NODE_COMPILE_CACHE: join(tmpdir(), 'node-compile-cache'),
@@ -261,7 +263,7 @@ function commandLine(start: StartOptions, port: number, directory: string): [str
   const options = {
     ...QUIET,
     ...syncOptions(start),
-    ...(skein ? SPREAD : {}),
+    ...(skein ? { ...SPREAD, ...TRANSPORT } : {}),
     ...start.options,
     ...(skein ? start.skeinOptions : {}),
   };

@@ -6,7 +6,7 @@
  */
 
 import { Args } from '../../resp/args.ts';
-import type { RequestReader } from '../../resp/request-reader.ts';
+import { RequestReader } from '../../resp/request-reader.ts';
 import { Prefetcher } from '../../storage/keyspace/prefetcher.ts';
 import type { Command, CommandTable } from '../api/command.ts';
 import type { Executor } from './executor.ts';
@@ -15,6 +15,9 @@ import type { Executor } from './executor.ts';
 export const MAX_COMMANDS = 16;
 /** Hashing a longer key costs no more than comparing it. */
 const MAX_COMPARED_BYTES = 64;
+/** Longer input is a pipeline, which prefetches for itself, or a long value, beside which a look-up costs little. */
+const MAX_EXPECTED_BYTES = 256;
+const STAR = 42;
 
 /** Holds the parsed commands of one batch. Get it with `take`, and give it back with `release`. */
 export class PipelineReader {
@@ -26,6 +29,8 @@ export class PipelineReader {
   private readonly executor: Executor;
   private readonly prefetcher: Prefetcher;
   private readonly table: Pick<CommandTable, 'lookup'>;
+  private readonly expectedReader = new RequestReader();
+  private readonly expected = new Args();
   private inUse = false;
 
   constructor(executor: Executor, table: Pick<CommandTable, 'lookup'> = executor.commands, max = MAX_COMMANDS) {
@@ -67,6 +72,21 @@ export class PipelineReader {
     commands[0] = args[0].count === 0 ? null : table.lookup(args[0]);
     if (next < end && reader.authenticated) this.readOthers(reader, buf, next, end, db);
     return next;
+  }
+
+  /** Notes the key of a command in buf[start, end) that will run soon, for `prefetchExpected`. The bytes may be anything. */
+  expect(buf: Buffer, start: number, end: number, db: number): void {
+    const { expectedReader: reader, expected: args, executor } = this;
+    if (end - start > MAX_EXPECTED_BYTES || buf[start] !== STAR) return;
+    if (reader.read(buf, start, end, args) < 0) return reader.forget();
+    const command = args.count === 0 ? null : this.table.lookup(args);
+    const shard = command?.oneKey === true ? executor.router.locateAhead(args, command.firstKey) : -1;
+    if (shard >= 0) this.prefetcher.add(executor.ctx.spaces[shard], db, args.keyHash);
+  }
+
+  /** Loads the memory of the expected keys together, although they belong to different clients. */
+  prefetchExpected(): void {
+    this.prefetcher.run();
   }
 
   private readOthers(reader: RequestReader, buf: Buffer, pos: number, end: number, db: number): void {

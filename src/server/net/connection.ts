@@ -119,6 +119,10 @@ export class Connection implements Peer, OutputOwner {
     return this.acceptsInput;
   }
 
+  lookAhead(buf: Buffer, start: number, end: number): void {
+    if (this.input.buf === null && !this.isAnonymous) this.thread.pipeline.expect(buf, start, end, this.session.db);
+  }
+
   /** Returns true if `newBytes` may complete the partial frame, and its start fits into the `freeBytes` before them. */
   private completesFrame(newBytes: number, freeBytes: number): boolean {
     const { bytes } = this.input;

@@ -16,6 +16,8 @@ export interface ByteSink {
    * received may still come.
    */
   onBytes(buf: Buffer, start: number, end: number, freeFrom?: number): boolean;
+  /** Sees bytes that `onBytes` will probably get in a moment, and changes nothing. */
+  lookAhead?(buf: Buffer, start: number, end: number): void;
   onEnd(): void;
   onClose(): void;
 }

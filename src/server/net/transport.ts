@@ -12,6 +12,8 @@ export interface Transport {
   readonly name: 'node' | 'uring';
   /** The time that the thread has waited here for input. Node.js counts it as active time. */
   readonly waitedMs: number;
+  /** Called between the calls of ByteSink.lookAhead and those of `onBytes`, by a transport that has the input of several sockets at once. */
+  beforeTurn: () => void;
   /** Starts to read a new, paused socket. `makeSink` returns the receiver of its bytes. */
   adopt(socket: Socket, makeSink: (socket: ClientSocket) => ByteSink): void;
   /** Runs `run` when the input that has arrived so far has been served. */
@@ -81,6 +83,7 @@ export class ClientSocket {
 export class NodeTransport implements Transport {
   readonly name = 'node';
   readonly waitedMs = 0;
+  beforeTurn = (): void => {};
   readonly afterTurn: (run: () => void) => void;
   private readonly host: Host;
   private readonly readBuffer: ReadBuffer | null;

@@ -54,7 +54,8 @@ export class UringQueue {
   private readonly outputAddress: number;
   private readonly views = new LastView();
   private outputEnd = 0;
-  private sends = 0;
+  /** The number of sends that are queued or under way. */
+  sends = 0;
   private readonly rests: [UringSocket, Buffer][] = [];
   /** The completions of reads that wait for `deliver` are arrivals[first, end). */
   private arrivals = new Int32Array(256 * ARRIVAL_WORDS);
@@ -140,14 +141,14 @@ export class UringQueue {
 
   // ---- completions
 
-  /** Starts the queued operations, and notes what has completed. With `waits`, it blocks until something has. */
+  /** Starts the queued operations, and notes what has completed. With `waits`, it blocks until something else than a send has. */
   submit(waits = false): void {
-    if (!waits && !this.ring.hasWork) return;
-    this.ring.enter(waits);
+    if (waits || this.ring.hasWork) this.ring.enter(waits ? this.sends + 1 : 0);
+    else if (!this.ring.hasCompletions) return;
     this.takeCompletions();
     // Completions for which the ring had no room come with further calls.
     while (this.sends > 0) {
-      this.ring.enter(false);
+      this.ring.enter(0);
       this.takeCompletions();
     }
     this.outputEnd = 0;
@@ -208,6 +209,19 @@ export class UringQueue {
   /** True if `deliver` has something to do. */
   get hasArrivals(): boolean {
     return this.first < this.end || this.behind.size > 0;
+  }
+
+  /** Shows the arrivals to their connections before any of them runs. Returns false if there are too few for that to help. */
+  announce(): boolean {
+    const { arrivals, first, end } = this;
+    if (end - first < 2 * ARRIVAL_WORDS) return false;
+    for (let at = first; at < end; at += ARRIVAL_WORDS) {
+      const start = arrivals[at + BUFFER] * RECEIVE_BUFFER_BYTES;
+      if (start < 0) continue;
+      const { sink } = this.sockets[arrivals[at + TAG] >> OPERATION_BITS]!;
+      sink!.lookAhead?.(this.ring.received, start, start + arrivals[at + RESULT]);
+    }
+    return true;
   }
 
   /** Passes the arrivals so far to their connections, which run commands. Those that come meanwhile wait for the next call. */

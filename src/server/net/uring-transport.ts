@@ -21,12 +21,11 @@ import { UringSocket } from './uring-socket.ts';
 
 /** The thread stays while requests come within this time of each other. */
 const STAY_MS = 1;
-/** Since Linux 6.13 a system call completes only 20 receives. This many calls about use up the buffers. */
-const MAX_CALLS_PER_TURN = 10;
 
 export class UringTransport implements Transport {
   readonly name = 'uring';
   waitedMs = 0;
+  beforeTurn = (): void => {};
   private readonly host: Host;
   private readonly ofNode: Transport;
   private readonly ring = new IoUring();
@@ -141,7 +140,7 @@ export class UringTransport implements Transport {
     if (this.stays) return this.scheduleVisit();
     this.ring.signals = true;
     this.sleepsSinceMs = this.host.clock.uptimeMs();
-    if (!this.ring.hasWork && !this.queue.hasArrivals && this.tasks.length === 0) return;
+    if (!this.ring.hasWork && !this.ring.hasCompletions && !this.queue.hasArrivals && this.tasks.length === 0) return;
     // Input that comes this fast is worth waiting for.
     this.stays = this.queue.hasArrivals;
     this.scheduleVisit();
@@ -150,11 +149,12 @@ export class UringTransport implements Transport {
   private turn(): void {
     const { queue } = this;
     if (this.stays && !(this.hasTimer && this.watchesEventLoop) && !this.mustYield) this.watchOthers();
-    queue.submit();
-    if (this.stays && !queue.hasArrivals && !this.mustYield && this.tasks.length === 0) this.waitForInput();
+    // The reply to a lone client leaves with the call that waits for its next request. Several sends would count as time spent waiting.
+    if (queue.sends > 1 || !this.mayWait || this.ring.hasCompletions) queue.submit();
+    if (this.mayWait) this.waitForInput();
     if (queue.hasArrivals) {
-      for (let calls = 1; calls < MAX_CALLS_PER_TURN && this.ring.hasWork; calls++) queue.submit();
       this.hadInput = true;
+      if (queue.announce()) this.beforeTurn();
       queue.deliver();
     }
     const { tasks } = this;
@@ -163,6 +163,10 @@ export class UringTransport implements Transport {
     this.spareTasks = tasks;
     for (let i = 0; i < tasks.length; i++) tasks[i]();
     while (tasks.length > 0) tasks.pop();
+  }
+
+  private get mayWait(): boolean {
+    return this.stays && !this.queue.hasArrivals && !this.mustYield && this.tasks.length === 0;
   }
 
   /** Starts the two operations that end a visit. */

@@ -184,6 +184,7 @@ export class WorkerThread implements ConnectionThread {
     const { executor, pipeline, blocked, server, timing, dispatcher, evictor, localExpiries } = this.engine;
     this.executor = executor;
     this.pipeline = pipeline;
+    transport.beforeTurn = () => pipeline.prefetchExpected();
     this.blocked = blocked;
     this.server = server;
     this.timing = timing;

@@ -7,7 +7,7 @@ import { type HttpServer, HttpServers } from './http-server.ts';
 
 const HEADERS = 'Host: localhost\r\nAuthorization: Bearer secret\r\n';
 const BLOCKING = `GET /blpop/empty/0 HTTP/1.1\r\n${HEADERS}`;
-const TINY_CHUNKS = `Transfer-Encoding: chunked\r\n\r\n${'1\r\nx\r\n'.repeat(15_000)}0\r\n\r\n`;
+const tinyChunks = (count: number) => `Transfer-Encoding: chunked\r\n\r\n${'1\r\nx\r\n'.repeat(count)}0\r\n\r\n`;
 
 const servers = new HttpServers();
 let server: HttpServer;
@@ -35,11 +35,15 @@ function raw(text: string): Promise<string> {
   });
 }
 
-test.each([
-  ['of the current request', BLOCKING + TINY_CHUNKS],
-  ['of later requests', `${BLOCKING}\r\n${`POST /set/k HTTP/1.1\r\n${HEADERS}${TINY_CHUNKS}`.repeat(100)}`],
-])('a client is disconnected when too many chunks are queued in the body %s', async (_, text) => {
-  expect(await raw(text)).toBe('');
+test('too many chunks in the body of the current request disconnect its client, unless Node.js joins them', async () => {
+  const joinsChunks = Number(/on Node\.js (\d+)/.exec(server.process.log())![1]) >= 26;
+  const head = `GET /blpop/empty/${joinsChunks ? 0.1 : 0} HTTP/1.1\r\n${HEADERS}Connection: close\r\n`;
+  expect(await raw(head + tinyChunks(15_000))).toMatch(joinsChunks ? /{"result":null}$/ : /^$/);
+});
+
+test('a client is disconnected when too many chunks are queued in the bodies of later requests', async () => {
+  const later = `POST /set/k HTTP/1.1\r\n${HEADERS}${tinyChunks(15_000)}`;
+  expect(await raw(`${BLOCKING}\r\n${later.repeat(100)}`)).toBe('');
 });
 
 test('a queued body arrives intact, and its memory is released', async () => {

@@ -1,6 +1,6 @@
 /** Checks that parsing commands ahead of their execution changes neither the commands nor how they are handled. */
 import fc from 'fast-check';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { PipelineReader } from '../../../../src/engine/dispatch/pipeline-reader.ts';
 import type { Args } from '../../../../src/resp/args.ts';
 import { Args as OwnArgs } from '../../../../src/resp/args.ts';
@@ -122,6 +122,28 @@ describe('reading ahead', () => {
     expect(look.count).toBe(1);
     expect(look.read(reader, input, next, input.length, 0)).toBe(NEED_MORE);
   });
+});
+
+test('the key of an expected command is prefetched, whatever bytes were expected before it', () => {
+  const { executor } = new InProcess({ shards: 3 }).parts();
+  const look = new PipelineReader(executor);
+  const get = OwnArgs.of('GET', 'k');
+  const shard = executor.router.locateAhead(get, 1);
+  const add = vi.spyOn(Prefetcher.prototype, 'add');
+  fc.assert(
+    fc.property(fc.array(command, { maxLength: 3 }), fc.nat(20), fc.nat(20), (parts, head, tail) => {
+      const other = Buffer.from(parts.join(''));
+      look.expect(other, Math.min(head, other.length), Math.max(other.length - tail, 0), 0);
+      add.mockClear();
+      const input = Buffer.from(frame(['GET', 'k']));
+      look.expect(input, 0, input.length, 2);
+      expect(add.mock.calls.map(([ks, ...rest]) => [ks === executor.ctx.spaces[shard], ...rest])).toEqual([
+        [true, 2, get.keyHash],
+      ]);
+      look.prefetchExpected();
+    }),
+  );
+  add.mockRestore();
 });
 
 test('prefetching is safe even if other threads have overwritten the memory', () => {
