@@ -4,6 +4,7 @@ import { type NamedRuns, runNamed } from '../test/support/named-runs.ts';
 const BENCHMARKS: NamedRuns = {
   compare: ['GET and SET beside Redis; --parts types,data for each data type', 'node bench/server/compare.ts'],
   cpu: ['CPU per command on one core, beside Redis 8.8 and Valkey 9.1', 'node bench/server/cpu-per-command.ts'],
+  throughput: ['requests per second and p99, beside Redis 8.8 and Valkey 9.1', 'node bench/server/throughput.ts'],
   pairs: ['is this tree slower than a commit? 20 alternating pairs', 'node bench/server/commit-pairs.ts'],
   mix: ['GET and SET 10:1 with 256-byte values', 'node bench/server/mix.ts'],
   goals: ['the loads in which threads help least, each with its goal', 'node bench/server/goals.ts'],

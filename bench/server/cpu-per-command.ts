@@ -61,7 +61,7 @@ execFileSync('taskset', ['--all-tasks', '--pid', '--cpu-list', '0', String(proce
 const servers = new ServerGroup();
 const contenders: Contender[] = [];
 for (const [name, command] of commands) {
-  const skeinOptions = { workers: 1, 'io-backend': 'auto', ...settingsOf(values.set) };
+  const skeinOptions = { workers: 1, ...settingsOf(values.set) };
   const server = await servers.start({ command, options: { appendonly: 'no' }, skeinOptions, startsOver: true });
   await loadKeys({ port: server.port, ...DATA, order: 'scattered' });
   const client = await server.connect();

@@ -1,7 +1,7 @@
 /**
  * Resident memory under loads that shift, and bytes per key, beside Redis 8.8 and Valkey 9.1 (test/compat/install-references.sh).
  *
- *   npm run bench -- memory [--node /path/of/another/node] [--only idle,cache,lists,drift,flush,huge,keys] [--no-peers]
+ *   npm run bench -- memory [--node /path/of/another/node] [--only idle,workers,users,cache,lists,drift,flush,huge,keys] [--no-peers]
  */
 import { parseArgs } from 'node:util';
 import type { ServerCommand } from '../../../test/support/server-command.ts';

@@ -53,6 +53,22 @@ export const RESIDENT_LOADS: Readonly<Record<string, ResidentLoad>> = {
     skeinOptions: { workers: 16 },
     run: async (server) => [await residentAfter(server, IDLE_MS)],
   },
+  workers: {
+    title: 'idle, with five workers running',
+    goal: '≤ idle + 4 × 30',
+    skeinOptions: { workers: 16, 'min-workers': 5 },
+    run: async (server) => [await residentAfter(server, IDLE_MS)],
+  },
+  users: {
+    title: '10,000 ACL users with a password and three rules: growth, 25 s later',
+    goal: 'it was 259',
+    async run(server, client) {
+      const beforeMb = residentMb(server.pid);
+      for (let n = 0; n < 10_000; n++)
+        await client.must('ACL', 'SETUSER', `user${n}`, 'on', `>secret${n}`, `~app${n}:*`, '+@read', '+set');
+      return [(await residentAfter(server, IDLE_MS)) - beforeMb];
+    },
+  },
   cache: {
     title: '`maxmemory 100mb`, LRU, a million values of 1 KB, journal on: peak, without child processes',
     goal: '≤ 260',
