@@ -190,7 +190,7 @@ export class Acceptor {
     });
     this.clientPause = new ClientPause(access, () => access.wakeWorkers(), host);
     this.stream = new StreamLog(memory.replication, (worker) => access.wakeWorker(worker));
-    this.commitLog = new CommitLogKeeper({ host, settings, log, access, memory: journal });
+    this.commitLog = new CommitLogKeeper({ host, settings, log, access, memory: journal, snapshots });
     this.shutdown = new Shutdown({
       ...{ host, log, settings, access, journal, supervisor },
       hooks: this.featureParts,

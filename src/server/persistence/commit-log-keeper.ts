@@ -12,6 +12,7 @@ import { type JournalMemory, JournalWords } from '../../storage/journal/journal-
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { dataSetLocation } from './data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK } from './data-set-lock.ts';
+import type { Snapshots } from './snapshots.ts';
 
 /** After a failure the next attempt, or the next warning, waits this long. */
 const RETRY_MS = 60_000;
@@ -25,62 +26,109 @@ export interface CommitLogParts {
   log: Log;
   access: ShardAccess;
   memory: JournalMemory;
+  /** Syncs on another thread, so that a slow disk does not keep new connections waiting. */
+  snapshots: Pick<Snapshots, 'sync'>;
+}
+
+interface LogFile {
+  readonly fd: number;
+  readonly location: DataSetLocation;
+  state: 'syncing' | 'ready' | 'in use';
 }
 
 /** Creates, closes and removes the file of the commit log. */
 export class CommitLogKeeper {
   private readonly parts: CommitLogParts;
   private readonly control: JournalControl;
-  private open: { fd: number; path: string } | null = null;
+  private file: LogFile | null = null;
   private quietUntilMs = 0;
 
   constructor(parts: CommitLogParts) {
     this.parts = parts;
     this.control = new JournalControl(parts.memory);
-    parts.host.atExit(() => this.close());
+    // Other threads may still run, and the program around an embedded server would get the number for a file of its own.
+    parts.host.atExit(() => {
+      if (this.control.dropCommitLog() && this.file?.state !== 'syncing') this.close();
+    });
   }
 
   /** Called periodically. */
   tick(): void {
     const { control } = this;
     const { host, access } = this.parts;
-    if (!control.hasCommitLog) this.close();
+    if (this.file?.state === 'syncing') return;
+    if (this.file?.state === 'in use' && !control.hasCommitLog) {
+      this.remove();
+      this.close();
+    }
     if (host.clock.uptimeMs() < this.quietUntilMs) return;
     const errno = control.takeCommitLogErrno();
     if (errno !== 0) return this.warn(errnoText(errno));
     if (!control.wantsCommitLog || lockDataSet(access.process, WORK.commitLog) !== 0) return;
     try {
-      this.create(dataSetLocation(this.parts.settings));
+      if (this.file?.state === 'ready') this.use(this.file);
+      else this.create(dataSetLocation(this.parts.settings));
     } catch (error) {
-      if (!(error instanceof DamageError) && !(error instanceof Error && 'syscall' in error)) throw error;
-      this.warn(error.message);
+      this.giveUp(error);
     } finally {
       unlockDataSet(access.process);
     }
   }
 
-  /** Removes the file at the end of the server, when the files of the shards have been synced. */
+  /** Removes the file. Open journals must have been synced. It stays if journals were closed without a sync, because a start may need it. */
   remove(): void {
-    if (this.open !== null) removeQuietly(systemFiles, this.open.path);
+    const { control, file } = this;
+    if (file === null || (file.state === 'in use' && !control.hasCommitLog && !control.isCommitLogObsolete)) return;
+    removeQuietly(systemFiles, commitLogPath(file.location));
   }
 
   private create(location: DataSetLocation): void {
-    const words = new JournalWords(this.parts.memory, 0);
-    if (words.i32[words.fd] < 0) return;
-    const journal = fstatSync(words.i32[words.fd]);
-    const named = statSync(shardFiles(location, 0, readShardManifest(location, 0)).at(-1)!.path);
+    const journalFd = this.journalFd;
+    if (journalFd < 0) return;
     // The setting dir can change while the journals stay where they are. A start would not find a log elsewhere.
-    if (named.ino !== journal.ino || named.dev !== journal.dev) return this.warn('the journal is in another directory');
+    if (!this.hasJournals(location)) return this.warn('the journal is in another directory');
     const { bavail, bsize } = statfsSync(location.directory);
     if (bavail * bsize < MIN_FREE_BYTES) return this.warn('the disk is nearly full');
-    const fd = createCommitLog(location, journal.mode & PERMISSION_BITS);
-    this.open = { fd, path: commitLogPath(location) };
+    this.close();
+    const fd = createCommitLog(location, fstatSync(journalFd).mode & PERMISSION_BITS);
+    this.file = { fd, location, state: 'syncing' };
+    this.parts.host.watch(this.sync(this.file).catch((error) => this.giveUp(error)));
+  }
+
+  private async sync(file: LogFile): Promise<void> {
+    const { errno } = await this.parts.snapshots.sync({ fds: [file.fd], directories: [file.location.directory] });
+    if (errno !== 0) throw Object.assign(new Error(errnoText(errno)), { syscall: 'fsync' });
+    file.state = 'ready';
+  }
+
+  /** Gives the file to the group commits, unless the data set was closed or replaced during its sync. */
+  private use(file: LogFile): void {
+    const { fd, location } = file;
+    if (this.journalFd < 0 || !isFileAt(fd, commitLogPath(location)) || !this.hasJournals(location))
+      return this.close();
+    file.state = 'in use';
     this.control.useCommitLog(fd);
   }
 
+  private get journalFd(): number {
+    const words = new JournalWords(this.parts.memory, 0);
+    return words.i32[words.fd];
+  }
+
+  private hasJournals(location: DataSetLocation): boolean {
+    return isFileAt(this.journalFd, shardFiles(location, 0, readShardManifest(location, 0)).at(-1)!.path);
+  }
+
+  private giveUp(error: unknown): void {
+    if (!(error instanceof DamageError) && !(error instanceof Error && 'syscall' in error)) throw error;
+    this.remove();
+    this.close();
+    this.warn(error.message);
+  }
+
   private close(): void {
-    if (this.open !== null) closeQuietly(systemFiles, this.open.fd);
-    this.open = null;
+    if (this.file !== null) closeQuietly(systemFiles, this.file.fd);
+    this.file = null;
   }
 
   private warn(reason: string): void {
@@ -88,4 +136,9 @@ export class CommitLogKeeper {
     this.quietUntilMs = host.clock.uptimeMs() + RETRY_MS;
     log.line('warning', `Without a working commit log, each commit syncs the files of its shards: ${reason}`);
   }
+}
+
+function isFileAt(fd: number, path: string): boolean {
+  const [open, named] = [fstatSync(fd), statSync(path, { throwIfNoEntry: false })];
+  return named?.ino === open.ino && named.dev === open.dev;
 }

@@ -8,6 +8,9 @@ import { readFileLine } from './journal-file.ts';
 
 /** Longer writes would make the kernel cache the file in long pieces, and each later sync would have to go through a whole one. */
 const FILL_BYTES = 4096;
+const ADVICE =
+  `If an older version of Skein has run here since the crash, or the file was changed on purpose, move ${COMMIT_LOG} away. ` +
+  'The writes that only it has are then lost.';
 
 /** Bytes that belong at `offset` of a journal file. */
 interface Copy {
@@ -25,7 +28,10 @@ export function commitLogPath({ directory }: DataSetLocation): string {
   return `${directory}/${COMMIT_LOG}`;
 }
 
-/** Creates an empty log on stable storage, in place of one that is not needed. Returns its descriptor. Throws system errors. */
+/**
+ * Creates an empty log in place of one that is not needed, and returns its descriptor. The caller syncs it and its directory before it is
+ * used. Throws system errors.
+ */
 export function createCommitLog(location: DataSetLocation, permissions?: number): number {
   const { files } = location;
   const path = commitLogPath(location);
@@ -34,8 +40,6 @@ export function createCommitLog(location: DataSetLocation, permissions?: number)
   try {
     const zeros = Buffer.alloc(FILL_BYTES);
     for (let at = 0; at < COMMIT_LOG_BYTES; at += FILL_BYTES) writeAllParts(files, fd, [zeros], at);
-    files.syncData(fd);
-    files.syncDirectory(location.directory);
     return fd;
   } catch (error) {
     closeQuietly(files, fd);
@@ -48,19 +52,27 @@ export function createCommitLog(location: DataSetLocation, permissions?: number)
  * Writes what the files of the shards lack from the commit log, if there is one, and removes the log. Returns the number of bytes that
  * were missing. It can be repeated after a crash. Throws system errors, and DamageError before it changes anything.
  */
-export function applyCommitLog(location: DataSetLocation, { shards }: DataSet): number {
+export function applyCommitLog(location: DataSetLocation, dataSet: DataSet): number {
   const { files } = location;
-  const path = commitLogPath(location);
-  if (!files.exists(path)) return 0;
-  const increments = Array.from({ length: shards }, (_, shard) => incrementsOf(location, shard));
-  sortEntries(readWhole(files, path), increments);
-  const copied = increments.flat().filter(({ copies }) => copies.length > 0);
-  const missingBytes = copied.reduce((sum, increment) => sum + countMissing(files, increment), 0);
+  const { copied, missingBytes } = readCommitLog(location, dataSet);
   for (const increment of copied) complete(files, increment);
-  // Recovery may cut the files next. Other bytes would follow there, so the log must not come back.
-  files.remove(path);
+  // Recovery may cut the files next. Other bytes would follow there, so the log must not come back, also if an earlier start removed it.
+  if (files.exists(commitLogPath(location))) files.remove(commitLogPath(location));
   files.syncDirectory(location.directory);
   return missingBytes;
+}
+
+/** Compares the commit log, if there is one, with the files of the shards, and changes nothing. Throws like `applyCommitLog`. */
+export function readCommitLog(
+  location: DataSetLocation,
+  { shards }: DataSet,
+): { copied: Increment[]; missingBytes: number } {
+  const { files } = location;
+  if (!files.exists(commitLogPath(location))) return { copied: [], missingBytes: 0 };
+  const increments = Array.from({ length: shards }, (_, shard) => incrementsOf(location, shard));
+  sortEntries(readWhole(files, commitLogPath(location)), increments);
+  const copied = increments.flat().filter(({ copies }) => copies.length > 0);
+  return { copied, missingBytes: copied.reduce((sum, increment) => sum + countMissing(files, increment), 0) };
 }
 
 function incrementsOf(location: DataSetLocation, shard: number): Increment[] {
@@ -94,12 +106,14 @@ function countMissing(files: Files, { path, copies }: Increment): number {
     let size = files.size(fd);
     let missingBytes = 0;
     for (const { offset, bytes } of copies) {
-      if (offset > size) throw new DamageError(path, size, `it ends here, but ${COMMIT_LOG} goes on at ${offset}`);
+      if (offset > size)
+        throw new DamageError(path, size, `it ends here, but ${COMMIT_LOG} goes on at ${offset}`, ADVICE);
       const present = Buffer.alloc(bytes.length);
       readFully(files, fd, present, present.length, offset);
       for (let i = 0; i < bytes.length; i++) {
         if (present[i] === bytes[i]) continue;
-        if (present[i] !== 0) throw new DamageError(path, offset + i, `it differs from its copy in ${COMMIT_LOG}`);
+        if (present[i] !== 0)
+          throw new DamageError(path, offset + i, `it differs from its copy in ${COMMIT_LOG}`, ADVICE);
         missingBytes++;
       }
       size = Math.max(size, offset + bytes.length);

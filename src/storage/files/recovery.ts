@@ -99,7 +99,7 @@ export function cutShards(
     const bytes = bytesCut(scan, cutPositions[shard]);
     if (bytes === 0) return;
     const text = cutText(scan, cutPositions[shard], cut[shard]);
-    if (!options.loadTruncated) throw new TruncatedError(`${text}: aof-load-truncated is no, so nothing was changed`);
+    if (!options.loadTruncated) throw new TruncatedError(`${text}: aof-load-truncated is no, so nothing was cut`);
     options.warn(text);
   });
   return scans.map((scan, shard) => applyCut(location, scan, scans.length, cut[shard], cutPositions[shard]));

@@ -314,7 +314,10 @@ class FileScan {
   }
 
   private hasLostSector(from: number, to: number): boolean {
-    for (let at = Math.ceil(from / SECTOR_BYTES) * SECTOR_BYTES; at + SECTOR_BYTES <= to; at += SECTOR_BYTES)
+    const next = Math.ceil(from / SECTOR_BYTES) * SECTOR_BYTES;
+    // The bytes before `from` in the same sector were synced earlier, or have come from the commit log.
+    if (next > from && next <= to && this.window.view(from, next - from).every((byte) => byte === 0)) return true;
+    for (let at = next; at + SECTOR_BYTES <= to; at += SECTOR_BYTES)
       if (this.window.view(at, SECTOR_BYTES).equals(ZEROS)) return true;
     return false;
   }

@@ -19,6 +19,8 @@ import { GLOBAL, GLOBAL_F64, type JournalMemory, type JournalWords } from './jou
 export const COMMIT_LOG_BYTES = 2 ** 20;
 /** Writing more than this twice takes longer than syncing the files. */
 const MAX_COMMIT_BYTES = 256 * 1024;
+/** The system may have failed to write older bytes and dropped them, which only a sync of their file reports. */
+const MAX_AGE_MS = 2000;
 
 export const ENTRY_MAGIC = Buffer.from('SKC1', 'latin1');
 /** The offsets of the fields in an entry. */
@@ -39,19 +41,23 @@ export class CommitLog {
     this.files = files;
   }
 
-  /** The file descriptor, or -1 if there is no log. */
+  /** The file descriptor, or a negative number if there is no log. */
   get fd(): number {
     return this.i32[GLOBAL.commitLog] - 1;
   }
 
   /**
    * Copies the files of `shards`, each from its `durableBytes` up to `ends[shard]`, into the log. The caller then syncs `fd`. Returns false
-   * if it has to sync the files instead: there is no log yet, the bytes do not fit, or the copy has failed.
+   * if it has to sync the files instead: there is no log yet, the bytes are too many or too old, or the copy has failed.
    */
-  append(shards: readonly number[], ends: Float64Array): boolean {
+  append(shards: readonly number[], ends: Float64Array, monotonicMs: number): boolean {
     const { i32, f64, words } = this;
     let bytes = 0;
-    for (const shard of shards) bytes += ENTRY.bytes + ends[shard] - words[shard].f64[words[shard].durableBytes];
+    for (const shard of shards) {
+      const { durableBytes, syncingSince } = words[shard];
+      if (f64[syncingSince] !== 0 && monotonicMs - f64[syncingSince] > MAX_AGE_MS) return false;
+      bytes += ENTRY.bytes + ends[shard] - f64[durableBytes];
+    }
     if (bytes > MAX_COMMIT_BYTES) return false;
     if (this.fd < 0 && shards.length > 1) Atomics.store(i32, GLOBAL.commitLogWanted, 1);
     const start = f64[GLOBAL_F64.commitLogEnd];

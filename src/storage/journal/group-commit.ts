@@ -28,7 +28,7 @@ import type { Files } from '../../env/files.ts';
 import { CommitLog } from './commit-log.ts';
 import { Journal } from './journal.ts';
 import { JournalControl } from './journal-control.ts';
-import { GLOBAL, type JournalMemory, JournalWords, POLICY, SYNC_STATISTIC } from './journal-memory.ts';
+import { GLOBAL, JOURNAL_STATE, type JournalMemory, JournalWords, POLICY, SYNC_STATISTIC } from './journal-memory.ts';
 import { SyncLanes } from './sync-lanes.ts';
 
 /** Longer syncs are counted as delayed. */
@@ -139,6 +139,8 @@ export class GroupCommit {
   }
 
   private roundAlone(due: boolean, all: boolean): boolean {
+    // A sync may have failed while this thread waited for the lock.
+    if ((this.control.state & JOURNAL_STATE.syncFailed) !== 0) return false;
     this.ownRound = ++this.f64[GLOBAL.statistics + SYNC_STATISTIC.rounds];
     this.moveAges();
     this.takeRequests();
@@ -146,7 +148,7 @@ export class GroupCommit {
     for (let shard = 0; shard < this.journals.length; shard++) if (!this.drainToHead(shard)) return false;
     const dirty = this.dirtyShards(due, all);
     if (dirty.length === 0 && !due && !all) return true;
-    const isLogged = !due && !all && this.commitLog.append(dirty, this.ends);
+    const isLogged = !due && !all && this.commitLog.append(dirty, this.ends, this.parts.clock.monotonicMs());
     // The log begins again after a sync of files, so no shard may rely on it then.
     if (!isLogged)
       for (const words of this.words) if (isOnlyLogged(words) && !dirty.includes(words.shard)) dirty.push(words.shard);

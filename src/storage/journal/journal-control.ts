@@ -120,6 +120,7 @@ export class JournalControl {
     exclusively(this.words, () => {
       if (this.state !== 0 || !this.words.every((words, shard) => this.syncNow(words, shard, files))) return;
       for (const words of this.words) closeJournal(words, files);
+      Atomics.store(this.i32, GLOBAL.commitLog, -1);
       closed = true;
     });
     this.requestSync();
@@ -227,7 +228,18 @@ export class JournalControl {
   }
 
   get hasCommitLog(): boolean {
-    return Atomics.load(this.i32, GLOBAL.commitLog) !== 0;
+    return Atomics.load(this.i32, GLOBAL.commitLog) > 0;
+  }
+
+  /** True if the journals were synced and closed since they had a commit log. */
+  get isCommitLogObsolete(): boolean {
+    return Atomics.load(this.i32, GLOBAL.commitLog) < 0;
+  }
+
+  /** Takes the commit log from later group commits. Returns false if one is running, which may still use its descriptor. */
+  dropCommitLog(): boolean {
+    Atomics.store(this.i32, GLOBAL.commitLog, 0);
+    return Atomics.load(this.i32, GLOBAL.round) === 0;
   }
 
   /** True if there is no commit log, and a group commit could have used one. */
@@ -302,7 +314,6 @@ function closeJournal(words: JournalWords, files: Files): void {
   words.storePosition(words.synced, head);
   words.storePosition(words.durable, head);
   words.i32[words.fd] = -1;
-  Atomics.store(words.i32, GLOBAL.commitLog, 0);
   Atomics.store(words.i32, words.policy, POLICY.none);
   if (fd >= 0) closeQuietly(files, fd);
 }

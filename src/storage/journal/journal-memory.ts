@@ -58,7 +58,7 @@ export const GLOBAL = {
   /** The number of sync lanes that run, and a flag that is 1 if a group commit could have used more (sync-lanes.ts). */
   lanesRunning: 53,
   lanesWanted: 54,
-  /** The file descriptor of the commit log plus 1, or 0 if there is none (commit-log.ts). */
+  /** The file descriptor of the commit log plus 1 (commit-log.ts). Without a log it is 0, or -1 if the last one is not needed any more. */
   commitLog: 55,
   /** It is 1 if a group commit could have used a commit log. */
   commitLogWanted: 56,

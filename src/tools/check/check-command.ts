@@ -22,7 +22,7 @@ import { poolCapacity } from '../../storage/shard/pool-capacity.ts';
 import { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { createSharedMemory } from '../../storage/shard/shared-memory.ts';
 import { DamagedRdbError } from '../../storage/types/rdb-reader.ts';
-import { completeDataSet, replayDataSet } from './data-set-replay.ts';
+import { checkCommitLog, replayDataSet } from './data-set-replay.ts';
 import { replayMember } from './member-replay.ts';
 import { type Replayed, ReplayRefusedError } from './trial-replay.ts';
 
@@ -32,12 +32,13 @@ const BLOCKS_PER_STEP = 4096;
 
 const USAGE = `Usage: skein check [--replay] [--fix] [--yes] [--databases <number>] <file> ...
 
-Verifies append-only files (of Skein and of Redis), RDB files, and manifests with all files that they name. For a folder it
+Verifies append-only files (of Skein and of Redis), RDB files, and manifests with all files that they name. For a directory it
 verifies the manifests in it, or else its RDB files and its appendonlydir or raft. Exit status 0: all files are valid.
   --replay      also run the records of a data set of Skein or of a Raft member, and list those that cannot be applied.
                 This needs as much memory as the server
   --fix         cut off the torn end of a last file, and skip the records that --replay finds, after asking.
-                The files with skipped records are kept. A Raft member that skips records becomes a new group
+                The files with skipped records are kept. A Raft member that skips records becomes a new group.
+                First, and without asking, it completes the files from skein.commits, as a start does
   --yes         do not ask
   --databases   the setting of a single server, if it is not 16
 Stop the server first. Without --replay, two faults are found only when a server starts: a key that occurs twice in an RDB file,
@@ -84,7 +85,7 @@ export function runCheck(args: readonly string[]): number {
 /** Checks what an argument names, and prints the results. Returns true if all of it is valid now. Throws system errors. */
 function checkPath(path: string, validators: RecordValidators, options: Options): boolean {
   const files = filesOf(resolve(path));
-  if (files.length === 0) return complain(`${path}: this folder has no manifest and no RDB file`);
+  if (files.length === 0) return complain(`${path}: this directory has no manifest and no RDB file`);
   const directories = files.map(replayableDirectory).filter((directory) => directory !== null);
   for (const directory of options.fix ? directories : []) {
     const inUse = claimDirectory({ parent: dirname(directory), directory }, { atExit() {} });
@@ -95,7 +96,7 @@ function checkPath(path: string, validators: RecordValidators, options: Options)
   for (const file of files)
     for (const checked of check(file, validators)) isValid = report(checked, options) && isValid;
   if (options.replay && directories.length === 0 && !files.every((file) => file.endsWith('.rdb')))
-    return complain(`${path}: --replay needs the whole folder of a data set of Skein, or of a Raft member`);
+    return complain(`${path}: --replay needs the whole directory of a data set of Skein, or of a Raft member`);
   for (const directory of directories) {
     if (options.replay || options.fix) isValid = checkRecords(directory, options) && isValid;
     else process.stdout.write(`${directory}\n  its records were not run: --replay does that\n`);
@@ -103,14 +104,18 @@ function checkPath(path: string, validators: RecordValidators, options: Options)
   return isValid;
 }
 
-/** Applies a commit log with --fix, so that no repair leaves out its records; else only mentions it. Returns false if it does not fit. */
+/** Checks a commit log, and applies it with --fix. Returns false if it does not fit, or if the other files are incomplete without it. */
 function settleCommitLog(directory: string, { fix }: Options): boolean {
   const path = join(directory, COMMIT_LOG);
   if (!systemFiles.exists(path)) return true;
-  const print = (text: string): void => void process.stdout.write(`${path}\n  ${text}\n`);
   try {
-    if (fix) completeDataSet(directory, print);
-    else print('it was not read. After a loss of power it has the newest writes, which a start or --fix puts back');
+    const bytes = checkCommitLog(directory, fix);
+    if (bytes > 0 && !fix)
+      return complain(`${path}\n  it has ${bytes} bytes that the other files lack. A start or --fix puts them there`);
+    const outcome = fix
+      ? `${bytes} missing bytes were restored from it, and it was removed`
+      : 'the other files have all of it';
+    process.stdout.write(`${path}\n  ${outcome}\n`);
     return true;
   } catch (error) {
     if (![DamageError, DataSetError, ReplayRefusedError].some((kind) => error instanceof kind)) throw error;

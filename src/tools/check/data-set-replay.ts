@@ -5,6 +5,7 @@ import { readWhole, systemFiles } from '../../env/files.ts';
 import type { Args } from '../../resp/args.ts';
 import { JournalRecords } from '../../server/persistence/journal-records.ts';
 import { manifestFileName, rdbBaseFileName } from '../../storage/files/aof-manifest.ts';
+import { applyCommitLog, readCommitLog } from '../../storage/files/commit-log-file.ts';
 import { BadRecordError } from '../../storage/files/damage.ts';
 import {
   beginMaking,
@@ -17,7 +18,7 @@ import {
   TOP_MANIFEST,
 } from '../../storage/files/data-set.ts';
 import { isRdbFile } from '../../storage/files/rdb-file-reader.ts';
-import { completeShards, filesToReplay } from '../../storage/files/recovery.ts';
+import { filesToReplay } from '../../storage/files/recovery.ts';
 import { knowsRedisFiles } from '../../storage/files/redis-files.ts';
 import { type FileRange, replaySteps } from '../../storage/files/replay.ts';
 import { OfflineData } from './offline-data.ts';
@@ -46,9 +47,10 @@ export function replayDataSet(directory: string, databases: number | null): Repl
   });
 }
 
-/** Completes the files of the data set in `directory` from its commit log, as a start does. Throws the errors of a start. */
-export function completeDataSet(directory: string, warn: (text: string) => void): void {
-  completeShards(locationOfDirectory(directory), readTopManifest(directory), warn);
+/** Returns the bytes that the data set in `directory` has only in its commit log. With `applies`, does what a start does with the log. */
+export function checkCommitLog(directory: string, applies: boolean): number {
+  const [location, dataSet] = [locationOfDirectory(directory), readTopManifest(directory)];
+  return applies ? applyCommitLog(location, dataSet) : readCommitLog(location, dataSet).missingBytes;
 }
 
 function readTopManifest(directory: string): DataSet {

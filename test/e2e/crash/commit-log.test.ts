@@ -59,7 +59,7 @@ describeSkein('the commit log', () => {
     const check = (...args: string[]) =>
       spawnSync(SKEIN.program, [...SKEIN.args, 'check', ...args, directory], { encoding: 'utf8' }).stdout;
     if (who !== 'a start') {
-      expect(check()).toMatch(/skein.commits\n {2}it was not read/);
+      expect(check()).toMatch(/skein.commits\n {2}it has \d+ bytes that the other files lack/);
       expect(check('--fix', '--yes')).toMatch(/restored from[\s\S]*All files are valid/);
     }
     const again = await servers.start({ ...ALWAYS, directory, command: SKEIN });
@@ -79,6 +79,7 @@ describeSkein('the commit log', () => {
     const client = await server.connect();
     await writeUntilLogged(client);
     await client.must('CONFIG', 'SET', 'appendonly', 'no');
+    await waitUntil('the first log is removed', () => !hasLog(first));
     await client.must('CONFIG', 'SET', 'dir', second);
     await client.must('CONFIG', 'SET', 'appendonly', 'yes');
     await writeUntilLogged(client);

@@ -1,18 +1,30 @@
 /** Group commits through the commit log, and recovery from it after a loss of power. */
+
+import { crc32 } from 'node:zlib';
 import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
-import { commitLogPath, createCommitLog } from '../../../../src/storage/files/commit-log-file.ts';
+import { systemClock } from '../../../../src/env/clock.ts';
+import { applyCommitLog, commitLogPath, createCommitLog } from '../../../../src/storage/files/commit-log-file.ts';
+import { readFileLine } from '../../../../src/storage/files/journal-file.ts';
+import { GroupCommit } from '../../../../src/storage/journal/group-commit.ts';
 import { JournalControl } from '../../../../src/storage/journal/journal-control.ts';
 import { POLICY, type Policy } from '../../../../src/storage/journal/journal-memory.ts';
 import { MemoryFiles } from '../journal/memory-files.ts';
-import { incrementPath, JournalWorld } from './journal-world.ts';
+import { incrementPath, JournalWorld, placeIn } from './journal-world.ts';
 
 const SHARDS = 3;
 const ALL = [0, 1, 2];
 
+function addLog({ place, files, control }: JournalWorld): void {
+  const fd = createCommitLog(place);
+  files.syncData(fd);
+  files.syncDirectory(place.directory);
+  control.useCommitLog(fd);
+}
+
 function withLog(files = new MemoryFiles(), policy: Policy = POLICY.always): JournalWorld {
   const world = new JournalWorld(files, SHARDS, policy);
-  world.control.useCommitLog(createCommitLog(world.place));
+  addLog(world);
   return world;
 }
 
@@ -43,7 +55,7 @@ test('a commit of several shards asks for a log, and then syncs only that', () =
   expect(world.control.wantsCommitLog).toBe(false);
   expect(commit(world, ALL, 'b')).toHaveLength(SHARDS);
   expect(world.control.wantsCommitLog).toBe(true);
-  world.control.useCommitLog(createCommitLog(world.place));
+  addLog(world);
   expect(commit(world, ALL, 'c')).toEqual([commitLogPath(world.place)]);
   expect(world.journals.every((journal) => journal.durable() === journal.head())).toBe(true);
   const again = afterPowerLoss(world);
@@ -109,9 +121,61 @@ test('a failed write to the log is reported, and the files are synced instead', 
 test('after a failed sync of the log nothing becomes durable', () => {
   const world = withLog();
   world.files.failSyncs = 1;
-  commit(world, ALL, 'a');
-  commit(world, ALL, 'b');
+  expect(commit(world, ALL, 'a')).toEqual([commitLogPath(world.place)]);
+  // This is a thread that has waited for the lock meanwhile.
+  const { memory, files } = world;
+  expect(new GroupCommit({ memory, files, clock: systemClock, ring() {} }).run(false, false)).toBe(false);
   expect(world.journals.map((journal) => journal.durable())).toEqual([0, 0, 0]);
+});
+
+test('records that have been unsynced for long are synced in their file', () => {
+  const world = withLog(new MemoryFiles(), POLICY.no);
+  world.unit([1], 'a', 'v');
+  world.nowMs += 5000;
+  world.tick();
+  world.control.requestSyncOf(1);
+  expect(syncedBy(world, () => world.sync())).toEqual([incrementPath(1)]);
+});
+
+test('a torn entry is ignored, and so is the rest of its lost sector in the file, wherever that ends', () => {
+  for (let bytes = 1; bytes < 520; bytes += 37) {
+    const world = withLog();
+    commit(world, [0], 'a', 'x'.repeat(bytes));
+    const durableBytes = world.files.content(incrementPath(0)).length;
+    commit(world, [0], 'torn', 'y'.repeat(600));
+    world.unit([0], 'later', 'v');
+    world.journals[0].drain();
+    const files = world.files.clone();
+    const log = files.content(commitLogPath(world.place));
+    files.setContent(commitLogPath(world.place), log.fill(0, log.indexOf('yyy')));
+    const increment = files.content(incrementPath(0));
+    files.setContent(incrementPath(0), increment.fill(0, increment.indexOf('#SKEIN 0'), (durableBytes | 511) + 1));
+    expect(keysOf(new JournalWorld(files, SHARDS))[0]).toEqual(['a']);
+  }
+});
+
+test('the files are synced before the log is removed, and its removal is synced, too', () => {
+  const world = withLog();
+  commit(world, [0, 2], 'a');
+  const files = world.files.afterPowerLoss(() => 0);
+  const calls: string[] = [];
+  files.onSync = (path) => calls.push(path);
+  vi.spyOn(files, 'remove').mockImplementation(() => void calls.push('remove'));
+  vi.spyOn(files, 'syncDirectory').mockImplementation((path) => void calls.push(path));
+  applyCommitLog(placeIn(files), world.dataSet);
+  expect(calls).toEqual([incrementPath(0), incrementPath(2), 'remove', world.place.directory]);
+});
+
+test('golden bytes of an entry (docs/internals/formats.md)', () => {
+  const world = withLog();
+  const offset = world.files.content(incrementPath(2)).length;
+  commit(world, [2], 'a');
+  const copied = world.files.content(incrementPath(2)).subarray(offset);
+  const covered = Buffer.concat([Buffer.from([2, 0, 0, 0, copied.length, 0, 0, 0]), Buffer.alloc(8), copied]);
+  covered.writeDoubleLE(offset, 8);
+  const head = Buffer.from('SKC1....');
+  head.writeUInt32LE(crc32(covered, readFileLine(world.files, incrementPath(2))!.salt >>> 0), 4);
+  expect(world.files.content(commitLogPath(world.place)).equals(Buffer.concat([head, covered], 2 ** 20))).toBe(true);
 });
 
 test('lost pages are filled in, but other bytes and a gap are refused without a change', () => {
