@@ -55,7 +55,7 @@ export class NoUringError extends Error {}
 /** Every operation has a `tag`, an int32 that comes back with its completions. */
 export class IoUring {
   /** Receives put their bytes here: buffer n begins at n × RECEIVE_BUFFER_BYTES. */
-  readonly received = Buffer.allocUnsafeSlow(RECEIVE_BUFFERS * RECEIVE_BUFFER_BYTES);
+  readonly received: Buffer;
   /** The last completion that `takeCompletion` has taken: its result (bytes, or a negated errno), and its buffer or -1. */
   tag = 0;
   result = 0;
@@ -104,6 +104,8 @@ export class IoUring {
     this.submissions = new Int32Array(this.map(SUBMISSIONS * SUBMISSION_WORDS * 4, this.fd, SUBMISSIONS_OFFSET));
     this.freeBuffers = new Int32Array(this.map(RECEIVE_BUFFERS * 16, -1, 0n));
     this.freeBufferHalves = new Uint16Array(this.freeBuffers.buffer);
+    // Node.js frees the buffers of a thread that is terminated while receives still run. This memory stays until `close`.
+    this.received = Buffer.from(this.map(RECEIVE_BUFFERS * RECEIVE_BUFFER_BYTES, -1, 0n));
     this.receivedAddress = Number(this.addressOf(this.received));
     this.durationAddress = Number(this.addressOf(this.duration));
     this.register(REGISTER.bufferRing, [this.addressOf(this.freeBuffers), BigInt(RECEIVE_BUFFERS)]);

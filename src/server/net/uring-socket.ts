@@ -10,6 +10,7 @@
  */
 import type { Socket } from 'node:net';
 import { constants } from 'node:os';
+import Denque from 'denque';
 import { RECEIVE_BUFFER_BYTES } from '../../env/io-uring.ts';
 import type { OutputWriter } from './local-socket.ts';
 import { type ByteSink, socketFd } from './socket-adoption.ts';
@@ -48,7 +49,7 @@ export class UringSocket extends ClientSocket {
   /** Some kernels never report the end of a Unix socket to a receive that goes on, if it comes together with bytes. */
   readonly receivesOnce: boolean;
   /** Input that arrived when it could not be passed on. */
-  private readonly kept: Buffer[] = [];
+  private readonly kept = new Denque<Buffer>();
 
   constructor(socket: Socket, queue: UringQueue) {
     super(socket);
@@ -206,7 +207,9 @@ export class UringSocket extends ClientSocket {
     this.queue.keepArrivals();
     while (this.reading !== NONE) this.queue.keepArrivals(true);
     this.detach();
-    return { handle: super.release().handle, input: this.kept.splice(0) };
+    const input = this.kept.toArray();
+    this.kept.clear();
+    return { handle: super.release().handle, input };
   }
 
   /** Starts everything that is queued for the descriptor. The kernel closes the connection only when its receive is cancelled. */
