@@ -103,9 +103,8 @@ export class CopyOnWriteStore implements CaptureSink {
   /** Announces a change that would keep `bytes` old bytes. If they exceed the gauge's bound, it is full until they fit or until `end`. */
   requestCapacity(bytes: number): void {
     const granules = granulesOf(bytes);
-    if (this.gauge?.request(granules) !== true) return;
     this.withdrawRequest();
-    this.counts[REQUESTED_GRANULES] = granules;
+    if (this.gauge?.request(granules) === true) this.counts[REQUESTED_GRANULES] = granules;
   }
 
   private withdrawRequest(): void {

@@ -37,8 +37,8 @@ const FIRST_DIRECTORY_PAGES = 16;
 export const HEAP_ROOT_FIELDS: readonly LayoutField[] = [
   { at: COUNT, name: 'count', text: 'entries' },
   { at: DIRECTORY, name: 'directory', text: 'handle of the directory, or of the only page; 0 while there is no page' },
-  { at: DIRECTORY_PAGES, name: 'directory pages', text: 'room of the directory in pages, 0 = no directory' },
-  { at: FIRST_CAPACITY, name: 'first room', text: 'room of the first page in nodes' },
+  { at: DIRECTORY_PAGES, name: 'directory pages', text: 'capacity of the directory in pages, 0 = no directory' },
+  { at: FIRST_CAPACITY, name: 'first capacity', text: 'capacity of the first page in nodes' },
   { at: PAGES, name: 'pages', text: 'pages that exist' },
 ];
 

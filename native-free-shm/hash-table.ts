@@ -79,8 +79,8 @@ export const ROOT_FIELDS: readonly LayoutField[] = [
   },
   { at: SPLIT, name: 'split', text: 'number of buckets of this level that have been divided' },
   { at: DIRECTORY, name: 'directory', text: 'handle of the directory, or of the only page; 0 before the first insert' },
-  { at: DIRECTORY_PAGES, name: 'directory pages', text: 'room of the directory in pages, 0 = no directory' },
-  { at: FIRST_PAGE_BUCKETS, name: 'first page buckets', text: 'room of the first page in buckets, 1 … 1024' },
+  { at: DIRECTORY_PAGES, name: 'directory pages', text: 'capacity of the directory in pages, 0 = no directory' },
+  { at: FIRST_PAGE_BUCKETS, name: 'first page buckets', text: 'capacity of the first page in buckets, 1 … 1024' },
   { at: OVERFLOWS, name: 'overflows', text: 'overflow buckets' },
   { at: RELEASED, name: 'released', text: 'buckets that releaseStep has freed' },
 ];

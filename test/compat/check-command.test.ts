@@ -69,7 +69,7 @@ describeWith(['redis-server'], 'skein check', () => {
   test('intact files are valid', () => {
     for (const directory of [own, stock]) {
       const { status, text } = check([manifestOf(directory), join(directory, 'dump.rdb')]);
-      expect(text).toMatch(/keys: 4[0-9], with a deadline: 1, databases: 2/);
+      expect(text).toMatch(/keys: 4[0-9], with an expiry time: 1, databases: 2/);
       expect(text).toMatch(/All files are valid\n$/);
       expect(status).toBe(0);
       const whole = check([join(directory, 'appendonlydir')]);

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the servers that some tests compare Skein with, beside the Redis of Debian: builds of conda-forge, in a cache folder of the user.
+# Installs the servers that some tests compare Skein with, beside the Redis of Debian: builds of conda-forge, in a cache directory of the user.
 # Needs micromamba. Without these servers the tests that ask them are skipped.
 set -euo pipefail
 target=${SKEIN_REFERENCES:-${XDG_CACHE_HOME:-$HOME/.cache}/skein-references}

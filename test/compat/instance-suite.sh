@@ -1,5 +1,5 @@
 # What run-sentinel-suite.sh and run-cluster-suite.sh share: both suites of Redis start their servers with tests/instances.tcl.
-# They set $suite (sentinel or cluster) and read this file in the project's folder. It makes a copy of the suite in $work.
+# They set $suite (sentinel or cluster) and read this file in the project's directory. It makes a copy of the suite in $work.
 fetched=${XDG_CACHE_HOME:-$HOME/.cache}/skein-conformance/redis
 [[ -f $fetched/runtest-$suite ]] || "${REDIS_SUITE:-../shared/conformance/redis-suite}" list >/dev/null
 # the node that came with the packages, not whichever the machine has

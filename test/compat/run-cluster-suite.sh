@@ -8,7 +8,7 @@
 #   npm run test:long -- suite-cluster 02-failover      some units
 #
 # The last line is "N passed, N failed, N skipped". A test in a loop counts each time. SKIPS.md has what is left out.
-# REDIS_SUITE, SERVER_UNDER_TEST and SUITE_BASEPORT are as in run-redis-suite.sh. SUITE_LOG=folder keeps the logs of all servers.
+# REDIS_SUITE, SERVER_UNDER_TEST and SUITE_BASEPORT are as in run-redis-suite.sh. SUITE_LOG=directory keeps the logs of all servers.
 # SUITE_NODES: fewer nodes; most units need 10, some all 20. SUITE_WORKERS: workers of each Skein; 05, 06 and 10 need 1, because DEBUG SLEEP must stop the node.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."

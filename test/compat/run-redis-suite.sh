@@ -4,7 +4,7 @@
 # It is driven by `redis-suite`, a script that fetches the suite of Redis 7.0 and starts any server in redis-server's place.
 # REDIS_SUITE names the script where it does not lie in ../shared/conformance. SUITE_BASEPORT: first of 90 ports it uses.
 # SERVER_UNDER_TEST=redis-server runs the same tests against stock Redis.
-# SUITE_ONLY=regex: only the tests with such a name. SUITE_LOG=folder keeps the full output of the suite.
+# SUITE_ONLY=regex: only the tests with such a name. SUITE_LOG=directory keeps the full output of the suite.
 # SUITE_CLIENTS=3: that many units at a time. SUITE_SHORT=1: the longest random loops get a fifth of their iterations, as in CI.
 # SUITE_TLS=1: over TLS, as the unit `tls` always is. That needs openssl and Tcl's package tls (Debian: tcl-tls).
 set -euo pipefail
@@ -12,7 +12,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 suite=${REDIS_SUITE:-../shared/conformance/redis-suite}
 if [[ ! -x $suite ]]; then
   cat >&2 <<TEXT
-There is no redis-suite at $suite. It is kept beside this project, in the repository's folder shared/conformance.
+There is no redis-suite at $suite. It is kept beside this project, in the repository's directory shared/conformance.
 Name it with REDIS_SUITE=/path/to/redis-suite; or run the suite by hand: unpack the source of Redis 7.0.15, put a script at
 src/redis-server that does  exec npx --prefix $PWD node $PWD/src/main.ts "\$@"  and call
   ./runtest --clients 1 --durable --skipfile <the tests in test/compat/SKIPS.md> --single unit/type/string …
@@ -170,7 +170,7 @@ run() { # run SERVER UNIT...
   fi
 }
 
-# Units that put append-only files of Redis into a folder again and again have a server that takes them over each time. The unit `tls` is
+# Units that put append-only files of Redis into a directory again and again have a server that takes them over each time. The unit `tls` is
 # empty without TLS.
 usual=() one_shard=() encrypted=()
 for unit in "${units[@]}"; do

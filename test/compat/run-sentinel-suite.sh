@@ -6,7 +6,7 @@
 #   npm run test:long -- suite-sentinel 05-manual    some units
 #
 # The last line is "N passed, N failed, N skipped". The steps that prepare each unit, "(init) …", count only if they fail.
-# REDIS_SUITE, SERVER_UNDER_TEST and SUITE_BASEPORT are as in run-redis-suite.sh. SUITE_LOG=folder keeps the logs of all servers.
+# REDIS_SUITE, SERVER_UNDER_TEST and SUITE_BASEPORT are as in run-redis-suite.sh. SUITE_LOG=directory keeps the logs of all servers.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 # Not 05-manual: it asks for a failover without waiting until the sentinel has heard from a replica.

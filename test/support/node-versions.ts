@@ -3,7 +3,7 @@
  * is the built package, because the oldest versions cannot run TypeScript. The tests themselves run on the current version, which is
  * skipped as a server version because `npm test` covers it.
  *
- * `node test/support/node-versions.ts [--short | FILE…]`. With `--short`, only the oldest version gets all files.
+ * `node test/support/node-versions.ts [--short | FILE…]`. With `--short`, only the oldest version gets all files, and it stands for its line.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
@@ -39,7 +39,8 @@ function promisedVersions(): string[] {
 
 function testedVersions(versions: readonly string[]): string[] {
   const newest = new Map(versions.map((version) => [Number.parseInt(version, 10), version]));
-  const supported = [...newest].filter(([line]) => line % 2 === 0);
+  const skipped = isShort ? Number.parseInt(versions[0], 10) : 0;
+  const supported = [...newest].filter(([line]) => line % 2 === 0 && line !== skipped);
   return [...new Set([versions[0], ...supported.map(([, version]) => version)])];
 }
 

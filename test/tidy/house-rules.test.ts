@@ -18,6 +18,14 @@ describe('the project', () => {
     expect(sources.flatMap(banned)).toEqual([]);
   });
 
+  test('dispatcher, executor, connection, outbox and command context name no feature', () => {
+    const hottest = /^src\/(engine|server\/net)\/(\w+\/)?(dispatcher|executor|connection|outbox|command-context)\.ts$/;
+    const files = sources.filter(({ path }) => hottest.test(path));
+    expect(files).toHaveLength(5);
+    for (const { path, text } of files)
+      expect(text.match(/raft|cluster|replica|master|migrat|http/gi), path).toBeNull();
+  });
+
   test('files have valid names and are not too long', () => {
     expect(sources.flatMap(misshapen)).toEqual([]);
   });

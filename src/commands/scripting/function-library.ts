@@ -50,7 +50,7 @@ function cameByOtherNode(ctx: CommandContext, code: Buffer): boolean {
 
 /** Returns the limit in bytes for `LoadedLibraries.add`, or null (no limit) for a master's commands and in a replay. */
 function libraryBudget(ctx: CommandContext): number | null {
-  return ctx.obeysMaster || ctx.replaysRecords ? null : ctx.scripting!.budgetBytes;
+  return ctx.obeysUpstream || ctx.replaysRecords ? null : ctx.scripting!.budgetBytes;
 }
 
 export function functionLoad(ctx: CommandContext, args: Args, reply: ReplyWriter): void {

@@ -27,7 +27,7 @@ import { append, setrange } from './string-edit.ts';
 import { increx } from './string-increx.ts';
 import { mget, mset, msetnx } from './string-multi.ts';
 import { get, getdel, getex, getrange, strlen } from './string-read.ts';
-import { getset, set, setExpiring, setnx } from './string-set.ts';
+import { getset, set, setExpiring, setnx, setReplaces } from './string-set.ts';
 
 const command = commandFamily('string', 'string');
 
@@ -85,7 +85,7 @@ function pairSetter(
     complexity: 'O(N) for N keys',
     arguments: [PAIRS],
     tips: ['request_policy:multi_shard', `response_policy:${responsePolicy}`],
-    storedValues: { first: 2, step: 2 },
+    storedValues: { first: 2, step: 2, replaces: () => keyFlag === 'update' },
     run,
   });
 }
@@ -113,7 +113,7 @@ function expiringSetter(name: string, since: string, time: string, unitMs: numbe
     complexity: 'O(1)',
     arguments: [KEY, integer(time), VALUE],
     ...deprecated('2.6.12', `\`SET\` with the \`${option}\` argument`),
-    storedValues: { first: 3, step: 0 },
+    storedValues: { first: 3, step: 0, replaces: () => true },
     isQuick: true,
     run: (ctx, args, reply) => setExpiring(ctx, args, name, unitMs, reply),
   });
@@ -221,7 +221,7 @@ const SETTERS: CommandSpec[] = [
         ),
       ),
     ],
-    storedValues: { first: 2, step: 0 },
+    storedValues: { first: 2, step: 0, replaces: setReplaces },
     isQuick: true,
     run: set,
   }),
@@ -240,7 +240,7 @@ const SETTERS: CommandSpec[] = [
     complexity: 'O(1)',
     arguments: [KEY, VALUE],
     ...deprecated('6.2.0', '`SET` with the `GET` argument'),
-    storedValues: { first: 2, step: 0 },
+    storedValues: { first: 2, step: 0, replaces: () => true },
     run: getset,
   }),
   command('append', '2.0.0', 3, ['write', 'denyoom', 'fast'], [oneKey(1, 'RW', 'insert')], {

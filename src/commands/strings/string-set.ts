@@ -22,6 +22,11 @@ export function set(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   reply.ok();
 }
 
+/** Returns true if this SET replaces an existing string in any case. */
+export function setReplaces(args: Args): boolean {
+  return options.read(args, 3, SET_RULES, false) && (options.bits & (OPTION.nx | COMPARISONS)) === 0;
+}
+
 function setWithOptions(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!options.read(args, 3, SET_RULES, ctx.isRecord)) return reply.error(ERR.SYNTAX);
   const { bits } = options;

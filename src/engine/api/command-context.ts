@@ -48,7 +48,7 @@ export interface CommandContextParts {
   shardOfSlot: Uint8Array;
   /** The sinks that get the records of changes. Without any, nothing is recorded. */
   sinks?: readonly RecordSink[];
-  /** The sink that also gets the records while there are replicas. */
+  /** The sink that also gets the records while the stream of changes has readers. */
   stream?: StreamSink;
   /** This thread's counters. */
   counters: Float64Array;
@@ -88,8 +88,8 @@ export class CommandContext {
   noTouch = false;
   /** Records of a journal are replayed; they are not commands of clients. */
   replaysRecords = false;
-  /** A command of the master of this replica runs: it is not refused, and sees keys that have expired. */
-  obeysMaster = false;
+  /** The command has already run on another server, whose data this one follows: it is not refused, and sees keys that have expired. */
+  obeysUpstream = false;
   /** The start of the replay, in unix ms. It is the access time of everything that the records use. */
   loadedMs = 0;
   /** The running command may change something. */
@@ -180,17 +180,17 @@ export class CommandContext {
     return this.nowMs === 0 ? this.loadedMs : this.nowMs;
   }
 
-  /** Expiry times up to this time have passed. It is 0 for a command of the master, which may come late and be followed by PERSIST. */
+  /** Expiry times up to this time have passed. It is 0 for a command from upstream, which may come late and be followed by PERSIST. */
   get expiryMs(): number {
-    return this.obeysMaster ? 0 : this.nowMs;
+    return this.obeysUpstream ? 0 : this.nowMs;
   }
 
-  /** The command has succeeded before: it comes from a journal, or from the master. */
+  /** The command has succeeded before: it comes from a journal, or from upstream. */
   get isRecord(): boolean {
-    return this.replaysRecords || this.obeysMaster;
+    return this.replaysRecords || this.obeysUpstream;
   }
 
-  /** True if the client has connected to the port of a node (cluster-ports). It is valid only for commands with `runsOnClientThread`. */
+  /** True if the client has connected to a port that stands for one worker. It is valid only for commands with `runsOnClientThread`. */
   get isAtNode(): boolean {
     return this.session !== null && this.session.nodePort >= 0;
   }
@@ -429,7 +429,7 @@ export class CommandContext {
 
   isExpired(ks: Keyspace, h: number): boolean {
     const expiry = ks.expiryOf(h);
-    return expiry >= 0 && expiry <= this.nowMs && !this.obeysMaster;
+    return expiry >= 0 && expiry <= this.nowMs && !this.obeysUpstream;
   }
 
   /** See Placement.hides. */

@@ -140,7 +140,7 @@ export class Session implements Listener {
   /** Rights that the calls inside its scripts need besides those of `user`. It is null if there are no further limits. */
   scriptUser: User | null = null;
   /** The connection carries the stream of changes. It has no output limit of its own, and its commands pass in every state. */
-  isReplica = false;
+  readsStream = false;
   /** What features keep for this client, by name and as a list. */
   readonly states: ClientStates = {};
   stateList = NO_STATES;

@@ -155,7 +155,12 @@ export interface CommandSpec {
    * Arguments that the command stores unchanged as string values: the first, and the step to the next (0: only one). Each belongs to the
    * only key, or to the key before it. Long ones are copied to the shard before the command runs (large-values.ts).
    */
-  storedValues?: { first: number; step: number };
+  storedValues?: {
+    first: number;
+    step: number;
+    /** Returns true if they replace the strings of their keys without a condition. */
+    replaces?(args: Args): boolean;
+  };
   /** The argument with a DUMP payload for its only key. A long one is read in steps before the command runs (CommandContext.build). */
   payloadArg?: number;
   /**

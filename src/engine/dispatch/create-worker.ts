@@ -203,6 +203,7 @@ export function createWorker(parts: WorkerParts): Engine {
   const facts = { ...parts.facts, overMemory: () => executor.memory.isRefusing() && ctx.placement?.leadsAny !== false };
   const dispatcher = new Dispatcher({
     pasts,
+    stream: server.replication,
     ...{ server, watches, blocked, executor, timing, readyKeys, rings, facts, evictor, reply: parts.reply },
     ...{ latchPriority: access.latchPriority, counters: parts.counters, ownerOf: access.owners.ofShard },
   });

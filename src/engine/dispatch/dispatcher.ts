@@ -14,6 +14,7 @@ import type { LatchPriority } from '../../../native-free-shm/latch-priority.ts';
 import { heldByMe } from '../../../native-free-shm/latch-watch.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { StreamLog } from '../../storage/backlog/stream-log.ts';
 import { GATE_BITS, GENERATION_BITS, PROCESS_BITS, STATE } from '../../storage/shard/shared-memory.ts';
 import type { Command, CommandTable } from '../api/command.ts';
 import type { Placement } from '../api/placement.ts';
@@ -38,7 +39,7 @@ import {
   refuseByFlags,
   refuseByForm,
   refuseByState,
-  refuseToReplica,
+  refuseToStreamReader,
   refuseToSubscriber,
   whileSlotWaits,
 } from './gate.ts';
@@ -82,6 +83,8 @@ export interface DispatcherParts {
   counters: Float64Array;
   timing: CommandTiming;
   readyKeys: ReadyKeys;
+  /** The stream of changes, whose readers are woken after a batch. */
+  stream: Pick<StreamLog, 'wakeFeeders'>;
   /** The worker that owns each shard. It changes at run time. */
   ownerOf: Int32Array;
 }
@@ -109,6 +112,7 @@ export class Dispatcher {
   readonly transactions: Transactions;
   private readonly blocked: BlockedClients;
   private readonly readyKeys: ReadyKeys;
+  private readonly stream: DispatcherParts['stream'];
   readonly replies: CommandReplies;
   readonly transport: RingTransport;
   private readonly paused: PausedCommands;
@@ -135,6 +139,7 @@ export class Dispatcher {
     this.untimedCalls = timing.countdown;
     this.blocked = parts.blocked;
     this.readyKeys = parts.readyKeys;
+    this.stream = parts.stream;
     this.ownerOf = parts.ownerOf;
     const transactions = (this.transactions = new Transactions(parts));
     const { atomicBatch, modes } = transactions;
@@ -213,10 +218,10 @@ export class Dispatcher {
       }
       this.executor.ctx.session = session;
     }
-    if (session.isReplica) {
-      // The acknowledgements of a replica pass in every state, also during CLIENT PAUSE.
+    if (session.readsStream) {
+      // Its acknowledgements pass in every state, also during CLIENT PAUSE.
       session.lastCommand = command.id;
-      const refusal = refuseToReplica(command);
+      const refusal = refuseToStreamReader(command);
       if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
     } else if ((bits & GATE_BITS) !== 0 || this.memory.isLimited) {
       const verdict = this.placement?.admit(session, command, args, bits) ?? RUN;
@@ -467,7 +472,7 @@ export class Dispatcher {
     if (this.readyKeys.isUnsettled) this.transport.pollAgain();
     this.pushes.log.wakeListeners();
     this.pushes.remoteLog?.wakeListeners();
-    this.server.replication.wakeFeeders();
+    this.stream.wakeFeeders();
     this.transport.publish();
   }
 

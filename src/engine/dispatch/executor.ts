@@ -276,13 +276,13 @@ export class Executor {
       deniable &&
       this.memory.maxBytes !== 0 &&
       !ctx.inScript &&
-      !ctx.obeysMaster &&
+      !ctx.obeysUpstream &&
       ctx.build === null &&
       this.memory.isRefusing(-this.large.privateBytes)
     ) {
       return this.refuse(ERR.OVER_MAXMEMORY);
     }
-    if (deniable && ctx.memoryRules !== null && !ctx.inScript && !ctx.obeysMaster) {
+    if (deniable && ctx.memoryRules !== null && !ctx.inScript && !ctx.obeysUpstream) {
       const refusal = this.memory.rules.refusal(command, args, ctx.db);
       if (refusal !== null) return this.refuse(refusal);
     }
@@ -385,7 +385,7 @@ export class Executor {
 
   /** A journal is replayed at time 0, whatever the clock shows. */
   private get isReplay(): boolean {
-    return this.ctx.replaysRecords && !this.ctx.obeysMaster;
+    return this.ctx.replaysRecords && !this.ctx.obeysUpstream;
   }
 
   /** Continues enterShards if a shard's time is far from the clock of the batch: the shard was idle, the batch is old, or the clock was set. */
@@ -452,7 +452,7 @@ export class Executor {
     return false;
   }
 
-  /** Has this thread woken when writes can go on, after `journalLags` returned true. A replica that has caught up wakes all workers unasked. */
+  /** Has this thread woken when writes can go on, after `journalLags` returned true. A reader of the stream that has caught up wakes all workers unasked. */
   awaitSinks(): void {
     if (this.ctx.records.stream?.isBehind() !== true) this.awaitJournal();
   }
@@ -492,7 +492,8 @@ export class Executor {
     const keyArgOf = (arg: number): number => (command.oneKey ? 1 : arg - 1);
     const shardOf = (arg: number): number => (command.oneKey ? ctx.held[0] : ctx.shardOfArg[arg - 1]);
     const hugeArgs = valueArgs.filter((arg) => args.length(arg) >= MIN_HUGE_VALUE_BYTES);
-    for (const arg of hugeArgs) huge.announce(args, keyArgOf(arg), shardOf(arg), db, args.length(arg));
+    if (command.spec.storedValues!.replaces?.(args) === true)
+      for (const arg of hugeArgs) huge.announce(args, keyArgOf(arg), shardOf(arg), db);
     if (!this.checkState()) return false;
     for (const arg of hugeArgs) huge.prepare(shardOf(arg), args.length(arg));
     for (const arg of valueArgs) if (!this.large.prepare(ctx.spaces[shardOf(arg)].arena, args, arg)) break;

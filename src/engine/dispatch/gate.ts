@@ -87,7 +87,7 @@ export function refuseToSubscriber(session: Session, command: Command): string |
 }
 
 /** Returns the error or null. The connection of a replica carries the stream, and only acknowledgements come back. */
-export function refuseToReplica(command: Command): string | null {
+export function refuseToStreamReader(command: Command): string | null {
   if (command.fullName === 'replconf') return null;
   return command.run === null ? 'ERR Replica can only send REPLCONF' : "ERR Replica can't interact with the keyspace";
 }

@@ -8,14 +8,15 @@ import type { DiscardPages } from '../../../native-free-shm/page-pool.ts';
 import { PURGE_STEP_BYTES } from '../../../native-free-shm/pool-keeper.ts';
 import type { Args } from '../../resp/args.ts';
 import type { Journal } from '../../storage/journal/journal.ts';
+import { TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import type { CommandContext } from '../api/command-context.ts';
 
 /** A further copy of a shorter value is small beside what the process needs anyway. */
 export const MIN_HUGE_VALUE_BYTES = 16 * 2 ** 20;
-const SIZE_SAMPLES = 5;
 
 export interface HugeWriteParts {
   ctx: CommandContext;
+  /** It is empty in programs that only read files. */
   journals: readonly Journal[];
   /** The copy-on-write store of each shard. Programs that take no snapshots have none. */
   snapshots?: readonly CopyOnWriteStore[];
@@ -33,22 +34,25 @@ export class HugeWrites {
   }
 
   /**
-   * Makes writes wait if a snapshot has no capacity to keep what a value of `bytes` bytes replaces in the key `keyArg`. The state of the
-   * server has then changed. They would wait after this write anyway, but with the memory in use.
+   * Makes writes wait if key `keyArg` has a huge string that a snapshot needs but has no capacity to keep. The state of the server has
+   * then changed. They would wait after the string is replaced anyway, but with the memory in use.
    */
-  announce(args: Args, keyArg: number, shard: number, db: number, bytes: number): void {
+  announce(args: Args, keyArg: number, shard: number, db: number): void {
     const { ctx, snapshots } = this.parts;
-    // Records of a master or a log have been acknowledged already.
-    if (snapshots?.[shard].isCapturing !== true || ctx.replaysRecords) return;
+    // Records of another server or of a log have been acknowledged already.
+    if (snapshots?.[shard].isCapturing !== true || ctx.isRecord) return;
     const space = ctx.spaces[shard];
     const h = space.find(db, ctx.hashes[keyArg], args.buf, args.starts[keyArg], args.ends[keyArg]);
-    const oldBytes = h === 0 ? 0 : Math.min(bytes, space.memoryOf(h, SIZE_SAMPLES));
-    if (oldBytes >= MIN_HUGE_VALUE_BYTES) snapshots[shard].requestCapacity(oldBytes);
+    const block = h === 0 || space.typeOf(h) !== TYPE_STRING ? 0 : space.largeBlock(h);
+    // A block with a note is younger than the snapshot, or has been copied already.
+    if (block === 0 || snapshots[shard].noteOf(block) !== 0) return;
+    const bytes = space.arena.blockBytes(block);
+    if (bytes >= MIN_HUGE_VALUE_BYTES) snapshots[shard].requestCapacity(bytes);
   }
 
   /** Frees the blocks of the shard's journal, so that those of the last huge record form one run again. */
   prepare(shard: number, bytes: number): void {
-    this.parts.journals[shard].releaseWritten();
+    this.parts.journals[shard]?.releaseWritten();
     this.prepared.push({ arena: this.parts.ctx.spaces[shard].arena, bytes });
   }
 

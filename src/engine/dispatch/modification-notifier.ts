@@ -70,7 +70,7 @@ export class ModificationNotifier implements ChangeListeners {
       if (this.watchesIn(ctx, ks.shard))
         this.tables[ks.shard].touched(modified.dbs[i], hash, modified.bytes, start, end);
       if (waitersIn(ctx, ks.shard)) this.readyKeys.changed(ks.shard, modified.dbs[i], hash, modified.bytes, start, end);
-      if ((ctx.listening & NOTIFY.localWrites) !== 0 && !ctx.obeysMaster)
+      if ((ctx.listening & NOTIFY.localWrites) !== 0 && !ctx.obeysUpstream)
         this.localExpiries.note(ks, modified.dbs[i], hash, modified.bytes, start, end);
       const by = event === LIFE_EVENT.expired || event === LIFE_EVENT.evicted ? -1 : this.pushes.reads.client;
       this.pushes.changes.changed(

@@ -52,7 +52,7 @@ export class RecordApplier {
   beginTurn(): void {
     const { ctx } = this.executor;
     ctx.replaysRecords = this.source.isStored;
-    ctx.obeysMaster = this.source.isFollowed;
+    ctx.obeysUpstream = this.source.isFollowed;
     this.clientBulkBytes = ctx.maxBulkBytes;
     // The limit may have been higher where the record was written.
     ctx.maxBulkBytes = Number.MAX_SAFE_INTEGER;
@@ -61,7 +61,7 @@ export class RecordApplier {
   /** Gives the executor back to the clients. No reply waits for what the records have touched. */
   endTurn(): void {
     const { ctx, batch } = this.executor;
-    ctx.obeysMaster = false;
+    ctx.obeysUpstream = false;
     ctx.maxBulkBytes = this.clientBulkBytes;
     batch.clear();
   }

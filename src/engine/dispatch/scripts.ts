@@ -253,7 +253,7 @@ export class Scripts implements ScriptHost {
   private add(sha: string, source: Buffer): ScriptHeader | string {
     const { ctx } = this.executor;
     // Redis before version 7 follows an EVAL with EVALSHA in its files and its stream, however many scripts come between them.
-    const isLoaded = ctx.obeysMaster || ctx.replaysRecords;
+    const isLoaded = ctx.obeysUpstream || ctx.replaysRecords;
     return this.runtime.add(sha, source, {
       isLoaded,
       isAccepted: isLoaded,
@@ -442,7 +442,7 @@ export class Scripts implements ScriptHost {
 
   private refuseByPlacement(command: Command, args: Args): string | null {
     const { ctx } = this.executor;
-    return ctx.placement === null || ctx.obeysMaster
+    return ctx.placement === null || ctx.obeysUpstream
       ? null
       : ctx.placement.checkScriptCall(this.session!, command, args);
   }
@@ -477,7 +477,7 @@ export class Scripts implements ScriptHost {
     // After its first write a script is not stopped for lack of memory.
     if (called.ignoresMemory || this.wrote) flags &= ~FLAG.denyoom;
     // A script of the master has run there already, so nothing refuses its writes.
-    if (flags === 0 || this.executor.ctx.obeysMaster) return null;
+    if (flags === 0 || this.executor.ctx.obeysUpstream) return null;
     const { ctx, memory } = this.executor;
     const refusal = refuseByFlags(flags | FLAG.stale, this.facts, this.stateBits());
     if (refusal !== null || (flags & FLAG.denyoom) === 0 || ctx.memoryRules === null) return refusal;

@@ -63,7 +63,7 @@ export class ShardTime {
   /** The operation runs records of the master or leader. Those of a slot import do not count: this node is the master of their keys. */
   get appliesRecords(): boolean {
     const { ctx } = this.parts;
-    return ctx.obeysMaster && (ctx.replaysRecords || this.isReplica);
+    return ctx.obeysUpstream && (ctx.replaysRecords || this.isReplica);
   }
 
   private get isReplica(): boolean {

@@ -20,9 +20,9 @@ const FIELDS: { [K in Message['kind']]: FieldsOf<K> } = {
     previousTerm: 'number',
     committed: 'number',
     number: 'number',
-    stamp: 'number',
+    timestamp: 'number',
   },
-  appended: { ...ENVELOPE, rejected: 'number', index: 'number', number: 'number', stamp: 'number' },
+  appended: { ...ENVELOPE, rejected: 'number', index: 'number', number: 'number', timestamp: 'number' },
   timeoutNow: ENVELOPE,
   transfer: ENVELOPE,
 };

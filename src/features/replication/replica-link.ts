@@ -50,7 +50,7 @@ export function sync(session: Session, _args: Args, reply: ReplyWriter): void {
 /** Begins the synchronization of a replica. It writes a reply only for errors: the feed sends the answer. */
 function synchronize(session: Session, request: SyncRequest | null, reply: ReplyWriter): void {
   // A replica that is served already gets no answer.
-  if (session.isReplica) return;
+  if (session.readsStream) return;
   if (session.peer === null) return reply.error(FROM_MASTER);
   // The stream would show changes before they are committed.
   if (session.server.settings.flag('raft')) return reply.error(WITH_RAFT);

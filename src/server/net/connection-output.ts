@@ -66,13 +66,13 @@ export class ConnectionOutput implements OutputSink {
   get isBackedUp(): boolean {
     if (this.bytes > PAUSE_BYTES) return true;
     // The output of a replica is the stream, which does not shrink if its acknowledgements wait.
-    return this.pendingBytes > this.limits.batchBytes && !this.owner.session.isReplica;
+    return this.pendingBytes > this.limits.batchBytes && !this.owner.session.readsStream;
   }
 
   private get limit(): OutputLimit {
-    const { isSubscriber, isReplica } = this.owner.session;
+    const { isSubscriber, readsStream } = this.owner.session;
     // The output of a replica waits in the stream, where its feed checks the limit.
-    if (isReplica) return NO_LIMIT;
+    if (readsStream) return NO_LIMIT;
     return this.limits.output[isSubscriber ? OUTPUT_CLASS.pubsub : OUTPUT_CLASS.normal];
   }
 

@@ -100,7 +100,7 @@ export class DataDirectory {
     if (this.isStriped && (hasRaft || this.settings.flag('cluster-ports'))) {
       throw new DataSetError(
         `The data set in ${this.location.directory} was made in cluster mode, so raft and cluster-ports cannot use it. ` +
-          'Start without them, run SAVE, stop, and move the folder away. The next start loads the snapshot.',
+          'Start without them, run SAVE, stop, and move the directory away. The next start loads the snapshot.',
       );
     }
     return this.dataSet.shards;

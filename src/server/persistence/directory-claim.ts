@@ -12,7 +12,7 @@ import type { DataSetLocation } from '../../storage/files/data-set.ts';
 import { CLAIMS, PROCESS } from '../../storage/shard/shared-memory.ts';
 
 /** Why the journal files cannot be used where `isClaimed` is false. */
-export const ELSEWHERE = 'the journal is in another folder, because the setting dir has changed since';
+export const ELSEWHERE = 'the journal is in another directory, because the setting dir has changed since';
 
 /** The sockets of the claims. They stay open until their servers end. */
 const held = new Set<net.Server>();

@@ -1,5 +1,5 @@
 /** One file of a directory cannot be restored alone. */
-export const ADVICE_FOR_DIRECTORIES = 'Take the whole folder from a backup: its files belong together.';
+export const ADVICE_FOR_DIRECTORIES = 'Take the whole directory from a backup: its files belong together.';
 
 /** Thrown for a file that must not be loaded. `offset` is the first byte that cannot be read. */
 export class DamageError extends Error {

@@ -78,7 +78,7 @@ function checkDataSet(files: Files, path: string, validators: RecordValidators):
     const directory = `${dirname(path)}/${shardDirectoryName(shard)}`;
     const manifest = files.list(directory).find((name) => name.endsWith('.manifest') && !name.startsWith('temp-'));
     if (manifest !== undefined) checked.push(...checkManifest(files, `${directory}/${manifest}`, validators));
-    else checked.push(incomplete(directory, ['the folder of a shard'], 'it has no manifest'));
+    else checked.push(incomplete(directory, ['the directory of a shard'], 'it has no manifest'));
   }
   return checked;
 }
@@ -159,7 +159,7 @@ function checkRdb(files: Files, path: string, lines: string[], validator: ValueV
   );
   lines.push(
     `version ${version}, ${endOffset} bytes, checksum valid or absent`,
-    `keys: ${keys}, with a deadline: ${expiries}, databases: ${databases}, function libraries: ${libraries}`,
+    `keys: ${keys}, with an expiry time: ${expiries}, databases: ${databases}, function libraries: ${libraries}`,
   );
   noteDatabases(lines, databasesNeeded);
   return endOffset;

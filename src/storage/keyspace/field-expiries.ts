@@ -106,9 +106,9 @@ export class FieldExpiries extends DatabaseExpiries {
       const i32 = this.arena.i32[root >>> 26];
       const w = (root & OFFSET_MASK) << 2;
       if (this.timedRoot(i32[w + ROOT_ENTRY]) !== root)
-        throw new Error(`field deadlines: root ${root} is not the value of its entry`);
+        throw new Error(`field expiry times: root ${root} is not the value of its entry`);
       if (this.hashes.fields.heap.firstExpiry(i32[w + ROOT_HEAP]) !== this.expiryAt(db, position))
-        throw new Error(`field deadlines: root ${root} is not under the earliest deadline of its fields`);
+        throw new Error(`field expiry times: root ${root} is not under the earliest expiry time of its fields`);
     }
   }
 }

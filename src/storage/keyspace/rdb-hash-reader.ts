@@ -147,9 +147,9 @@ function readList(ks: Keyspace, source: number, isTimed: boolean, reserve: (byte
     add(ks, field, 0, field.length, value, 0, value.length, reserve);
     if (!isTimed) continue;
     at = list.next(source, at);
-    if (at === 0) throw new DamagedRdbError('a field without a deadline');
+    if (at === 0) throw new DamagedRdbError('a field without an expiry time');
     list.read(source, at);
-    if (!list.isInteger) throw new DamagedRdbError('a deadline is not an integer');
+    if (!list.isInteger) throw new DamagedRdbError('an expiry time is not an integer');
     if (list.value !== NO_EXPIRY) addExpiry(ks, field, 0, field.length, list.value);
   }
 }
@@ -179,7 +179,7 @@ function add(
 
 function addExpiry(ks: Keyspace, fBuf: Buffer, fStart: number, fEnd: number, expiry: number): void {
   const { hashes } = ks.values;
-  if (!(expiry > 0) || !Number.isSafeInteger(expiry)) throw new DamagedRdbError('invalid deadline');
+  if (!(expiry > 0) || !Number.isSafeInteger(expiry)) throw new DamagedRdbError('invalid expiry time');
   hashes.makeTimed();
   hashes.setExpiry(hashes.locate(fBuf, fStart, fEnd), expiry);
 }

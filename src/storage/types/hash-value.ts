@@ -164,7 +164,7 @@ export class Hashes implements ValueKind {
     }
     if (encoding === TIMED) this.fields.heap.check(this.word(root, WORD_HEAP));
     const timed = encoding === TIMED ? this.fields.heap.count(this.word(root, WORD_HEAP)) : 0;
-    if (timed !== expiries) throw new Error(`hash: ${expiries} fields with deadlines, the heap has ${timed}`);
+    if (timed !== expiries) throw new Error(`hash: ${expiries} fields with expiry times, the heap has ${timed}`);
   }
 
   private word(root: number, word: number): number {

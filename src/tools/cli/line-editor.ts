@@ -1,5 +1,7 @@
 /** The terminal: editing, history, completion, and grey hints behind the cursor. */
+
 import readline from 'node:readline';
+import Denque from 'denque';
 import { splitWords, toByteString } from '../../config/settings-words.ts';
 import type { CommandHelp } from './command-help.ts';
 import type { LineSource } from './line-source.ts';
@@ -13,7 +15,7 @@ interface Behaviour {
 }
 
 export class LineEditor implements LineSource {
-  private readonly lines: string[] = [];
+  private readonly lines = new Denque<string>();
   private readonly editor: readline.Interface;
   private readonly behaviour: Behaviour;
   private ended = false;

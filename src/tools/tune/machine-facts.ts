@@ -130,7 +130,7 @@ export function adviceFor(facts: MachineFacts): string[] {
     ],
     [
       facts.diskIsMemory,
-      'The folder is in memory, so a sync costs nothing. Name a folder on your data disk with --dir.',
+      'The directory is in memory, so a sync costs nothing. Name a directory on your data disk with --dir.',
     ],
     [
       facts.syncMs > SLOW_SYNC_MS,

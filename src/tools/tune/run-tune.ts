@@ -100,7 +100,7 @@ export async function withServers(
   try {
     servers = new TrialServers(main, dir);
   } catch (error) {
-    throw new UsageError(`Cannot create a folder in ${dir}: ${systemReason(error as Error)}.`);
+    throw new UsageError(`Cannot create a directory in ${dir}: ${systemReason(error as Error)}.`);
   }
   const watch = watchFreeSpace(servers.directory, stopped.reject);
   try {

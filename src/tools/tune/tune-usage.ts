@@ -2,7 +2,7 @@
 export const TUNE_USAGE = `Usage: skein tune [options]
 
 Finds the settings that serve a workload best on this machine. It measures
-servers of its own in a temporary folder, and uses all cores while it runs.
+servers of its own in a temporary directory, and uses all cores while it runs.
 
 Workload
   --mix get=10,set=1     Commands and their weights
@@ -30,7 +30,7 @@ Search
                          Values to try, such as 4,2,8. The first is the baseline.
   --rounds 5             Runs of each candidate
   --load-threads <n>     Threads of the load generator (default: half the cores)
-  --dir <folder>         Where the temporary folder goes: choose your data disk
+  --dir <path>           Where the temporary directory goes: choose your data disk
   --machine              Show facts and advice about the machine, and do not measure
 
 Examples

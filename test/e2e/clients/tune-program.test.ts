@@ -73,7 +73,7 @@ test.runIf(process.platform === 'linux').each([
 test.each([
   ['--save dump.rdb', 2, 'does not replace a file'],
   ['--workload dump.rdb', 2, 'not valid JSON'],
-  ['--dir missing', 2, 'Cannot create a folder in missing'],
+  ['--dir missing', 2, 'Cannot create a directory in missing'],
   ['--record ./no.sock', 1, 'cannot record ./no.sock: No such file'],
   ['--machine', 0, 'cores'],
 ])('%s exits with %i', async (line, status, text) => {

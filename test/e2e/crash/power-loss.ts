@@ -49,7 +49,7 @@ const NOTE_NAMES: readonly Plant[] = [
   {
     file: 'src/env/files.ts',
     text: 'fs.fsyncSync(fd);',
-    replacement: `fs.fsyncSync(fd); ${note('folder', 'path')}`,
+    replacement: `fs.fsyncSync(fd); ${note('directory', 'path')}`,
   },
 ];
 
@@ -68,7 +68,7 @@ function loseNames(directory: string): void {
   const synced = new Set<string>();
   for (const line of lines.reverse()) {
     const [word, path, to, kept] = line.split('\t');
-    if (word === 'folder') synced.add(path);
+    if (word === 'directory') synced.add(path);
     else if (word === 'made' && !synced.has(dirname(path))) rmSync(path, { force: true });
     else if (word === 'renamed' && !synced.has(dirname(to)) && existsSync(to)) {
       renameSync(to, path);

@@ -51,7 +51,7 @@ describeSkein('two servers in one directory', () => {
     }
     expect(readFileSync(lastIncrement(directory, 0)).equals(before)).toBe(true);
     await first.kill();
-    noteFaults('second servers in one folder', 2);
+    noteFaults('second servers in one directory', 2);
     const third = await servers.start(options(directory));
     expect(await (await third.connect()).must('GET', 'k')).toBe('1');
   });
@@ -65,7 +65,7 @@ describeSkein('two servers in one directory', () => {
     expect(String((refusal as ReplyError).message)).toMatch(/in use by another server/);
     expect(await client.call('CONFIG', 'GET', 'appendonly')).toEqual(['appendonly', 'no']);
     await client.must('SET', 'k', '1');
-    noteFaults('second servers in one folder', 1);
+    noteFaults('second servers in one directory', 1);
   });
 
   test('the journal may be switched off and on again, by clients of any worker', async () => {

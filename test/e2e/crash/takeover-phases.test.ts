@@ -31,11 +31,11 @@ const MOVES = 'for (const name of names) files.rename(';
 const PHASES: [string, Plant][] = [
   ['everything is loaded, nothing written', at(TAKEOVER, 'const cut = await snapshots.cut(() => true, hidden);')],
   ['half a base is written', at('src/storage/files/rdb-output.ts', 'this.out.byte(RDB_OPCODE.eof);', 2)],
-  ['bases are written', at(TAKEOVER, 'const bases = folders.map(() => base);')],
+  ['bases are written', at(TAKEOVER, 'const bases = directories.map(() => base);')],
   ['some increments are made', at(DATA_SET, 'const increment = createIncrement(order);', 2)],
   ['the data set is complete', at(DATA_SET, 'return { dataSet, aside: moveToFinalPath(location, asideName) };')],
   ...[1, 2, SHARDS + 1].map((passage): [string, Plant] => [
-    `the move into the folder, step ${passage}`,
+    `the move into the directory, step ${passage}`,
     { file: DATA_SET, text: MOVES, replacement: `for (const name of names) (() => ${kill(passage)})(), files.rename(` },
   ]),
   ['all but the manifest is moved', at(DATA_SET, 'files.syncDirectory(directory);\n  files.rename(')],

@@ -218,8 +218,8 @@ const FAULTS: readonly Fault[] = [
   {
     name: 'a leader without a majority keeps followers fresh',
     file: LEADER,
-    text: 'this.knowsCommit ? follower.confirmedStamp : 0',
-    replacement: 'follower.newestStamp',
+    text: 'this.knowsCommit ? follower.confirmedTimestamp : 0',
+    replacement: 'follower.newestTimestamp',
     check: ['transcript', 'age-of-a-follower'],
     finding: /at most 10 ms/,
   },

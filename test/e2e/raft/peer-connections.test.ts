@@ -60,7 +60,7 @@ function appendOf(previousIndex: number, ...bodies: Buffer[]): Append {
     entries,
     committed: 0,
     number: 1,
-    stamp: 0,
+    timestamp: 0,
   };
 }
 

@@ -1,4 +1,5 @@
 /** Memory that one shard or journal frees serves the others, goes back to the system where Node.js can do that, and fits a small address space. */
+import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
 import type { RespClient } from '../../support/resp-client.ts';
@@ -43,12 +44,15 @@ test('shards that peak one after the other share their pages, and a journal give
 
 test('a huge value that is set again and again takes turns with its record in the pages of two', async () => {
   const { server, client } = await start('yes');
-  for (const fill of 'abcde') {
+  for (const fill of 'bcde') {
     await client.must('SET', 'huge', Buffer.alloc(32 * MIB, fill));
     expect(await infoNumber(client, 'allocator_resident')).toBeLessThan(80 * MIB);
   }
   await client.must('APPEND', 'huge', 'end');
   await server.kill();
+  const { program, args } = serverUnderTest();
+  const checked = spawnSync(program, [...args, 'check', '--replay', server.directory], { encoding: 'utf8' });
+  expect(checked.stdout).toContain('all records can be applied');
   const options = { appendonly: 'yes' };
   const again = await servers.start({ command: serverUnderTest(), options, directory: server.directory });
   expect(String(await (await again.connect()).must('GETRANGE', 'huge', -4, -1))).toBe('eend');

@@ -29,11 +29,11 @@ describeSkein('startup fails', () => {
   test('if a configured path is unusable', async () => {
     const directory = (await servers.start({ command })).directory;
     writeFileSync(join(directory, 'a-file'), '');
-    mkdirSync(join(directory, 'a-folder'));
+    mkdirSync(join(directory, 'a-directory'));
     const cases: [Record<string, string>, RegExp][] = [
       [{ logfile: join(directory, 'none', 'log') }, /^Can't open the log file: .*no such file/],
       [{ unixsocket: join(directory, 'none', 'socket') }, /^Failed opening Unix socket .*none\/socket: /],
-      [{ unixsocket: join(directory, 'a-folder') }, /^Failed opening Unix socket .*a-folder: .*in use/],
+      [{ unixsocket: join(directory, 'a-directory') }, /^Failed opening Unix socket .*a-directory: .*in use/],
       [{ appenddirname: 'a-file' }, /^The data cannot be loaded: .*not a directory/],
     ];
     for (const [options, line] of cases) {

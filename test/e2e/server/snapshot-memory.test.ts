@@ -77,7 +77,7 @@ describeSkein('the memory of a snapshot', () => {
     for (let key = 0; key < KEYS; key += 7) expect(await reader.call('GET', `k:${key}`)).toBe(value(key, 0));
   });
 
-  test('a huge value that would exceed the limit waits before it takes memory, unless its key is new', async () => {
+  test('a huge value that would exceed the limit waits before it takes memory, unless the old one stays or is newer', async () => {
     const start = { command: serverUnderTest(), skeinOptions: { shards: 1, 'snapshot-memory': '8mb' } };
     const server = await servers.start(start);
     const [client, writer] = [await server.connect(), await server.connect()];
@@ -86,7 +86,12 @@ describeSkein('the memory of a snapshot', () => {
     await writer.must('SET', 'huge', huge('a'));
     await client.must('CONFIG', 'SET', 'rdb-key-save-delay', 10_000_000);
     await client.must('BGSAVE');
-    await writer.must('SET', 'new', huge('b'));
+    for (const words of [
+      ['new', huge('b')],
+      ['new', huge('b')],
+      ['huge', huge('b'), 'NX'],
+    ])
+      await writer.must('SET', ...words);
     const replaced = writer.must('SET', 'huge', huge('c'));
     await waitUntil('the write waits', async () => (await infoNumber(client, 'snapshot_waiting_writes')) === 1);
     expect(String(await client.must('GETRANGE', 'huge', 0, 0))).toBe('a');

@@ -406,6 +406,9 @@ export class InProcess {
     this.session = this.connect();
   }
 
+  /** There are no blocks to release. */
+  releaseWritten(): void {}
+
   /** Connects another client to the same server. */
   connect(): Session {
     const session = new Session(this.server, 1 + this.server.clients.count());

@@ -28,10 +28,10 @@ export class FollowerProgress {
   needsMessage = false;
   /** The bytes that are sent and not yet acknowledged. */
   bytesInFlight = 0;
-  newestStamp = 0;
+  newestTimestamp = 0;
   /** A timestamp that the follower made before a broadcast that a majority has answered. */
-  confirmedStamp = 0;
-  private waitingStamp = 0;
+  confirmedTimestamp = 0;
+  private waitingTimestamp = 0;
   private waitingNumber = 0;
   private readonly inFlight = new Denque<{ lastIndex: number; bytes: number }>();
   /** How far the last probe went back; 0 while log entries flow. */
@@ -87,10 +87,10 @@ export class FollowerProgress {
   }
 
   /** Advances the timestamps when the broadcast `number` begins. One timestamp at a time waits for its confirmation. */
-  advanceStamps(number: number, confirmed: number): void {
+  advanceTimestamps(number: number, confirmed: number): void {
     if (this.waitingNumber > confirmed) return;
-    this.confirmedStamp = this.waitingStamp;
-    this.waitingStamp = this.newestStamp;
+    this.confirmedTimestamp = this.waitingTimestamp;
+    this.waitingTimestamp = this.newestTimestamp;
     this.waitingNumber = number;
   }
 }

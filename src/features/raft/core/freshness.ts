@@ -1,5 +1,5 @@
 /**
- * How old a follower's data is, without a common clock. The follower stamps its answers with its own time. The leader returns a stamp
+ * How old a follower's data is, without a common clock. The follower timestamps its answers with its own time. The leader returns a timestamp
  * after a majority has confirmed it as leader, together with its commit index.
  */
 const MAX_WAITING = 64;
@@ -8,27 +8,27 @@ import Denque from 'denque';
 
 export class Freshness {
   /** The first timestamp is random, so that one from before a restart, when the clock had another origin, is out of range. */
-  private readonly firstStamp: number;
+  private readonly firstTimestamp: number;
   private readonly startMs: number;
   private readonly waiting = new Denque<{ atMs: number; committed: number }>();
-  private newestStamp: number;
+  private newestTimestamp: number;
   private freshAtMs = -Infinity;
 
   constructor(nowMs: number, random: number) {
     this.startMs = nowMs;
-    this.firstStamp = 1 + Math.floor(random * 2 ** 52);
-    this.newestStamp = this.firstStamp - 1;
+    this.firstTimestamp = 1 + Math.floor(random * 2 ** 52);
+    this.newestTimestamp = this.firstTimestamp - 1;
   }
 
-  stamp(nowMs: number): number {
-    return this.firstStamp + Math.floor(nowMs - this.startMs);
+  timestamp(nowMs: number): number {
+    return this.firstTimestamp + Math.floor(nowMs - this.startMs);
   }
 
-  returned(stamp: number, committed: number, nowMs: number): void {
-    if (stamp <= this.newestStamp || stamp > this.stamp(nowMs)) return;
-    this.newestStamp = stamp;
+  returned(timestamp: number, committed: number, nowMs: number): void {
+    if (timestamp <= this.newestTimestamp || timestamp > this.timestamp(nowMs)) return;
+    this.newestTimestamp = timestamp;
     if (this.waiting.length === MAX_WAITING) this.waiting.pop();
-    this.waiting.push({ atMs: this.startMs + (stamp - this.firstStamp), committed });
+    this.waiting.push({ atMs: this.startMs + (timestamp - this.firstTimestamp), committed });
   }
 
   /** Returns a time such that the log entries up to `applied` hold all that was committed before it. */

@@ -181,7 +181,7 @@ export class Leadership {
     if (!follower) return;
     follower.heardAtMs = nowMs;
     follower.number = Math.max(follower.number, answer.number);
-    follower.newestStamp = answer.stamp;
+    follower.newestTimestamp = answer.timestamp;
     follower.failedIndex = answer.failedIndex ?? 0;
     if (answer.rejected > 0) follower.rejected(answer.rejected, answer.index, this.log.baseIndex);
     else follower.acknowledged(answer.index);
@@ -222,7 +222,7 @@ export class Leadership {
     this.sentAtMs.push(nowMs);
     for (const follower of this.followers) {
       follower.needsMessage = true;
-      follower.advanceStamps(this.number, this.confirmed);
+      follower.advanceTimestamps(this.number, this.confirmed);
     }
     if (this.majority === 1) this.advanceConfirmed();
   }
@@ -241,7 +241,7 @@ export class Leadership {
       entries,
       committed: this.log.committed,
       number: this.number,
-      stamp: this.knowsCommit ? follower.confirmedStamp : 0,
+      timestamp: this.knowsCommit ? follower.confirmedTimestamp : 0,
     });
   }
 

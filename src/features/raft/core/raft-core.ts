@@ -272,7 +272,7 @@ export class RaftCore {
     this.follow(from, nowMs);
     if (!this.canStore) return;
     this.seenNumber = Math.max(this.seenNumber, append.number);
-    this.freshness.returned(append.stamp, append.committed, nowMs);
+    this.freshness.returned(append.timestamp, append.committed, nowMs);
     const fits = previousIndex <= log.committed || log.termAt(previousIndex) === append.previousTerm;
     if (!fits) return this.answer(from, previousIndex, Math.min(previousIndex - 1, log.lastIndex), nowMs);
     for (const entry of entries) {
@@ -288,8 +288,8 @@ export class RaftCore {
   private answer(to: NodeId, rejected: number, index: number, nowMs: number): void {
     if (!this.canStore) return;
     const { id: from, term, seenNumber: number, failedIndex } = this;
-    const stamp = this.freshness.stamp(nowMs);
-    const answer = { kind: 'appended', from, to, term, rejected, index, number, stamp } as const;
+    const timestamp = this.freshness.timestamp(nowMs);
+    const answer = { kind: 'appended', from, to, term, rejected, index, number, timestamp } as const;
     this.outbox.push(failedIndex > 0 ? { ...answer, failedIndex } : answer);
   }
 }

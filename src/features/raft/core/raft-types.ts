@@ -85,7 +85,7 @@ export interface Append extends Envelope {
   /** Counts the leader's broadcasts in this term. */
   readonly number: number;
   /** A timestamp of the addressee, or 0. `committed` covers all that was committed when the addressee made it. */
-  readonly stamp: number;
+  readonly timestamp: number;
 }
 
 export interface AppendAnswer extends Envelope {
@@ -97,7 +97,7 @@ export interface AppendAnswer extends Envelope {
   /** The highest broadcast number that the sender has seen in this term. */
   readonly number: number;
   /** A timestamp of the sender's own clock. */
-  readonly stamp: number;
+  readonly timestamp: number;
   /** The index of a log entry that the sender cannot apply, so it needs a snapshot that covers it. It is absent while the data is sound. */
   readonly failedIndex?: number;
 }

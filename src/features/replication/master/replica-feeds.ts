@@ -40,7 +40,7 @@ export class ReplicaFeeds {
     const feed = new ReplicaFeed(this.parts, { session, index, name, options, usesPsync: request !== null, onEnd });
     this.feeds.set(session.id, feed);
     replicaClient(session).feed = feed;
-    session.isReplica = true;
+    session.readsStream = true;
     session.replyMode = REPLY_MODE.replica;
     session.server.clients.setFlag(session.record, CLIENT_FLAG.replica, true);
     log.countFeeder(worker, 1);
@@ -64,7 +64,7 @@ export class ReplicaFeeds {
     const { log, worker, control } = this.parts;
     this.feeds.delete(session.id);
     replicaClient(session).feed = null;
-    session.isReplica = false;
+    session.readsStream = false;
     log.removeReplica(index);
     log.countFeeder(worker, -1);
     control.log(`Connection with replica ${name} lost.`);

@@ -308,6 +308,9 @@ export class RigWorker {
     return new RigClient(this);
   }
 
+  /** There are no blocks to release. */
+  releaseWritten(): void {}
+
   /** Sends one command. Returns the reply and appends it to the client's replies, or returns null if the command is parked. */
   send(client: RigClient, ...words: (string | number | Buffer)[]): string | null {
     const parts: Buffer[] = [Buffer.from(`*${words.length}\r\n`)];

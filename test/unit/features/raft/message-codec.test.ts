@@ -21,10 +21,10 @@ const SAMPLES: Message[] = [
     previousTerm: 2,
     committed: 1,
     number: 7,
-    stamp: 8,
+    timestamp: 8,
     entries: ENTRIES,
   },
-  { ...ENVELOPE, kind: 'appended', rejected: 4, index: 5, number: 6, stamp: 7 },
+  { ...ENVELOPE, kind: 'appended', rejected: 4, index: 5, number: 6, timestamp: 7 },
   { ...ENVELOPE, kind: 'timeoutNow' },
   { ...ENVELOPE, kind: 'transfer' },
 ];
@@ -46,7 +46,15 @@ test('messages match version 1 byte for byte, and round-trip', () => {
 });
 
 test('a reply reports a log entry that cannot be applied in eight extra bytes', () => {
-  const answer: Message = { ...ENVELOPE, kind: 'appended', rejected: 4, index: 5, number: 6, stamp: 7, failedIndex: 2 };
+  const answer: Message = {
+    ...ENVELOPE,
+    kind: 'appended',
+    rejected: 4,
+    index: 5,
+    number: 6,
+    timestamp: 7,
+    failedIndex: 2,
+  };
   expect(decodeMessage(encode(answer))).toEqual(answer);
   expect(encode(answer).subarray(0, -8)).toEqual(encode(SAMPLES[3]));
 });

@@ -6,7 +6,7 @@ import { skipRdbValue } from '../../../../src/storage/keyspace/data-type-table.t
 import { InProcess } from '../../commands/in-process.ts';
 import { MemoryFiles } from '../journal/memory-files.ts';
 
-const PATH = 'folder/dump.rdb';
+const PATH = 'directory/dump.rdb';
 const SHARDS = 3;
 
 function run<T>(steps: Generator<unknown, T, void>): T {

@@ -15,7 +15,7 @@ import { Crc64 } from '../../../../src/storage/types/crc64.ts';
 import { InProcess } from '../../commands/in-process.ts';
 import { MemoryFiles } from '../journal/memory-files.ts';
 
-const PATH = 'folder/dump.rdb';
+const PATH = 'directory/dump.rdb';
 const NOW_MS = 1_700_000_000_000;
 
 type Value = string | string[];
@@ -91,7 +91,7 @@ function write(
     output.flushIfLarge();
   }
   output.end();
-  file.finish('folder', PATH);
+  file.finish('directory', PATH);
   return files;
 }
 

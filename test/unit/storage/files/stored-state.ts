@@ -12,7 +12,7 @@ import { decodeReply, type Reply, ReplyError } from '../../../support/reply-read
 import type { InProcess, JournalRecord } from '../../commands/in-process.ts';
 import { MemoryFiles } from '../journal/memory-files.ts';
 
-const DIRECTORY = 'folder';
+const DIRECTORY = 'directory';
 const FILE = 'dump.rdb';
 /** Where `save` leaves its file. */
 export const SAVED = `${DIRECTORY}/${FILE}`;
