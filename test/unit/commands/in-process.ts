@@ -187,6 +187,9 @@ class RecordingJournal {
   fileBytes(): number {
     return 0;
   }
+
+  /** There are no blocks to release. */
+  releaseWritten(): void {}
 }
 
 const NO_CONTROL: ServerControl = {
@@ -405,9 +408,6 @@ export class InProcess {
     this.dispatcher = worker.dispatcher;
     this.session = this.connect();
   }
-
-  /** There are no blocks to release. */
-  releaseWritten(): void {}
 
   /** Connects another client to the same server. */
   connect(): Session {

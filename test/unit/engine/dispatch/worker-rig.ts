@@ -126,6 +126,9 @@ export class StubJournal {
   drain(): boolean {
     return !this.full;
   }
+
+  /** There are no blocks to release. */
+  releaseWritten(): void {}
 }
 
 /** A client that records its replies in order. */
@@ -307,9 +310,6 @@ export class RigWorker {
   connect(): RigClient {
     return new RigClient(this);
   }
-
-  /** There are no blocks to release. */
-  releaseWritten(): void {}
 
   /** Sends one command. Returns the reply and appends it to the client's replies, or returns null if the command is parked. */
   send(client: RigClient, ...words: (string | number | Buffer)[]): string | null {
