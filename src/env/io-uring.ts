@@ -5,7 +5,8 @@
  *
  * The kernel completes operations on this thread, whenever it returns from a system call or an interrupt (IORING_SETUP_COOP_TASKRUN). So
  * stores need no barriers, only their order. With DEFER_TASKRUN it would do so only in `enter`, but newer kernels then signal the eventfd
- * after a grace period of RCU, and a request to a sleeping thread waits 15 ms. The layouts and numbers are those of <linux/io_uring.h>, the same on x86-64 and arm64.
+ * after a grace period of RCU, and a request to a sleeping thread waits 15 ms.
+ * The layouts and numbers are those of <linux/io_uring.h>, the same on x86-64 and arm64.
  *
  * Invariant: memory whose address the kernel has stays referenced until its operation has completed.
  */

@@ -60,13 +60,12 @@ export const RESIDENT_LOADS: Readonly<Record<string, ResidentLoad>> = {
     run: async (server) => [await residentAfter(server, IDLE_MS)],
   },
   users: {
-    title: '10,000 ACL users with a password and three rules: growth, 25 s later',
-    goal: 'it was 259',
+    title: 'idle, with 10,000 ACL users of a password and three rules',
+    goal: 'it was idle + 259',
     async run(server, client) {
-      const beforeMb = residentMb(server.pid);
       for (let n = 0; n < 10_000; n++)
         await client.must('ACL', 'SETUSER', `user${n}`, 'on', `>secret${n}`, `~app${n}:*`, '+@read', '+set');
-      return [(await residentAfter(server, IDLE_MS)) - beforeMb];
+      return [await residentAfter(server, IDLE_MS)];
     },
   },
   cache: {

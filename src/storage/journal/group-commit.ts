@@ -12,7 +12,7 @@
  * - a thread has requested it (requestSyncOf), or
  * - a transaction over several shards has written to the shard since, and some shard needs syncs at all.
  *
- * Between two seconds it syncs the commit log instead of these files, if there is one and their new bytes fit (commit-log.ts). A round
+ * Unless a second has passed, it syncs the commit log instead of these files, if there is one and their new bytes fit (commit-log.ts). A round
  * that syncs files also syncs all those that have entries in the log.
  *
  * Invariant 1: no transaction is cut by the heads of a round. A shard that is left out has no transaction part since its last sync. So
