@@ -8,6 +8,7 @@ server=${SERVER_UNDER_TEST:-node $(node test/support/server-bundle.ts)}
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cp -r "$fetched"/{tests,"runtest-$suite"} "$work/"
+bash test/compat/await-stops.sh "$work/tests"
 mkdir -p "$work/src" "$work/tests/$suite/tmp"
 
 # The suite signals the process that it has started, so `exec`. With setpriv no server outlives a suite that was killed.

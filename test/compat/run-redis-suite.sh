@@ -101,6 +101,8 @@ sed -i 's/^ *close \[open \$stdout "w"\]$/&; set previous_ready_count 0/' "$copy
 # There is no debugger of scripts: a block that switches it on outside of any test goes on without it.
 sed -i 's/^    r script debug sync$/    r ping/' "$copy/tests/unit/scripting.tcl"
 
+bash test/compat/await-stops.sh "$copy/tests"
+
 if [[ -n ${SUITE_SHORT:-} ]]; then
   sed -i '/test {Fuzzing dense/,+1 s/< 1000}/< 200}/; /cardinality of union #/,+3 s/< 10000}/< 2000}/' "$copy/tests/unit/hyperloglog.tcl"
   sed -i 's/set cycles 1000$/set cycles 200/; s/set iterations 10}/set iterations 2}/; s/{$j < 200}/{$j < 40}/' "$copy/tests/unit/type/list-3.tcl"

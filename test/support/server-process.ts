@@ -3,7 +3,7 @@
  * however that happens.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { libcTunables } from '../../src/env/libc-tunables.ts';
@@ -203,8 +203,13 @@ export class ServerProcess {
     this.child.stderr?.destroy();
   }
 
+  /** Sends a signal. After SIGSTOP it returns when the process has stopped: until one thread has taken the signal, the others serve on. */
   signal(signal: NodeJS.Signals): void {
-    this.child.kill(signal);
+    if (!this.child.kill(signal) || signal !== 'SIGSTOP') return;
+    const deadline = performance.now() + TIMEOUT_MS;
+    while (!/\) [TtZ] /.test(readFileSync(`/proc/${this.child.pid}/stat`, 'latin1'))) {
+      if (performance.now() > deadline) throw new Error('the server does not stop');
+    }
   }
 
   /** Starts a new process with the same directory, port and options, except for `changes`. */

@@ -47,7 +47,7 @@ async function keepRewriting(server: ServerProcess): Promise<void> {
   }
 }
 
-/** Returns when all threads have stopped. The main thread handles the signal, so the others keep running while it waits for the disk. */
+/** Returns when all threads have stopped, also those that were waiting for the disk. */
 function freeze(server: ServerProcess): void {
   server.signal('SIGSTOP');
   const threads = `/proc/${server.pid}/task`;

@@ -1,5 +1,4 @@
 /** Requests that wait for a response, and their bodies, must not exhaust a small heap. */
-import { once } from 'node:events';
 import net from 'node:net';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { waitUntil } from '../../support/wait-until.ts';
@@ -70,9 +69,9 @@ test('a small heap survives many unauthenticated clients that pipeline requests 
   for (const socket of sockets) socket.write('GET /healthz HTTP/1.1\r\nHost:a\r\n\r\n');
   await Promise.all(sockets.map((socket) => next(socket, 'data')));
   // The server finds all sockets readable in one turn of its event loop.
-  process.kill(server.process.pid, 'SIGSTOP');
+  server.process.signal('SIGSTOP');
   for (const socket of sockets) socket.write(requests);
-  process.kill(server.process.pid, 'SIGCONT');
+  server.process.signal('SIGCONT');
   await Promise.all(sockets.map((socket) => next(socket, 'close')));
 });
 
@@ -80,12 +79,14 @@ test('at the limit of unauthenticated connections, the oldest is closed and auth
   const open = async (request: string): Promise<net.Socket> => {
     const socket = net.connect(server.port, '127.0.0.1').on('error', () => {});
     socket.write(request);
-    await once(socket, 'data');
+    // Connections that come together can push each other out before their first response.
+    await new Promise((resolve) => socket.once('data', resolve).once('close', resolve));
     return socket;
   };
   const unfinished = 'POST /healthz HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\n';
   const user = await open(`GET /ping HTTP/1.1\r\n${HEADERS}\r\n`);
   const oldest = await open(unfinished);
+  expect(oldest.destroyed).toBe(false);
   const others = await Promise.all(Array.from({ length: 400 }, () => open(unfinished)));
   await waitUntil('the oldest is closed', () => oldest.destroyed);
   expect(user.destroyed).toBe(false);

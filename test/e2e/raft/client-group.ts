@@ -1,5 +1,3 @@
-/** A group for tests of clients: it closes their connections, and moves the leader on request. */
-import { readFileSync } from 'node:fs';
 import { expect } from 'vitest';
 import type { RespClient } from '../../support/resp-client.ts';
 import type { Options, ServerProcess } from '../../support/server-process.ts';
@@ -35,12 +33,6 @@ export class ClientGroup extends RaftGroup {
   async moveLeaderTo(node: ServerProcess): Promise<void> {
     await this.until('the node leads', async () => (await ask(node, 'CLUSTER', 'FAILOVER')) === 'OK');
     await this.roles();
-  }
-
-  /** Sends SIGSTOP and waits until the process has stopped, because a signal takes time to arrive. */
-  freeze(node: ServerProcess): Promise<void> {
-    node.signal('SIGSTOP');
-    return this.until('it stands still', () => readFileSync(`/proc/${node.pid}/stat`, 'latin1').includes(') T '));
   }
 
   async configure(...words: (string | number)[]): Promise<void> {

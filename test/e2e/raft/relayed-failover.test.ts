@@ -110,7 +110,7 @@ test('an open MULTI continues on the new leader; WATCH and snapshots fail', asyn
 test('with a frozen leader, in-flight writes get UNKNOWN and are not retried, and clients then recover', async () => {
   const [client, own] = [await group.connect(follower), await group.connect(leader)];
   await client.must('SET', 'n', 1);
-  await group.freeze(leader);
+  leader.signal('SIGSTOP');
   expect(
     await client.pipeline([
       ['GET', 'n'],
@@ -129,7 +129,7 @@ test('an isolated follower enforces the staleness limit, and other commands wait
   await group.untilApplied();
   const age = async () => Number((await raftInfo(follower))['raft_data_age_ms']);
   await group.until('the age is known', async () => (await age()) >= 0);
-  for (const node of [leader, third]) await group.freeze(node);
+  for (const node of [leader, third]) node.signal('SIGSTOP');
   await group.until('no leader', async () => (await raftInfo(follower))['raft_leader_id'] === '0');
   await client.must('CONFIG', 'SET', 'raft-wait', 50);
   const read = async (...choice: (string | number)[]) =>
@@ -163,7 +163,7 @@ test('a token keeps a follower that missed the write from serving the read', asy
     ['SET', 'a', 'new'],
     ['CLIENT', 'TOKEN'],
   ]);
-  for (const node of [leader, third]) await group.freeze(node);
+  for (const node of [leader, third]) node.signal('SIGSTOP');
   const client = await group.connect(await group.restart(follower));
   await client.pipeline([
     ['CONFIG', 'SET', 'raft-wait', 50],

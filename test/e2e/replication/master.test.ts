@@ -81,20 +81,19 @@ describeWith(['redis-server'], 'Skein as a master', () => {
     const master = await startMaster({ 'repl-backlog-size': '1mb' });
     const writer = await master.connect();
     const { replica, reader } = await startReplica(master);
-    const pid = replica.pid;
-    process.kill(pid, 'SIGSTOP');
+    replica.signal('SIGSTOP');
     await writer.must('CLIENT', 'KILL', 'TYPE', 'replica');
     for (let i = 0; i < 8; i++) await writer.must('SET', `large:${i}`, MEGABYTE);
-    process.kill(pid, 'SIGCONT');
+    replica.signal('SIGCONT');
     await waitUntil('it has all keys', async () => (await reader.call('DBSIZE')) === 8);
     expect(await field(writer, 'sync_partial_err')).toBe('1');
     await writer.must('CONFIG', 'SET', 'repl-backlog-ttl', 1);
-    process.kill(pid, 'SIGSTOP');
+    replica.signal('SIGSTOP');
     const id = await field(writer, 'master_replid');
     await writer.must('CLIENT', 'KILL', 'TYPE', 'replica');
     await waitUntil('the history has ended', async () => (await field(writer, 'master_replid')) !== id);
     await writer.must('SET', 'unseen', '1');
-    process.kill(pid, 'SIGCONT');
+    replica.signal('SIGCONT');
     await waitUntil('it has the key', async () => (await reader.call('GET', 'unseen')) === '1');
   });
 
@@ -143,10 +142,10 @@ describeWith(['redis-server'], 'Skein as a master', () => {
     const master = await startMaster({ 'client-output-buffer-limit': 'replica 16mb 0 0' });
     const writer = await master.connect();
     const { replica, reader } = await startReplica(master);
-    process.kill(replica.pid, 'SIGSTOP');
+    replica.signal('SIGSTOP');
     for (let i = 0; i < 40; i++) await writer.must('SET', `k:${i % 4}`, MEGABYTE);
     await waitUntil('it is disconnected', async () => (await field(writer, 'connected_slaves')) === '0');
-    process.kill(replica.pid, 'SIGCONT');
+    replica.signal('SIGCONT');
     await waitUntil('it has all keys', async () => (await reader.call('DBSIZE')) === 4);
   });
 
