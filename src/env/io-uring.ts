@@ -211,22 +211,22 @@ export class IoUring {
 
   /** True if `enter` has something to do without waiting. */
   get hasWork(): boolean {
-    return this.queued !== 0 || (Atomics.load(this.rings, this.at.sqFlags) & HAS_WORK) !== 0;
+    return this.queued !== 0 || (this.rings[this.at.sqFlags] & HAS_WORK) !== 0;
   }
 
   /** True if `takeCompletion` has something to take. */
   get hasCompletions(): boolean {
-    return this.rings[this.at.cqHead] !== Atomics.load(this.rings, this.at.cqTail);
+    return this.rings[this.at.cqHead] !== this.rings[this.at.cqTail];
   }
 
   /** Starts all queued operations, and completes what is ready. It blocks until the ring has `completions`, or a signal comes. */
   enter(completions: number): void {
     const { system, fd } = this;
     this.rings[this.at.sqTail] = this.sqTail;
-    system.enter(SYSTEM_CALL.enter, fd, this.queued, completions, ENTER_GETEVENTS, 0n);
+    system.enter(SYSTEM_CALL.enter, fd, this.queued, completions, ENTER_GETEVENTS, 0n, 0);
     for (let failures = 0; this.queued !== 0; failures++) {
       if (failures === MAX_FAILED_ENTERS) throw new Error('the kernel takes no operations of io_uring');
-      system.enter(SYSTEM_CALL.enter, fd, this.queued, 0, ENTER_GETEVENTS, 0n);
+      system.enter(SYSTEM_CALL.enter, fd, this.queued, 0, ENTER_GETEVENTS, 0n, 0);
     }
   }
 

@@ -19,8 +19,16 @@ interface Ffi {
 export interface SystemCalls {
   /** Calls syscall(2) with the arguments of io_uring_setup or io_uring_register. */
   call(number: number, first: number, second: bigint, third: bigint, fourth: number): number;
-  /** Calls syscall(2) with the arguments of io_uring_enter. */
-  enter(number: number, fd: number, submissions: number, completions: number, flags: number, signals: bigint): number;
+  /** Calls syscall(2) with the arguments of io_uring_enter. Node.js passes seven arguments twice as fast as six, so none is left out. */
+  enter(
+    number: number,
+    fd: number,
+    queued: number,
+    awaited: number,
+    flags: number,
+    mask: bigint,
+    bytes: number,
+  ): number;
   /** Maps a file, or new memory if `fd` is -1. Returns null for a failure. */
   map(bytes: number, fd: number, offset: bigint): ArrayBuffer | null;
   /** Unmaps what `map` has returned. Any later use of it ends the process. */
@@ -97,7 +105,7 @@ function systemCalls(ffi: Ffi): SystemCalls {
   const close = open('close', int);
   return {
     call: open('syscall', int, int, long, long, int),
-    enter: open('syscall', int, int, int, int, int, long),
+    enter: open('syscall', int, int, int, int, int, long, int),
     map(bytes, fd, offset) {
       const address = mmap(0n, BigInt(bytes), READ_AND_WRITE, fd < 0 ? MAP_ANONYMOUS_PRIVATE : MAP_SHARED, fd, offset);
       return address === MAP_FAILED ? null : ffi.toArrayBuffer(address, bytes, false);

@@ -250,12 +250,12 @@ export class CommandTiming {
     }
   }
 
-  /** Begins a segment and returns the uptime in ms. `calls` is the number of commands that this thread has run. */
-  openSegment(calls: number): number {
+  /** Begins a segment at this uptime. `calls` is the number of commands that this thread has run. */
+  openSegment(calls: number, uptimeMs = this.uptimeMs()): void {
     this.checkForReset();
     this.segmentCalls = calls;
     this.segmentTimedMs = 0;
-    return (this.segmentBeganMs = this.uptimeMs());
+    this.segmentBeganMs = uptimeMs;
   }
 
   /** Ends the segment and returns the uptime in ms. `id` is the id of its last command if `args` still has that one, otherwise -1. */

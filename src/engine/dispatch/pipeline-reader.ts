@@ -18,11 +18,22 @@ const MAX_COMPARED_BYTES = 64;
 /** Longer input is a pipeline, which prefetches for itself, or a long value, beside which a look-up costs little. */
 const MAX_EXPECTED_BYTES = 256;
 const STAR = 42;
+/** A turn may expect this many commands. */
+const MAX_EXPECTED = 64;
+export const NOT_EXPECTED = MAX_EXPECTED;
+
+/** A command that was parsed before its turn, from buf[start, end) of its `args`. */
+interface Expected {
+  args: Args;
+  command: Command | null;
+  start: number;
+  end: number;
+}
 
 /** Holds the parsed commands of one batch. Get it with `take`, and give it back with `release`. */
 export class PipelineReader {
   /** Arguments, Command and end of each command, in the first `count` elements. */
-  readonly args: readonly Args[];
+  readonly args: Args[];
   readonly commands: (Command | null)[];
   readonly ends: Int32Array;
   count = 0;
@@ -30,7 +41,8 @@ export class PipelineReader {
   private readonly prefetcher: Prefetcher;
   private readonly table: Pick<CommandTable, 'lookup'>;
   private readonly expectedReader = new RequestReader();
-  private readonly expected = new Args();
+  private readonly expected: Expected[] = [];
+  private expectedCount = 0;
   private inUse = false;
 
   constructor(executor: Executor, table: Pick<CommandTable, 'lookup'> = executor.commands, max = MAX_COMMANDS) {
@@ -56,37 +68,70 @@ export class PipelineReader {
   /** Lets go of the long buffers of commands that have run. See Args.dropLongBuffer. */
   dropLongBuffers(): void {
     for (const args of this.args) args.dropLongBuffer();
+    for (const { args } of this.expected) args.dropLongBuffer();
   }
 
   /**
    * Parses the first command in buf[pos, end) and, if it is complete, as many more as fit. `db` is the client's database. Returns the
-   * result of RequestReader.read for the first.
+   * result of RequestReader.read for the first. `expected` is the client's last result of `expect`, which may be out of date.
    */
-  read(reader: RequestReader, buf: Buffer, pos: number, end: number, db: number): number {
+  read(reader: RequestReader, buf: Buffer, pos: number, end: number, db: number, expected = NOT_EXPECTED): number {
     const { args, commands, ends, table } = this;
-    args[0].located = 0;
     this.count = 1;
-    const next = reader.read(buf, pos, end, args[0]);
-    ends[0] = next;
-    if (next < 0) return next;
-    commands[0] = args[0].count === 0 ? null : table.lookup(args[0]);
+    if (expected >= this.expectedCount || !reader.authenticated || !this.takeExpected(expected, buf, pos)) {
+      args[0].located = 0;
+      ends[0] = reader.read(buf, pos, end, args[0]);
+      if (ends[0] < 0) return ends[0];
+      commands[0] = args[0].count === 0 ? null : table.lookup(args[0]);
+    }
+    const next = ends[0];
     if (next < end && reader.authenticated) this.readOthers(reader, buf, next, end, db);
     return next;
   }
 
-  /** Notes the key of a command in buf[start, end) that will run soon, for `prefetchExpected`. The bytes may be anything. */
-  expect(buf: Buffer, start: number, end: number, db: number): void {
-    const { expectedReader: reader, expected: args, executor } = this;
-    if (end - start > MAX_EXPECTED_BYTES || buf[start] !== STAR) return;
-    if (reader.read(buf, start, end, args) < 0) return reader.forget();
-    const command = args.count === 0 ? null : this.table.lookup(args);
+  /** Makes an expected command the first one, if it is the one at buf[pos]. */
+  private takeExpected(index: number, buf: Buffer, pos: number): boolean {
+    const expected = this.expected[index];
+    const { args } = expected;
+    if (expected.start !== pos || args.buf !== buf) return false;
+    expected.start = -1;
+    expected.args = this.args[0];
+    this.args[0] = args;
+    this.commands[0] = expected.command;
+    this.ends[0] = expected.end;
+    return true;
+  }
+
+  /**
+   * Parses a command in buf[start, end) that will run in this turn, and notes its key for `prefetchExpected`. The bytes may be anything, and
+   * must not change until it has run or `forgetExpected` is called. Returns the number for `read`.
+   */
+  expect(buf: Buffer, start: number, end: number, db: number): number {
+    const { expectedReader: reader, expectedCount: index, executor } = this;
+    if (end - start > MAX_EXPECTED_BYTES || buf[start] !== STAR || index === MAX_EXPECTED) return NOT_EXPECTED;
+    if (index === this.expected.length) this.expected.push({ args: new Args(), command: null, start: -1, end: 0 });
+    const expected = this.expected[index];
+    const { args } = expected;
+    args.located = 0;
+    expected.end = reader.read(buf, start, end, args);
+    if (expected.end < 0) {
+      reader.forget();
+      return NOT_EXPECTED;
+    }
+    expected.start = start;
+    const command = (expected.command = args.count === 0 ? null : this.table.lookup(args));
     const shard = command?.oneKey === true ? executor.router.locateAhead(args, command.firstKey) : -1;
     if (shard >= 0) this.prefetcher.add(executor.ctx.spaces[shard], db, args.keyHash);
+    return this.expectedCount++;
   }
 
   /** Loads the memory of the expected keys together, although they belong to different clients. */
   prefetchExpected(): void {
-    this.prefetcher.run();
+    if (this.expectedCount > 0) this.prefetcher.run();
+  }
+
+  forgetExpected(): void {
+    this.expectedCount = 0;
   }
 
   private readOthers(reader: RequestReader, buf: Buffer, pos: number, end: number, db: number): void {

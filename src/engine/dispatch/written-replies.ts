@@ -75,7 +75,7 @@ export class WrittenReplies {
 
   /** Forgets all batches that have ended. */
   clear(): void {
-    this.offsets.copyWithin(0, this.batch, this.count);
+    if (this.batch < this.count) this.offsets.copyWithin(0, this.batch, this.count);
     this.count -= this.batch;
     this.batch = 0;
   }

@@ -546,7 +546,7 @@ export class ClientRecords {
   }
 
   killWanted(record: number): boolean {
-    const word = Atomics.load(this.i32, record * RECORD_WORDS + KILL);
+    const word = this.i32[record * RECORD_WORDS + KILL];
     return word !== 0 && word === killWord(this.f64[record * RECORD_DOUBLES + D_ID]);
   }
 

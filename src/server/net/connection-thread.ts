@@ -8,6 +8,7 @@ import type { PushHub } from '../../engine/pubsub/push-hub.ts';
 import type { ClientRecords } from '../../engine/stats/client-records.ts';
 import type { Host } from '../../env/host.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { BatchClock } from './batch-clock.ts';
 import type { ClientMemory } from './client-memory.ts';
 import type { Connection } from './connection.ts';
 import type { ConnectionLimits } from './connection-limits.ts';
@@ -28,11 +29,12 @@ export interface ConnectionThread {
   readonly inputs: InputBuffers;
   readonly clientRecords: ClientRecords;
   readonly clientMemory: ClientMemory;
+  readonly batchClock: BatchClock;
   readonly timing: Pick<CommandTiming, 'openSegment' | 'closeSegment'>;
   readonly loadMeter: { noteBatch(connection: Connection, ms: number): void };
   /** Sends a connection to worker `to`, with its unparsed input. Called instead of `forget`. */
   sendAway(session: Session, handle: object, input: Uint8Array, to: number): void;
-  /** Starts a batch: returns the monotonic time in ms, and brings `limits` up to date. */
+  /** Returns the monotonic time in ms, and brings `limits` up to date. */
   readClock(): number;
   /** Called once when the connection has closed. */
   forget(session: Session): void;

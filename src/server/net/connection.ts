@@ -23,7 +23,7 @@
 
 import type { Peer, Session } from '../../engine/api/session.ts';
 import { ANSWERED, LATER } from '../../engine/api/verdict.ts';
-import type { PipelineReader } from '../../engine/dispatch/pipeline-reader.ts';
+import { NOT_EXPECTED, type PipelineReader } from '../../engine/dispatch/pipeline-reader.ts';
 import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import { Args } from '../../resp/args.ts';
@@ -68,7 +68,7 @@ export class Connection implements Peer, OutputOwner {
   /** True while CLIENT LIST shows buffer sizes other than 0 for this client. */
   private showsSizes = false;
   /** The uptime at which the current batch began. */
-  private batchBeganMs = 0;
+  private batchBeganMs = Number.NaN;
   /** The arguments of the last command. They are valid until the batch ends. */
   private lastArgs = NO_ARGS;
   /** True if this kind of socket cannot move to another thread. */
@@ -76,6 +76,8 @@ export class Connection implements Peer, OutputOwner {
   /** The worker that the connection is to move to, or STAYS. */
   private destination = STAYS;
   private hasLoggedIn = false;
+  /** The last result of PipelineReader.expect. */
+  private expected = NOT_EXPECTED;
 
   constructor(socket: ClientSocket | LocalSocket, session: Session, thread: ConnectionThread, isFixed: boolean) {
     this.isFixed = isFixed;
@@ -120,7 +122,8 @@ export class Connection implements Peer, OutputOwner {
   }
 
   lookAhead(buf: Buffer, start: number, end: number): void {
-    if (this.input.buf === null && !this.isAnonymous) this.thread.pipeline.expect(buf, start, end, this.session.db);
+    if (this.input.buf === null && !this.isAnonymous)
+      this.expected = this.thread.pipeline.expect(buf, start, end, this.session.db);
   }
 
   /** Returns true if `newBytes` may complete the partial frame, and its start fits into the `freeBytes` before them. */
@@ -198,9 +201,9 @@ export class Connection implements Peer, OutputOwner {
     // CLIENT KILL has already answered, but its wake-up may reach this worker later than the input.
     if (thread.clientRecords.killWanted(session.record)) return this.close();
     const start = thread.reply.pos;
-    session.nowMs = thread.readClock();
+    thread.batchClock.beginBatch();
     this.hasBacklog = false;
-    this.batchBeganMs = thread.timing.openSegment(thread.counters[COUNTER.commandsProcessed]);
+    this.batchBeganMs = this.openSegment();
     const pipeline = thread.pipeline.take();
     const next = this.runCommands(buf, pos, end, pipeline);
     thread.reply.max = Number.POSITIVE_INFINITY;
@@ -232,7 +235,7 @@ export class Connection implements Peer, OutputOwner {
     reader.authenticated = open || session.authenticated;
     reply.resp = session.resp;
     while (pos < end) {
-      const next = pipeline.read(reader, buf, pos, end, session.db);
+      const next = pipeline.read(reader, buf, pos, end, session.db, this.expected);
       if (next < 0) {
         if (next === PROTOCOL_ERROR) this.protocolError();
         return next === NEED_MORE ? pos : end;
@@ -281,17 +284,25 @@ export class Connection implements Peer, OutputOwner {
 
   /** Reads the clock within a batch. Returns true if the batch has run for longer than BATCH_MS. */
   private nextSegment(): boolean {
-    const { thread } = this;
-    this.session.nowMs = thread.readClock();
     this.closeSegment(false);
-    return thread.timing.openSegment(thread.counters[COUNTER.commandsProcessed]) - this.batchBeganMs > BATCH_MS;
+    this.thread.batchClock.beginBatch();
+    return this.openSegment() - this.batchBeganMs > BATCH_MS;
+  }
+
+  /** Begins a timed segment at the time of the batch clock, and returns that uptime. */
+  private openSegment(): number {
+    const { batchClock, timing, counters } = this.thread;
+    this.session.nowMs = batchClock.monotonicMs;
+    timing.openSegment(counters[COUNTER.commandsProcessed], batchClock.uptimeMs);
+    return batchClock.uptimeMs;
   }
 
   /** Ends a timed segment (see CommandTiming). `hasArgs` says whether the arguments of the last command are still valid. */
   private closeSegment(hasArgs: boolean): number {
     const { thread, session } = this;
     const command = hasArgs ? session.lastCommand : -1;
-    return thread.timing.closeSegment(thread.counters[COUNTER.commandsProcessed], command, this.lastArgs, session);
+    const calls = thread.counters[COUNTER.commandsProcessed];
+    return (thread.batchClock.uptimeMs = thread.timing.closeSegment(calls, command, this.lastArgs, session));
   }
 
   private protocolError(): void {

@@ -2,8 +2,9 @@
 import { isBuiltin } from 'node:module';
 import type { Host } from '../../env/host.ts';
 import { IoUring, NoUringError } from '../../env/io-uring.ts';
+import { NodeTransport } from './node-transport.ts';
 import { ReadBuffer } from './socket-adoption.ts';
-import { NodeTransport, type Transport } from './transport.ts';
+import type { Transport } from './transport.ts';
 import { UringTransport } from './uring-transport.ts';
 
 /** Returns why this process cannot use io_uring, or null if it can. */

@@ -1,10 +1,18 @@
-/** How the bytes of client connections get to and from the kernel: through Node.js, or through io_uring (uring-transport.ts). */
+/** How the bytes of client connections get to and from the kernel: through Node.js (node-transport.ts), or through io_uring (uring-transport.ts). */
 import type { Socket } from 'node:net';
-import type { Host } from '../../env/host.ts';
 import type { OutputWriter } from './local-socket.ts';
-import { adoptSocket, type ByteSink, isEncrypted, type ReadBuffer, readNow, releaseHandle } from './socket-adoption.ts';
+import { type ByteSink, isEncrypted, readNow, releaseHandle } from './socket-adoption.ts';
 import { SocketWriter } from './socket-writer.ts';
 import { TlsWriter } from './tls-writer.ts';
+
+export interface TurnListener {
+  /** Called after the calls of ByteSink.lookAhead. All input that is passed on until `endTurn` has arrived by now. */
+  beginTurn(): void;
+  /** It may be called more than once for a turn. */
+  endTurn(): void;
+}
+
+export const NO_TURN_LISTENER: TurnListener = { beginTurn() {}, endTurn() {} };
 
 /** Each worker has one. */
 export interface Transport {
@@ -12,8 +20,7 @@ export interface Transport {
   readonly name: 'node' | 'uring';
   /** The time that the thread has waited here for input. Node.js counts it as active time. */
   readonly waitedMs: number;
-  /** Called between the calls of ByteSink.lookAhead and those of `onBytes`, by a transport that has the input of several sockets at once. */
-  beforeTurn: () => void;
+  listener: TurnListener;
   /** Starts to read a new, paused socket. `makeSink` returns the receiver of its bytes. */
   adopt(socket: Socket, makeSink: (socket: ClientSocket) => ByteSink): void;
   /** Runs `run` when the input that has arrived so far has been served. */
@@ -79,29 +86,26 @@ export class ClientSocket {
   }
 }
 
-/** Leaves everything to the event loop of Node.js. It works everywhere. */
-export class NodeTransport implements Transport {
-  readonly name = 'node';
-  readonly waitedMs = 0;
-  beforeTurn = (): void => {};
-  readonly afterTurn: (run: () => void) => void;
-  private readonly host: Host;
-  private readonly readBuffer: ReadBuffer | null;
+/** The tasks of Transport.afterTurn. */
+export class TurnTasks {
+  private queued: (() => void)[] = [];
+  private spare: (() => void)[] = [];
 
-  /** Without `readBuffer`, sockets are read through `data` events. */
-  constructor(host: Host, readBuffer: ReadBuffer | null) {
-    this.host = host;
-    this.afterTurn = host.soon;
-    this.readBuffer = readBuffer;
+  get isEmpty(): boolean {
+    return this.queued.length === 0;
   }
 
-  adopt(socket: Socket, makeSink: (socket: ClientSocket) => ByteSink): void {
-    adoptSocket(this.host, socket, this.readBuffer, (adopted) => makeSink(new ClientSocket(adopted)));
+  add(task: () => void): void {
+    this.queued.push(task);
   }
 
-  flush(): void {}
-
-  yieldToLoop(): void {}
-
-  close(): void {}
+  /** Runs the tasks so far. Those that they add wait for the next call. */
+  run(): void {
+    const { queued } = this;
+    if (queued.length === 0) return;
+    this.queued = this.spare;
+    this.spare = queued;
+    for (let i = 0; i < queued.length; i++) queued[i]();
+    while (queued.length > 0) queued.pop();
+  }
 }

@@ -35,6 +35,8 @@ export interface UringQueueEvents {
   onWork(): void;
   /** See Transport. */
   yieldToLoop(): void;
+  /** Called before a socket gets input that may have arrived after `deliver` began. */
+  onLaterInput(): void;
   /** Called when an operation of `awaitTime` or `awaitEventLoop` has completed. */
   onOwnCompletion(operation: number): void;
 }
@@ -119,6 +121,7 @@ export class UringQueue {
 
   /** Reads what has arrived at a socket. Returns the number of bytes, 0 at its end, or -1 if there are none or it has failed. */
   readDirectly(fd: number): number {
+    this.events.onLaterInput();
     return this.ring.system.receiveNow(fd, this.readAddress, this.readCapacity);
   }
 
@@ -211,17 +214,16 @@ export class UringQueue {
     return this.first < this.end || this.behind.size > 0;
   }
 
-  /** Shows the arrivals to their connections before any of them runs. Returns false if there are too few for that to help. */
-  announce(): boolean {
+  /** Shows the arrivals to their connections before any of them runs, if there are several. */
+  announce(): void {
     const { arrivals, first, end } = this;
-    if (end - first < 2 * ARRIVAL_WORDS) return false;
+    if (end - first < 2 * ARRIVAL_WORDS) return;
     for (let at = first; at < end; at += ARRIVAL_WORDS) {
       const start = arrivals[at + BUFFER] * RECEIVE_BUFFER_BYTES;
       if (start < 0) continue;
       const { sink } = this.sockets[arrivals[at + TAG] >> OPERATION_BITS]!;
       sink!.lookAhead?.(this.ring.received, start, start + arrivals[at + RESULT]);
     }
-    return true;
   }
 
   /** Passes the arrivals so far to their connections, which run commands. Those that come meanwhile wait for the next call. */
@@ -246,6 +248,7 @@ export class UringQueue {
 
   /** Has the sockets keep all arrivals, for code that needs input now but must run no commands of other clients. See `submit` for `waits`. */
   keepArrivals(waits = false): void {
+    this.events.onLaterInput();
     this.submit(waits);
     while (this.first < this.end) {
       const [tag, result, buffer, isLast] = this.arrivals.subarray(this.first, (this.first += ARRIVAL_WORDS));

@@ -10,7 +10,6 @@
  */
 import type { Socket } from 'node:net';
 import { constants } from 'node:os';
-import Denque from 'denque';
 import { RECEIVE_BUFFER_BYTES } from '../../env/io-uring.ts';
 import type { OutputWriter } from './local-socket.ts';
 import { type ByteSink, socketFd } from './socket-adoption.ts';
@@ -48,8 +47,8 @@ export class UringSocket extends ClientSocket {
   private keptEnd: number | null = null;
   /** Some kernels never report the end of a Unix socket to a receive that goes on, if it comes together with bytes. */
   readonly receivesOnce: boolean;
-  /** Input that arrived when it could not be passed on. */
-  private readonly kept = new Denque<Buffer>();
+  /** Input that arrived when it could not be passed on. It is never more than the ring's buffers hold. */
+  private readonly kept: Buffer[] = [];
 
   constructor(socket: Socket, queue: UringQueue) {
     super(socket);
@@ -207,8 +206,7 @@ export class UringSocket extends ClientSocket {
     this.queue.keepArrivals();
     while (this.reading !== NONE) this.queue.keepArrivals(true);
     this.detach();
-    const input = this.kept.toArray();
-    this.kept.clear();
+    const input = this.kept.splice(0);
     return { handle: super.release().handle, input };
   }
 

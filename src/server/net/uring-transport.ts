@@ -15,7 +15,7 @@ import net, { type Socket } from 'node:net';
 import type { Host } from '../../env/host.ts';
 import { IoUring, NoUringError } from '../../env/io-uring.ts';
 import { type ByteSink, isEncrypted, ReadBuffer, watchForClose } from './socket-adoption.ts';
-import type { ClientSocket, Transport } from './transport.ts';
+import { type ClientSocket, NO_TURN_LISTENER, type Transport, TurnTasks } from './transport.ts';
 import { OPERATION, UringQueue } from './uring-queue.ts';
 import { UringSocket } from './uring-socket.ts';
 
@@ -25,15 +25,14 @@ const STAY_MS = 1;
 export class UringTransport implements Transport {
   readonly name = 'uring';
   waitedMs = 0;
-  beforeTurn = (): void => {};
+  listener = NO_TURN_LISTENER;
   private readonly host: Host;
   private readonly ofNode: Transport;
   private readonly ring = new IoUring();
   private readonly queue: UringQueue;
   private readonly signal: Socket;
   private readonly eventLoopFd: number;
-  private tasks: (() => void)[] = [];
-  private spareTasks: (() => void)[] = [];
+  private readonly tasks = new TurnTasks();
   /** True during a visit, and while one is scheduled. */
   private isAwake = false;
   private isVisiting = false;
@@ -53,6 +52,7 @@ export class UringTransport implements Transport {
     this.queue = new UringQueue(this.ring, ReadBuffer.get(), {
       onWork: () => this.scheduleVisit(),
       yieldToLoop: () => this.yieldToLoop(),
+      onLaterInput: () => this.listener.endTurn(),
       onOwnCompletion: (operation) => this.onOwnCompletion(operation),
     });
     this.signal = this.listenForSignals();
@@ -85,11 +85,11 @@ export class UringTransport implements Transport {
     adopted.resume();
   }
 
-  readonly afterTurn = (run: () => void): void => {
-    this.tasks.push(run);
+  afterTurn(run: () => void): void {
+    this.tasks.add(run);
     if (!this.isVisiting) this.mustYield = true;
     this.scheduleVisit();
-  };
+  }
 
   flush(): void {
     this.queue.submit();
@@ -140,7 +140,7 @@ export class UringTransport implements Transport {
     if (this.stays) return this.scheduleVisit();
     this.ring.signals = true;
     this.sleepsSinceMs = this.host.clock.uptimeMs();
-    if (!this.ring.hasWork && !this.ring.hasCompletions && !this.queue.hasArrivals && this.tasks.length === 0) return;
+    if (!this.ring.hasWork && !this.ring.hasCompletions && !this.queue.hasArrivals && this.tasks.isEmpty) return;
     // Input that comes this fast is worth waiting for.
     this.stays = this.queue.hasArrivals;
     this.scheduleVisit();
@@ -154,19 +154,16 @@ export class UringTransport implements Transport {
     if (this.mayWait) this.waitForInput();
     if (queue.hasArrivals) {
       this.hadInput = true;
-      if (queue.announce()) this.beforeTurn();
+      queue.announce();
+      this.listener.beginTurn();
       queue.deliver();
+      this.listener.endTurn();
     }
-    const { tasks } = this;
-    if (tasks.length === 0) return;
-    this.tasks = this.spareTasks;
-    this.spareTasks = tasks;
-    for (let i = 0; i < tasks.length; i++) tasks[i]();
-    while (tasks.length > 0) tasks.pop();
+    this.tasks.run();
   }
 
   private get mayWait(): boolean {
-    return this.stays && !this.queue.hasArrivals && !this.mustYield && this.tasks.length === 0;
+    return this.stays && !this.queue.hasArrivals && !this.mustYield && this.tasks.isEmpty;
   }
 
   /** Starts the two operations that end a visit. */

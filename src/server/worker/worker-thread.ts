@@ -27,6 +27,7 @@ import { ReplyWriter } from '../../resp/reply-writer.ts';
 import { StreamLog } from '../../storage/backlog/stream-log.ts';
 import { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { NOTIFY, PROCESS } from '../../storage/shard/shared-memory.ts';
+import { BatchClock } from '../net/batch-clock.ts';
 import { ClientMemory } from '../net/client-memory.ts';
 import { newConnectionLimits } from '../net/connection-limits.ts';
 import type { ConnectionThread } from '../net/connection-thread.ts';
@@ -38,7 +39,7 @@ import { receiveSockets } from '../net/socket-arrivals.ts';
 import { SyncPacing } from '../net/sync-pacing.ts';
 import { TlsHandshakes } from '../net/tls-handshakes.ts';
 import { TlsStore } from '../net/tls-store.ts';
-import type { Transport } from '../net/transport.ts';
+import type { Transport, TurnListener } from '../net/transport.ts';
 import { commandsNamedBy } from '../threads/command-names.ts';
 import { endIdleMode, IdleMode } from '../threads/idle-mode.ts';
 import { handleMessage, type MessageHandlers } from '../threads/message-handlers.ts';
@@ -63,7 +64,7 @@ import { workerTasks } from './worker-tasks.ts';
 const LONGEST_TIMER_MS = 2 ** 30;
 
 /** Builds and connects all parts of one worker thread, and runs them when it is woken or gets a message. */
-export class WorkerThread implements ConnectionThread {
+export class WorkerThread implements ConnectionThread, TurnListener {
   readonly host: Host;
   readonly transport: Transport;
   readonly start: ThreadStart;
@@ -93,6 +94,7 @@ export class WorkerThread implements ConnectionThread {
   readonly blocked;
   readonly server;
   readonly timing;
+  readonly batchClock: BatchClock;
   readonly dispatcher;
   readonly evictor: Evictor;
   readonly localExpiries;
@@ -184,7 +186,8 @@ export class WorkerThread implements ConnectionThread {
     const { executor, pipeline, blocked, server, timing, dispatcher, evictor, localExpiries } = this.engine;
     this.executor = executor;
     this.pipeline = pipeline;
-    transport.beforeTurn = () => pipeline.prefetchExpected();
+    this.batchClock = new BatchClock(() => this.readClock(), uptimeMs);
+    transport.listener = this;
     this.blocked = blocked;
     this.server = server;
     this.timing = timing;
@@ -292,6 +295,18 @@ export class WorkerThread implements ConnectionThread {
   /** Makes the commands of all workers report the keys that they change. This is never switched off, which would need all latches. */
   noteAllChanges(): void {
     Atomics.or(this.access.process, PROCESS.notify, NOTIFY.keyspaceEvents);
+  }
+
+  // ---- TurnListener
+
+  beginTurn(): void {
+    this.pipeline.prefetchExpected();
+    this.batchClock.beginTurn();
+  }
+
+  endTurn(): void {
+    this.pipeline.forgetExpected();
+    this.batchClock.endTurn();
   }
 
   // ---- ConnectionThread

@@ -21,6 +21,7 @@ import { processHost } from '../../../../src/env/host.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
 import type { Args } from '../../../../src/resp/args.ts';
 import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';
+import { BatchClock } from '../../../../src/server/net/batch-clock.ts';
 import { ClientMemory } from '../../../../src/server/net/client-memory.ts';
 import { Connection } from '../../../../src/server/net/connection.ts';
 import { newConnectionLimits } from '../../../../src/server/net/connection-limits.ts';
@@ -129,7 +130,11 @@ class World {
       clientRecords: this.records,
       clientMemory: new ClientMemory(this.records, () => {}),
       inputs: new InputBuffers(),
-      timing: { openSegment: () => this.uptimeMs, closeSegment: () => this.uptimeMs },
+      timing: { openSegment() {}, closeSegment: () => this.uptimeMs },
+      batchClock: new BatchClock(
+        () => this.nowMs,
+        () => this.uptimeMs,
+      ),
       loadMeter: { noteBatch() {} },
       sendAway() {},
       readClock: () => this.nowMs,
