@@ -67,7 +67,7 @@ export class TreeNodes {
   protected depth = 0;
   protected before = 0;
   /** The first element of a node, set by `readFirst`. */
-  private firstKey = 0;
+  private firstKey = Number.NaN;
   private firstEntry = 0;
 
   constructor(arena: Arena, tie: TieBreak) {

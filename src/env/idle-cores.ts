@@ -24,16 +24,24 @@ function cpuTimes(): CpuTimes {
   }
 }
 
-/**
- * Returns a function that gives the mean number of idle cores since its last call: 0 at the first one, Infinity if the system does not
- * count them, as some sandboxes do not. Its argument is the uptime in ms.
- */
-export function idleCoresMeter(): (uptimeMs: number) => number {
-  let last: (CpuTimes & { uptimeMs: number }) | null = null;
+/** Mean numbers of cores over the same time. */
+export interface CoreUse {
+  /** Infinity if the system does not count them, as some sandboxes do not. */
+  readonly idle: number;
+  /** The cores that this process has used. */
+  readonly own: number;
+}
+
+/** Returns a function that gives the use of cores since its last call, and zeros at the first one. Its argument is the uptime in ms. */
+export function coreUseMeter(): (uptimeMs: number) => CoreUse {
+  let last: (CpuTimes & { ownMs: number; uptimeMs: number }) | null = null;
   return (uptimeMs) => {
     const before = last;
-    last = { ...cpuTimes(), uptimeMs };
-    if (before === null) return 0;
-    return last.all > before.all ? (last.idle - before.idle) / (uptimeMs - before.uptimeMs) : Number.POSITIVE_INFINITY;
+    const { user, system } = process.cpuUsage();
+    last = { ...cpuTimes(), ownMs: (user + system) / 1000, uptimeMs };
+    if (before === null) return { idle: 0, own: 0 };
+    const elapsedMs = uptimeMs - before.uptimeMs;
+    const idle = last.all > before.all ? (last.idle - before.idle) / elapsedMs : Number.POSITIVE_INFINITY;
+    return { idle, own: (last.ownMs - before.ownMs) / elapsedMs };
   };
 }

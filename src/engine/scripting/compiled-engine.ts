@@ -93,7 +93,7 @@ export class CompiledEngine implements ScriptEngine {
   private readonly scripts = new Map<string, LuaFunction>();
   private readonly libraries = new Map<string, CompiledLibrary>();
   private readonly functions = new Map<string, LuaFunction>();
-  private lookedMs = 0;
+  private lookedMs = Number.NaN;
   private isCompiling = false;
   /** The uptime at which the compiler or the code of a library runs out of time. */
   private endsMs = Number.POSITIVE_INFINITY;

@@ -18,7 +18,7 @@ import { SAVE } from '../../engine/stats/save-state.ts';
 import { COUNTER_NAMES, type ServerCounters } from '../../engine/stats/server-counters.ts';
 import { ServerSamples } from '../../engine/stats/server-samples.ts';
 import type { Host } from '../../env/host.ts';
-import { idleCoresMeter } from '../../env/idle-cores.ts';
+import { coreUseMeter } from '../../env/idle-cores.ts';
 import { randomHex } from '../../env/random.ts';
 import { StreamLog } from '../../storage/backlog/stream-log.ts';
 import { ShardAccess } from '../../storage/shard/shard-access.ts';
@@ -225,7 +225,7 @@ export class Acceptor {
     });
     this.router = new ConnectionRouter({
       ...{ settings, owners: access.owners, counters: counters.own(workers), uptimeMs: host.clock.uptimeMs },
-      idleCores: idleCoresMeter(),
+      coreUse: coreUseMeter(),
       openConnections: () => this.newConnections.open,
       workerLimit: () => this.pool.range.max,
       isStuck: (worker) => this.newConnections.isStuck(worker),

@@ -2,6 +2,7 @@
 
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
+import type { CoreUse } from '../../env/idle-cores.ts';
 import type { ShardOwners } from '../../storage/shard/shard-owners.ts';
 import { ROUND_MS } from '../net/load-meter.ts';
 import type { LoadReport, RoutingToWorker } from '../threads/routing-messages.ts';
@@ -24,7 +25,7 @@ export interface ConnectionRouterParts {
   /** The acceptor's own counters. */
   counters: Float64Array;
   uptimeMs: () => number;
-  idleCores: (uptimeMs: number) => number;
+  coreUse: (uptimeMs: number) => CoreUse;
   openConnections: () => number;
   /** Returns the most workers that may be in service. */
   workerLimit: () => number;
@@ -118,6 +119,10 @@ export class ConnectionRouter {
       reports.reduce((total, report) => total + report[field], 0);
     const busy = sum('busy');
     const sharesCores = busy > LIGHT_LOAD && sum('local') * 2 > sum('active');
-    return { busy, cores: sharesCores ? sum('cpu') + this.parts.idleCores(nowMs) : Number.POSITIVE_INFINITY };
+    if (!sharesCores) return { busy, cores: Number.POSITIVE_INFINITY };
+    const { idle, own } = this.parts.coreUse(nowMs);
+    // Reports are older than this reading. When a load ends they still show busy workers, beside the cores that it has left idle.
+    const current = own < sum('cpu') ? own / sum('cpu') : 1;
+    return { busy: busy * current, cores: sum('cpu') * current + idle };
   }
 }

@@ -9,9 +9,9 @@
 const BUSY = 0.8;
 /** The busy share that each of fewer workers may get. The distance from BUSY keeps the number steady. */
 const RELAXED = 0.6;
-/** Another worker needs this much of a core, and keeps serving with this much. */
-const CORE_TO_JOIN = 0.6;
-const CORE_TO_STAY = 0.4;
+/** Another worker needs this much of a core, and keeps serving with this much. With less, it and the clients take turns. */
+const CORE_TO_JOIN = 0.75;
+const CORE_TO_STAY = 0.55;
 const ROUNDS_TO_GROW = 2;
 const ROUNDS_TO_SHRINK = 10;
 

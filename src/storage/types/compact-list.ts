@@ -59,7 +59,7 @@ export class CompactList {
   vEnd = 0;
   isInteger = false;
   /** The value of an integer. Beyond ±2^53 it is rounded, and `bigValue` is exact. */
-  value = 0;
+  value = Number.NaN;
   bigValue = 0n;
   /** The offset of the new element, set by `insert`, `append` and `replace`. */
   writeOffset = 0;
@@ -67,7 +67,7 @@ export class CompactList {
   // ---- registers of `measure`: the element to be written
   private encoding = 0;
   private dataBytes = 0;
-  private integer = 0;
+  private integer = Number.NaN;
   private bigInteger = 0n;
 
   private readonly texts = Buffer.alloc(TEXT_SLOTS * TEXT_SLOT_BYTES);

@@ -26,7 +26,7 @@ export class ElementReader {
   // ---- registers
   /** True if the element is an integer. Its value is `integer` (rounded beyond ±2^53), or exactly `high` and `low` in two's complement. */
   isInteger = false;
-  integer = 0;
+  integer = Number.NaN;
   high = 0;
   low = 0;
   /** A string element is buf[vStart, vEnd). */

@@ -13,8 +13,8 @@ const DECIMAL = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?$/;
 
 /** Scores from `min` to `max`, each of which may be excluded. */
 export class ScoreRange {
-  min = 0;
-  max = 0;
+  min = Number.NaN;
+  max = Number.NaN;
   minExcluded = false;
   maxExcluded = false;
 

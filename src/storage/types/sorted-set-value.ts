@@ -46,7 +46,7 @@ export class SortedSets implements ValueKind {
   root = 0;
   encoding = LIST;
   /** The score of a member, set by `find`, `rankOf`, `add` and `loadElement`. */
-  score = 0;
+  score = Number.NaN;
   /** The bytes of a member, set by `loadMember` and `loadElement`. */
   mBuf: Buffer;
   mView: DataView;

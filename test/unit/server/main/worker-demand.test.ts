@@ -36,7 +36,7 @@ function growthWith(connections: number, inService: number, limit: number): numb
   let nowMs = 0;
   const router = new ConnectionRouter({
     settings: { text: (name: string) => (name === 'cross-shard' ? 'auto' : 'slot') } as unknown as SettingsStore,
-    ...{ owners, counters: new Float64Array(100), uptimeMs: () => nowMs, idleCores: () => 0 },
+    ...{ owners, counters: new Float64Array(100), uptimeMs: () => nowMs, coreUse: () => ({ idle: 0, own: 1 }) },
     ...{ openConnections: () => connections, workerLimit: () => limit, isStuck: () => false, send() {} },
   });
   router.canMove = true;
@@ -64,4 +64,28 @@ test('the workers in service serve before another one starts', () => {
 
 test('no more workers start than there are busy connections', () => {
   expect([growthWith(1, 1, 8), growthWith(2, 1, 8)]).toEqual([[1], [1, 2]]);
+});
+
+/** Returns the most workers that serve while local clients keep one busy. `busyRounds` of every ten rounds have load. */
+function mostServing(cores: number, busyRounds: number): number {
+  let round = 0;
+  const isBusy = (): boolean => round % 10 < busyRounds;
+  const router = new ConnectionRouter({
+    settings: { text: (name: string) => (name === 'cross-shard' ? 'auto' : 'slot') } as unknown as SettingsStore,
+    ...{ owners: { inService: 2 }, counters: new Float64Array(100), uptimeMs: () => round * 100 },
+    coreUse: () => (isBusy() ? { idle: cores - 1.6, own: 1 } : { idle: cores, own: 0 }),
+    ...{ openConnections: () => 50, workerLimit: () => 2, isStuck: () => false, send() {} },
+  });
+  router.canMove = true;
+  let most = 0;
+  for (; round < 30; round++) {
+    if (isBusy()) router.noteReport(0, { busy: 1, cpu: 1, isContended: false, active: 50, local: 50, movable: [] });
+    router.tick();
+    most = Math.max(most, router.serving);
+  }
+  return most;
+}
+
+test('a worker joins if local clients leave it a core, but not because their load has just ended', () => {
+  expect([mostServing(3, 10), mostServing(2, 10), mostServing(2, 6)]).toEqual([2, 1, 1]);
 });
