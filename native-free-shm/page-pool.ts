@@ -366,6 +366,11 @@ export class PagePool {
     return sizes;
   }
 
+  /** Returns the bytes of all pages that are not free. It takes no lock, so pages that are just changing their list may count wrongly. */
+  takenBytes(): number {
+    return this.totalBytes - this.freeBytes(true);
+  }
+
   private freeBytes(withSpare: boolean): number {
     return (this.dirty.pages + this.clean.pages + (withSpare ? this.spare.pages : 0)) * PAGE_BYTES;
   }

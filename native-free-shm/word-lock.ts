@@ -20,7 +20,9 @@ const SPINS = 200;
 /** Takes the lock in words[index]. Use it for frequent sections, which should not create a closure. They must not throw. */
 export function lockWord(words: Int32Array, index: number): void {
   for (let spins = 0; spins < SPINS; spins++) {
-    if (Atomics.compareExchange(words, index, FREE, HELD) === FREE) return;
+    // An exchange that fails would take the cache line from the holder.
+    const mayBeFree = spins === 0 || Atomics.load(words, index) === FREE;
+    if (mayBeFree && Atomics.compareExchange(words, index, FREE, HELD) === FREE) return;
     spinPause();
   }
   while (Atomics.exchange(words, index, AWAITED) !== FREE) Atomics.wait(words, index, AWAITED, NAP_MS);

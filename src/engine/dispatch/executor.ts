@@ -423,7 +423,8 @@ export class Executor {
     const clock = this.usageBits();
     for (let i = 0; i < ctx.heldCount; i++) {
       const shard = ctx.held[i];
-      f64s[shard][NEWEST_MS] = now;
+      // The time changes once a millisecond. A store would take the cache line from the other workers with every command.
+      if (f64s[shard][NEWEST_MS] !== now) f64s[shard][NEWEST_MS] = now;
       ctx.spaces[shard].clock = clock;
     }
   }

@@ -1,5 +1,7 @@
 /** The limits for the data of all shards together: the setting maxmemory, and what the container leaves. One object per thread. */
+
 import type { CopyOnWriteStore } from '../../../native-free-shm/copy-on-write-store.ts';
+import type { PagePool } from '../../../native-free-shm/page-pool.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { ContainerLimit } from '../stats/container-limit.ts';
 import { RuleLimits } from './rule-limits.ts';
@@ -26,6 +28,7 @@ export class MemoryBudget implements MemoryLimit {
   container = new ContainerLimit();
   readonly rules: RuleLimits;
   private readonly spaces: readonly Keyspace[];
+  private readonly pools: readonly PagePool[];
   private readonly snapshots: readonly CopyOnWriteStore[];
   /** maxmemory-clients in bytes. Connections beyond it are being closed, so keys are not evicted for their memory. */
   maxClientBytes = Number.POSITIVE_INFINITY;
@@ -41,6 +44,7 @@ export class MemoryBudget implements MemoryLimit {
     clientBytes: () => number,
   ) {
     this.spaces = spaces;
+    this.pools = [...new Set(spaces.map(({ arena }) => arena.pool))];
     this.rules = new RuleLimits(spaces);
     this.snapshots = snapshots;
     this.scriptBytes = scriptBytes;
@@ -57,18 +61,32 @@ export class MemoryBudget implements MemoryLimit {
 
   /** Returns the bytes that maxmemory counts: data, tables, scripts, and what client connections use beyond their share. */
   usedBytes(): number {
+    return this.dataBytes() + this.otherBytes();
+  }
+
+  private otherBytes(): number {
     const clientBytes = Math.min(this.clientBytes(), this.maxClientBytes) - Math.floor(this.maxBytes * CLIENT_SHARE);
-    return this.dataBytes() + this.scriptBytes() + Math.max(clientBytes, 0);
+    return this.scriptBytes() + Math.max(clientBytes, 0);
+  }
+
+  /**
+   * Returns true if the data takes more than `bytes`. The exact sum reads a cache line of each shard, which other workers write all the
+   * time. The pools change rarely, and their pages hold all data, so far below a limit they give the answer.
+   */
+  private isDataOver(bytes: number): boolean {
+    let takenBytes = 0;
+    for (let i = 0; i < this.pools.length; i++) takenBytes += this.pools[i].takenBytes();
+    return takenBytes > bytes && this.dataBytes() > bytes;
   }
 
   isExceeded(bytes = 0): boolean {
-    if (this.maxBytes !== 0 && this.usedBytes() + bytes > this.maxBytes) return true;
-    return this.container.limitBytes !== 0 && this.dataBytes() + bytes > this.container.evictAbove;
+    if (this.maxBytes !== 0 && this.isDataOver(this.maxBytes - this.otherBytes() - bytes)) return true;
+    return this.container.limitBytes !== 0 && this.isDataOver(this.container.evictAbove - bytes);
   }
 
   /** Returns true if `bytes` more would bring the process so near the container's limit that writes cannot wait for evictions. */
   isContainerFull(bytes = 0): boolean {
-    return this.container.limitBytes !== 0 && this.dataBytes() + bytes > this.container.refuseAbove;
+    return this.container.limitBytes !== 0 && this.isDataOver(this.container.refuseAbove - bytes);
   }
 
   /**

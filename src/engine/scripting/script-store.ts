@@ -3,8 +3,8 @@
  * which script.
  *
  *   control   Int32:  | lock, generation and end of the log | scripts may run all commands | slow scripts | bytes of libraries | the log is in use | – … |
- *                     per thread, 8 words:  | kind | wrote, or killed | – | number of scripts begun | bytes of the description | – |
- *             then Float64 per thread: start of its script, uptime in ms
+ *                     per thread, a cache line:  | kind | wrote, or killed | – | number of scripts begun | bytes of the description | – |
+ *                                                | Float64: start of its script, uptime in ms | – … |
  *             then 4 KiB per thread: description of a slow script, name and command as JSON
  *   sources   see script-sources.ts
  *   log       the libraries, see native-free-shm/shared-record-log.ts
@@ -18,7 +18,6 @@ import { createScriptSources, ScriptSources } from './script-sources.ts';
 
 /** The default capacity for libraries, and for the sources of scripts. */
 export const SCRIPT_LOG_BYTES = 1 << 29;
-const CONTROL_WORDS = 1024;
 const MAX_THREADS = 64;
 /** 1 if scripts may run all commands (DEBUG SET-DISABLE-DENY-SCRIPTS). */
 const FREE = 3;
@@ -27,7 +26,8 @@ const LIBRARY_BYTES = 5;
 /** 1 once the first library has been stored. */
 const IS_LOG_USED = 6;
 const RUNNING = 64;
-const RUNNING_WORDS = 8;
+const RUNNING_WORDS = 16;
+const CONTROL_WORDS = RUNNING + MAX_THREADS * RUNNING_WORDS;
 const KIND = 0;
 /** 0, WROTE or KILLED. The first write and SCRIPT KILL race for this word, so no script is killed after a write. */
 const FATE = 1;
@@ -35,9 +35,10 @@ const WROTE = 1;
 const KILLED = 2;
 const NUMBER = 3;
 const TEXT_LENGTH = 4;
+const BEGAN_MS = 6;
 /** The description of a slow script is cut off at this length. */
 export const TEXT_BYTES = 4096;
-const TEXTS = CONTROL_WORDS * 4 + MAX_THREADS * 8;
+const TEXTS = CONTROL_WORDS * 4;
 
 /** Fewer bytes of replaced and deleted libraries are not worth a new generation of the log. */
 const MIN_DEAD_BYTES = 1024 * 1024;
@@ -77,14 +78,14 @@ export class ScriptStore {
   /** Incremented with each added or removed library. */
   libraryChanges = 0;
   private readonly words: Int32Array;
-  private readonly beganMs: Float64Array;
+  private readonly doubles: Float64Array;
   private readonly texts: Buffer;
   private readonly log: SharedRecordLog;
   private readonly logCapacity: number;
 
   constructor(memory: ScriptStoreMemory) {
     this.words = new Int32Array(memory.control, 0, CONTROL_WORDS);
-    this.beganMs = new Float64Array(memory.control, CONTROL_WORDS * 4, MAX_THREADS);
+    this.doubles = new Float64Array(memory.control, 0, CONTROL_WORDS / 2);
     this.texts = bufferOf(memory.control, TEXTS);
     this.scripts = new ScriptSources(memory.sources);
     this.logCapacity = memory.log.byteLength;
@@ -182,7 +183,7 @@ export class ScriptStore {
   begin(thread: number, kind: number, uptimeMs: number): void {
     const { words } = this;
     const at = this.threadIndex(thread);
-    this.beganMs[thread % MAX_THREADS] = uptimeMs;
+    this.doubles[(at + BEGAN_MS) >> 1] = uptimeMs;
     words[at + FATE] = 0;
     words[at + NUMBER]++;
     Atomics.store(words, at + KIND, kind);
@@ -259,7 +260,7 @@ export class ScriptStore {
 
   /** Returns how long a thread's script has been running, in ms. */
   runsForMs(thread: number, uptimeMs: number): number {
-    return uptimeMs - this.beganMs[thread % MAX_THREADS];
+    return uptimeMs - this.doubles[(this.threadIndex(thread) + BEGAN_MS) >> 1];
   }
 
   /** Returns the thread whose script has been running longest, or 0 if none has run for at least `ms`. */

@@ -359,15 +359,20 @@ export class ClientRecords {
     const buffers = f64[d + D_QUERY] + f64[d + D_QUERY_FREE] + f64[d + D_ARGUMENTS] + f64[d + D_OUTPUT];
     const total =
       RECORD_BYTES + (buffers < MIN_BUFFER_BYTES ? 0 : buffers) + f64[d + D_QUEUED_BYTES] + listed * LISTED_BYTES;
-    this.totals[this.worker * HEAD_DOUBLES_PER_WORKER + HEAD_D_TOTAL] += total - f64[d + D_TOTAL];
+    this.addToHead(HEAD_D_TOTAL, total - f64[d + D_TOTAL]);
     f64[d + D_TOTAL] = total;
     this.setCounted(record, i32[w + IS_ANONYMOUS] === 0 ? Math.min(total - RECORD_BYTES, MAX_COUNTED_BYTES) : 0);
   }
 
   private setCounted(record: number, bytes: number): void {
     const at = record * RECORD_WORDS + COUNTED;
-    this.totals[this.worker * HEAD_DOUBLES_PER_WORKER + HEAD_D_COUNTED] += bytes - this.i32[at];
+    this.addToHead(HEAD_D_COUNTED, bytes - this.i32[at]);
     this.i32[at] = bytes;
+  }
+
+  /** All workers read these sums for maxmemory, and even a store of the same value would take the cache line from them. */
+  private addToHead(field: number, bytes: number): void {
+    if (bytes !== 0) this.totals[this.worker * HEAD_DOUBLES_PER_WORKER + field] += bytes;
   }
 
   /** Returns the memory of connections that counts for maxmemory. Their records do not, because they are there from the start. */

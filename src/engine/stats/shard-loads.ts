@@ -1,7 +1,7 @@
 /**
  * How long the shards were busy with commands, in shared memory.
  *
- *   Float64:  [ thread 0: microseconds of shard 0, 1, … | to the end of its cache line ] [ thread 1 … ] …
+ *   Float64:  [ thread 0: microseconds of shard 0, 1, … | a free cache line ] [ thread 1 … ] …
  *
  * It comes from the timed commands, of which each counts for the others that it represents (src/engine/dispatch/command-timing.ts). So it is an
  * estimate, and an untimed command costs nothing. Each thread writes its own part only.
@@ -13,8 +13,9 @@ export interface ShardLoadsMemory {
   shards: number;
 }
 
+/** The buffer need not begin on a cache line, so a line lies between the parts of two threads. */
 function partDoubles(shards: number): number {
-  return Math.ceil(shards / LINE_DOUBLES) * LINE_DOUBLES;
+  return shards + LINE_DOUBLES;
 }
 
 /** Allocates the shared busy times for this many shards and writing threads. */
