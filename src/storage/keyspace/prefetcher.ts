@@ -6,13 +6,33 @@
  * Reads shared memory without its latch. Nothing it reads is used: a handle that another thread is changing leads at worst to a
  * wrong address.
  */
-import { TYPE_MASK, TYPE_SHIFT, WORD_META, WORD_VALUE } from './entry.ts';
+import {
+  headerBytesOf,
+  keyBytesOf,
+  LARGE,
+  TYPE_MASK,
+  TYPE_SHIFT,
+  valueWordOf,
+  WORD_META,
+  WORD_VALUE,
+} from './entry.ts';
 import type { Keyspace } from './keyspace.ts';
 
 const OFFSET_MASK = 0x3ffffff;
 const NOT_STRING = TYPE_MASK << TYPE_SHIFT;
 /** The number of words in a cache line. */
 const LINE_WORDS = 16;
+/** The processor finds out by itself that more of a long value will be read. */
+const MAX_TOUCHED_WORDS = 5 * LINE_WORDS;
+
+/** Loads the further lines of the string whose entry begins at words[at]. */
+function touchValue(words: Int32Array, at: number, meta: number): number {
+  const bytes = headerBytesOf(meta) + keyBytesOf(words, at, meta) + valueWordOf(words, at, meta);
+  let seen = 0;
+  for (let word = Math.min((bytes - 1) >> 2, MAX_TOUCHED_WORDS); word > LINE_WORDS / 2; word -= LINE_WORDS)
+    seen ^= words[at + word];
+  return seen;
+}
 
 /** Collects keys with `add`; `run` then loads their memory into the processor's caches. */
 export class Prefetcher {
@@ -64,9 +84,11 @@ export class Prefetcher {
       const words = spaces[i].arena.i32[entry >>> 26];
       if (entry === 0 || words === undefined) continue;
       const at = (entry & OFFSET_MASK) << 2;
-      if ((words[at + WORD_META] & NOT_STRING) === 0) continue;
-      buckets[i] = words[at + WORD_VALUE];
-      structures++;
+      const meta = words[at + WORD_META];
+      if ((meta & NOT_STRING) !== 0) {
+        buckets[i] = words[at + WORD_VALUE];
+        structures++;
+      } else if ((meta & LARGE) === 0) seen += touchValue(words, at, meta);
     }
     if (structures > 0) seen += this.touchStructures(count);
     this.seen = seen | 0;

@@ -14,7 +14,7 @@
  * Invariant 4: only lists with `hasGap` have a gap; the last word of the lead is its length.
  */
 import type { Arena } from '../../../native-free-shm/arena.ts';
-import { moveWithin } from '../../../native-free-shm/bytes.ts';
+import { copyByView, LastView, MAX_VIEW_COPY, moveWithin } from '../../../native-free-shm/bytes.ts';
 import { parseInt64, parseInteger, writeInteger } from '../../resp/numbers.ts';
 import {
   backBytes,
@@ -30,6 +30,7 @@ const OFFSET_MASK = 0x3ffffff;
 const HEADER_BYTES = 6;
 const END = 0xff;
 const MANY = 65535;
+const MAX_LOOP_COPY = 24;
 
 const STRING_6 = 0x80;
 const STRING_12 = 0xe0;
@@ -73,6 +74,7 @@ export class CompactList {
   private readonly texts = Buffer.alloc(TEXT_SLOTS * TEXT_SLOT_BYTES);
   private readonly textView = new DataView(this.texts.buffer, this.texts.byteOffset, this.texts.length);
   private textAt = 0;
+  private readonly sources = new LastView();
 
   constructor(arena: Arena, lead = 0, hasGap = false) {
     this.arena = arena;
@@ -623,7 +625,8 @@ export class CompactList {
       buf.writeUInt32LE(length, p + 1);
       data = p + 5;
     }
-    if (length > 24) bytes.copy(buf, data, start, end);
+    if (length > MAX_VIEW_COPY) bytes.copy(buf, data, start, end);
+    else if (length > MAX_LOOP_COPY) copyByView(this.arena.view[segment], data, this.sources.of(bytes), start, length);
     else for (let i = 0; i < length; i++) buf[data + i] = bytes[start + i];
     const size = data + length - p;
     const back = backBytes(size);
