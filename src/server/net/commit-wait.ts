@@ -7,6 +7,8 @@ import type { Journal } from '../../storage/journal/journal.ts';
 import type { HeldOutput } from './outbox.ts';
 
 export interface CommitWait {
+  /** While outputs come within this time of each other, a commit waits for the next one. The worker spins meanwhile. */
+  readonly quietMs: number;
   /** Called at the end of a batch. Returns `positions`, or a copy extended by whatever else the batch's replies wait for. */
   withTickets(positions: number[]): number[];
   /** Called once for all batches of an event loop iteration, before the journals are written. */
@@ -23,6 +25,8 @@ export interface CommitWait {
 
 /** The default: a change is committed when the local journal has it, and that never fails. */
 export class JournalWait implements CommitWait {
+  /** A local sync is too cheap to wait for more: that took a tenth of the throughput. */
+  readonly quietMs = 0;
   readonly mayLose = false;
   private readonly journals: readonly Journal[];
   private readonly needsSync: (shard: number) => boolean;

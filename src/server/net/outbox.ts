@@ -304,7 +304,8 @@ export class Outbox {
   readonly flush = (): void => {
     this.scheduled = false;
     if (this.waitingStaged && !this.isRuled && !this.parts.pacing.leavesSync()) {
-      if (this.parts.pacing.gathersMore(this.stagedCount + this.firstCount)) return this.scheduleFlush();
+      if (this.parts.pacing.gathersMore(this.stagedCount + this.firstCount, this.commitWait.quietMs))
+        return this.scheduleFlush();
       this.durability.syncHere();
     }
     this.waitingStaged = false;

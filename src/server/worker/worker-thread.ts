@@ -199,7 +199,11 @@ export class WorkerThread implements ConnectionThread, TurnListener {
       ...{ reply: this.reply, batch: executor.batch, ctx: executor.ctx, journals: durability.journals, durability },
       unsaved: () => this.unsaved(),
       transport,
-      pacing: new SyncPacing({ connections: () => this.clients.count, syncsAlone: () => durability.syncsAlone() }),
+      pacing: new SyncPacing({
+        connections: () => this.clients.count,
+        syncsAlone: () => durability.syncsAlone(),
+        uptimeMs,
+      }),
     });
     this.bufferCollector = new BufferCollector({
       host,
@@ -355,7 +359,7 @@ export class WorkerThread implements ConnectionThread, TurnListener {
 
   /** Schedules delivery to this worker's own subscribers. Using the doorbell would cost as much as waking another thread. */
   private deliverSoon(): void {
-    if (!this.deliversSoon) this.host.soon(this.deliverNow);
+    if (!this.deliversSoon) this.transport.afterTurn(this.deliverNow);
     this.deliversSoon = true;
   }
 

@@ -63,7 +63,7 @@ class RealDatabase implements Database {
       },
       unsaved: () => Buffer.from('-MISCONF\r\n'),
       transport: { afterTurn: (run) => process.defer(run), flush() {} },
-      pacing: new SyncPacing({ connections: () => 1, syncsAlone: () => false }),
+      pacing: new SyncPacing({ connections: () => 1, syncsAlone: () => false, uptimeMs: () => 0 }),
     });
     this.outbox.commitWait = new QuorumWaits({ raft, batch, journals, uptimeMs, wakeRaftThread, countError() {} });
   }

@@ -110,7 +110,7 @@ class World {
       },
       unsaved: () => Buffer.alloc(0),
       transport: { afterTurn: (run) => setImmediate(run), flush() {} },
-      pacing: new SyncPacing({ connections: () => 1, syncsAlone: () => false }),
+      pacing: new SyncPacing({ connections: () => 1, syncsAlone: () => false, uptimeMs: () => 0 }),
     });
     const thread: ConnectionThread = {
       host: processHost,

@@ -92,7 +92,7 @@ class World {
           setImmediate(run);
         },
       },
-      pacing: new SyncPacing({ connections: () => 100, syncsAlone: () => false }),
+      pacing: new SyncPacing({ connections: () => 100, syncsAlone: () => false, uptimeMs: () => 0 }),
     });
   }
 
@@ -464,9 +464,24 @@ test.each([
 ])(
   '%i connections, syncs alone: %s: a sync waits for %i turns that each add an output',
   (connections, alone, turns) => {
-    const pacing = new SyncPacing({ connections: () => connections, syncsAlone: () => alone });
+    const pacing = new SyncPacing({ connections: () => connections, syncsAlone: () => alone, uptimeMs: () => 0 });
     let waited = 0;
     while (pacing.gathersMore(waited + 1)) waited++;
     expect(waited).toBe(turns);
   },
 );
+
+test.each([
+  ['a crowd that sends again', 20, 0.04, 26],
+  ['a crowd that has gone quiet', 20, 0.2, 1],
+  ['a crowd, until it has doubled', 5, 0.04, 10],
+  ['no single client', 1, 0.04, 1],
+])('a costly commit waits for %s', (_, lastOutputs, gapMs, expected) => {
+  let nowMs = 0;
+  const pacing = new SyncPacing({ connections: () => 100, syncsAlone: () => false, uptimeMs: () => nowMs });
+  while (pacing.gathersMore(lastOutputs));
+  const outputsAt = (turn: number): number => 1 + Math.floor(turn / Math.round(gapMs * 128));
+  let turn = 0;
+  while (pacing.gathersMore(outputsAt(turn), 0.06)) nowMs = ++turn / 128;
+  expect(outputsAt(turn)).toBe(expected);
+});
