@@ -63,6 +63,8 @@ export class IoUring {
   buffer = -1;
   /** True if the operation goes on, and will complete again. */
   hasMore = false;
+  /** The number of buffers that completions have taken, and that were not given back. */
+  takenBuffers = RECEIVE_BUFFERS;
   readonly system: SystemCalls;
   private readonly libc: Libc;
   private readonly fd: number;
@@ -203,6 +205,7 @@ export class IoUring {
     freeBuffers[at + 1] = address / TWO_32;
     freeBuffers[at + 2] = RECEIVE_BUFFER_BYTES;
     freeBufferHalves[at * 2 + 6] = buffer;
+    this.takenBuffers--;
     // The tail is in the unused half word of the first entry.
     freeBufferHalves[7] = this.freeBuffersTail = (this.freeBuffersTail + 1) & 0xffff;
   }
@@ -240,6 +243,7 @@ export class IoUring {
     this.tag = rings[entry];
     this.result = rings[entry + 2];
     this.buffer = (flags & HAS_BUFFER) === 0 ? -1 : flags >>> 16;
+    this.takenBuffers += flags & HAS_BUFFER;
     this.hasMore = (flags & HAS_MORE) !== 0;
     rings[at.cqHead] = head + 1;
     return true;

@@ -19,6 +19,10 @@ const LONG_RUNS: NamedRuns = {
     'all hostile clients at once, for ATTACK_SECONDS (600)',
     `ATTACK_SECONDS=\${ATTACK_SECONDS:-600} ${vitest('e2e/soak/attacks')}`,
   ],
+  connections: [
+    'resets, half-closed and unread connections, a crowd and huge requests, for ATTACK_SECONDS (3600)',
+    `ATTACK_SECONDS=\${ATTACK_SECONDS:-3600} ${vitest('e2e/soak/rough-connections')}`,
+  ],
   soak: [
     'half an hour of clients of all kinds, snapshots, a full disk and kills',
     `SOAK_SECONDS=1800 ${vitest('e2e/soak/soak')}`,

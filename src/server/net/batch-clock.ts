@@ -25,19 +25,21 @@ export class BatchClock {
   /** Reports that the batches until `endTurn` run input that has arrived by now. */
   beginTurn(): void {
     this.isInTurn = true;
-    this.sharedUntilMs = Number.NEGATIVE_INFINITY;
+    this.expire();
   }
 
   endTurn(): void {
     this.isInTurn = false;
+    this.expire();
+  }
+
+  /** Reports work between two batches that may take long. SLOWLOG would otherwise blame the next command for it. */
+  expire(): void {
     this.sharedUntilMs = Number.NEGATIVE_INFINITY;
   }
 
   beginBatch(): void {
-    if (!(this.uptimeMs < this.sharedUntilMs)) this.read();
-  }
-
-  read(): void {
+    if (this.uptimeMs < this.sharedUntilMs) return;
     this.monotonicMs = this.readAll();
     this.uptimeMs = this.readUptime();
     if (this.isInTurn) this.sharedUntilMs = this.uptimeMs + SHARED_MS;

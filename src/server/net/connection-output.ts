@@ -14,6 +14,7 @@ import { PendingPushes } from './pending-pushes.ts';
 import type { ClientSocket } from './transport.ts';
 
 const PAUSE_BYTES = 1 << 20;
+const MIN_SHOWN_BYTES = 8 * 1024;
 const NO_LIMIT: OutputLimit = { hardBytes: Number.POSITIVE_INFINITY, softBytes: Number.POSITIVE_INFINITY, softMs: 0 };
 
 export interface OutputOwner {
@@ -60,6 +61,11 @@ export class ConnectionOutput implements OutputSink {
   /** The bytes that were written to the socket but not taken by the kernel, because the client does not read. */
   get pendingBytes(): number {
     return this.writer.pendingBytes;
+  }
+
+  /** False for a short reply that leaves with this turn, which CLIENT LIST need not show. */
+  get isWorthShowing(): boolean {
+    return this.bytes > this.owedBytes || this.owedBytes >= MIN_SHOWN_BYTES || this.heldOutputs.length > 0;
   }
 
   /** True if so much is unsent that the client's commands should wait: PAUSE_BYTES in all, or more than a batch that it has not read. */

@@ -196,7 +196,10 @@ export class Connection implements Peer, OutputOwner {
   private run(buf: Buffer, pos: number, end: number): void {
     const { thread, session } = this;
     // Earlier pushes leave before the replies of these commands.
-    if (session.isSubscriber || session.tracking !== null) thread.pushes.catchUp();
+    if (session.isSubscriber || session.tracking !== null) {
+      thread.pushes.catchUp();
+      thread.batchClock.expire();
+    }
     if (this.closed) return;
     // CLIENT KILL has already answered, but its wake-up may reach this worker later than the input.
     if (thread.clientRecords.killWanted(session.record)) return this.close();
@@ -385,7 +388,8 @@ export class Connection implements Peer, OutputOwner {
     if (bytes > this.thread.limits.batchBytes && this.output.isBackedUp) this.draining = true;
     if (this.draining && this.session.isProxied && this.acceptsInput) this.socket.resume();
     if (this.output.exceedsSoftLimit(this.session.nowMs)) this.closeOverOutput();
-    if (bytes > 0 || this.input.buf !== null || this.parkedBytes > 0 || this.showsSizes) this.noteSizes();
+    if (this.output.isWorthShowing || this.input.buf !== null || this.parkedBytes > 0 || this.showsSizes)
+      this.noteSizes();
   }
 
   /** Shows the sizes of the buffers in CLIENT LIST. */
@@ -408,7 +412,8 @@ export class Connection implements Peer, OutputOwner {
     const replyBytes = spliced === null ? answer : spliced.fill(answer);
     if (replyBytes === null) return;
     session.spliced = null;
-    const { reply } = this.thread;
+    const { reply, batchClock } = this.thread;
+    batchClock.expire();
     const start = reply.pos;
     spliced?.show(start);
     reply.raw(replyBytes, 0, replyBytes.length);

@@ -70,7 +70,9 @@ export class NodeTransport implements Transport {
     const length = end - start;
     if (length > MAX_VIEW_COPY || socket.hasRead || this.waitingCount === MAX_READS) {
       const { hasRead } = socket;
+      socket.holdsBytes = true;
       this.deliver();
+      socket.holdsBytes = false;
       const readsOn = socket.sink.onBytes(buf, start, end);
       // Its earlier read may have paused it.
       if (readsOn && hasRead) socket.resume();
@@ -132,6 +134,8 @@ class GatheringSocket extends ClientSocket implements ByteSink {
   /** The read that waits, as a range of the transport's `gathered`. */
   readStart = 0;
   readEnd = 0;
+  /** True while bytes that it has read wait elsewhere, so that a slow script must not read the next ones. */
+  holdsBytes = false;
   private readonly transport: NodeTransport;
 
   constructor(socket: Socket, transport: NodeTransport, makeSink: (socket: ClientSocket) => ByteSink) {
@@ -170,7 +174,7 @@ class GatheringSocket extends ClientSocket implements ByteSink {
   }
 
   override readNow(buf: Buffer): number {
-    if (!this.hasRead) return super.readNow(buf);
+    if (!this.hasRead) return this.holdsBytes ? 0 : super.readNow(buf);
     const copied = this.transport.gathered.copy(buf, 0, this.readStart, this.readEnd);
     this.readStart += copied;
     return copied;

@@ -8,6 +8,7 @@
  *
  * Invariant 1: after `submit` no send is under way, so `output` is free.
  * Invariant 2: a slot has one socket until the last completion of that socket is handled. So no socket gets the bytes of another.
+ * Invariant 3: each buffer of the ring is free, or belongs to an arrival.
  */
 import { copyByView, LastView, MAX_VIEW_COPY } from '../../../native-free-shm/bytes.ts';
 import { type IoUring, RECEIVE_BUFFER_BYTES } from '../../env/io-uring.ts';
@@ -184,8 +185,10 @@ export class UringQueue {
       buffer = -1;
     }
     let at = this.end - ARRIVAL_WORDS;
-    if (buffer > 0 && at >= this.first && this.continuesAt(at, tag, buffer)) this.arrivals[at + RESULT] += result;
-    else {
+    if (buffer > 0 && at >= this.first && this.continuesAt(at, tag, buffer)) {
+      this.events.onLaterInput();
+      this.arrivals[at + RESULT] += result;
+    } else {
       at = this.end;
       if (at === this.arrivals.length) this.growArrivals();
       this.end += ARRIVAL_WORDS;
@@ -228,9 +231,10 @@ export class UringQueue {
 
   /** Passes the arrivals so far to their connections, which run commands. Those that come meanwhile wait for the next call. */
   deliver(): void {
+    const { end } = this;
     if (this.behind.size > 0) for (const socket of [...this.behind]) if (this.behind.delete(socket)) socket.catchUp();
     const { received } = this.ring;
-    for (const { end } = this; this.first < end; ) {
+    while (this.first < end) {
       const { arrivals, first } = this;
       const tag = arrivals[first + TAG];
       const result = arrivals[first + RESULT];
@@ -244,6 +248,8 @@ export class UringQueue {
     if (this.first < this.end) this.arrivals.copyWithin(0, this.first, this.end);
     this.end -= this.first;
     this.first = 0;
+    if (this.end === 0 && this.ring.takenBuffers !== 0)
+      throw new Error('a buffer of io_uring is lost or given back twice');
   }
 
   /** Has the sockets keep all arrivals, for code that needs input now but must run no commands of other clients. See `submit` for `waits`. */

@@ -164,7 +164,11 @@ test('if Node.js cannot move connections, all workers serve clients', async () =
 });
 
 test('a busy worker gives connections to a new one if a core is idle', async () => {
-  const idle = { file: 'src/env/idle-cores.ts', text: 'if (before === null) return 0;', replacement: 'return 4;' };
+  const idle = {
+    file: 'src/env/idle-cores.ts',
+    text: 'if (before === null) return { idle: 0, own: 0 };',
+    replacement: 'return { idle: 4, own: 4 };',
+  };
   const { server, info } = await start({ 'connection-routing': 'slot', 'min-workers': 1 }, planted([idle]));
   const clients = await Promise.all(Array.from({ length: 4 }, () => clientAfter(server)));
   await workUntil(

@@ -141,9 +141,29 @@ test('the key of an expected command is prefetched, whatever bytes were expected
         [true, 2, get.keyHash],
       ]);
       look.prefetchExpected();
+      look.forgetExpected();
     }),
   );
   add.mockRestore();
+});
+
+test('a command that was parsed before its turn is used once, for its own bytes, and only in that turn', () => {
+  const look = new PipelineReader(new InProcess({ shards: 3 }).parts().executor);
+  const reader = new RequestReader();
+  const parse = vi.spyOn(reader, 'read');
+  const [first, second] = [frame(['GET', 'a']), frame(['DEL', 'b'])];
+  const input = Buffer.from(first + second);
+  const read = (buf: Buffer, start: number, expected: number): string => {
+    parse.mockClear();
+    const next = look.read(reader, buf, start, start + first.length, 0, expected);
+    return `${look.commands[0]!.fullName} ${wordsOf(look.args[0])[1]} ${next} ${parse.mock.calls.length} parsed`;
+  };
+  const numbers = [0, 20].map((start) => look.expect(input, start, start + 20, 0));
+  expect(read(input, 20, numbers[0])).toBe('del b 40 1 parsed');
+  expect(read(Buffer.from(second), 0, numbers[0])).toBe('del b 20 1 parsed');
+  expect([read(input, 0, numbers[0]), read(input, 0, numbers[0])]).toEqual(['get a 20 0 parsed', 'get a 20 1 parsed']);
+  look.forgetExpected();
+  expect(read(input, 20, numbers[1])).toBe('del b 40 1 parsed');
 });
 
 test('prefetching is safe even if other threads have overwritten the memory', () => {

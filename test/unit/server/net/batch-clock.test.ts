@@ -1,0 +1,23 @@
+import { expect, test } from 'vitest';
+import { BatchClock } from '../../../../src/server/net/batch-clock.ts';
+
+test('only the batches of one turn share a reading, and only for a millisecond', () => {
+  let nowMs = 0;
+  const clock = new BatchClock(
+    () => nowMs,
+    () => nowMs,
+  );
+  /** Runs a batch that takes `ms`, and returns the time that it has seen. */
+  const batch = (ms: number): number => {
+    clock.beginBatch();
+    clock.uptimeMs = nowMs += ms;
+    return clock.monotonicMs;
+  };
+  expect([batch(0.25), batch(0.25)]).toEqual([0, 0.25]);
+  clock.beginTurn();
+  expect([batch(0.5), batch(0.5), batch(0.25), batch(0.25)]).toEqual([0.5, 0.5, 1.5, 1.5]);
+  clock.endTurn();
+  expect(batch(0.25)).toBe(2);
+  clock.beginTurn();
+  expect(batch(0.25)).toBe(2.25);
+});
