@@ -1,10 +1,13 @@
-/** `npm run bench` lists the benchmarks, and `npm run bench -- <name>` runs one. Each script begins with its options. */
+/** `npm run bench` runs `speed`, `npm run bench -- <name>` another one, and `npm run bench -- list` lists them. Each script begins with its options. */
 import { type NamedRuns, runNamed } from '../test/support/named-runs.ts';
 
 const BENCHMARKS: NamedRuns = {
-  compare: ['GET and SET beside Redis; --parts types,data for each data type', 'node bench/server/compare.ts'],
-  cpu: ['CPU per command on one core, beside Redis 8.8 and Valkey 9.1', 'node bench/server/cpu-per-command.ts'],
-  throughput: ['requests per second and p99, beside Redis 8.8 and Valkey 9.1', 'node bench/server/throughput.ts'],
+  speed: ['CPU per command and throughput, beside Redis 8.8 and Valkey 9.1', 'node bench/server/speed/speed.ts'],
+  scale: [
+    'throughput with 1 to all cores, without sockets; a simulation of up to 64',
+    'node bench/server/scale/scale.ts',
+  ],
+  compare: ['GET and SET beside Redis 7.0; --parts types,data for each data type', 'node bench/server/compare.ts'],
   pairs: ['is this tree slower than a commit? 20 alternating pairs', 'node bench/server/commit-pairs.ts'],
   mix: ['GET and SET 10:1 with 256-byte values', 'node bench/server/mix.ts'],
   goals: ['the loads in which threads help least, each with its goal', 'node bench/server/goals.ts'],
@@ -38,7 +41,7 @@ const BENCHMARKS: NamedRuns = {
   http: ['the HTTP port beside a bare HTTP server', 'node bench/features/http.ts'],
   'failover-demo': ['shows a failover, and measures nothing', 'node bench/features/failover-demo.ts'],
   command: ['nanoseconds per command, without sockets', 'node bench/micro/micro-command.ts'],
-  chart: ['draws the chart of the last results of compare', 'node bench/support/chart.ts'],
+  chart: ['draws the chart of the last results of speed', 'node bench/server/speed/speed-chart.ts'],
 };
 
-process.exit(runNamed('bench', BENCHMARKS));
+process.exit(runNamed('bench', BENCHMARKS, 'speed'));

@@ -4,16 +4,16 @@ import { PROJECT_DIRECTORY } from './server-command.ts';
 
 export type NamedRuns = Readonly<Record<string, readonly [about: string, command: string]>>;
 
-/** Runs the command that the first argument of the process names, with the other arguments. Returns the exit status. */
-export function runNamed(script: string, runs: NamedRuns): number {
-  const [name, ...args] = process.argv.slice(2);
-  if (name !== undefined && Object.hasOwn(runs, name)) {
+/** Runs the command that the first argument of the process names, with the other arguments, or else `usual`. Returns the exit status. */
+export function runNamed(script: string, runs: NamedRuns, usual = 'list'): number {
+  const [name = usual, ...args] = process.argv.slice(2);
+  if (Object.hasOwn(runs, name)) {
     const options = { cwd: PROJECT_DIRECTORY, stdio: 'inherit' } as const;
     return spawnSync('sh', ['-c', `${runs[name][1]} "$@"`, name, ...args], options).status ?? 1;
   }
-  if (name !== undefined) console.error(`There is nothing called ${name}.`);
+  if (name !== 'list') console.error(`There is nothing called ${name}.`);
   console.log(`npm run ${script} -- <name> [options]\n`);
   const width = Math.max(...Object.keys(runs).map(({ length }) => length));
   for (const [one, [about]] of Object.entries(runs)) console.log(`  ${one.padEnd(width)}  ${about}`);
-  return name === undefined ? 0 : 2;
+  return name === 'list' ? 0 : 2;
 }

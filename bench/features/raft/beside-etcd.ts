@@ -1,16 +1,8 @@
-/**
- * A Raft group of Skein beside one of etcd (Debian: etcd-server). Takes about six minutes.
- *
- *   npm run bench -- raft [--only 'writes|INDEX|hot key|killed leader'] [--rounds 5] [--seconds 1.5] [--set name=value] [--without-etcd]
- *
- * A run without options writes bench/results/raft.md, and the tables in docs/guide/consistency.md.
- */
-import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { isInstalled } from '../../../test/support/server-command.ts';
 import { conditions, Printout, settingsOf } from '../../support/run-options.ts';
-import { EtcdGroup } from './etcd-group.ts';
+import { EtcdGroup, etcdVersion } from './etcd-group.ts';
 import { hotKeyTable } from './hot-key.ts';
 import { outageTable } from './killed-leader.ts';
 import { VALUE } from './measured-group.ts';
@@ -37,7 +29,7 @@ const only = new RegExp(values.only, 'i');
 const effort = { rounds: Number(values.rounds), seconds: Number(values.seconds) };
 const hasEtcd = !values['without-etcd'];
 if (hasEtcd && !isInstalled('etcd')) throw new Error('Install etcd, or pass --without-etcd.');
-const version = hasEtcd ? ` etcd ${/[\d.]+/.exec(String(execFileSync('etcd', ['--version'])))}.` : '';
+const version = hasEtcd ? ` etcd ${etcdVersion()}.` : '';
 
 function fillGuide(lines: readonly string[]): void {
   const guide = new URL('../../../docs/guide/consistency.md', import.meta.url);

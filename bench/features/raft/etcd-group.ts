@@ -1,5 +1,5 @@
 /** Three etcd processes with default settings. */
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -15,6 +15,10 @@ const VALUE_FIELD = `\x12${withLength(VALUE)}`;
 const SERIALIZABLE = '\x38\x01';
 
 const url = (port: number) => `http://127.0.0.1:${port}`;
+
+export function etcdVersion(): string {
+  return String(/[\d.]+/.exec(String(execFileSync('etcd', ['--version']))));
+}
 
 export class EtcdGroup implements MeasuredGroup {
   readonly name = 'etcd';

@@ -21,12 +21,12 @@ export interface QuorumLoad {
 }
 
 export const LOADS: readonly QuorumLoad[] = [
-  { name: 'writes', reads: 0, goal: { rate: 13_000, timesEtcd: 3 } },
+  { name: 'writes', reads: 0, goal: { rate: 13_000, timesEtcd: 5 } },
   { name: 'writes, 100 clients', reads: 0, clients: 100, goal: { rate: 16_000 } },
   { name: 'writes, 1 client', reads: 0, clients: 1, goal: { p50: 0.8 } },
   { name: 'writes through a follower', reads: 0, atFollower: true },
   { name: 'reads, LOG', reads: 1, mode: 'log' },
-  { name: 'reads, INDEX', reads: 1, goal: { rate: 20_000, timesEtcd: 3 } },
+  { name: 'reads, INDEX', reads: 1, goal: { rate: 20_000, timesEtcd: 5 } },
   { name: 'reads, LEASE', reads: 1, mode: 'lease', goal: { rate: 45_000 } },
   { name: 'reads at a follower, STALE', reads: 1, mode: 'stale', atFollower: true, goal: { rate: 40_000 } },
   { name: 'reads at a follower that has the token, AFTER', reads: 1, mode: 'after', atFollower: true },
@@ -52,7 +52,7 @@ export async function writeAllKeys(group: MeasuredGroup): Promise<void> {
   await Promise.all(writers);
 }
 
-async function runLoad(group: MeasuredGroup, load: QuorumLoad, seconds: number): Promise<Stats> {
+export async function runLoad(group: MeasuredGroup, load: QuorumLoad, seconds: number): Promise<Stats> {
   const clients = await connectAll(group, load);
   const operations = clients.map((client) => () => {
     const key = KEYS[Math.floor(Math.random() * KEYS.length)];

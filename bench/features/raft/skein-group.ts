@@ -1,5 +1,6 @@
 /** Three Skein processes, with default settings unless others are given. */
 import { RaftGroup } from '../../../test/e2e/raft/raft-group.ts';
+import type { ServerCommand } from '../../../test/support/server-command.ts';
 import { freePort, type Options } from '../../../test/support/server-process.ts';
 import { bundledSkein } from '../../support/run-options.ts';
 import { MEMBERS, type MeasuredGroup, type ReadMode, type StoreClient, VALUE } from './measured-group.ts';
@@ -11,8 +12,11 @@ export class SkeinGroup implements MeasuredGroup {
   readonly modes = ['log', 'index', 'lease', 'stale', 'after'] as const;
   readonly group = new RaftGroup();
   private readonly settings: Options;
+  private readonly command: ServerCommand | undefined;
 
-  constructor(settings: Options) {
+  /** Without `command` it runs the package's server on this Node.js. */
+  constructor(settings: Options, command?: ServerCommand) {
+    this.command = command;
     this.settings = settings;
   }
 
@@ -22,11 +26,14 @@ export class SkeinGroup implements MeasuredGroup {
 
   async start(): Promise<void> {
     const { group } = this;
-    const command = await bundledSkein();
+    const command = this.command ?? (await bundledSkein());
     while (group.nodes.length < MEMBERS) {
       const [first] = group.nodes;
       const role: Options = first ? { 'raft-join': `127.0.0.1:${first.port}` } : { raft: 'yes' };
-      await group.add({}, { command, skeinOptions: { ...this.settings, ...role, 'raft-port': await freePort() } });
+      await group.add(
+        {},
+        { command, startsOver: true, skeinOptions: { ...this.settings, ...role, 'raft-port': await freePort() } },
+      );
     }
     await group.untilVoters(MEMBERS);
   }

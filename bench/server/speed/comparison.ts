@@ -1,0 +1,101 @@
+/** What the tables of speed.ts share: the servers, the rounds, and the form of a row. */
+import { inTurns, mediansOf } from '../../../src/tools/tune/rounds.ts';
+import { type Options, ServerGroup } from '../../../test/support/server-process.ts';
+import type { Contender } from '../../support/compare-servers.ts';
+import type { Titled } from '../../support/peers.ts';
+import { Printout, tableHead, tableLine } from '../../support/run-options.ts';
+import type { Stats } from '../../support/taking-turns.ts';
+
+export interface ComparisonOptions {
+  readonly peers: readonly Titled[];
+  readonly skeins: readonly Titled[];
+  readonly rounds: number;
+  /** Chooses rows by their titles. */
+  readonly only: RegExp;
+  /** Settings for each Skein. */
+  readonly settings: Options;
+}
+
+/** A figure of the measurements, as a row shows it. */
+export interface Figure {
+  readonly name: string;
+  readonly digits: number;
+  /** Says which of the peers is the better one. */
+  readonly best: (...values: number[]) => number;
+}
+
+export const RATE: Figure = { name: 'thousandsPerSecond', digits: 1, best: Math.max };
+export const P99: Figure = { name: 'p99Ms', digits: 2, best: Math.min };
+export const CPU: Figure = { name: 'cpuMicros', digits: 2, best: Math.min };
+
+/** V8 compiles Skein's code during the first runs of a load. */
+const WARM_RUNS = 3;
+
+export class Comparison {
+  readonly out = new Printout();
+  readonly options: ComparisonOptions;
+  readonly all: readonly Titled[];
+
+  constructor(options: ComparisonOptions) {
+    this.options = options;
+    this.all = [...options.peers, ...options.skeins];
+  }
+
+  wants(title: string): boolean {
+    return this.options.only.test(title);
+  }
+
+  addHead(title: string, about: string, goals: string, names = this.all.map(([name]) => name)): void {
+    this.out.add('', `## ${title}`, '', about, '', tableHead(['', ...names, goals]));
+  }
+
+  /** Adds a row. The first `opponents` of `results` are compared with the others. */
+  addRow(
+    title: string,
+    results: readonly Stats[],
+    figures: readonly Figure[],
+    goal: string,
+    opponents = this.options.peers.length,
+  ): void {
+    const cell = (stats: Stats, i: number): string => {
+      const values = figures.map(({ name, digits }) => stats[name].toFixed(digits)).join(', ');
+      const ratios = figures.map(
+        ({ name, best }) => stats[name] / best(...results.slice(0, opponents).map((one) => one[name])),
+      );
+      return i < opponents ? values : `${values} (${ratios.map((ratio) => ratio.toFixed(2)).join(', ')})`;
+    };
+    this.out.add(tableLine([title, ...results.map(cell), goal]));
+  }
+
+  /** Starts one server in `group`. `skeinOptions` are for Skein only. */
+  async start(
+    group: ServerGroup,
+    [name, command]: Titled,
+    options: Options = {},
+    skeinOptions: Options = {},
+  ): Promise<Contender> {
+    const own = { ...skeinOptions, ...this.options.settings };
+    return { name, process: await group.start({ command, options, skeinOptions: own, startsOver: true }) };
+  }
+
+  /** Runs `use` with a group for its servers, and removes them afterwards. */
+  async withGroup<T>(use: (group: ServerGroup) => Promise<T>): Promise<T> {
+    const group = new ServerGroup();
+    try {
+      return await use(group);
+    } finally {
+      await group.removeAll();
+    }
+  }
+
+  /** Warms the contenders up, and measures them in turns. Returns the medians of each. */
+  async medians<C extends { readonly name: string }>(
+    contenders: readonly C[],
+    once: (contender: C) => Promise<Stats>,
+    rounds = this.options.rounds,
+  ): Promise<Stats[]> {
+    for (const contender of contenders)
+      for (let runs = contender.name.startsWith('Skein') ? WARM_RUNS : 1; runs > 0; runs--) await once(contender);
+    return (await inTurns(contenders, rounds, once)).map((runs) => mediansOf(runs));
+  }
+}
