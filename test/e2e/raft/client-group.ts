@@ -1,3 +1,4 @@
+/** A group for tests of clients: it closes their connections, and moves the leader on request. */
 import { expect } from 'vitest';
 import type { RespClient } from '../../support/resp-client.ts';
 import type { Options, ServerProcess } from '../../support/server-process.ts';

@@ -78,8 +78,13 @@ describeSkein('sockets reach the workers', () => {
 
     test('within maxclients, and only those that protected mode allows', async () => {
       await admin.must('CONFIG', 'SET', 'maxclients', '3');
-      const clients = await Promise.all([server.connect(), server.connect()]);
-      for (const client of clients) expect(await client.call('PING')).toBe('PONG');
+      const clients: RespClient[] = [];
+      // A connection that was reset may still be on its way to a worker. It counts for the limit, but INFO does not show it yet.
+      await waitUntil('two more clients are served', async () => {
+        const client = await server.connect();
+        if ((await client.call('PING').catch(() => null)) === 'PONG') clients.push(client);
+        return clients.length === 2;
+      });
       const refused = await server.connect();
       expect(String(await refused.nextReply())).toBe('-ERR max number of clients reached\r\n');
       await refused.closed;
