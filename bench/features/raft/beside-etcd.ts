@@ -1,3 +1,10 @@
+/**
+ * A Raft group of Skein beside one of etcd (Debian: etcd-server). Takes about six minutes.
+ *
+ *   npm run bench -- raft [--only 'writes|INDEX|hot key|killed leader'] [--rounds 5] [--seconds 1.5] [--set name=value] [--without-etcd]
+ *
+ * A run without options writes bench/results/raft.md, and the tables in docs/guide/consistency.md.
+ */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { isInstalled } from '../../../test/support/server-command.ts';

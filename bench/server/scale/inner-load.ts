@@ -20,17 +20,20 @@ function serve(worker: WorkerThread): void {
   const randomKey = (): number => Math.floor(Math.random() * KEYS);
   const requests: Partial<Record<'get' | 'set', Buffer>> = {};
 
+  /** It goes on from run to run, because the keys of the last one are still in the caches. */
+  let pipeline = 0;
+
   /** Resolves with the commands per second. */
   async function load(requested: Buffer, ms: number): Promise<number> {
     const pipelineBytes = (requested.length / COMMANDS) * PIPELINE;
     const before = worker.counters[COUNTER.commandsProcessed];
     const beganMs = performance.now();
-    for (let pos = 0; performance.now() - beganMs < ms; await new Promise<void>((next) => setImmediate(next))) {
+    for (; performance.now() - beganMs < ms; await new Promise<void>((next) => setImmediate(next))) {
       worker.beginTurn();
       for (const connection of connections) {
         if (connection.session.parked) continue;
-        connection.run(requested, pos, pos + pipelineBytes);
-        pos = (pos + pipelineBytes) % requested.length;
+        pipeline = (pipeline + 1) % (COMMANDS / PIPELINE);
+        connection.run(requested, pipeline * pipelineBytes, (pipeline + 1) * pipelineBytes);
       }
       worker.endTurn();
     }

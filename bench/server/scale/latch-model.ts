@@ -1,6 +1,6 @@
 /**
  * A model of workers that share shards. Each repeats: work without a latch, wait for the latch of a random key's shard, hold it.
- * It knows nothing of memory bandwidth, sockets, or the lock of the replication stream, so real curves lie below its own.
+ * It knows nothing of memory bandwidth, sockets, or the lock of the replication stream.
  */
 
 /** The times of one command, in ns. */

@@ -1,6 +1,6 @@
 /**
  * How throughput grows with the workers, on random keys and without sockets. It measures up to all cores of the machine, and simulates 4 to
- * 64 workers from the times of one. A run without options writes bench/results/scale.md.
+ * 64 workers from the times of one. It needs about 500 MB per core. A run without options writes bench/results/scale.md.
  *
  *   npm run bench -- scale [--shards 4,16,64] [--rounds 15] [--ms 100]
  */
@@ -24,14 +24,14 @@ const LOADS = [
 
 const { values } = parseArgs({
   options: {
-    shards: { type: 'string', default: [...new Set([CORES, 4, 16, 64])].sort((a, b) => a - b).join() },
+    shards: { type: 'string', default: [4, 16, 64, Math.min(availableParallelism(), 256)].join() },
     rounds: { type: 'string', default: '15' },
     ms: { type: 'string', default: '100' },
   },
 });
 if (availableParallelism() < 2) throw new Error('This needs two cores or more.');
 const [rounds, ms] = [Number(values.rounds), Number(values.ms)];
-const shardCounts = values.shards.split(',').map(Number);
+const shardCounts = [...new Set(values.shards.split(',').map(Number))].sort((a, b) => a - b);
 const workerCounts = [...[1, 2, 4, 8, 16, 32].filter((count) => count < CORES), CORES];
 
 interface Measured {
@@ -47,7 +47,8 @@ interface Measured {
 async function measure(servers: readonly LoadedServer[], plan: Plan): Promise<Measured[]> {
   // Each worker compiles its own code, and the compilers need a core.
   for (const server of servers)
-    for (let i = 0; i < 4; i++) await server.perSecond(i % 2 === 0 ? CORES : 1, { ...plan, ms: 400 });
+    for (let i = 0; i < 4; i++)
+      await server.perSecond(i % 2 === 0 ? CORES : 1, { ...plan, ms: 400 * Math.log2(CORES) });
   const found = await inTurns(servers, rounds, async (server) => {
     const rates: number[] = [];
     for (const workers of workerCounts) rates.push(await server.perSecond(workers, plan));
@@ -76,7 +77,7 @@ function simulatedRows(title: string, results: readonly Measured[]): string[] {
 
 const METHOD = `Each worker sends itself ${CONNECTIONS} pipelines of ${PIPELINE} commands per turn, for ${KEYS.toLocaleString('en')} random keys. The journal is synced every second.`;
 const MODEL =
-  '**Not measured:** million commands per second by [a model](../server/scale/latch-model.ts), from the times above. The time that a shard needs to change its core is fitted to the first row of each load.';
+  '**Not measured:** million commands per second by [a model](../server/scale/latch-model.ts), from the times above. The time that a shard needs to change its core is fitted to the first row of each load. For the other rows the model can be off by a quarter already with two workers.';
 
 const out = new Printout();
 const factorNames = workerCounts.slice(1).map((count) => `${count} workers × one`);

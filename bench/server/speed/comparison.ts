@@ -28,7 +28,7 @@ export const RATE: Figure = { name: 'thousandsPerSecond', digits: 1, best: Math.
 export const P99: Figure = { name: 'p99Ms', digits: 2, best: Math.min };
 export const CPU: Figure = { name: 'cpuMicros', digits: 2, best: Math.min };
 
-/** V8 compiles Skein's code during the first runs of a load. */
+/** V8 compiles Skein's code during the first runs of a load. The peers get as many, because some loads make the data grow. */
 const WARM_RUNS = 3;
 
 export class Comparison {
@@ -94,8 +94,7 @@ export class Comparison {
     once: (contender: C) => Promise<Stats>,
     rounds = this.options.rounds,
   ): Promise<Stats[]> {
-    for (const contender of contenders)
-      for (let runs = contender.name.startsWith('Skein') ? WARM_RUNS : 1; runs > 0; runs--) await once(contender);
+    for (const contender of contenders) for (let run = 0; run < WARM_RUNS; run++) await once(contender);
     return (await inTurns(contenders, rounds, once)).map((runs) => mediansOf(runs));
   }
 }

@@ -8,7 +8,7 @@ import { type Comparison, CPU } from './comparison.ts';
 
 export const CPU_TITLE = 'CPU per command';
 const ABOUT =
-  'µs, and × the better peer. Server and load share one core. One worker, no journal, 50 clients, a million keys, values of 64 bytes.';
+  'µs, and × the better peer. Server and load share one core. One worker, one shard, no journal, 50 clients, a million keys, values of 64 bytes.';
 const DATA = { keys: 1_000_000, valueBytes: 64 };
 const VALUE = 'v'.repeat(DATA.valueBytes);
 const SCRIPT = `local n = redis.call('INCR', KEYS[1]); redis.call('PEXPIRE', KEYS[1], 60000); return {n, redis.call('PTTL', KEYS[1])}`;

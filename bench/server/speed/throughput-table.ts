@@ -1,4 +1,4 @@
-/** Requests per second and p99 with default settings and nothing pinned. On few cores the load limits the faster servers. */
+/** Requests per second and p99 with default settings and nothing pinned. The one thread of redis-benchmark limits the faster servers. */
 import type { Options } from '../../../test/support/server-process.ts';
 import { FILES, tlsOptions } from '../../../test/support/tls-server.ts';
 import { type Load, measure } from '../../support/compare-measure.ts';
