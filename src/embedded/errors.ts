@@ -1,0 +1,47 @@
+/**
+ * The errors of the package's API. Each has a `code`, by which programs tell them apart: messages may change, and `instanceof` fails across
+ * threads and under Jest. An error reply of a command has Redis's code instead, such as `WRONGTYPE`.
+ *
+ * To add a code, add a line to CODES and a row to the table in docs/guide/toolchains.md.
+ */
+
+/** The class of the errors with each code. */
+const CODES = {
+  SKEIN_INVALID_OPTION: TypeError,
+  SKEIN_INVALID_ARGUMENT: TypeError,
+  SKEIN_OUT_OF_RANGE: RangeError,
+  SKEIN_INVALID_STATE: Error,
+  SKEIN_UNSUPPORTED_RUNTIME: Error,
+  SKEIN_START_FAILED: Error,
+  SKEIN_SERVER_FAILED: Error,
+  SKEIN_SERVER_CLOSED: Error,
+  SKEIN_SAVE_FAILED: Error,
+};
+
+export type ErrorCode = keyof typeof CODES;
+export type CodedError = Error & { code: string };
+
+export const ERROR_CODES = Object.keys(CODES) as ErrorCode[];
+
+export function skeinError(code: ErrorCode, message: string, options?: ErrorOptions): CodedError {
+  return Object.assign(new CODES[code](message, options), { code });
+}
+
+/** Returns the error for an error reply, given without its `-` and its line end. The code is the first word. */
+export function replyError(text: string): CodedError {
+  return Object.assign(new Error(text), { code: text.split(' ', 1)[0] });
+}
+
+/** An error on its way to another thread. `postMessage` keeps the class, message, stack and cause of an error, but not its code. */
+export interface SentError {
+  readonly error: unknown;
+  readonly code: string | undefined;
+}
+
+export function errorToSend(error: unknown): SentError {
+  return { error, code: (error as Partial<CodedError> | null)?.code };
+}
+
+export function receivedError({ error, code }: SentError): unknown {
+  return code === undefined ? error : Object.assign(error as Error, { code });
+}
