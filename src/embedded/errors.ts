@@ -16,6 +16,8 @@ const CODES = {
   SKEIN_SERVER_FAILED: Error,
   SKEIN_SERVER_CLOSED: Error,
   SKEIN_SAVE_FAILED: Error,
+  SKEIN_MUST_WAIT: Error,
+  SKEIN_CONNECTION_CLOSED: Error,
 };
 
 export type ErrorCode = keyof typeof CODES;

@@ -117,6 +117,13 @@ export interface CommandDocArgument {
   arguments?: CommandDocArgument[];
 }
 
+/**
+ * The type of a command's RESP3 reply as a JavaScript value, in TypeScript: `'S | null'`, `'[cursor: S, keys: S[]]'`. `S` is a bulk string, and
+ * `Reply<S>` anything. If it depends on the arguments, there is a type for each option or parameter of the method that changes it, in the order of
+ * their precedence, and last one under the name `otherwise`.
+ */
+export type ResultType = string | Readonly<Record<string, string>>;
+
 export interface CommandSpec {
   name: string;
   /** The number of arguments, the name included. A negative value means at least -arity. */
@@ -131,6 +138,8 @@ export interface CommandSpec {
   summary: string;
   complexity: string;
   arguments?: CommandDocArgument[];
+  /** The type of its method's result in `server.db`, if it is a feature's command. Those of the core are in src/commands/command-results.ts. */
+  result?: ResultType;
   tips?: string[];
   history?: [version: string, change: string][];
   deprecatedSince?: string;

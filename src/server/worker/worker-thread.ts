@@ -377,7 +377,7 @@ export class WorkerThread implements ConnectionThread, TurnListener {
    * Called when another thread has woken this one: a latch is free, a position is durable, or a ring, the event log or a kill word has
    * news. Returns true if there is more to do.
    */
-  private onWake(): boolean {
+  onWake(): boolean {
     this.transport.yieldToLoop();
     this.beat();
     this.wakeTasks();

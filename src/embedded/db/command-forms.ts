@@ -1,0 +1,68 @@
+/** Which commands a `Db` runs, and in which form. */
+import { type Command, usesData } from '../../engine/api/command.ts';
+import { FLAG } from '../../engine/api/spec.ts';
+import type { Args } from '../../resp/args.ts';
+import { skeinError } from '../errors.ts';
+
+/** Commands that concern other connections, or none. The rest of their group changes or shows the state of the caller's. */
+const STATELESS = /^(ping|echo|client\|(list|kill|pause|unpause|unblock|help))$/;
+/** After these commands a connection carries something else than replies, or follows other rules. */
+const TAKES_CONNECTION = /^(monitor|p?sync|replconf|asking|readonly|readwrite|script\|debug)$/;
+/** Commands for operators that never ask another thread. */
+const ANSWERED_AT_ONCE = /^(config\|(get|resetstat)|client\|list|(slowlog|commandlog|latency)\|.*)$/;
+/** These have methods although they use no keys. */
+const WITHOUT_KEYS = /^(s?publish|pubsub\|.*|wait|waitaof|script\|(load|exists|flush)|function\|(list|dump))$/;
+
+/** Returns the error of a synchronous call whose reply would have to wait. `reason` completes "… because". */
+export function mustWait(reason: string): Error {
+  return skeinError('SKEIN_MUST_WAIT', `The call has not run, because ${reason}. Use db.async, which returns promises`);
+}
+
+/** Returns true if the command makes sense only on a connection of the caller's own. */
+export function needsConnection({ spec, parent, fullName }: Command): boolean {
+  const { group } = parent?.spec ?? spec;
+  if (group === 'connection') return !STATELESS.test(fullName);
+  return group === 'transactions' || spec.forSubscribers === true || TAKES_CONNECTION.test(fullName);
+}
+
+/** Returns true if the command has a typed method. */
+export function hasMethod(command: Command): boolean {
+  const { spec, flagBits, fullName } = command;
+  const isInternal = (flagBits & (FLAG.admin | FLAG.asking)) !== 0 || spec.docFlags?.includes('syscmd') === true;
+  if (
+    isInternal ||
+    spec.name === 'help' ||
+    spec.movesKeys === true ||
+    spec.group === 'cluster' ||
+    needsConnection(command)
+  )
+    return false;
+  return usesData(command) || WITHOUT_KEYS.test(fullName);
+}
+
+/** Returns true if the command may change data. */
+export function mayWrite(command: Command): boolean {
+  return command.isWrite || (command.isScript && (command.flagBits & FLAG.readonly) === 0);
+}
+
+/** Returns true if the reply comes from another thread or server, also inside a transaction. */
+export function isAnsweredLater({ flagBits, fullName, spec }: Command): boolean {
+  return spec.movesKeys === true || ((flagBits & FLAG.admin) !== 0 && !ANSWERED_AT_ONCE.test(fullName));
+}
+
+/** Returns true if the command blocks only with the option BLOCK, as XREAD does. */
+export function blocksOnRequest({ spec }: Command): boolean {
+  return spec.arguments?.some(({ token }) => token === 'BLOCK') === true;
+}
+
+/** Returns true if the command may block with these arguments. */
+export function blocks(command: Command, args: Args): boolean {
+  if ((command.flagBits & FLAG.blocking) === 0) return false;
+  if (!blocksOnRequest(command)) return true;
+  // The names after GROUP and STREAMS can be any words.
+  for (let i = 1; i < args.count && !args.equalsIgnoreCase(i, 'streams'); i++) {
+    if (args.equalsIgnoreCase(i, 'block')) return true;
+    if (args.equalsIgnoreCase(i, 'group')) i += 2;
+  }
+  return false;
+}

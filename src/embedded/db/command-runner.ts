@@ -1,0 +1,31 @@
+/** What the methods of a `Db` are built on (create-db.ts). An implementation decides where and how commands run. */
+import type { Request } from './request.ts';
+
+/**
+ * Runs requests. The result is the reply to the request's last command, as a value (reply-values.ts); an error reply is thrown. A request
+ * is used again when a method has returned, so whatever is needed later must be copied before.
+ *
+ * Commands that change the state of a connection never arrive here, except WATCH, UNWATCH and whole transactions. `run` gets no command that
+ * always waits (command-forms.ts). So all callers can share one connection.
+ */
+export interface CommandRunner {
+  /** Runs the request now. If its reply would have to wait, throws `mustWait(…)` before anything has changed. */
+  run(request: Request): unknown;
+  /** Runs the request, however long it takes. ConnectionPool (connection-pool.ts) implements this and `lease`. */
+  runAsync(request: Request, signal?: AbortSignal): Promise<unknown>;
+  /** Returns a connection to a database that nobody else uses, for WATCH and subscriptions. */
+  lease(db: number): LeasedConnection;
+}
+
+export interface LeasedConnection {
+  runAsync(request: Request, signal?: AbortSignal): Promise<unknown>;
+  /** Sends a SUBSCRIBE or the like for `count` names. Resolves when all are confirmed. */
+  subscribe(request: Request, count: number, receiver: PushReceiver): Promise<void>;
+  close(): void;
+}
+
+export interface PushReceiver {
+  /** Gets a message: its kind and the other elements of the push. `bytes` is its size. */
+  onPush(push: unknown[], bytes: number): void;
+  onClosed(error: Error): void;
+}

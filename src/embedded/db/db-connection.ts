@@ -1,0 +1,167 @@
+/** A connection on which the form with promises sends its requests. It speaks RESP3 over any stream, and matches replies to requests. */
+import { ReplyScanner } from '../../resp/reply-scanner.ts';
+import { type CodedError, skeinError } from '../errors.ts';
+import type { LeasedConnection, PushReceiver } from './command-runner.ts';
+import { replyValue } from './reply-values.ts';
+import type { Request } from './request.ts';
+
+const PUSH = '>'.charCodeAt(0);
+const MINUS = '-'.charCodeAt(0);
+const NO_BYTES = Buffer.alloc(0);
+
+/** The part of a Duplex that is needed. The server must regard its client as logged in. */
+export interface ByteStream {
+  write(bytes: Buffer): unknown;
+  destroy(): unknown;
+  on(event: 'data', listener: (bytes: Buffer) => void): unknown;
+  on(event: 'close' | 'end', listener: () => void): unknown;
+  on(event: 'error', listener: (error: Error) => void): unknown;
+}
+
+interface Pending {
+  /** The number of replies that are still to come. The last one is the result. */
+  replies: number;
+  readonly wantsBuffers: boolean;
+  /** The first error among the other replies. */
+  cause: unknown;
+  resolve(value: unknown): void;
+  reject(error: unknown): void;
+  next: Pending | null;
+}
+
+export class DbConnection implements LeasedConnection {
+  isClosed = false;
+  private readonly stream: ByteStream;
+  private readonly closedError: () => Error;
+  private readonly scanner = new ReplyScanner();
+  /** The start of an incomplete reply is partial[0, partialBytes). */
+  private partial: Buffer = NO_BYTES;
+  private partialBytes = 0;
+  private first: Pending | null = null;
+  private last: Pending | null = null;
+  private receiver: PushReceiver | null = null;
+  private pushesAsBuffers = false;
+  private readonly db: number;
+  /** It is not null until SELECT has succeeded. A request that was sent earlier would run in database 0 if SELECT fails. */
+  private selected: Promise<unknown> | null = null;
+
+  /** All requests must be for database `db`. `closedError` makes the error for those that the end of the stream leaves unanswered. */
+  constructor(stream: ByteStream, db: number, closedError: () => Error) {
+    this.stream = stream;
+    this.db = db;
+    this.closedError = closedError;
+    stream.on('data', (bytes) => this.onBytes(bytes));
+    stream.on('error', (error) => this.end(error));
+    stream.on('end', () => this.close());
+    stream.on('close', () => this.close());
+    this.send(Buffer.from('*2\r\n$5\r\nHELLO\r\n$1\r\n3\r\n'), 1, false).catch((error) => this.end(error));
+    if (db !== 0) this.selected = this.send(Buffer.from(`SELECT ${db}\r\n`), 1, false);
+    this.selected?.then(
+      () => (this.selected = null),
+      (error) => this.end(error),
+    );
+  }
+
+  /** An abort closes the connection, which takes back a command that waits. */
+  runAsync(request: Request, signal?: AbortSignal): Promise<unknown> {
+    if (request.db !== this.db) throw new Error(`A request for database ${request.db} came to database ${this.db}`);
+    if (signal?.aborted) return Promise.reject(signal.reason);
+    const result = this.sendRequest(request, request.frames);
+    if (signal === undefined) return result;
+    const abort = (): void => this.end(signal.reason);
+    signal.addEventListener('abort', abort);
+    return result.finally(() => signal.removeEventListener('abort', abort));
+  }
+
+  async subscribe(request: Request, count: number, receiver: PushReceiver): Promise<void> {
+    this.receiver = receiver;
+    this.pushesAsBuffers = request.wantsBuffers;
+    await this.sendRequest(request, count);
+  }
+
+  close(): void {
+    if (!this.isClosed) this.end(this.closedError());
+  }
+
+  private sendRequest(request: Request, replies: number): Promise<unknown> {
+    const bytes = request.copyBytes();
+    const { wantsBuffers } = request;
+    if (this.selected === null) return this.send(bytes, replies, wantsBuffers);
+    return this.selected.then(() => this.send(bytes, replies, wantsBuffers));
+  }
+
+  private send(bytes: Buffer, replies: number, wantsBuffers: boolean): Promise<unknown> {
+    if (this.isClosed) return Promise.reject(this.closedError());
+    return new Promise((resolve, reject) => {
+      const pending = { replies, wantsBuffers, cause: undefined, resolve, reject, next: null };
+      if (this.first === null) this.first = pending;
+      else this.last!.next = pending;
+      this.last = pending;
+      this.stream.write(bytes);
+    });
+  }
+
+  private onBytes(bytes: Buffer): void {
+    const buf = this.partialBytes === 0 ? bytes : this.append(bytes);
+    const end = this.partialBytes === 0 ? bytes.length : this.partialBytes;
+    let start = 0;
+    while (start < end && !this.isClosed) {
+      const next = this.scanner.scan(buf, start, end);
+      if (next < 0) break;
+      this.onReply(buf, start, next);
+      start = next;
+    }
+    if (start === 0 && buf === this.partial) return;
+    this.partial = NO_BYTES;
+    this.partialBytes = 0;
+    if (start < end) this.append(buf.subarray(start, end));
+  }
+
+  private append(bytes: Buffer): Buffer {
+    const needed = this.partialBytes + bytes.length;
+    if (needed > this.partial.length) {
+      const grown = Buffer.allocUnsafe(Math.max(needed, 2 * this.partial.length));
+      this.partial.copy(grown, 0, 0, this.partialBytes);
+      this.partial = grown;
+    }
+    this.partialBytes += bytes.copy(this.partial, this.partialBytes);
+    return this.partial;
+  }
+
+  private onReply(buf: Buffer, start: number, end: number): void {
+    const pending = this.first;
+    let value: unknown;
+    let hasFailed = false;
+    try {
+      value = replyValue(buf, start, pending?.wantsBuffers ?? this.pushesAsBuffers);
+    } catch (error) {
+      value = error;
+      hasFailed = true;
+    }
+    if (buf[start] === PUSH && !hasFailed && String((value as unknown[])[0]).endsWith('message'))
+      return this.receiver?.onPush(value as unknown[], end - start);
+    // Nothing was asked, or a subscription has failed as a whole.
+    if (pending === null || (this.receiver !== null && buf[start] === MINUS))
+      return this.end(hasFailed ? value : skeinError('SKEIN_INVALID_STATE', 'The server has ended the subscription'));
+    if (--pending.replies > 0) {
+      if (hasFailed) pending.cause ??= value;
+      return;
+    }
+    this.first = pending.next;
+    if (hasFailed) pending.reject(withCause(value as CodedError, pending.cause));
+    else pending.resolve(value);
+  }
+
+  private end(error: unknown): void {
+    if (this.isClosed) return;
+    this.isClosed = true;
+    this.stream.destroy();
+    for (; this.first !== null; this.first = this.first.next) this.first.reject(error);
+    this.receiver?.onClosed(error as Error);
+  }
+}
+
+/** Adds to the EXECABORT of a transaction the error of the command that was refused. */
+export function withCause(error: Error, cause: unknown): Error {
+  return cause === undefined ? error : Object.assign(error, { cause });
+}

@@ -1,0 +1,140 @@
+/**
+ * Turns RESP3 replies into JavaScript values.
+ *
+ *   bulk string ► string (UTF-8) or Buffer      integer ► number, or BigInt if a number would be inexact      double ► number
+ *   status      ► string                        array, set, push ► array                                      map    ► object
+ */
+import { replyError } from '../errors.ts';
+
+const CR = 13;
+const ZERO = 48;
+const MINUS = 45;
+const DOLLAR = 36;
+const PLUS = 43;
+const COLON = 58;
+const UNDERSCORE = 95;
+const LETTER_K = 75;
+const LETTER_O = 79;
+const LETTER_T = 116;
+/** Integers with up to this many characters are exact as numbers. */
+const EXACT_DIGITS = 15;
+/** The `txt:` at the start of a verbatim string. */
+const FORMAT_BYTES = 4;
+
+/** The position of the next element. No code of the program runs while a reply is read, so one is enough for the thread. */
+let pos = 0;
+
+/** Returns the whole reply at `start` as a value, or throws it if it is an error. Errors inside of it, as EXEC has them, are elements. */
+export function replyValue(buf: Buffer, start: number, wantsBuffers: boolean): unknown {
+  pos = start;
+  const value = readValue(buf, wantsBuffers);
+  if (buf[start] === MINUS) throw value;
+  return value;
+}
+
+function readValue(buf: Buffer, wantsBuffers: boolean): unknown {
+  const type = buf[pos++];
+  if (type === DOLLAR) return readString(buf, 0, wantsBuffers);
+  if (type === COLON) return readInteger(buf);
+  if (type === PLUS && buf[pos] === LETTER_O && buf[pos + 1] === LETTER_K && buf[pos + 2] === CR) {
+    pos += 4;
+    return 'OK';
+  }
+  if (type !== UNDERSCORE) return readRare(buf, String.fromCharCode(type), wantsBuffers);
+  pos += 2;
+  return null;
+}
+
+function readRare(buf: Buffer, type: string, wantsBuffers: boolean): unknown {
+  switch (type) {
+    case '*':
+    case '~':
+    case '>':
+      return readArray(buf, wantsBuffers);
+    case '%':
+      return readMap(buf, wantsBuffers);
+    case ',':
+      return Number(readLine(buf).replace('inf', 'Infinity'));
+    case '+':
+      return readLine(buf);
+    case '-':
+      return replyError(readLine(buf));
+    case '#':
+      pos += 3;
+      return buf[pos - 3] === LETTER_T;
+    case '(':
+      return readBigNumber(buf);
+    case '=':
+      return readString(buf, FORMAT_BYTES, wantsBuffers);
+    case '|':
+      readMap(buf, false);
+      return readValue(buf, wantsBuffers);
+    default:
+      throw new Error(`A reply has the unknown type ${JSON.stringify(type)}`);
+  }
+}
+
+/** Reads the count of a header. It is -1 for the null of RESP2. */
+function readCount(buf: Buffer): number {
+  let at = pos;
+  let count = 0;
+  if (buf[at] === MINUS) {
+    pos += 4;
+    return -1;
+  }
+  for (; buf[at] !== CR; at++) count = count * 10 + buf[at] - ZERO;
+  pos = at + 2;
+  return count;
+}
+
+function readString(buf: Buffer, skipped: number, wantsBuffers: boolean): string | Buffer | null {
+  const length = readCount(buf);
+  if (length < 0) return null;
+  const start = pos + skipped;
+  const end = pos + length;
+  pos = end + 2;
+  return wantsBuffers ? Buffer.from(buf.subarray(start, end)) : buf.toString(undefined, start, end);
+}
+
+function readLine(buf: Buffer): string {
+  const start = pos;
+  pos = buf.indexOf(CR, start) + 2;
+  return buf.toString(undefined, start, pos - 2);
+}
+
+function readInteger(buf: Buffer): number | bigint {
+  const start = pos;
+  const isNegative = buf[start] === MINUS;
+  if (isNegative) pos++;
+  const size = readCount(buf);
+  if (pos - 2 - start <= EXACT_DIGITS) return isNegative ? -size : size;
+  const exact = BigInt(buf.toString('latin1', start, pos - 2));
+  return Number.isSafeInteger(Number(exact)) ? Number(exact) : exact;
+}
+
+/** A script can call any text a big number. Such a text stays a string. */
+function readBigNumber(buf: Buffer): bigint | string {
+  const text = readLine(buf);
+  return /^-?\d+$/.test(text) ? BigInt(text) : text;
+}
+
+function readArray(buf: Buffer, wantsBuffers: boolean): unknown[] | null {
+  const count = readCount(buf);
+  if (count < 0) return null;
+  const elements: unknown[] = [];
+  for (let i = 0; i < count; i++) elements.push(readValue(buf, wantsBuffers));
+  return elements;
+}
+
+function readMap(buf: Buffer, wantsBuffers: boolean): Record<string, unknown> {
+  const object: Record<string, unknown> = {};
+  for (let left = readCount(buf); left > 0; left--) {
+    const name = String(readValue(buf, false));
+    const value = readValue(buf, wantsBuffers);
+    // An assignment to this name would replace the prototype.
+    if (name === '__proto__')
+      Object.defineProperty(object, name, { value, enumerable: true, writable: true, configurable: true });
+    else object[name] = value;
+  }
+  return object;
+}

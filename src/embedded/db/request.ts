@@ -1,0 +1,200 @@
+/** Encodes JavaScript values as commands: RESP frames, and for the last one the ranges of its arguments, so that nobody has to parse it. */
+
+import { isUint8Array } from 'node:util/types';
+import type { Command } from '../../engine/api/command.ts';
+import { Args } from '../../resp/args.ts';
+import { writeInteger } from '../../resp/numbers.ts';
+import { skeinError } from '../errors.ts';
+
+const FIRST_BYTES = 4096;
+/** A request whose buffer has grown beyond this is not used again. */
+const KEPT_BYTES = 256 * 1024;
+/** Args has offsets of 32 bits. */
+const MAX_BYTES = 2 ** 31 - 1;
+/** The space for a header, and for the line end after the payload. */
+const HEADER_BYTES = 16;
+/** Strings up to here are copied by a loop, which is faster than a call. */
+const LOOP_CHARACTERS = 24;
+/** Strings up to here are written before their size is known. */
+const UNMEASURED_CHARACTERS = 1024;
+const MAX_BYTES_PER_CHARACTER = 3;
+
+const CR = 13;
+const LF = 10;
+const ZERO = 48;
+const DOLLAR = 36;
+const STAR = 42;
+
+/** One command, or a transaction: MULTI, its commands, and EXEC. Its bytes are buf[0, end). */
+export class Request {
+  buf: Buffer = Buffer.allocUnsafeSlow(FIRST_BYTES);
+  end = 0;
+  /** The number of commands, and so of replies. */
+  frames = 0;
+  /** The arguments of the last command. */
+  readonly args = new Args();
+  /** The only command. It is null for a transaction and for an unknown command. */
+  command: Command | null = null;
+  /** True if it may change data: a write, a script that is not read-only, or a transaction with one of them. */
+  writes = false;
+  /** The database in which it runs. */
+  db = 0;
+  /** True if the strings of the reply are wanted as Buffers. */
+  wantsBuffers = false;
+  /** The name and the number of words with which `buf` begins, and the position after the name. */
+  private firstName = '';
+  private firstCount = 0;
+  private firstEnd = 0;
+
+  constructor() {
+    this.args.buf = this.buf;
+  }
+
+  /** False if it holds on to much memory. */
+  get isReusable(): boolean {
+    return this.buf.length <= KEPT_BYTES;
+  }
+
+  /** Forgets all commands, and begins one of `count` words, the name included. The other words follow by `add`. */
+  begin(name: string, count: number): void {
+    if (name === this.firstName && count === this.firstCount && this.frames === 1) {
+      this.end = this.firstEnd;
+      this.args.count = 1;
+      return;
+    }
+    this.end = this.frames = 0;
+    this.beginFrame(count);
+    this.add(name);
+    this.firstName = name;
+    this.firstCount = count;
+    this.firstEnd = this.end;
+  }
+
+  /** Forgets all commands. */
+  clear(): void {
+    this.end = this.frames = this.firstCount = 0;
+  }
+
+  /** Appends a whole command. Throws like `add`. */
+  addCommand(words: readonly unknown[]): void {
+    this.beginFrame(words.length);
+    for (let i = 0; i < words.length; i++) this.add(words[i]);
+  }
+
+  /** Appends a word: a string as UTF-8, a number or BigInt in decimal, or bytes. Throws SKEIN_INVALID_ARGUMENT for anything else. */
+  add(word: unknown): void {
+    if (typeof word !== 'string') this.addOther(word);
+    else if (word.length > LOOP_CHARACTERS || !this.addAscii(word)) this.addText(word);
+  }
+
+  /** Returns a copy of its bytes. */
+  copyBytes(): Buffer {
+    return Buffer.from(this.buf.subarray(0, this.end));
+  }
+
+  private beginFrame(count: number): void {
+    const { args } = this;
+    this.reserve(HEADER_BYTES);
+    args.grow(count);
+    args.count = 0;
+    args.frameStart = this.end;
+    this.frames++;
+    this.end = this.header(STAR, count);
+  }
+
+  /** Returns false, with nothing added, if the text has other characters than ASCII. */
+  private addAscii(text: string): boolean {
+    const { length } = text;
+    this.reserve(LOOP_CHARACTERS + HEADER_BYTES);
+    const { buf } = this;
+    const start = this.header(DOLLAR, length);
+    let all = 0;
+    for (let i = 0; i < length; i++) {
+      const code = text.charCodeAt(i);
+      all |= code;
+      buf[start + i] = code;
+    }
+    if (all > 0x7f) return false;
+    this.endWord(start, start + length);
+    return true;
+  }
+
+  private addText(text: string): void {
+    const isShort = text.length <= UNMEASURED_CHARACTERS;
+    const expected = isShort ? text.length : Buffer.byteLength(text);
+    this.reserve((isShort ? expected * MAX_BYTES_PER_CHARACTER : expected) + HEADER_BYTES);
+    let start = this.header(DOLLAR, expected);
+    const bytes = this.buf.write(text, start);
+    // The text is not ASCII, and its header may need another digit.
+    if (bytes !== expected) this.buf.write(text, (start = this.header(DOLLAR, bytes)));
+    this.endWord(start, start + bytes);
+  }
+
+  private addOther(word: unknown): void {
+    if (typeof word === 'number' || typeof word === 'bigint') return this.add(numberText(word));
+    if (!isUint8Array(word)) {
+      const found = word === null ? 'null' : typeof word;
+      throw skeinError('SKEIN_INVALID_ARGUMENT', `Expected a string, a number, a BigInt or bytes, but got ${found}`);
+    }
+    const { length } = word;
+    this.reserve(length + HEADER_BYTES);
+    const start = this.header(DOLLAR, length);
+    this.buf.set(word, start);
+    this.endWord(start, start + length);
+  }
+
+  /** Writes a header at `end`, and returns the position after it. */
+  private header(type: number, count: number): number {
+    const { buf } = this;
+    let pos = this.end;
+    buf[pos++] = type;
+    if (count < 10) buf[pos++] = ZERO + count;
+    else if (count < 100) {
+      const tens = (count / 10) | 0;
+      buf[pos++] = ZERO + tens;
+      buf[pos++] = ZERO + count - tens * 10;
+    } else pos = writeInteger(buf, pos, count);
+    buf[pos] = CR;
+    buf[pos + 1] = LF;
+    return pos + 2;
+  }
+
+  private endWord(start: number, end: number): void {
+    const { args, buf } = this;
+    args.starts[args.count] = start;
+    args.ends[args.count++] = end;
+    buf[end] = CR;
+    buf[end + 1] = LF;
+    args.frameEnd = this.end = end + 2;
+  }
+
+  private reserve(bytes: number): void {
+    if (this.end + bytes > this.buf.length) this.grow(this.end + bytes);
+  }
+
+  private grow(needed: number): void {
+    if (needed > MAX_BYTES) throw skeinError('SKEIN_OUT_OF_RANGE', 'A command or transaction can have at most 2 GiB');
+    const grown = Buffer.allocUnsafeSlow(Math.min(Math.max(needed + FIRST_BYTES, 2 * this.buf.length), MAX_BYTES));
+    this.buf.copy(grown, 0, 0, this.end);
+    this.buf = this.args.buf = grown;
+  }
+}
+
+function numberText(number: number | bigint): string {
+  if (number === Number.POSITIVE_INFINITY) return '+inf';
+  return number === Number.NEGATIVE_INFINITY ? '-inf' : String(number);
+}
+
+let spare: Request | null = null;
+
+/** Returns a request that nobody else uses: a getter of an argument may call the database while another command is encoded. */
+export function takeRequest(): Request {
+  const request = spare ?? new Request();
+  spare = null;
+  return request;
+}
+
+/** Keeps a request for the next `takeRequest`. It does no harm to leave this out after an error. */
+export function releaseRequest(request: Request): void {
+  if (request.isReusable) spare = request;
+}

@@ -1,0 +1,56 @@
+/** The SCAN family as iterators. */
+import { skeinError } from '../errors.ts';
+
+/** One iteration: the words of each step, and the elements of its reply. */
+export class Scan {
+  isDone = false;
+  private cursor: unknown = '0';
+  private readonly head: readonly unknown[];
+  private readonly tail: unknown[] = [];
+
+  /** `head` has the words before the cursor. */
+  constructor(head: readonly unknown[], options: object = {}) {
+    this.head = head;
+    for (const [name, value] of Object.entries(options)) {
+      if (!['match', 'count', 'type'].includes(name))
+        throw skeinError('SKEIN_INVALID_ARGUMENT', `An iterator has no option ${name}`);
+      if (value !== undefined) this.tail.push(name, value);
+    }
+  }
+
+  get words(): unknown[] {
+    return [...this.head, this.cursor, ...this.tail];
+  }
+
+  /** Takes the reply to `words`. Returns its keys or members, or its pairs of field and value, or of member and score. */
+  take(reply: unknown): unknown[] {
+    const [cursor, found] = reply as [unknown, unknown[]];
+    const [name] = this.head;
+    this.cursor = cursor;
+    this.isDone = String(cursor) === '0';
+    if (name !== 'HSCAN' && name !== 'ZSCAN') return found;
+    const second = (value: unknown) => (name === 'ZSCAN' ? Number(String(value).replace('inf', 'Infinity')) : value);
+    return Array.from({ length: found.length / 2 }, (_, i) => [found[2 * i], second(found[2 * i + 1])]);
+  }
+}
+
+/** What both forms of a database have in common. `I` is the kind of iterator. */
+export abstract class Scans<I> {
+  protected abstract iterate(scan: Scan): I;
+
+  scanIterator(options?: object): I {
+    return this.iterate(new Scan(['SCAN'], options));
+  }
+
+  hscanIterator(key: unknown, options?: object): I {
+    return this.iterate(new Scan(['HSCAN', key], options));
+  }
+
+  sscanIterator(key: unknown, options?: object): I {
+    return this.iterate(new Scan(['SSCAN', key], options));
+  }
+
+  zscanIterator(key: unknown, options?: object): I {
+    return this.iterate(new Scan(['ZSCAN', key], options));
+  }
+}

@@ -1,0 +1,125 @@
+/**
+ * Derives the parameters of a method from the description of a command's arguments. Both the methods (method-words.ts) and their types
+ * (command-types.ts) follow the result.
+ *
+ *   ZADD key [NX|XX] [CH] score member [score member …]   ►   zadd(key, data, { nx, xx, ch })
+ *
+ * Arguments without a word of their own are parameters, in their order. The others are options, named by their word in lower case. Numbers of
+ * elements, such as `numkeys`, are computed.
+ */
+import type { Command } from '../../engine/api/command.ts';
+import type { CommandDocArgument } from '../../engine/api/spec.ts';
+
+/** A piece of a command. */
+export type Part =
+  | { kind: 'word'; word: string }
+  /** The number of elements of the parameter that follows. */
+  | { kind: 'count' }
+  | Parameter
+  | Option;
+
+export interface Parameter {
+  kind: 'parameter';
+  name: string;
+  argument: CommandDocArgument;
+  isOptional: boolean;
+}
+
+export interface Option {
+  kind: 'option';
+  name: string;
+  argument: CommandDocArgument;
+}
+
+export interface Signature {
+  readonly command: Command;
+  /** The name of the method: `get`, `xgroupCreate`, `jsonSet`. */
+  readonly name: string;
+  /** In the order of the command, which begins with its name. */
+  readonly parts: readonly Part[];
+  readonly parameters: readonly Parameter[];
+  readonly options: ReadonlyMap<string, Option>;
+  /** True if the last parameter is a list whose elements may also be given one by one: `del('a', 'b')`. */
+  readonly hasRest: boolean;
+}
+
+/** A command without a description of its arguments takes any words. */
+const ANY_WORDS: CommandDocArgument[] = [{ name: 'words', type: 'string', multiple: true, optional: true }];
+
+export function signatureOf(command: Command): Signature {
+  const names = command.fullName.split('|');
+  const parts: Part[] = names.map((name) => ({ kind: 'word', word: name.toUpperCase() }));
+  addParts(parts, command.spec.arguments ?? (command.arity === names.length ? [] : ANY_WORDS), false);
+  const parameters = parts.filter((part) => part.kind === 'parameter');
+  const options = new Map(parts.filter((part) => part.kind === 'option').map((option) => [option.name, option]));
+  const lists = parameters.filter(({ argument }) => argument.multiple === true);
+  const hasRest = options.size === 0 && lists.length === 1 && lists[0] === parameters.at(-1);
+  return { command, name: camelCase(command.fullName), parts, parameters, options, hasRest };
+}
+
+function addParts(parts: Part[], all: readonly CommandDocArgument[], isInOptional: boolean): void {
+  for (const [i, argument] of all.entries()) {
+    const { token, type } = argument;
+    const isOptional = isInOptional || argument.optional === true;
+    if (isOptional ? isOption(argument) : type === 'oneof' && !isOneWord(argument)) {
+      addOptions(parts, argument);
+      continue;
+    }
+    if (token !== undefined) parts.push({ kind: 'word', word: token });
+    if (type === 'pure-token') continue;
+    if (isCount(argument, all[i + 1])) parts.push({ kind: 'count' });
+    else if (type === 'block' && argument.multiple !== true) addParts(parts, argument.arguments!, isOptional);
+    else parts.push({ kind: 'parameter', name: camelCase(argument.name), argument, isOptional });
+  }
+}
+
+/** Returns true if an optional argument is known by a word, not by its position. */
+function isOption(argument: CommandDocArgument): boolean {
+  if (argument.token !== undefined) return true;
+  if (argument.multiple === true) return false;
+  if (argument.type === 'oneof') return argument.arguments!.some(isOption);
+  return (
+    argument.type === 'block' &&
+    isOption(argument.arguments!.find((one) => one.optional !== true) ?? argument.arguments![0])
+  );
+}
+
+function addOptions(parts: Part[], argument: CommandDocArgument): void {
+  const { token, arguments: inner } = argument;
+  if (token !== undefined || inner === undefined) {
+    const name = token !== undefined && /^[A-Z]/i.test(token) ? token.toLowerCase() : argument.name;
+    parts.push({ kind: 'option', name: camelCase(name), argument });
+  } else if (argument.type === 'block' && isTuple(inner)) {
+    // The word of the first element stands for the block: BYRADIUS radius unit.
+    const [{ token: word, ...first }, ...others] = inner;
+    addOptions(parts, {
+      ...argument,
+      token: word,
+      arguments: first.type === 'pure-token' ? others : [first, ...others],
+    });
+  } else for (const one of inner) addOptions(parts, one);
+}
+
+function isTuple(inner: readonly CommandDocArgument[]): boolean {
+  return inner[0].token !== undefined && inner.length > 1 && inner.every((one) => one.optional !== true);
+}
+
+/** Returns true if each choice is a single word: LEFT or RIGHT, an id or `*`. */
+export function isOneWord({ arguments: choices }: CommandDocArgument): boolean {
+  return choices!.every((one) => one.type === 'pure-token' || (one.token === undefined && one.arguments === undefined));
+}
+
+/** Returns true if the argument is the number of elements in the `next` one. */
+export function isCount({ name, type }: CommandDocArgument, next: CommandDocArgument | undefined): boolean {
+  return type === 'integer' && name.startsWith('num') && next?.multiple === true;
+}
+
+/** Returns which element of a repeated pair is the name if the pairs are given as an object, or -1 if they cannot be. */
+export function nameInPair({ type, arguments: inner }: CommandDocArgument): number {
+  if (type !== 'block' || inner!.length !== 2) return -1;
+  return inner!.findIndex((one) => one.type === 'key' || one.type === 'string');
+}
+
+function camelCase(name: string): string {
+  return name.replace(/[^a-zA-Z0-9]+(.?)/g, (_, next: string) => next.toUpperCase());
+}
