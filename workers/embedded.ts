@@ -4,4 +4,4 @@ import { findModulesByPath } from '../src/env/source-modules.ts';
 
 findModulesByPath(import.meta.filename);
 const { serveProgram } = await import('../src/embedded/thread-calls.ts');
-await serveProgram(parentPort!, workerData.options, workerData.wantsLog);
+await serveProgram(parentPort!, workerData);

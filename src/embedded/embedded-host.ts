@@ -5,15 +5,10 @@
  * Invariant 1: after `end` no function of the server runs any more, and nothing of it keeps the process alive.
  * Invariant 2: the event loop calls the server only through `guard`, `soon`, `after` and `watch`, so no error reaches the program.
  */
-import { performance } from 'node:perf_hooks';
-import { type Clock, microsecondClock } from '../env/clock.ts';
+import { microsecondClock } from '../env/clock.ts';
 import { type Host, type ProcessEvents, ServerEndedError, type Timer } from '../env/host.ts';
-
-// These are kept because a test may replace the global ones (fake timers), and the server has to go on.
-const { setTimeout, clearTimeout, setImmediate } = globalThis;
-const { timeOrigin } = performance;
-const wallNow = Date.now;
-const uptimeNow = performance.now.bind(performance);
+import { clearTimeout, setImmediate, setTimeout } from '../env/real-time.ts';
+import { SharedClock } from './shared-clock.ts';
 
 /** What an empty server uses; it takes only address space. */
 const WEIGHT_BYTES = 4 * 2 ** 20;
@@ -25,10 +20,9 @@ interface Waiting extends Timer {
   /** The server's uptime at which the timer is due. */
   readonly dueMs: number;
   fire(): void;
+  /** Sets the system's timer again, to `ms` from now. */
+  restart(ms: number): void;
 }
-
-/** The number of event loop iterations from the call of a client's function until the server has read the command. */
-const TURNS_OF_A_REQUEST = 4;
 
 export class EmbeddedHost implements Host {
   /** V8 does not count shared memory. This buffer stands in for it, so that closed servers are collected before there are many. */
@@ -37,6 +31,9 @@ export class EmbeddedHost implements Host {
   readonly maxDataBytes = 8 * 2 ** 30;
   /** Resolves at the end of the server; rejects if it was a failure. */
   readonly closed: Promise<void>;
+  readonly clock: SharedClock;
+  readonly nowMicros: () => number;
+  letsProcessEnd = false;
   hasEnded = false;
   private readonly settle: (failure: Error | null) => void;
   private readonly onLine: (line: string) => void;
@@ -45,10 +42,12 @@ export class EmbeddedHost implements Host {
   private onError: ProcessEvents['onError'] = (error) => this.end(error);
   /** The error that has ended the server. */
   private failure: unknown = null;
-  private advancedMs = 0;
 
   /** `onLine` gets the lines of the log. */
-  constructor(onLine: (line: string) => void) {
+  constructor(onLine: (line: string) => void, clock = new SharedClock()) {
+    this.clock = clock;
+    const runningMicros = microsecondClock(clock);
+    this.nowMicros = () => (clock.isFrozen ? clock.wallMs() * 1000 : runningMicros());
     this.onLine = onLine;
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     this.closed = promise;
@@ -57,24 +56,14 @@ export class EmbeddedHost implements Host {
     promise.catch(() => {});
   }
 
-  readonly clock: Clock = {
-    wallMs: () => wallNow() + this.advancedMs,
-    uptimeMs: () => uptimeNow() + this.advancedMs,
-    monotonicMs: () => Math.floor(timeOrigin + uptimeNow() + this.advancedMs),
-  };
-
-  readonly nowMicros = microsecondClock(this.clock);
-
-  /** Lets `ms` pass for the server. Timers that become due run now, in their order. */
-  async advance(ms: number): Promise<void> {
-    // A command that a client in this thread has already sent must begin first.
-    await turns(TURNS_OF_A_REQUEST);
-    this.advancedMs += ms;
+  /** Must be called after a step of the clock. Timers that have become due run now, in their order, and the others earlier. */
+  rescheduleTimers(): void {
     const nowMs = this.clock.uptimeMs();
-    const due = [...this.waiting].filter(({ dueMs }) => dueMs <= nowMs).sort((a, b) => a.dueMs - b.dueMs);
-    for (const timer of due) if (this.waiting.has(timer)) timer.fire();
-    // Maintenance continues in the next iterations.
-    await turns(1);
+    for (const timer of [...this.waiting].sort((a, b) => a.dueMs - b.dueMs)) {
+      if (!this.waiting.has(timer)) continue;
+      if (timer.dueMs <= nowMs) timer.fire();
+      else timer.restart(timer.dueMs - nowMs);
+    }
   }
 
   // ---- the event loop
@@ -88,10 +77,16 @@ export class EmbeddedHost implements Host {
       waiting.close();
       this.enter(run);
     };
-    const timer = setTimeout(fire, ms);
+    let timer = setTimeout(fire, ms);
     const waiting: Waiting = {
       dueMs: this.clock.uptimeMs() + ms,
       fire,
+      restart: (leftMs) => {
+        const hasRef = timer.hasRef();
+        clearTimeout(timer);
+        timer = setTimeout(fire, leftMs);
+        if (!hasRef) timer.unref();
+      },
       close: () => {
         clearTimeout(timer);
         this.waiting.delete(waiting);
@@ -176,10 +171,6 @@ export class EmbeddedHost implements Host {
     if (failure === null) this.settle(null);
     else this.settle(new Error(firstLine(failure), { cause: failure }));
   }
-}
-
-async function turns(count: number): Promise<void> {
-  for (let i = 0; i < count; i++) await new Promise<void>((resolve) => setImmediate(resolve));
 }
 
 function firstLine(failure: unknown): string {

@@ -6,18 +6,25 @@
  *                       ▼
  *                    WorkerThread
  */
+
+import type { Duplex } from 'node:stream';
+import type { MessagePort } from 'node:worker_threads';
 import { giveBackPages } from '../../native-free-shm/shared-bytes.ts';
 import { FEATURES } from '../features/list.ts';
 import { Acceptor } from '../server/main/acceptor.ts';
 import { prepareFeatures } from '../server/main/feature.ts';
 import type { WorkerThread } from '../server/worker/worker-thread.ts';
+import { ConnectionStream } from './adapters/connection-stream.ts';
+import { linkInThread, servePort } from './adapters/pipe-links.ts';
+import { ClockEffects } from './clock-effects.ts';
 import { directCommand, runDirectly } from './direct-commands.ts';
 import { EmbeddedHost } from './embedded-host.ts';
 import { KeptKeys, keepKeys, putKeys } from './kept-keys.ts';
 import { LocalWorker } from './local-worker.ts';
-import type { ServerClock, ServerOptions, ServerSnapshot, SkeinServer } from './program-api.ts';
-import { AdvancingClock } from './server-clock.ts';
+import type { ServerOptions, ServerSnapshot, SkeinServer } from './program-api.ts';
+import { followsFakeTimers, ProgramClock } from './server-clock.ts';
 import { settingsOf } from './server-options.ts';
+import type { SharedClock } from './shared-clock.ts';
 import { startThread } from './thread-server.ts';
 
 // Servers come and go in this process, so their memory must be given back.
@@ -25,17 +32,32 @@ giveBackPages();
 
 /** Starts a server. Without options it listens on a free port, keeps everything in memory and logs nothing. */
 export async function createServer(options: ServerOptions = {}): Promise<SkeinServer> {
-  if (options.ownThread === true) return startThread(options);
-  const { log = () => {}, ownThread: _, ...settings } = options;
+  return options.ownThread === true ? startThread(options) : startInThisThread(options);
+}
+
+/** What the package itself can choose for a server, beside the options. */
+export interface OwnOptions {
+  /** The clock that a program in another thread controls. */
+  clock?: SharedClock;
+  /** See Host.letsProcessEnd. */
+  letsProcessEnd?: boolean;
+}
+
+export async function startInThisThread(options: ServerOptions, own: OwnOptions = {}): Promise<EmbeddedServer> {
+  const { log = () => {}, ownThread: _, clock, ...settings } = options;
+  const follows = followsFakeTimers(clock);
   const loaded = settingsOf(settings);
-  const host = new EmbeddedHost(log);
+  const host = new EmbeddedHost(log, own.clock);
+  host.letsProcessEnd = own.letsProcessEnd === true;
   const worker = new LocalWorker(host);
   try {
     const acceptor = new Acceptor(await prepareFeatures(FEATURES, loaded, host), [worker], host);
     if (loaded.values.get('port') === 0) await acceptor.listeners.openFreePort();
     // A failure may end the server while `run` stays pending.
     await Promise.race([acceptor.run(), host.closed]);
-    return new EmbeddedServer(host, acceptor, worker.thread!);
+    const server = new EmbeddedServer(host, acceptor, worker.thread!);
+    if (follows) server.clock.followFakeTimers(host.closed);
+    return server;
   } catch (error) {
     host.end(error);
     // This rejects with the cause.
@@ -44,9 +66,10 @@ export async function createServer(options: ServerOptions = {}): Promise<SkeinSe
   }
 }
 
-class EmbeddedServer implements SkeinServer {
+export class EmbeddedServer implements SkeinServer {
   readonly closed: Promise<void>;
-  readonly clock: ServerClock;
+  readonly clock: ProgramClock;
+  readonly clockEffects: ClockEffects;
   private readonly embeddedHost: EmbeddedHost;
   private readonly acceptor: Acceptor;
   private readonly worker: WorkerThread;
@@ -56,7 +79,8 @@ class EmbeddedServer implements SkeinServer {
     this.acceptor = acceptor;
     this.worker = worker;
     this.closed = host.closed;
-    this.clock = new AdvancingClock(host, worker);
+    this.clockEffects = new ClockEffects(host, worker);
+    this.clock = new ProgramClock(host.clock, this.clockEffects);
   }
 
   get port(): number {
@@ -79,6 +103,16 @@ class EmbeddedServer implements SkeinServer {
   private get running(): WorkerThread {
     if (this.embeddedHost.hasEnded) throw new Error('The server has ended');
     return this.worker;
+  }
+
+  connect(): Duplex {
+    return new ConnectionStream(linkInThread(this.running));
+  }
+
+  /** Serves a connection that the program has opened in another thread. */
+  servePort(port: MessagePort): void {
+    if (this.embeddedHost.hasEnded) port.close();
+    else servePort(this.worker, port);
   }
 
   async flush(): Promise<void> {

@@ -9,6 +9,11 @@ export interface ServerOptions extends ServerSettings {
    * none of your thread's time. Default: false.
    */
   ownThread?: boolean;
+  /**
+   * With 'fake-timers' the server's time follows the fake timers of Vitest, Jest, node:test or Sinon whenever they replace `Date`, and is
+   * the system's otherwise. Default: 'system'.
+   */
+  clock?: 'system' | 'fake-timers';
 }
 
 export interface SkeinServer extends AsyncDisposable {
@@ -19,6 +24,11 @@ export interface SkeinServer extends AsyncDisposable {
   readonly clock: ServerClock;
   /** Resolves when the server has ended. Rejects with the cause if it ended by itself because of a failure. */
   readonly closed: Promise<void>;
+  /**
+   * Opens a connection without a socket: write commands in RESP, and read the replies. The server treats it like any other client, also in
+   * its limits and its login. Throws if the server has ended.
+   */
+  connect(): import('node:stream').Duplex;
   /** Deletes all keys of all databases. */
   flush(): Promise<void>;
   /** Keeps all keys as they are now, for `restore`. */
@@ -32,14 +42,23 @@ export interface SkeinServer extends AsyncDisposable {
   close(): Promise<void>;
 }
 
-/** The server's time: that of the system, and what was added by `advance`. */
+/**
+ * The server's time. Each change resolves when the server has done what is due by then. A step forward lets time pass: keys expire, and
+ * blocked commands end at their timeouts. A step back changes only the date, and what has expired stays gone.
+ */
 export interface ServerClock {
   /** Unix time in ms. */
   now(): number;
-  /**
-   * Lets time pass at once: keys expire, and blocked commands end at their timeouts. Resolves when the server has done what was due by then.
-   */
+  /** Lets `ms` pass at once. Rejects with a RangeError if it is negative. */
   advance(ms: number): Promise<void>;
+  /** Sets the date, given as a Date or as Unix time in ms. The clock runs on from there, unless it is frozen. */
+  set(time: number | Date): Promise<void>;
+  /** Stops the clock, now or at `time`. Only `advance` and `set` move it then. */
+  freeze(time?: number | Date): Promise<void>;
+  /** Lets a frozen clock run on from the time that it shows. */
+  unfreeze(): Promise<void>;
+  /** Undoes all of the above: the time is that of the system, or of the fake timers, again. */
+  reset(): Promise<void>;
 }
 
 /** The keys of a server at one moment. */

@@ -1,47 +1,147 @@
-/** The clock of an embedded server, for tests. */
-import { nextIteration } from '../env/pauses.ts';
-import type { WorkerThread } from '../server/worker/worker-thread.ts';
-import type { EmbeddedHost } from './embedded-host.ts';
-import type { ServerClock } from './program-api.ts';
+/**
+ * `server.clock`, in the program's thread. It decides what time it is, and writes that into the SharedClock:
+ *
+ *   the time at which it was frozen,   or else   (the fake `Date.now()` or the system's time) + what `set` and `advance` have added
+ *
+ * Fake timers are only read. The server never sets one, so `runAllTimers()` ends and `getTimerCount()` counts only those of the test.
+ */
+import { clearTimeout, isBuiltIn, realNow, setTimeout } from '../env/real-time.ts';
+import { skeinError } from './errors.ts';
+import type { ServerClock, ServerOptions } from './program-api.ts';
+import type { SharedClock } from './shared-clock.ts';
 
-/** After this many iterations without progress, maintenance is not at work: it is off (DEBUG SET-ACTIVE-EXPIRE), or clients are paused. */
-const IDLE_ITERATIONS = 16;
+/** No library announces that its fake time has moved. Each command looks at it, and between commands a timer does, at these intervals. */
+const POLL_MS = { fake: 2, real: 50 };
+/** The latest time that a Date can show. */
+const MAX_TIME_MS = 8.64e15;
 
-export class AdvancingClock implements ServerClock {
-  readonly now: () => number;
-  private readonly host: EmbeddedHost;
-  private readonly worker: WorkerThread;
+/** The server, which may be in another thread. */
+export interface ClockListener {
+  /** Resolves when the commands that clients in the program's thread have already sent have begun. */
+  beforeChange(): Promise<void>;
+  onChange(): void;
+  /** Resolves when the server has done what is due. */
+  afterChange(): Promise<void>;
+}
 
-  constructor(host: EmbeddedHost, worker: WorkerThread) {
-    this.now = host.clock.wallMs;
-    this.host = host;
-    this.worker = worker;
+/** Returns true if the option `clock` asks for the fake timers. Throws if it has an unknown value. */
+export function followsFakeTimers(option: ServerOptions['clock'] = 'system'): boolean {
+  if (option === 'system' || option === 'fake-timers') return option === 'fake-timers';
+  throw skeinError('SKEIN_INVALID_OPTION', `The option clock must be 'system' or 'fake-timers', not ${String(option)}`);
+}
+
+export class ProgramClock implements ServerClock {
+  private readonly shared: SharedClock;
+  private readonly server: ClockListener;
+  private offsetMs = 0;
+  private frozenMs: number | null = null;
+  /** The last reading of the fake timers, or null if there were none. */
+  private fakeMs: number | null = null;
+  /** The last `Date.now` that was found to be a built-in function, and the last that was not. */
+  private builtInNow = realNow;
+  private fakeNow: (() => number) | null = null;
+
+  constructor(shared: SharedClock, server: ClockListener) {
+    this.shared = shared;
+    this.server = server;
   }
+
+  /** Follows the fake timers of this thread, whenever there are any, until `closed` settles. */
+  followFakeTimers(closed: Promise<void>): void {
+    let timer: NodeJS.Timeout;
+    const poll = (): void => {
+      this.readFakeTimers();
+      timer = setTimeout(poll, this.fakeMs === null ? POLL_MS.real : POLL_MS.fake).unref();
+    };
+    const stop = (): void => {
+      clearTimeout(timer);
+      this.shared.beforeReading = null;
+    };
+    this.shared.beforeReading = () => this.readFakeTimers();
+    poll();
+    closed.then(stop, stop);
+  }
+
+  private readFakeTimers(): void {
+    const { now } = Date;
+    if (now !== this.builtInNow && now !== this.fakeNow) {
+      if (isBuiltIn(now)) this.builtInNow = now;
+      else this.fakeNow = now;
+    }
+    // A mock without an implementation returns nothing.
+    const readingMs = now === this.builtInNow ? Number.NaN : Math.floor(Date.now());
+    const fakeMs = Number.isFinite(readingMs) ? readingMs : null;
+    if (fakeMs === this.fakeMs) return;
+    this.fakeMs = fakeMs;
+    // The way back from a fake date to the real one is not time that has passed.
+    this.publish(fakeMs !== null);
+  }
+
+  private get baseMs(): number {
+    return this.fakeMs ?? realNow();
+  }
+
+  private publish(passes: boolean): void {
+    const wallMs = Math.max(this.frozenMs ?? this.baseMs + this.offsetMs, 0);
+    this.shared.write(wallMs, this.frozenMs !== null || this.fakeMs !== null, passes);
+    this.server.onChange();
+  }
+
+  /** Makes a change between the commands that were sent before the call and those that are sent after its result. */
+  private async change(passes: boolean, run: () => void): Promise<void> {
+    await this.server.beforeChange();
+    this.shared.beforeReading?.();
+    run();
+    this.publish(passes);
+    await this.server.afterChange();
+  }
+
+  private moveTo(timeMs: number): void {
+    if (this.frozenMs === null) this.offsetMs = timeMs - this.baseMs;
+    else this.frozenMs = timeMs;
+  }
+
+  readonly now = (): number => this.shared.wallMs();
 
   async advance(ms: number): Promise<void> {
-    if (!(ms >= 0)) throw new RangeError(`Time cannot advance by ${ms} ms`);
-    await this.host.advance(ms);
-    let expiries = this.expiries();
-    for (let idle = 0; idle < IDLE_ITERATIONS && this.hasExpiredKeys(); idle++) {
-      await nextIteration();
-      const left = this.expiries();
-      if (left !== expiries) idle = 0;
-      expiries = left;
-    }
+    if (!(ms >= 0 && this.now() + ms <= MAX_TIME_MS))
+      throw skeinError('SKEIN_OUT_OF_RANGE', `Time cannot advance by ${ms} ms`);
+    await this.change(true, () => {
+      if (this.frozenMs === null) this.offsetMs += Math.ceil(ms);
+      else this.frozenMs += Math.ceil(ms);
+    });
   }
 
-  private hasExpiredKeys(): boolean {
-    const nowMs = this.now();
-    return this.worker.access.spaces.some((space) =>
-      Array.from({ length: space.databases }).some((_, db) => space.expiries.firstExpiry(db) <= nowMs),
-    );
+  async set(time: number | Date): Promise<void> {
+    const timeMs = checkedTime(time);
+    await this.change(true, () => this.moveTo(timeMs));
   }
 
-  /** Returns the number of keys that have an expiry time. */
-  private expiries(): number {
-    let sum = 0;
-    for (const space of this.worker.access.spaces)
-      for (let db = 0; db < space.databases; db++) sum += space.expiries.count(db);
-    return sum;
+  async freeze(time?: number | Date): Promise<void> {
+    const timeMs = time === undefined ? null : checkedTime(time);
+    await this.change(true, () => {
+      this.frozenMs = timeMs ?? this.now();
+    });
   }
+
+  unfreeze(): Promise<void> {
+    return this.change(false, () => {
+      const { frozenMs } = this;
+      this.frozenMs = null;
+      if (frozenMs !== null) this.moveTo(frozenMs);
+    });
+  }
+
+  reset(): Promise<void> {
+    return this.change(false, () => {
+      this.frozenMs = null;
+      this.offsetMs = 0;
+    });
+  }
+}
+
+function checkedTime(time: number | Date): number {
+  const timeMs = time?.valueOf();
+  if (typeof timeMs === 'number' && timeMs >= 0 && timeMs <= MAX_TIME_MS) return Math.floor(timeMs);
+  throw skeinError('SKEIN_OUT_OF_RANGE', `The clock takes a Date or Unix time in ms from 1970 on, not ${String(time)}`);
 }

@@ -1,16 +1,32 @@
 /** What a program and its server say to each other if the server has a thread of its own. */
 import type { MessagePort } from 'node:worker_threads';
-import { createServer } from './embedded-server.ts';
+import { type EmbeddedServer, startInThisThread } from './embedded-server.ts';
 import { type KeptBytes, KeptKeys } from './kept-keys.ts';
-import type { ServerOptions, SkeinServer } from './program-api.ts';
+import type { ServerOptions } from './program-api.ts';
+import { SharedClock } from './shared-clock.ts';
 
 /** A call of a server's method by the program. */
 export type Call =
   | { kind: 'flush' }
   | { kind: 'snapshot' }
   | { kind: 'restore'; kept: KeptBytes }
-  | { kind: 'advance'; ms: number }
+  | { kind: 'before-clock-change' }
+  | { kind: 'after-clock-change' }
   | { kind: 'close' };
+
+/** The messages from the program to the server's thread. Only calls are answered. */
+export type ToThread =
+  | { kind: 'call'; number: number; call: Call }
+  | { kind: 'connect'; port: MessagePort }
+  | { kind: 'clock-changed' };
+
+/** What the thread gets at its start. */
+export interface ThreadData {
+  options: ServerOptions;
+  wantsLog: boolean;
+  /** See SharedClock.memory. */
+  clock: SharedArrayBuffer;
+}
 
 /** The messages from the server's thread to the program. `number` is that of the call that is answered. */
 export type FromThread =
@@ -21,16 +37,16 @@ export type FromThread =
   | { kind: 'log'; line: string };
 
 /** Runs a server in this thread. The thread ends with it. */
-export async function serveProgram(port: MessagePort, options: ServerOptions, wantsLog: boolean): Promise<void> {
+export async function serveProgram(port: MessagePort, { options, wantsLog, clock }: ThreadData): Promise<void> {
   const send = (message: FromThread): void => port.postMessage(message);
   const log = wantsLog ? (line: string) => send({ kind: 'log', line }) : undefined;
   const end = (error: unknown): void => {
     send({ kind: 'ended', error });
     port.close();
   };
-  let server: SkeinServer;
+  let server: EmbeddedServer;
   try {
-    server = await createServer({ ...options, log });
+    server = await startInThisThread({ ...options, log }, { clock: new SharedClock(clock) });
   } catch (error) {
     return end(error);
   }
@@ -40,7 +56,10 @@ export async function serveProgram(port: MessagePort, options: ServerOptions, wa
     (error: unknown) => error,
   );
   void failure.then((error) => closing.then(() => end(error)));
-  port.on('message', ({ number, call }: { number: number; call: Call }) => {
+  port.on('message', (message: ToThread) => {
+    if (message.kind === 'connect') return server.servePort(message.port);
+    if (message.kind === 'clock-changed') return server.clockEffects.onChange();
+    const { number, call } = message;
     const answered = carryOut(server, call).then(
       (kept) => send({ kind: 'answer', number, kept }),
       (error) => send({ kind: 'refusal', number, error }),
@@ -51,14 +70,15 @@ export async function serveProgram(port: MessagePort, options: ServerOptions, wa
   send({ kind: 'started', host: server.host, port: server.port, url: server.url });
 }
 
-async function carryOut(server: SkeinServer, call: Call): Promise<KeptBytes | null> {
+async function carryOut(server: EmbeddedServer, call: Call): Promise<KeptBytes | null> {
   if (call.kind === 'snapshot') {
     const { bytes, layout } = (await server.snapshot()) as KeptKeys;
     return { bytes, layout };
   }
   if (call.kind === 'flush') await server.flush();
   else if (call.kind === 'restore') await server.restore(new KeptKeys(call.kept));
-  else if (call.kind === 'advance') await server.clock.advance(call.ms);
+  else if (call.kind === 'before-clock-change') await server.clockEffects.beforeChange();
+  else if (call.kind === 'after-clock-change') await server.clockEffects.afterChange();
   else await server.close();
   return null;
 }

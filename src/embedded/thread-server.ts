@@ -2,11 +2,17 @@
  * A server in a thread of its own, as the program sees it: option `ownThread`. The thread runs what otherwise runs in the program's thread
  * (embedded-server.ts), and carries out each method of this class.
  */
-import { Worker } from 'node:worker_threads';
+
+import type { Duplex } from 'node:stream';
+import { type MessagePort, Worker } from 'node:worker_threads';
 import { threadUrl } from '../env/thread-url.ts';
+import { ConnectionStream } from './adapters/connection-stream.ts';
+import { linkOverPort } from './adapters/pipe-links.ts';
 import { type KeptBytes, KeptKeys } from './kept-keys.ts';
-import type { ServerClock, ServerOptions, ServerSnapshot, SkeinServer } from './program-api.ts';
-import type { Call, FromThread } from './thread-calls.ts';
+import type { ServerOptions, ServerSnapshot, SkeinServer } from './program-api.ts';
+import { followsFakeTimers, ProgramClock } from './server-clock.ts';
+import { SharedClock } from './shared-clock.ts';
+import type { Call, FromThread, ThreadData, ToThread } from './thread-calls.ts';
 
 /** The stack size, as in the threads of the program `skein`: scripts may nest 20,000 calls. */
 const STACK_MB = 32;
@@ -16,33 +22,37 @@ const HAS_ENDED = new Error('The server has ended');
 type Started = Extract<FromThread, { kind: 'started' }>;
 
 /** Starts a server in a new thread. Rejects as createServer does. */
-export async function startThread({ log, ownThread: _, ...options }: ServerOptions): Promise<SkeinServer> {
+export async function startThread({ log, ownThread: _, clock, ...options }: ServerOptions): Promise<SkeinServer> {
+  const follows = followsFakeTimers(clock);
+  const time = new SharedClock();
   const thread = new Worker(threadUrl('embedded'), {
     name: 'skein',
-    workerData: { options, wantsLog: log !== undefined },
+    workerData: { options, wantsLog: log !== undefined, clock: time.memory } satisfies ThreadData,
     trackUnmanagedFds: false,
     resourceLimits: { stackSizeMb: STACK_MB },
   });
-  const server = new ThreadServer(thread, log ?? (() => {}));
+  const server = new ThreadServer(thread, log ?? (() => {}), time);
   await Promise.race([server.started, server.closed]);
+  if (follows) server.clock.followFakeTimers(server.closed);
   return server;
 }
 
 class ThreadServer implements SkeinServer {
   readonly started: Promise<void>;
   readonly closed: Promise<void>;
-  readonly clock: ServerClock;
+  readonly clock: ProgramClock;
+  private readonly time: SharedClock;
   private readonly thread: Worker;
   private readonly calls = new Map<number, PromiseWithResolvers<KeptBytes | null>>();
   private address: Omit<Started, 'kind'> = { host: '', port: 0, url: '' };
   private lastCall = 0;
-  private advancedMs = 0;
   private hasEnded = false;
   /** Why the server ended, or null if it was closed. */
   private failure: unknown = new Error('The thread of the server has ended');
 
-  constructor(thread: Worker, log: (line: string) => void) {
+  constructor(thread: Worker, log: (line: string) => void, time: SharedClock) {
     this.thread = thread;
+    this.time = time;
     const started = Promise.withResolvers<void>();
     const closed = Promise.withResolvers<void>();
     this.started = started.promise;
@@ -69,13 +79,11 @@ class ThreadServer implements SkeinServer {
       this.calls.clear();
       this.hasEnded = true;
     });
-    this.clock = {
-      now: () => Date.now() + this.advancedMs,
-      advance: async (ms) => {
-        await this.call({ kind: 'advance', ms });
-        this.advancedMs += ms;
-      },
-    };
+    this.clock = new ProgramClock(time, {
+      beforeChange: async () => void (await this.call({ kind: 'before-clock-change' })),
+      onChange: () => this.post({ kind: 'clock-changed' }),
+      afterChange: async () => void (await this.call({ kind: 'after-clock-change' })),
+    });
   }
 
   get host(): string {
@@ -100,8 +108,18 @@ class ThreadServer implements SkeinServer {
     if (this.hasEnded) return Promise.reject(HAS_ENDED);
     const answer = Promise.withResolvers<KeptBytes | null>();
     this.calls.set(++this.lastCall, answer);
-    this.thread.postMessage({ number: this.lastCall, call });
+    this.time.beforeReading?.();
+    this.post({ kind: 'call', number: this.lastCall, call });
     return answer.promise;
+  }
+
+  private post(message: ToThread, transfer: MessagePort[] = []): void {
+    this.thread.postMessage(message, transfer);
+  }
+
+  connect(): Duplex {
+    if (this.hasEnded) throw HAS_ENDED;
+    return new ConnectionStream(linkOverPort(this.time, (port) => this.post({ kind: 'connect', port }, [port])));
   }
 
   async flush(): Promise<void> {

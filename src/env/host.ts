@@ -27,6 +27,8 @@ export interface Host {
   /** The address space for the data of all shards, or Infinity for as much as the machine's memory allows. */
   readonly maxDataBytes: number;
   readonly clock: Clock;
+  /** True if the periodic tasks must not keep the process alive. */
+  readonly letsProcessEnd?: boolean;
   /** Returns the Unix time in µs. */
   nowMicros(): number;
   /** Runs `run` in the next iteration of the event loop. */

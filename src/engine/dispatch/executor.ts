@@ -38,12 +38,11 @@ import { KeyLocks } from './key-locks.ts';
 import type { MemoryBudget } from './memory-budget.ts';
 import { VersionedCommands } from './modes/versioned-commands.ts';
 import { ShardRouter } from './shard-router.ts';
-import { ShardTime, TOLERANCE_MS } from './shard-time.ts';
+import { ShardTime } from './shard-time.ts';
 import { ShownKeys } from './shown-keys.ts';
 
 // A constant of this module is an immediate in compiled code, but a field of an imported object is not.
 const NEWEST_MS = SHARD_F64.newestMs;
-const TOLERANCE = TOLERANCE_MS;
 const MAX_LATCHED_BYTES = MAX_LATCHED_COPY_BYTES;
 const DENY_OOM = FLAG.denyoom;
 const READONLY = FLAG.readonly;
@@ -382,7 +381,7 @@ export class Executor {
     this.isAhead = false;
     for (let i = 0; i < heldCount; i++) {
       const newestMs = f64s[held[i]][NEWEST_MS];
-      if (Math.abs(newestMs - clockMs) > TOLERANCE && !this.isReplay) return this.enterByClock();
+      if (Math.abs(newestMs - clockMs) > this.time.toleranceMs && !this.isReplay) return this.enterByClock();
       now = Math.max(now, newestMs);
     }
     this.enterAt(now);

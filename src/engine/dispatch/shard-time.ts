@@ -36,6 +36,8 @@ export interface ShardTimeParts {
 export class ShardTime {
   /** The reading of the clock that the last call went by, in unix ms. */
   clockMs = 0;
+  /** See TOLERANCE_MS. It is 0 once a test has changed the clock of an embedded server. */
+  toleranceMs = TOLERANCE_MS;
   private readonly parts: ShardTimeParts;
   private readonly f64s: readonly Float64Array[];
 
@@ -47,7 +49,7 @@ export class ShardTime {
 
   /** Brings a shard as near to the clock as it may go, and returns its time. `clockMs` is a recent reading; all are unix ms. */
   advance(shard: number, clockMs: number): number {
-    const isNear = Math.abs(this.f64s[shard][SHARD_F64.newestMs] - clockMs) <= TOLERANCE_MS;
+    const isNear = Math.abs(this.f64s[shard][SHARD_F64.newestMs] - clockMs) <= this.toleranceMs;
     this.clockMs = isNear ? clockMs : this.parts.nowMs();
     return this.follow(shard);
   }
@@ -72,14 +74,14 @@ export class ShardTime {
 
   /** Returns true if the shard is ahead of the unix time `clockMs`. Without its latch the answer is only a hint. */
   isAhead(shard: number, clockMs: number = this.clockMs): boolean {
-    return this.f64s[shard][SHARD_F64.newestMs] > this.targetMs(shard, clockMs) + TOLERANCE_MS;
+    return this.f64s[shard][SHARD_F64.newestMs] > this.targetMs(shard, clockMs) + this.toleranceMs;
   }
 
   /** Returns true if a shard may join an operation that runs at the unix time `nowMs`, and take that time. */
   canJoin(shard: number, nowMs: number): boolean {
     const gapMs = nowMs - this.f64s[shard][SHARD_F64.newestMs];
-    if (gapMs <= TOLERANCE_MS) return gapMs >= 0;
-    return nowMs <= this.targetMs(shard, this.parts.nowMs()) + TOLERANCE_MS;
+    if (gapMs <= this.toleranceMs) return gapMs >= 0;
+    return nowMs <= this.targetMs(shard, this.parts.nowMs()) + this.toleranceMs;
   }
 
   /** Returns true if a read at the unix time `nowMs` would miss a key or field that is alive in a held shard that is not ahead. */

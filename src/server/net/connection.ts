@@ -324,7 +324,6 @@ export class Connection implements Peer, OutputOwner {
    */
   serveInScript(buf: Buffer, args: Args): void {
     const { session, thread, output, socket } = this;
-    if (socket instanceof LocalSocket) return;
     // The connection cannot move before the script ends, and it may bring SCRIPT KILL.
     if (this.isLeaving) this.moveTo(STAYS);
     const isIdle = !this.isPaused && !this.hasBacklog && this.input.buf === null && output.bytes === 0;

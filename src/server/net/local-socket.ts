@@ -1,4 +1,4 @@
-/** A stand-in for a client's socket where the client is this process itself. The HTTP port runs commands through it. */
+/** What stands for a client's socket where the client is this process itself: the HTTP port, or the program around an embedded server. */
 import type { Session } from '../../engine/api/session.ts';
 
 export interface ReplySink {
@@ -31,26 +31,50 @@ export interface OutputWriter {
   end(): void;
 }
 
-/** Passes the output of a connection to a ReplySink instead of the network. */
-export class LocalSocket implements OutputWriter {
+/** The socket of a connection that the kernel does not know. See ClientSocket for the methods. */
+export abstract class LocalSocket implements OutputWriter {
   pendingBytes = 0;
   /** Called when no bytes are pending any more. */
-  private onDrain: () => void = () => {};
-  private readonly sink: ReplySink;
-  private isOpen = true;
-
-  constructor(sink: ReplySink) {
-    this.sink = sink;
-  }
+  protected onDrain: () => void = () => {};
 
   get unsentBytes(): number {
     return this.pendingBytes;
   }
 
-  /** See ClientSocket. */
   createWriter(onDrain: () => void): OutputWriter {
     this.onDrain = onDrain;
     return this;
+  }
+
+  abstract write(buf: Buffer, start: number, end: number): boolean;
+
+  abstract resume(): void;
+
+  abstract destroy(): void;
+
+  readNow(_buf: Buffer): number {
+    return 0;
+  }
+
+  flush(): void {}
+
+  checkForEnd(): void {}
+
+  sweep(): void {}
+
+  end(): void {
+    this.destroy();
+  }
+}
+
+/** Passes the output of a connection to a ReplySink instead of the network. */
+export class SinkSocket extends LocalSocket {
+  private readonly sink: ReplySink;
+  private isOpen = true;
+
+  constructor(sink: ReplySink) {
+    super();
+    this.sink = sink;
   }
 
   write(buf: Buffer, start: number, end: number): boolean {
@@ -67,16 +91,6 @@ export class LocalSocket implements OutputWriter {
 
   /** Does nothing. Commands can always be sent, because the connection keeps those that cannot run yet. */
   resume(): void {}
-
-  flush(): void {}
-
-  checkForEnd(): void {}
-
-  sweep(): void {}
-
-  end(): void {
-    this.destroy();
-  }
 
   destroy(): void {
     if (!this.isOpen) return;

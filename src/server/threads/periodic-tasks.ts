@@ -19,7 +19,7 @@ export interface PeriodicTask {
  * each round, `isIdle` says whether to use idle mode. Returns a function that wakes the tasks from idle mode.
  */
 export function runPeriodically(
-  host: Pick<Host, 'clock' | 'after'>,
+  host: Pick<Host, 'clock' | 'after' | 'letsProcessEnd'>,
   tasks: readonly PeriodicTask[],
   beforeTasks: () => number,
   isIdle: (uptimeMs: number) => boolean = () => false,
@@ -45,6 +45,7 @@ export function runPeriodically(
   };
   const schedule = (): void => {
     timer = host.after(Math.max(Math.min(...tasks.map(dueMs)) - now(), 1), tick);
+    if (host.letsProcessEnd === true) timer.unref();
   };
   schedule();
   return () => {

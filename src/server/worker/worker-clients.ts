@@ -10,7 +10,7 @@ import type { Args } from '../../resp/args.ts';
 import { logInByCertificate } from '../net/certificate-user.ts';
 import { Connection } from '../net/connection.ts';
 import type { ConnectionThread } from '../net/connection-thread.ts';
-import { type CommandConnection, LocalSocket, type ReplySink } from '../net/local-socket.ts';
+import { type CommandConnection, LocalSocket, type ReplySink, SinkSocket } from '../net/local-socket.ts';
 import { packSession, unpackSession } from '../net/packed-session.ts';
 import { refuseTooMany } from '../net/refused-connections.ts';
 import { addressText, socketFd, socketOf } from '../net/socket-adoption.ts';
@@ -32,6 +32,15 @@ export interface WorkerClientsParts {
   /** Called when a TCP connection of this worker has ended. */
   finished: () => void;
   featureParts: readonly WorkerPart[];
+}
+
+/** Where a client comes from, as CLIENT LIST shows it. */
+interface ClientOrigin {
+  id: number;
+  addr: string;
+  laddr: string;
+  fd: number;
+  isUnixSocket: boolean;
 }
 
 export class WorkerClients {
@@ -67,7 +76,7 @@ export class WorkerClients {
   open(socket: Socket, sink: ReplySink): CommandConnection | null {
     const session = this.newSession(socket, '');
     if (session === null) return null;
-    const local = new LocalSocket(sink);
+    const local = new SinkSocket(sink);
     const connection = this.connect(local, session);
     return {
       session,
@@ -77,15 +86,33 @@ export class WorkerClients {
     };
   }
 
+  /**
+   * Opens a connection for the program around an embedded server. It has the rights of a client of the Unix socket, and an address of its
+   * own for CLIENT KILL. Returns null if there are too many clients.
+   */
+  openInProcess(socket: LocalSocket): Connection | null {
+    const { server, thread } = this.parts;
+    const id = this.records.nextId();
+    const isTooMany = this.records.count() >= server.settings.number('maxclients');
+    const origin = { id, addr: `in-process:${id}`, laddr: 'in-process:0', fd: -1, isUnixSocket: true };
+    const session = isTooMany ? null : this.sessionOf(origin);
+    if (session !== null) return this.connect(socket, session);
+    thread.counters[COUNTER.connectionsRejected]++;
+    return null;
+  }
+
   /** Creates the session of a new client. Returns null if no client record is free. */
   private newSession(socket: Socket, unixPath: string): Session | null {
-    const { server, thread } = this.parts;
     const isUnixSocket = unixPath !== '';
     const addr = isUnixSocket ? `${unixPath}:0` : addressText(socket.remoteAddress, socket.remotePort);
     const laddr = isUnixSocket ? `${unixPath}:0` : addressText(socket.localAddress, socket.localPort);
-    const id = this.records.nextId();
+    return this.sessionOf({ id: this.records.nextId(), addr, laddr, fd: socketFd(socket), isUnixSocket });
+  }
+
+  private sessionOf({ id, addr, laddr, fd, isUnixSocket }: ClientOrigin): Session | null {
+    const { server, thread } = this.parts;
     const nowMs = server.monotonicMs();
-    const record = this.records.open({ id, addr, laddr, fd: socketFd(socket), nowMs, isUnixSocket });
+    const record = this.records.open({ id, addr, laddr, fd, nowMs, isUnixSocket });
     if (record < 0) return null;
     thread.counters[COUNTER.connectionsReceived]++;
     server.users.sync();

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { EmbeddedHost } from '../../../src/embedded/embedded-host.ts';
+import { ProgramClock } from '../../../src/embedded/server-clock.ts';
 import { pauseFor } from '../../support/wait-until.ts';
 
 function setUp() {
@@ -60,7 +61,12 @@ test('advancing the clock fires only the timers that are due, earliest first', a
   host.after(30_000, () => ran.push('taken back')).close();
   host.after(90_000, () => ran.push('later'));
   const [wall, steady, micros] = [host.clock.wallMs(), host.clock.uptimeMs(), host.nowMicros()];
-  await host.advance(60_000);
+  const listener = {
+    beforeChange: async () => {},
+    onChange: () => host.rescheduleTimers(),
+    afterChange: async () => {},
+  };
+  await new ProgramClock(host.clock, listener).advance(60_000);
   expect(ran).toEqual(['first', 'second']);
   expect(host.clock.wallMs() - wall).toBeGreaterThanOrEqual(60_000);
   expect(host.clock.uptimeMs() - steady).toBeGreaterThanOrEqual(60_000);

@@ -1,0 +1,114 @@
+/** The server's end of a connection without TCP (pipe-messages.ts). */
+import { heldByMe } from '../../../native-free-shm/latch-watch.ts';
+import type { Connection } from '../../server/net/connection.ts';
+import { LocalSocket } from '../../server/net/local-socket.ts';
+import { OutputQueue } from '../../server/net/output-queue.ts';
+import { TOO_MANY } from '../../server/net/refused-connections.ts';
+import type { WorkerThread } from '../../server/worker/worker-thread.ts';
+import { asBuffer, CREDIT_BYTES, type ToClient, type ToServer, WINDOW_BYTES } from './pipe-messages.ts';
+
+/** The way from a server to its client. */
+export interface ClientLink {
+  /** Must not run the client's code before it returns. */
+  send(message: ToClient): void;
+  /** Returns a message that has arrived, without the event loop. A slow script asks for it, because it may be SCRIPT KILL. */
+  poll?(): ToServer | undefined;
+}
+
+export class PipeSocket extends LocalSocket {
+  private readonly client: ClientLink;
+  private readonly worker: WorkerThread;
+  /** Null after the close. */
+  private connection: Connection | null = null;
+  /** The output that does not fit into the window. */
+  private readonly output = new OutputQueue();
+  private creditBytes = WINDOW_BYTES;
+  /** The input for which the client has got no credit yet. */
+  private takenBytes = 0;
+  /** Messages that came while the thread was inside a command. */
+  private readonly deferred: ToServer[] = [];
+
+  /** Opens the connection, or refuses it as a socket would be refused. */
+  constructor(worker: WorkerThread, client: ClientLink) {
+    super();
+    this.client = client;
+    this.worker = worker;
+    this.connection = worker.clients.openInProcess(this);
+    if (this.connection !== null) return;
+    client.send({ kind: 'bytes', bytes: Buffer.from(TOO_MANY) });
+    client.send({ kind: 'close' });
+  }
+
+  /** Handles a message of the client. Commands run before this returns, unless the thread is inside another command. */
+  receive(message: ToServer): void {
+    if (this.deferred.length > 0 || heldByMe(this.worker.access.latches) >= 0) this.defer(message);
+    else this.handle(message);
+  }
+
+  private defer(message: ToServer): void {
+    if (this.deferred.push(message) > 1) return;
+    this.worker.host.soon(() => {
+      for (let next = this.deferred.shift(); next !== undefined; next = this.deferred.shift()) this.handle(next);
+    });
+  }
+
+  private handle(message: ToServer): void {
+    const { connection } = this;
+    if (connection === null) return;
+    if (message.kind === 'bytes') {
+      this.takenBytes += message.bytes.length;
+      if (connection.onBytes(asBuffer(message.bytes), 0, message.bytes.length)) this.resume();
+    } else if (message.kind === 'credit') this.addCredit(message.bytes);
+    else if (message.kind === 'end') connection.onEnd();
+    else connection.close();
+  }
+
+  override readNow(buf: Buffer): number {
+    const message = this.deferred.length === 0 ? this.client.poll?.() : undefined;
+    if (message === undefined) return 0;
+    if (message.kind !== 'bytes' || message.bytes.length > buf.length) {
+      this.defer(message);
+      return 0;
+    }
+    buf.set(message.bytes);
+    this.takenBytes += message.bytes.length;
+    this.resume();
+    return message.bytes.length;
+  }
+
+  resume(): void {
+    if (this.takenBytes < CREDIT_BYTES || this.connection === null) return;
+    this.client.send({ kind: 'credit', bytes: this.takenBytes });
+    this.takenBytes = 0;
+  }
+
+  write(buf: Buffer, start: number, end: number): boolean {
+    if (this.connection === null) return true;
+    // There is credit only while no output waits.
+    const sentEnd = Math.min(end, start + this.creditBytes);
+    if (sentEnd > start) this.sendCopy(buf.subarray(start, sentEnd));
+    if (sentEnd === end) return true;
+    this.pendingBytes += end - sentEnd;
+    return this.output.add(buf, sentEnd, end);
+  }
+
+  private addCredit(bytes: number): void {
+    const { output } = this;
+    this.creditBytes += bytes;
+    if (output.bytes === 0) return;
+    while (output.bytes > 0 && this.creditBytes > 0) this.sendCopy(output.take(this.creditBytes));
+    this.pendingBytes = output.bytes;
+    if (output.bytes === 0) this.onDrain();
+  }
+
+  private sendCopy(bytes: Buffer): void {
+    this.creditBytes -= bytes.length;
+    this.client.send({ kind: 'bytes', bytes: Buffer.from(bytes) });
+  }
+
+  destroy(): void {
+    if (this.connection === null) return;
+    this.connection = null;
+    this.client.send({ kind: 'close' });
+  }
+}

@@ -1,0 +1,70 @@
+/** What a server does in its own thread when its clock is changed (server-clock.ts). */
+import { setImmediate } from '../env/real-time.ts';
+import type { WorkerThread } from '../server/worker/worker-thread.ts';
+import type { EmbeddedHost } from './embedded-host.ts';
+import type { ClockListener } from './server-clock.ts';
+
+/** After this many iterations without progress, maintenance is not at work: it is off (DEBUG SET-ACTIVE-EXPIRE), or clients are paused. */
+const IDLE_ITERATIONS = 16;
+/** The number of event loop iterations from the call of a client's function until the server has read the command. */
+const TURNS_OF_A_REQUEST = 4;
+
+async function turns(count: number): Promise<void> {
+  for (let i = 0; i < count; i++) await new Promise((resolve) => setImmediate(resolve));
+}
+
+export class ClockEffects implements ClockListener {
+  private readonly host: EmbeddedHost;
+  private readonly worker: WorkerThread;
+  private isScheduled = false;
+
+  constructor(host: EmbeddedHost, worker: WorkerThread) {
+    this.host = host;
+    this.worker = worker;
+  }
+
+  beforeChange(): Promise<void> {
+    return turns(TURNS_OF_A_REQUEST);
+  }
+
+  onChange(): void {
+    // A shard would wait out a small step back. But a frozen clock does not catch up, and a test counts single milliseconds.
+    this.worker.executor.time.toleranceMs = 0;
+    if (this.isScheduled) return;
+    this.isScheduled = true;
+    // A change of the fake timers is noticed in the middle of a command.
+    this.host.soon(() => {
+      this.isScheduled = false;
+      this.host.rescheduleTimers();
+      this.worker.readClock();
+      this.worker.maintenance.run();
+    });
+  }
+
+  async afterChange(): Promise<void> {
+    // Timers run in the first iteration, and their replies leave in the second.
+    await turns(2);
+    let expiries = this.expiries();
+    for (let idle = 0; idle < IDLE_ITERATIONS && this.hasExpiredKeys(); idle++) {
+      await turns(1);
+      const left = this.expiries();
+      if (left !== expiries) idle = 0;
+      expiries = left;
+    }
+  }
+
+  private hasExpiredKeys(): boolean {
+    const nowMs = this.host.clock.wallMs();
+    return this.worker.access.spaces.some((space) =>
+      Array.from({ length: space.databases }).some((_, db) => space.expiries.firstExpiry(db) <= nowMs),
+    );
+  }
+
+  /** Returns the number of keys that have an expiry time. */
+  private expiries(): number {
+    let sum = 0;
+    for (const space of this.worker.access.spaces)
+      for (let db = 0; db < space.databases; db++) sum += space.expiries.count(db);
+    return sum;
+  }
+}

@@ -1,0 +1,87 @@
+/**
+ * The time of an embedded server, for every thread that reads its keys: the system's clocks, and a few shared words that say how the
+ * server's time differs from them. Only the program's thread writes the words (server-clock.ts).
+ *
+ *   wall        the date, by which keys expire. It can be set, and stands still while the clock is frozen
+ *   monotonic   timeouts of blocked commands, pauses, ages. It follows the steps forward, and stands still with the date
+ *   uptime      housekeeping and time slices. It follows the steps forward, and never stands still
+ *
+ * Invariant: the version is odd while the words change. A reader never waits for the writer: until then it keeps the words that it has.
+ */
+import { performance } from 'node:perf_hooks';
+import type { Clock } from '../env/clock.ts';
+import { realNow } from '../env/real-time.ts';
+
+const { timeOrigin } = performance;
+const realUptime = performance.now.bind(performance);
+
+/** The indexes of the words, in ms. While the clock is frozen WALL and MONOTONIC are times; otherwise they are offsets from the system's. */
+const IS_FROZEN = 0;
+const WALL = 1;
+const MONOTONIC = 2;
+const SKIPPED = 3;
+const WORDS = 4;
+/** The words lie behind the version. */
+const WORDS_OFFSET = 8;
+
+export class SharedClock implements Clock {
+  /** Another thread gets the same time with `new SharedClock(memory)`. */
+  readonly memory: SharedArrayBuffer;
+  /** Called before each reading. In the program's thread it looks at the fake timers. */
+  beforeReading: (() => void) | null = null;
+  private readonly version: Int32Array;
+  private readonly shared: Float64Array;
+  private words: Float64Array = new Float64Array(WORDS);
+  private wordsVersion = 0;
+
+  constructor(memory = new SharedArrayBuffer(WORDS_OFFSET + 8 * WORDS)) {
+    this.memory = memory;
+    this.version = new Int32Array(memory, 0, 1);
+    this.shared = new Float64Array(memory, WORDS_OFFSET, WORDS);
+  }
+
+  readonly wallMs = (): number => wallOf(this.read());
+
+  readonly uptimeMs = (): number => realUptime() + this.read()[SKIPPED];
+
+  readonly monotonicMs = (): number => monotonicOf(this.read());
+
+  get isFrozen(): boolean {
+    return this.read()[IS_FROZEN] === 1;
+  }
+
+  private read(): Float64Array {
+    this.beforeReading?.();
+    const version = Atomics.load(this.version, 0);
+    if (version === this.wordsVersion || version % 2 !== 0) return this.words;
+    const words = this.shared.slice();
+    if (Atomics.load(this.version, 0) !== version) return this.words;
+    this.wordsVersion = version;
+    return (this.words = words);
+  }
+
+  /** Sets the date to the Unix time `wallMs`. If `passes`, a step forward also counts as time that has passed. */
+  write(wallMs: number, isFrozen: boolean, passes: boolean): void {
+    const { shared } = this;
+    const stepMs = passes ? Math.max(wallMs - wallOf(shared), 0) : 0;
+    const monotonicMs = monotonicOf(shared) + stepMs;
+    Atomics.add(this.version, 0, 1);
+    shared[IS_FROZEN] = isFrozen ? 1 : 0;
+    shared[WALL] = isFrozen ? wallMs : wallMs - realNow();
+    shared[MONOTONIC] = isFrozen ? monotonicMs : monotonicMs - realMonotonic();
+    shared[SKIPPED] += stepMs;
+    Atomics.add(this.version, 0, 1);
+  }
+}
+
+function realMonotonic(): number {
+  return Math.floor(timeOrigin + realUptime());
+}
+
+function wallOf(words: Float64Array): number {
+  return words[IS_FROZEN] === 1 ? words[WALL] : words[WALL] + realNow();
+}
+
+function monotonicOf(words: Float64Array): number {
+  return words[IS_FROZEN] === 1 ? words[MONOTONIC] : words[MONOTONIC] + realMonotonic();
+}
