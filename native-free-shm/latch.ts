@@ -1,6 +1,6 @@
 /*
  * Latch: one word that protects a shard. Its holder may read and write the shard's memory. No thread blocks on it: a thread tries,
- * spins for a moment, or registers and is woken by the release.
+ * spins for a moment, or registers and is woken by the release. Only after `admitReaders` may a new holder have to wait, for reads that have begun.
  *
  * Layout (Int32Array words, LATCH_WORDS per latch = one cache line; `index` is the first word, a multiple of 16):
  *
@@ -9,7 +9,8 @@
  *   word 2  waiting set, threads 32..63
  *   word 3  wanted: the thread with latch priority, if it wants this latch              that thread (latch-priority.ts)
  *   word 4  how often a thread gave up spinning for it, for statistics (wraps)              all threads, by add
- *   5..15   unused, so that two latches never share a line
+ *   word 5  1 = threads without a latch may read the memory (reader-flags.ts)           a holder, once
+ *   6..15   unused, so that two latches never share a line
  *
  * Invariant 1: only the holder's release turns a held word into 0, by exchange: it sees every WAITERS bit set before it.
  * Invariant 2: a waiter joins the waiting set *before* it ensures that the held word has WAITERS. The release exchanges the word before
@@ -35,12 +36,13 @@ const WAITERS = 0x100;
 const WAITING = 1;
 const WANTED = 3;
 const WAITS = 4;
+const HAS_READERS = 5;
 /** Reads of the word between two reads of the clock: about 1 µs. */
 const SPINS_PER_STEP = 16;
 /** The number of attempts before enqueueAll rings its own doorbell, which lets the event loop run. */
 const ENQUEUE_ATTEMPTS = 8;
 
-/** One thread's access to the lock of a shard. It never blocks and is not re-entrant. */
+/** One thread's access to the lock of a shard. It never blocks for another holder, and is not re-entrant. */
 export class Latch {
   /** The number of failed first attempts of this thread, for statistics. It is not shared. */
   collisions = 0;
@@ -49,10 +51,12 @@ export class Latch {
   private readonly index: number;
   private readonly doorbells: readonly Doorbell[];
   private readonly heartbeats: Heartbeats | null;
+  private readonly awaitReaders: () => void;
 
   /**
    * `index` is the latch's first word, and `me` is this thread's number (1..63). `doorbells` is indexed by thread number and has every
-   * thread that takes latches. With `heartbeats` no thread spins for a holder whose event loop does not run.
+   * thread that takes latches. With `heartbeats` no thread spins for a holder whose event loop does not run. `awaitReaders` returns
+   * when no thread reads the memory without the latch.
    */
   constructor(
     words: Int32Array,
@@ -60,6 +64,7 @@ export class Latch {
     me: number,
     doorbells: readonly Doorbell[],
     heartbeats: Heartbeats | null = null,
+    awaitReaders: () => void = () => {},
   ) {
     if (!(me >= 1 && me <= MAX_THREAD)) throw new RangeError(`thread number ${me} is not in 1..${MAX_THREAD}`);
     if (index < 0 || index + LATCH_WORDS > words.length) throw new RangeError(`no latch at word ${index}`);
@@ -68,13 +73,14 @@ export class Latch {
     this.me = me;
     this.doorbells = doorbells;
     this.heartbeats = heartbeats;
+    this.awaitReaders = awaitReaders;
   }
 
   /** Tries once, with one plain read and one compare-exchange. Returns false if the latch is held, or wanted by the thread with priority. */
   tryAcquire(): boolean {
     const { words, index, me } = this;
     const wanted = words[index + WANTED];
-    if ((wanted === 0 || wanted === me) && Atomics.compareExchange(words, index, 0, me) === 0) return true;
+    if ((wanted === 0 || wanted === me) && Atomics.compareExchange(words, index, 0, me) === 0) return this.taken();
     this.collisions++;
     return false;
   }
@@ -100,7 +106,7 @@ export class Latch {
         if (wanted !== 0 && wanted !== me) return false;
         if (Atomics.compareExchange(words, index, 0, me) === 0) {
           Atomics.and(words, setIndex, ~bit);
-          return true;
+          return this.taken();
         }
       } else {
         if ((word & HOLDER_MASK) === me) throw new Error(`latch at word ${index}: thread ${me} already holds it`);
@@ -161,6 +167,17 @@ export class Latch {
     else this.wakeWaiting();
   }
 
+  /** Makes every later holder wait for readers. The caller must hold the latch. This is never undone. */
+  admitReaders(): void {
+    this.words[this.index + HAS_READERS] = 1;
+  }
+
+  /** Completes an acquisition. Without readers it costs one plain read of the latch's own cache line. */
+  private taken(): true {
+    if (this.words[this.index + HAS_READERS] !== 0) this.awaitReaders();
+    return true;
+  }
+
   private spin(maxMicros: number): boolean {
     const { words, index, me, heartbeats } = this;
     const endMs = performance.now() + maxMicros / 1000;
@@ -169,7 +186,7 @@ export class Latch {
         spinPause();
         if (Atomics.load(words, index) === 0) {
           if (this.wantedByOther()) return false;
-          if (Atomics.compareExchange(words, index, 0, me) === 0) return true;
+          if (Atomics.compareExchange(words, index, 0, me) === 0) return this.taken();
         }
       }
       const holder = Atomics.load(words, index) & HOLDER_MASK;
@@ -198,6 +215,11 @@ export class Latch {
       }
     }
   }
+}
+
+/** Returns true if nobody holds the latch that begins at word `index`. It is for threads that never take it (reader-flags.ts). */
+export function isLatchFree(words: Int32Array, index: number): boolean {
+  return Atomics.load(words, index) === 0;
 }
 
 /**

@@ -27,6 +27,8 @@
 import { copyInto } from './bytes.ts';
 import type { Doorbell } from './doorbell.ts';
 
+type Bell = Pick<Doorbell, 'ring'>;
+
 export const RING_MAX_KIND = 0xffff;
 
 const HEAD = 0;
@@ -51,6 +53,11 @@ export function createRingMemory(capacityBytes: number): SharedArrayBuffer {
   return new SharedArrayBuffer(DATA_BYTE + capacityBytes);
 }
 
+/** Empties a ring for a new writer and a new reader. The earlier ones must never use it again. */
+export function resetRing(memory: SharedArrayBuffer): void {
+  new Uint8Array(memory, 0, DATA_BYTE).fill(0);
+}
+
 /** Returns the bytes that a record with `payloadBytes` takes in the ring. */
 function recordBytes(payloadBytes: number): number {
   return (HEADER_BYTES + payloadBytes + 7) & ~7;
@@ -67,7 +74,7 @@ export class RingWriter {
   private readonly control: Int32Array;
   private readonly words: Int32Array;
   private readonly mask: number;
-  private readonly readerDoorbell: Doorbell | null;
+  private readonly readerDoorbell: Bell | null;
   private head: number;
   private publishedHead: number;
   private seenTail: number;
@@ -77,7 +84,7 @@ export class RingWriter {
   private sentKind = 0;
 
   /** A ring has only one writer. publish() rings `readerDoorbell`. Writer and reader have the same `maxMessageBytes`; longer messages throw. */
-  constructor(memory: SharedArrayBuffer, readerDoorbell: Doorbell | null, maxMessageBytes: number) {
+  constructor(memory: SharedArrayBuffer, readerDoorbell: Bell | null, maxMessageBytes: number) {
     this.control = new Int32Array(memory, 0, DATA_BYTE / 4);
     this.buf = Buffer.from(memory, DATA_BYTE);
     this.words = new Int32Array(memory, DATA_BYTE);
@@ -224,7 +231,7 @@ export class RingReader {
   private readonly mask: number;
   private readonly maxWholeBytes: number;
   private readonly maxMessageBytes: number;
-  private readonly writerDoorbell: Doorbell | null;
+  private readonly writerDoorbell: Bell | null;
   private tail: number;
   private publishedTail: number;
   private seenHead: number;
@@ -234,7 +241,7 @@ export class RingReader {
   private partialBytes = 0;
 
   /** A ring has only one reader. It rings `writerDoorbell` when there is free space again for a blocked writer. */
-  constructor(memory: SharedArrayBuffer, writerDoorbell: Doorbell | null, maxMessageBytes: number) {
+  constructor(memory: SharedArrayBuffer, writerDoorbell: Bell | null, maxMessageBytes: number) {
     this.control = new Int32Array(memory, 0, DATA_BYTE / 4);
     this.buf = Buffer.from(memory, DATA_BYTE);
     this.words = new Int32Array(memory, DATA_BYTE);

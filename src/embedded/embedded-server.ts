@@ -16,12 +16,14 @@ import { prepareFeatures } from '../server/main/feature.ts';
 import type { WorkerThread } from '../server/worker/worker-thread.ts';
 import { ConnectionStream } from './adapters/connection-stream.ts';
 import { linkInThread, servePort } from './adapters/pipe-links.ts';
+import { checkCanAttach } from './attach/attach.ts';
+import { AttachedThreads } from './attach/attached-threads.ts';
 import { ClockEffects } from './clock-effects.ts';
 import { directCommand, runDirectly } from './direct-commands.ts';
 import { EmbeddedHost } from './embedded-host.ts';
 import { KeptKeys, keepKeys, putKeys } from './kept-keys.ts';
 import { LocalWorker } from './local-worker.ts';
-import type { ServerOptions, ServerSnapshot, SkeinServer } from './program-api.ts';
+import type { ServerOptions, ServerSnapshot, SharedServer, SkeinServer } from './program-api.ts';
 import { followsFakeTimers, ProgramClock } from './server-clock.ts';
 import { settingsOf } from './server-options.ts';
 import type { SharedClock } from './shared-clock.ts';
@@ -73,6 +75,7 @@ export class EmbeddedServer implements SkeinServer {
   private readonly embeddedHost: EmbeddedHost;
   private readonly acceptor: Acceptor;
   private readonly worker: WorkerThread;
+  private threads: AttachedThreads | null = null;
 
   constructor(host: EmbeddedHost, acceptor: Acceptor, worker: WorkerThread) {
     this.embeddedHost = host;
@@ -113,6 +116,18 @@ export class EmbeddedServer implements SkeinServer {
   servePort(port: MessagePort): void {
     if (this.embeddedHost.hasEnded) port.close();
     else servePort(this.worker, port);
+  }
+
+  /** The first use makes the latches wait for attached readers. */
+  get attachedThreads(): AttachedThreads {
+    const worker = this.running;
+    return (this.threads ??= new AttachedThreads(this.embeddedHost, worker));
+  }
+
+  share(): SharedServer {
+    checkCanAttach();
+    this.attachedThreads.watch();
+    return this.attachedThreads.share;
   }
 
   async flush(): Promise<void> {

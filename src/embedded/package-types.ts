@@ -7,6 +7,13 @@ const DECLARATIONS = `
 /** Starts a server. Without options it listens on a free port, keeps everything in memory and logs nothing. */
 export declare function createServer(options?: ServerOptions): Promise<SkeinServer>;
 
+/**
+ * Returns database 0 of a server that runs in another thread of this process. \`shared\` is the result of \`server.share()\`. The first call in
+ * a thread blocks it until the server has admitted it; later calls return the same object. Throws SKEIN_SERVER_CLOSED if the server has
+ * ended, and SKEIN_TOO_MANY_THREADS if 256 threads are attached.
+ */
+export declare function attach(shared: SharedServer): Db;
+
 /** The API of the package redis-memory-server. */
 export declare class RedisMemoryServer {
   constructor(options?: RedisMemoryServerOptions);

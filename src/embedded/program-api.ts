@@ -29,6 +29,11 @@ export interface SkeinServer extends AsyncDisposable {
    * its limits and its login. Throws if the server has ended.
    */
   connect(): import('node:stream').Duplex;
+  /**
+   * Returns what a worker thread needs for `attach()`. Pass it as `workerData` or in a message, to any number of threads and without a
+   * transfer list. Throws SKEIN_SERVER_CLOSED if the server has ended.
+   */
+  share(): SharedServer;
   /** Deletes all keys of all databases. */
   flush(): Promise<void>;
   /** Keeps all keys as they are now, for `restore`. */
@@ -59,6 +64,12 @@ export interface ServerClock {
   unfreeze(): Promise<void>;
   /** Undoes all of the above: the time is that of the system, or of the fake timers, again. */
   reset(): Promise<void>;
+}
+
+/** A server as other threads of the process know it. It has no methods: give it to `attach()`. */
+export interface SharedServer {
+  /** The version of the package. */
+  readonly skein: string;
 }
 
 /** The keys of a server at one moment. */

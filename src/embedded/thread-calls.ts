@@ -1,5 +1,6 @@
 /** What a program and its server say to each other if the server has a thread of its own. */
 import type { MessagePort } from 'node:worker_threads';
+import type { ProgramAdmission } from './attach/link-memory.ts';
 import { type EmbeddedServer, startInThisThread } from './embedded-server.ts';
 import { type KeptBytes, KeptKeys } from './kept-keys.ts';
 import type { ServerOptions } from './program-api.ts';
@@ -18,6 +19,7 @@ export type Call =
 export type ToThread =
   | { kind: 'call'; number: number; call: Call }
   | { kind: 'connect'; port: MessagePort }
+  | { kind: 'share' }
   | { kind: 'clock-changed' };
 
 /** What the thread gets at its start. */
@@ -30,7 +32,7 @@ export interface ThreadData {
 
 /** The messages from the server's thread to the program. `number` is that of the call that is answered. */
 export type FromThread =
-  | { kind: 'started'; host: string; port: number; url: string }
+  | { kind: 'started'; host: string; port: number; url: string; program: ProgramAdmission }
   | { kind: 'answer'; number: number; kept: KeptBytes | null }
   | { kind: 'refusal'; number: number; error: unknown }
   | { kind: 'ended'; error: unknown }
@@ -50,6 +52,7 @@ export async function serveProgram(port: MessagePort, { options, wantsLog, clock
   } catch (error) {
     return end(error);
   }
+  const threads = server.attachedThreads;
   let closing = Promise.resolve();
   const failure = server.closed.then(
     () => null,
@@ -58,6 +61,7 @@ export async function serveProgram(port: MessagePort, { options, wantsLog, clock
   void failure.then((error) => closing.then(() => end(error)));
   port.on('message', (message: ToThread) => {
     if (message.kind === 'connect') return server.servePort(message.port);
+    if (message.kind === 'share') return threads.watch();
     if (message.kind === 'clock-changed') return server.clockEffects.onChange();
     const { number, call } = message;
     const answered = carryOut(server, call).then(
@@ -67,7 +71,9 @@ export async function serveProgram(port: MessagePort, { options, wantsLog, clock
     // The answer to `close` is the last one, and must be sent before the port closes.
     if (call.kind === 'close') closing = answered;
   });
-  send({ kind: 'started', host: server.host, port: server.port, url: server.url });
+  const program = threads.admitProgram();
+  const started: FromThread = { kind: 'started', host: server.host, port: server.port, url: server.url, program };
+  port.postMessage(started, [program.lifeline]);
 }
 
 async function carryOut(server: EmbeddedServer, call: Call): Promise<KeptBytes | null> {

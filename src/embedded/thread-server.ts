@@ -8,8 +8,13 @@ import { type MessagePort, Worker } from 'node:worker_threads';
 import { threadUrl } from '../env/thread-url.ts';
 import { ConnectionStream } from './adapters/connection-stream.ts';
 import { linkOverPort } from './adapters/pipe-links.ts';
+import { checkCanAttach } from './attach/attach.ts';
+import { AttachedRunner } from './attach/attached-runner.ts';
+import { serverClosed } from './attach/server-link.ts';
+import { createDb } from './db/create-db.ts';
+import type { Db } from './db/db-api.ts';
 import { type KeptBytes, KeptKeys } from './kept-keys.ts';
-import type { ServerOptions, ServerSnapshot, SkeinServer } from './program-api.ts';
+import type { ServerOptions, ServerSnapshot, SharedServer, SkeinServer } from './program-api.ts';
 import { followsFakeTimers, ProgramClock } from './server-clock.ts';
 import { SharedClock } from './shared-clock.ts';
 import type { Call, FromThread, ThreadData, ToThread } from './thread-calls.ts';
@@ -44,7 +49,10 @@ class ThreadServer implements SkeinServer {
   private readonly time: SharedClock;
   private readonly thread: Worker;
   private readonly calls = new Map<number, PromiseWithResolvers<KeptBytes | null>>();
-  private address: Omit<Started, 'kind'> = { host: '', port: 0, url: '' };
+  private address: Omit<Started, 'kind' | 'program'> = { host: '', port: 0, url: '' };
+  /** The program's thread is attached to the server like any other. It is null until the server has started. */
+  private attached: { runner: AttachedRunner; share: SharedServer } | null = null;
+  private ownDb: Db | null = null;
   private lastCall = 0;
   private hasEnded = false;
   /** Why the server ended, or null if it was closed. */
@@ -65,7 +73,9 @@ class ThreadServer implements SkeinServer {
       else if (message.kind === 'answer') this.take(message.number)?.resolve(message.kept);
       else if (message.kind === 'refusal') this.take(message.number)?.reject(message.error);
       else {
-        this.address = message;
+        const { program, ...address } = message;
+        this.address = address;
+        this.attached = { runner: new AttachedRunner(program.admission, program.lifeline, time), share: program.share };
         started.resolve();
       }
     });
@@ -73,6 +83,7 @@ class ThreadServer implements SkeinServer {
       this.failure = error;
     });
     thread.on('exit', () => {
+      this.attached?.runner.end();
       if (this.failure === null) closed.resolve();
       else closed.reject(this.failure);
       for (const call of this.calls.values()) call.reject(HAS_ENDED);
@@ -120,6 +131,17 @@ class ThreadServer implements SkeinServer {
   connect(): Duplex {
     if (this.hasEnded) throw HAS_ENDED;
     return new ConnectionStream(linkOverPort(this.time, (port) => this.post({ kind: 'connect', port }, [port])));
+  }
+
+  get db(): Db {
+    return (this.ownDb ??= createDb(this.attached!.runner));
+  }
+
+  share(): SharedServer {
+    checkCanAttach();
+    if (this.hasEnded) throw serverClosed();
+    this.post({ kind: 'share' });
+    return this.attached!.share;
   }
 
   async flush(): Promise<void> {

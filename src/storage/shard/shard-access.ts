@@ -9,6 +9,7 @@ import { Latch } from '../../../native-free-shm/latch.ts';
 import { LatchPriority } from '../../../native-free-shm/latch-priority.ts';
 import { heldByMe } from '../../../native-free-shm/latch-watch.ts';
 import type { PagePool } from '../../../native-free-shm/page-pool.ts';
+import { ReaderFlags } from '../../../native-free-shm/reader-flags.ts';
 import { SnapshotMemoryGauge } from '../../../native-free-shm/snapshot-memory-gauge.ts';
 import { KeyUsage } from '../keyspace/key-usage.ts';
 import { Keyspace } from '../keyspace/keyspace.ts';
@@ -34,6 +35,7 @@ export class ShardAccess {
   readonly pauseEnd: Float64Array;
   readonly headers: readonly ShardHeader[];
   readonly latches: readonly Latch[];
+  readonly readers: ReaderFlags;
   readonly spaces: readonly Keyspace[];
   /** The pools that the shards take their pages from, each of them once. */
   readonly pools: readonly PagePool[];
@@ -66,8 +68,10 @@ export class ShardAccess {
       (_, number) => new Doorbell(this.process, PROCESS.doorbells + number * DOORBELL_WORDS),
     );
     this.heartbeats = new Heartbeats(this.process, PROCESS.heartbeats);
+    const readers = (this.readers = new ReaderFlags(shared.readers));
     this.latches = this.headers.map(
-      (header) => new Latch(header.i32, SHARD.latch, thread, this.doorbells, this.heartbeats),
+      ({ i32 }, shard) =>
+        new Latch(i32, SHARD.latch, thread, this.doorbells, this.heartbeats, () => readers.awaitReaders(shard)),
     );
     const hasher = new HalfSipHash(shared.hashKey[0], shared.hashKey[1]);
     this.spaces = shared.shards.map(

@@ -19,6 +19,7 @@ import { DOORBELL_WORDS } from '../../../native-free-shm/doorbell.ts';
 import { HEARTBEAT_WORDS } from '../../../native-free-shm/heartbeats.ts';
 import { LATCH_PRIORITY_WORDS } from '../../../native-free-shm/latch-priority.ts';
 import { createPoolMemory } from '../../../native-free-shm/page-pool.ts';
+import { READER_FLAGS_WORDS } from '../../../native-free-shm/reader-flags.ts';
 import { SNAPSHOT_GAUGE_WORDS } from '../../../native-free-shm/snapshot-memory-gauge.ts';
 import { createKeySizes } from '../keyspace/key-sizes.ts';
 import { rootsBytes } from '../keyspace/keyspace.ts';
@@ -232,6 +233,8 @@ export interface SharedMemory {
   owners: SharedArrayBuffer;
   /** Versions of keys (shard-versions.ts). */
   versions: SharedArrayBuffer;
+  /** The flags of threads that read shards without their latches (native-free-shm/reader-flags.ts). */
+  readers: SharedArrayBuffer;
   /** True if each shard has a second index of its keys, by hash slot. */
   hasSlotIndex: boolean;
 }
@@ -280,6 +283,7 @@ export function createSharedMemory(options: SharedMemoryOptions): SharedMemory {
     maxWorkers: options.maxWorkers ?? options.workers,
     databases: options.databases,
     versions: createVersionMemory(options.shards),
+    readers: new SharedArrayBuffer(READER_FLAGS_WORDS * 4),
     slots: createSlotMap(options.shards, options.isStriped),
     owners: createShardOwners(options.shards, options.workers),
     hasSlotIndex: options.hasSlotIndex === true,

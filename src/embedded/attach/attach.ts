@@ -1,0 +1,82 @@
+/** `attach()`: gives a thread of the program the `Db` of a server in another thread. */
+import { isSharedArrayBuffer } from 'node:util/types';
+import threads, { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
+import { createDb } from '../db/create-db.ts';
+import type { Db } from '../db/db-api.ts';
+import { skeinError } from '../errors.ts';
+import type { SharedServer } from '../program-api.ts';
+import { SharedClock } from '../shared-clock.ts';
+import { AttachedRunner } from './attached-runner.ts';
+import { type Answer, CONTROL, LAYOUT_VERSION, type Share } from './link-memory.ts';
+import { serverClosed } from './server-link.ts';
+
+/** Attaching needs the event loops of the main thread and of the server's. It gives up if one of them does not run for this long. */
+const TIMEOUT_MS = 60_000;
+const STEP_MS = 1000;
+
+/** The databases of this thread, by the id of their server. A task that attaches each time it runs uses one slot. */
+const attached = new Map<string, Db>();
+
+/** Throws unless this runtime can tell the server of a thread's death. */
+export function checkCanAttach(): void {
+  if (typeof threads.postMessageToThread === 'function' && !('bun' in process.versions || 'deno' in process.versions))
+    return;
+  const reason = 'only there does a closed MessagePort prove that a thread has ended';
+  throw skeinError(
+    'SKEIN_UNSUPPORTED_RUNTIME',
+    `share() needs Node.js: ${reason}. Let the threads connect to server.url`,
+  );
+}
+
+/** See the declaration in package-types.ts. */
+export function attach(shared: SharedServer): Db {
+  const share = checkedShare(shared);
+  const control = new Int32Array(share.control);
+  if (Atomics.load(control, CONTROL.closed) !== 0) throw serverClosed();
+  const known = attached.get(share.id);
+  if (known !== undefined) return known;
+  // A call that waits for the server would keep it from running.
+  if (share.threadId === threads.threadId)
+    throw skeinError('SKEIN_INVALID_STATE', 'The server runs in this thread: use server.db');
+  const { port1: lifeline, port2 } = new MessageChannel();
+  try {
+    const admission = ask(control, lifeline, port2);
+    if (admission === null) throw skeinError('SKEIN_TOO_MANY_THREADS', 'At most 256 threads can be attached at a time');
+    attached.set(share.id, createDb(new AttachedRunner(admission, lifeline, new SharedClock(admission.time))));
+  } catch (error) {
+    lifeline.close();
+    throw error;
+  }
+  lifeline.on('close', () => attached.delete(share.id));
+  return attached.get(share.id)!;
+}
+
+function checkedShare(shared: SharedServer): Share {
+  const share = shared as Partial<Share> | null | undefined;
+  if (typeof share?.skein !== 'string' || !isSharedArrayBuffer(share.control))
+    throw skeinError('SKEIN_INVALID_ARGUMENT', 'attach() needs the result of server.share(), in the same process');
+  if (share.skein !== LAYOUT_VERSION)
+    throw skeinError('SKEIN_INVALID_ARGUMENT', `The server is Skein ${share.skein}, but attach() is ${LAYOUT_VERSION}`);
+  return share as Share;
+}
+
+/** Gives the watcher the other end of the lifeline, and waits for the server's answer. */
+function ask(control: Int32Array, lifeline: MessagePort, otherEnd: MessagePort): Answer {
+  const watcher = waitFor(control, () => Atomics.load(control, CONTROL.watcher) || undefined);
+  // This fails only if the watcher has ended, which the wait below reports.
+  threads.postMessageToThread(watcher, otherEnd, [otherEnd]).catch(() => {});
+  return waitFor(control, () => receiveMessageOnPort(lifeline)).message;
+}
+
+/** Blocks the thread until `find` returns something. It counts its own waits, because tests replace the clocks. */
+function waitFor<T>(control: Int32Array, find: () => T | undefined): T {
+  for (let waitedMs = 0; waitedMs < TIMEOUT_MS; ) {
+    const news = Atomics.load(control, CONTROL.news);
+    if (Atomics.load(control, CONTROL.closed) !== 0) throw serverClosed();
+    const found = find();
+    if (found !== undefined) return found;
+    if (Atomics.wait(control, CONTROL.news, news, STEP_MS) === 'timed-out') waitedMs += STEP_MS;
+  }
+  const reason = "the main thread or the server's is blocked, or the server's thread was terminated";
+  throw skeinError('SKEIN_INVALID_STATE', `attach() has had no answer for a minute: ${reason}`);
+}

@@ -1,0 +1,108 @@
+/** Runs the requests of an attached thread's `Db`: reads in this thread if it can, everything else on the server's. */
+import type { MessagePort } from 'node:worker_threads';
+import type { CommandRunner, LeasedConnection } from '../db/command-runner.ts';
+import { ConnectionPool } from '../db/connection-pool.ts';
+import { replyValue } from '../db/reply-values.ts';
+import type { Request } from '../db/request.ts';
+import type { SharedClock } from '../shared-clock.ts';
+import { BlockingConnection } from './blocking-connection.ts';
+import type { Admission } from './link-memory.ts';
+import { LocalReads } from './local-reads.ts';
+import { ReadReporter } from './read-reports.ts';
+import { ServerLink, serverClosed } from './server-link.ts';
+
+/** All that refers to the server's memory. */
+interface Attachment {
+  readonly link: ServerLink;
+  readonly admission: Admission;
+  readonly pool: ConnectionPool;
+  /** These are made at their first use: many programs with `ownThread` never use `server.db`. */
+  reads: LocalReads | null;
+  connection: BlockingConnection | null;
+}
+
+export class AttachedRunner implements CommandRunner {
+  /** It is null after the server's end, so that a `Db` which the program keeps does not keep the pages. */
+  private attachment: Attachment | null;
+  private readonly clock: SharedClock;
+  /** True from WATCH to UNWATCH. A new connection would run the transaction without the watch. */
+  private isWatching = false;
+
+  constructor(admission: Admission, lifeline: MessagePort, clock: SharedClock) {
+    this.attachment = attachmentOf(admission, lifeline);
+    this.clock = clock;
+    // A port reports its end only while it has a listener for messages.
+    lifeline.on('message', ignore).on('close', this.end).unref();
+  }
+
+  /** Fails what still waits for the server, and lets go of its memory. */
+  readonly end = (): void => {
+    const { attachment } = this;
+    this.attachment = null;
+    attachment?.link.end();
+  };
+
+  private get attached(): Attachment {
+    const { attachment } = this;
+    if (attachment !== null && !attachment.link.isClosed) return attachment;
+    this.end();
+    throw serverClosed();
+  }
+
+  run(request: Request): unknown {
+    const attachment = this.attached;
+    const reads = (attachment.reads ??= this.readsOf(attachment));
+    const { command } = request;
+    if (command === null || !reads.run(command, request.args, request.db)) return this.runOnServer(attachment, request);
+    return replyValue(reads.reply.buf, 0, request.wantsBuffers);
+  }
+
+  private readsOf({ admission, link }: Attachment): LocalReads {
+    return new LocalReads(admission, new ReadReporter(admission.slot, link.serverBell), this.clock.wallMs);
+  }
+
+  private runOnServer(attachment: Attachment, request: Request): unknown {
+    const { link } = attachment;
+    const name = request.command?.fullName;
+    this.clock.beforeReading?.();
+    // The server may have closed the connection since the last call, for the setting `timeout` or CLIENT KILL.
+    link.channels.poll();
+    if (name === 'unwatch') this.isWatching = false;
+    if (attachment.connection?.isClosed !== false) {
+      if (this.isWatching) throw link.closedError();
+      attachment.connection = new BlockingConnection(link);
+    }
+    const result = attachment.connection.run(request);
+    if (name === 'watch') this.isWatching = true;
+    return result;
+  }
+
+  /** Reads go to the server, too, because they must not overtake the writes that were called before them. */
+  async runAsync(request: Request, signal?: AbortSignal): Promise<unknown> {
+    const { link, pool } = this.attached;
+    this.clock.beforeReading?.();
+    return pool.runAsync(request, signal).finally(link.hold());
+  }
+
+  lease(db: number): LeasedConnection {
+    const { link, pool } = this.attached;
+    const connection = pool.lease(db);
+    const release = link.hold();
+    return {
+      runAsync: (request, signal) => connection.runAsync(request, signal),
+      subscribe: (request, count, receiver) => connection.subscribe(request, count, receiver),
+      close() {
+        release();
+        connection.close();
+      },
+    };
+  }
+}
+
+function attachmentOf(admission: Admission, lifeline: MessagePort): Attachment {
+  const link = new ServerLink(admission, lifeline);
+  const pool = new ConnectionPool(() => link.openStream(), link.closedError);
+  return { link, admission, pool, reads: null, connection: null };
+}
+
+function ignore(): void {}

@@ -1,0 +1,145 @@
+/**
+ * Several connections over one pair of rings. Both ends use this class. The kind of a ring's message is the number of its channel, and the
+ * payload is the next bytes of that channel. An empty payload closes it.
+ *
+ * Invariant 1: bytes of any length pass in pieces that fit into the ring, so the shared memory of a link never grows.
+ * Invariant 2: each end closes a channel exactly once, and its number is free when both have. So no late bytes reach its next user.
+ */
+import Denque from 'denque';
+import { RING_MAX_KIND, RingReader, RingWriter } from '../../../native-free-shm/ring.ts';
+
+export interface ChannelListener {
+  /** Gets the next bytes, buf[start, end). They are valid only during the call. */
+  onBytes(buf: Buffer, start: number, end: number): void;
+  /** Called when all `bytes` of a `send` that returned false are in the ring. */
+  onSent(bytes: number): void;
+  /** Called once if the other end closes the channel first, or the link ends. */
+  onClosed(): void;
+}
+
+export interface Channel {
+  readonly number: number;
+  /** It is null once this end has closed the channel. */
+  listener: ChannelListener | null;
+}
+
+export interface ChannelsParts {
+  input: SharedArrayBuffer;
+  output: SharedArrayBuffer;
+  /** Wakes the other end. */
+  bell: { ring(): void };
+  /** Gives a channel that the other end has opened its listener, or closes it. */
+  accept(channel: Channel): void;
+}
+
+interface Unsent {
+  readonly channel: Channel;
+  readonly buf: Buffer;
+  readonly bytes: number;
+  start: number;
+  readonly end: number;
+}
+
+const NO_BYTES = Buffer.alloc(0);
+/** One `poll` takes at most this many pieces, so that a busy link cannot keep the thread from its other work. */
+const PIECES_PER_POLL = 256;
+const NOT_ACCEPTED: ChannelListener = { onBytes() {}, onSent() {}, onClosed() {} };
+
+export class Channels {
+  private readonly parts: ChannelsParts;
+  private readonly reader: RingReader;
+  private readonly writer: RingWriter;
+  private readonly channels = new Map<number, Channel>();
+  private readonly unsent = new Denque<Unsent>();
+  private nextNumber = 0;
+  private hasEnded = false;
+
+  constructor(parts: ChannelsParts) {
+    this.parts = parts;
+    this.reader = new RingReader(parts.input, parts.bell, 0);
+    this.writer = new RingWriter(parts.output, parts.bell, 0);
+  }
+
+  /** Opens a channel. Only one of the two ends may do so. Returns null if all numbers are in use. */
+  open(listener: ChannelListener): Channel | null {
+    if (this.channels.size > RING_MAX_KIND) return null;
+    while (this.channels.has(this.nextNumber)) this.nextNumber = (this.nextNumber + 1) & RING_MAX_KIND;
+    return this.add(this.nextNumber, listener);
+  }
+
+  /** Sends buf[start, end). Returns false if the bytes are still needed: they must then stay unchanged until `onSent`. */
+  send(channel: Channel, buf: Buffer, start: number, end: number): boolean {
+    if (channel.listener === null || start === end) return true;
+    const next = this.unsent.isEmpty() ? this.write(channel, buf, start, end) : start;
+    this.writer.publish();
+    if (next < end) this.unsent.push({ channel, buf, bytes: end - start, start: next, end });
+    return next === end;
+  }
+
+  /** Closes a channel, and drops what it has not sent. Its listener is not called any more. */
+  close(channel: Channel): void {
+    if (channel.listener === null) return;
+    channel.listener = null;
+    if (this.hasEnded) return;
+    if (this.unsent.isEmpty() && this.writer.tryWrite(channel.number, NO_BYTES, 0, 0)) this.writer.publish();
+    else this.unsent.push({ channel, buf: NO_BYTES, bytes: 0, start: 0, end: 0 });
+  }
+
+  /** Passes on what has arrived, and sends what had to wait. Returns true if more has arrived. */
+  poll(): boolean {
+    const pieces = this.reader.drain(this.onPiece, PIECES_PER_POLL);
+    if (!this.unsent.isEmpty()) this.sendUnsent();
+    return pieces === PIECES_PER_POLL;
+  }
+
+  /** Closes all channels, because the other end is gone. */
+  end(): void {
+    this.hasEnded = true;
+    this.unsent.clear();
+    for (const channel of this.channels.values()) this.onClosedByOther(channel);
+  }
+
+  private add(number: number, listener: ChannelListener): Channel {
+    const channel = { number, listener };
+    this.channels.set(number, channel);
+    return channel;
+  }
+
+  private readonly onPiece = (number: number, buf: Buffer, start: number, end: number): void => {
+    let channel = this.channels.get(number);
+    if (channel === undefined) this.parts.accept((channel = this.add(number, NOT_ACCEPTED)));
+    if (start === end) this.onClosedByOther(channel);
+    else channel.listener?.onBytes(buf, start, end);
+  };
+
+  private onClosedByOther(channel: Channel): void {
+    const { listener } = channel;
+    this.close(channel);
+    this.channels.delete(channel.number);
+    listener?.onClosed();
+  }
+
+  /** Writes as much of buf[start, end) as fits, and returns where the rest begins. */
+  private write({ number }: Channel, buf: Buffer, start: number, end: number): number {
+    const { writer } = this;
+    let pos = start;
+    while (pos < end) {
+      const pieceEnd = Math.min(end, pos + writer.maxWholeBytes);
+      if (!writer.tryWrite(number, buf, pos, pieceEnd)) break;
+      pos = pieceEnd;
+    }
+    return pos;
+  }
+
+  private sendUnsent(): void {
+    const { unsent, writer } = this;
+    for (let first = unsent.peekFront(); first !== undefined; first = unsent.peekFront()) {
+      const { channel, buf, bytes, end } = first;
+      if (bytes === 0 && !writer.tryWrite(channel.number, NO_BYTES, 0, 0)) break;
+      if (channel.listener !== null && (first.start = this.write(channel, buf, first.start, end)) < end) break;
+      unsent.shift();
+      channel.listener?.onSent(bytes);
+    }
+    writer.publish();
+  }
+}

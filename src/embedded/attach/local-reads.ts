@@ -1,0 +1,196 @@
+/**
+ * Runs read commands in an attached thread, with the server's own handlers, under the thread's reader flag.
+ *
+ *   raise the flag ─► latches free? ─► state ordinary? ─► keys durable? ─► handler ─► lower the flag
+ *                           └────────────────┴──────────────────┴─────────────┴─► no: the server runs the command
+ *
+ * Invariant 1: nothing here takes a lock or changes memory of the server, apart from the flag and the thread's own slot.
+ * Invariant 2: whatever is unusual is left to the server, which has the errors and knows how to wait. So a local reply is one that it could have given.
+ */
+import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
+import { isLatchFree } from '../../../native-free-shm/latch.ts';
+import { ALL_LATCHES, ReaderFlags } from '../../../native-free-shm/reader-flags.ts';
+import { spinPause } from '../../../native-free-shm/spin-pause.ts';
+import { needsUsage, readKeyUsage } from '../../commands/server/key-usage-setting.ts';
+import { readSizeLimits } from '../../commands/server/size-limits-setting.ts';
+import { SettingsStore } from '../../config/settings-store.ts';
+import { type Command, REACH } from '../../engine/api/command.ts';
+import { FLAG } from '../../engine/api/spec.ts';
+import { SEVERAL_SHARDS, ShardRouter } from '../../engine/dispatch/shard-router.ts';
+import { TOLERANCE_MS } from '../../engine/dispatch/shard-time.ts';
+import { systemFiles } from '../../env/files.ts';
+import { quickRandom32 } from '../../env/random.ts';
+import { Args } from '../../resp/args.ts';
+import { ReplyWriter } from '../../resp/reply-writer.ts';
+import { newConnectionLimits, OUTPUT_CLASS, readConnectionLimits } from '../../server/net/connection-limits.ts';
+import { Journal } from '../../storage/journal/journal.ts';
+import { POLICY } from '../../storage/journal/journal-memory.ts';
+import { KeyUsage, USAGE } from '../../storage/keyspace/key-usage.ts';
+import {
+  INTEREST,
+  PROCESS,
+  READ_GATE_BITS,
+  SHARD,
+  SHARD_F64,
+  ShardHeader,
+  STATE,
+} from '../../storage/shard/shared-memory.ts';
+import { SizeLimits } from '../../storage/types/size-limits.ts';
+import type { Admission } from './link-memory.ts';
+import { ReadOnlyContext, readOnlySpaces } from './read-only-shards.ts';
+import type { ReadReporter } from './read-reports.ts';
+
+/** These only read, but need what only the server has: the latest use of a key, versions, or the client. */
+const NEEDS_MORE_THAN_KEYS = /^(touch|dump|clusterscan|object\|(freq|idletime|version))$/;
+const UNUSUAL_STATES = READ_GATE_BITS | STATE.asyncLoading | STATE.shuttingDown;
+/** A latch that is still taken after these spins, some tens of microseconds, may be held for long. */
+const SPINS = 500;
+
+/** Returns true if an attached thread tries to run the command itself. */
+export function runsLocally({ flagBits, run, session, fullName }: Command): boolean {
+  return (flagBits & FLAG.readonly) !== 0 && run !== null && session === null && !NEEDS_MORE_THAN_KEYS.test(fullName);
+}
+
+export class LocalReads {
+  /** It has the RESP3 reply, from position 0, after `run` has returned true. */
+  readonly reply = new ReplyWriter();
+  private readonly ctx: ReadOnlyContext;
+  private readonly router: ShardRouter;
+  private readonly reporter: ReadReporter;
+  private readonly settings: SettingsStore;
+  private readonly journals: readonly Journal[];
+  private readonly flags: ReaderFlags;
+  private readonly flagWord: number;
+  private readonly wallMs: () => number;
+  /** The result of `runsLocally`, by the id of the command. */
+  private readonly isLocal: (boolean | undefined)[] = [];
+
+  /** `wallMs` reads the clock of the server. */
+  constructor({ shared, journal, settings, slot }: Admission, reporter: ReadReporter, wallMs: () => number) {
+    const hasher = new HalfSipHash(shared.hashKey[0], shared.hashKey[1]);
+    const limits = new SizeLimits();
+    const usage = new KeyUsage(new Uint32Array(shared.process, PROCESS.usageSeconds * 4, 1));
+    const spaces = readOnlySpaces(shared, hasher, limits, usage);
+    const parts = { spaces, shardOfSlot: new Uint8Array(shared.slots), args: new Args(), reply: this.reply };
+    const ctx = new ReadOnlyContext({ ...parts, counters: reporter.counters, random32: quickRandom32 }, reporter);
+    const headers = shared.shards.map(({ header }) => new ShardHeader(header));
+    ctx.process = new Int32Array(shared.process);
+    ctx.headerWords = headers.map(({ i32 }) => i32);
+    ctx.headerTimes = headers.map(({ f64 }) => f64);
+    this.ctx = ctx;
+    this.router = new ShardRouter(ctx, hasher);
+    this.reporter = reporter;
+    this.wallMs = wallMs;
+    this.journals = spaces.map(({ shard }) => new Journal(journal, shard, systemFiles));
+    this.flags = new ReaderFlags(shared.readers);
+    this.flagWord = this.flags.wordOf(slot.reader);
+    this.reply.resp = 3;
+    this.settings = new SettingsStore(settings);
+    this.settings.onChange(() => this.copySettings(limits, usage));
+  }
+
+  private copySettings(sizeLimits: SizeLimits, usage: KeyUsage): void {
+    const { settings, ctx } = this;
+    const limits = newConnectionLimits();
+    readConnectionLimits(settings, limits);
+    readSizeLimits(settings, sizeLimits);
+    readKeyUsage(settings, usage);
+    ctx.reportsUse = needsUsage(settings) && usage.mode !== USAGE.modification;
+    ctx.maxBulkBytes = limits.bulkBytes;
+    this.reply.max = Math.min(limits.output[OUTPUT_CLASS.normal].hardBytes, limits.replyBytes);
+  }
+
+  /** Runs a command if this thread can. Returns false if the server has to. */
+  run(command: Command, args: Args, db: number): boolean {
+    if (!(this.isLocal[command.id] ??= runsLocally(command)) || !command.arityFits(args.count)) return false;
+    if (db >= this.ctx.spaces[0].databases || command.spec.readsUnnamedKeys?.(args)) return false;
+    this.settings.refresh();
+    args.located = 0;
+    const shard = this.router.route(command, args, db);
+    if (shard < SEVERAL_SHARDS) return false;
+    const clockMs = this.wallMs();
+    try {
+      if (!this.enter(shard === SEVERAL_SHARDS ? ALL_LATCHES : shard) || !this.read(command, args, db, clockMs))
+        return false;
+    } catch {
+      // Besides a refusal this may be a handler's own exception. The server then meets it, too, and answers with its error.
+      this.ctx.large.dropReplies();
+      return false;
+    } finally {
+      this.flags.lower(this.flagWord);
+    }
+    this.reporter.finish();
+    return true;
+  }
+
+  /** Raises the flag at a moment when the command's latches are free. Returns false if they stay taken. */
+  private enter(latch: number): boolean {
+    const { flags, flagWord } = this;
+    for (let spins = 0; spins < SPINS; spins++) {
+      flags.raise(flagWord, latch);
+      if (this.areLatchesFree()) return true;
+      flags.lower(flagWord);
+      for (; spins < SPINS && !this.areLatchesFree(); spins++) spinPause();
+    }
+    return false;
+  }
+
+  private areLatchesFree(): boolean {
+    const { held, heldCount, headerWords } = this.ctx;
+    for (let i = 0; i < heldCount; i++) if (!isLatchFree(headerWords[held[i]], SHARD.latch)) return false;
+    return true;
+  }
+
+  private read(command: Command, args: Args, db: number, clockMs: number): boolean {
+    const { ctx, reply } = this;
+    const { held, heldCount } = ctx;
+    if ((ctx.process![PROCESS.state] & UNUSUAL_STATES) !== 0) return false;
+    let nowMs = clockMs;
+    let isJournalled = false;
+    for (let i = 0; i < heldCount; i++) {
+      // Blocked clients are served before anybody sees their element (rule "serve before release").
+      if ((ctx.headerWords[held[i]][SHARD.interest] & INTEREST.settling) !== 0) return false;
+      nowMs = Math.max(nowMs, ctx.headerTimes[held[i]][SHARD_F64.newestMs]);
+      isJournalled ||= this.journals[held[i]].enabled;
+    }
+    // The clock has been set back (rule "time per shard").
+    if (nowMs > clockMs + TOLERANCE_MS) return false;
+    reply.rewind(0);
+    ctx.begin(args, reply, db, nowMs, true);
+    if (isJournalled && !this.isDurable(command, args)) return false;
+    command.run!(ctx, args, reply);
+    if (ctx.large.active) ctx.large.finish(reply);
+    return !reply.isCut;
+  }
+
+  /** Returns true if all changes that the command can show are as durable as the policies require (rule "replies wait for their keys"). */
+  private isDurable(command: Command, args: Args): boolean {
+    const { ctx, router, journals } = this;
+    // Recovery cuts off a transaction that is not in all files, and with it all later records.
+    if (journals[0].partsUndrained()) return false;
+    const keys = command.reach === REACH.keys ? router.keysOf(command, args) : 0;
+    for (let i = 0; i < keys; i++) if (!this.isKeyDurable(args, router.keyArgs[i])) return false;
+    if (keys > 0) return true;
+    for (let i = 0; i < ctx.heldCount; i++) {
+      const journal = journals[ctx.held[i]];
+      const needsSync = journal.policy === POLICY.always || ctx.rules?.hasAlways === true;
+      if (!hasReached(journal, journal.latchedHead(), needsSync)) return false;
+    }
+    return true;
+  }
+
+  private isKeyDurable(args: Args, arg: number): boolean {
+    const { rules, db, shardOfArg, hashes } = this.ctx;
+    const journal = this.journals[shardOfArg[arg]];
+    const policy = rules?.policyOf(db, args.buf, args.starts[arg], args.ends[arg], journal.policy) ?? journal.policy;
+    return hasReached(
+      journal,
+      journal.changes.lastChange(hashes[arg], journal.latchedHead()),
+      policy === POLICY.always,
+    );
+  }
+}
+
+function hasReached(journal: Journal, position: number, needsSync: boolean): boolean {
+  return !journal.enabled || (needsSync ? journal.durable() : journal.written()) >= position;
+}

@@ -1,0 +1,110 @@
+/**
+ * Tells the server about the reads that an attached thread has run itself: their numbers for INFO, and the keys, so that eviction by LRU or LFU
+ * does not take them for unused.
+ *
+ * The first read after a collection wakes the server, which collects again COLLECT_MS later. Touches that do not fit into the ring until then are
+ * dropped. So the server gets a sample, and its work for a thread has a bound however fast that thread reads.
+ *
+ *   a touch:  Int32 database | Int32 hash | the key          the kind of the message is the shard
+ */
+import { copyInto } from '../../../native-free-shm/bytes.ts';
+import type { Doorbell } from '../../../native-free-shm/doorbell.ts';
+import { RingReader, RingWriter } from '../../../native-free-shm/ring.ts';
+import { COUNTER } from '../../engine/stats/server-counters.ts';
+import type { Timer } from '../../env/host.ts';
+import type { Args } from '../../resp/args.ts';
+import type { WorkerThread } from '../../server/worker/worker-thread.ts';
+import { LOADING_BITS } from '../../storage/shard/shared-memory.ts';
+import { SLOT, type SlotMemory } from './link-memory.ts';
+
+const COLLECT_MS = 20;
+/** The ring cannot hold more, so a thread that goes on reading cannot prolong a collection. */
+const MAX_TOUCHES = 4096;
+const HEADER_BYTES = 8;
+const HAS_REPORT = SLOT.hasReport;
+const REPORTED = [COUNTER.commandsProcessed, COUNTER.keyspaceHits, COUNTER.keyspaceMisses];
+
+/** The attached thread's end. */
+export class ReadReporter {
+  readonly counters: Float64Array;
+  private readonly words: Int32Array;
+  private readonly touches: RingWriter;
+  private readonly serverBell: Doorbell;
+
+  constructor(slot: SlotMemory, serverBell: Doorbell) {
+    this.counters = new Float64Array(slot.counters);
+    this.words = new Int32Array(slot.words);
+    this.touches = new RingWriter(slot.touches, null, 0);
+    this.serverBell = serverBell;
+  }
+
+  /** Notes the use of the key in argument `arg`. Returns false if the key is too long for that. */
+  touch(shard: number, db: number, hash: number, args: Args, arg: number): boolean {
+    const { touches } = this;
+    const keyBytes = args.length(arg);
+    if (HEADER_BYTES + keyBytes > touches.maxWholeBytes) return false;
+    const at = touches.reserve(shard, HEADER_BYTES + keyBytes);
+    if (at < 0) return true;
+    touches.buf.writeInt32LE(db, at);
+    touches.buf.writeInt32LE(hash, at + 4);
+    copyInto(touches.buf, at + HEADER_BYTES, args.buf, args.starts[arg], keyBytes);
+    return true;
+  }
+
+  /** Counts a read that has been answered. */
+  finish(): void {
+    this.counters[COUNTER.commandsProcessed]++;
+    this.touches.publish();
+    if (Atomics.load(this.words, HAS_REPORT) !== 0) return;
+    Atomics.store(this.words, HAS_REPORT, 1);
+    this.serverBell.ring();
+  }
+}
+
+/** The server's end. */
+export class ReadCollector {
+  private readonly worker: WorkerThread;
+  private readonly words: Int32Array;
+  private readonly counters: Float64Array;
+  private readonly collected = REPORTED.map(() => 0);
+  private readonly touches: RingReader;
+  private timer: Timer | null = null;
+
+  constructor(slot: SlotMemory, worker: WorkerThread) {
+    this.worker = worker;
+    this.words = new Int32Array(slot.words);
+    this.counters = new Float64Array(slot.counters);
+    this.touches = new RingReader(slot.touches, null, 0);
+  }
+
+  /** Schedules a collection if the thread has read something. */
+  poll(): void {
+    if (this.timer !== null || Atomics.load(this.words, HAS_REPORT) === 0) return;
+    this.timer = this.worker.host.after(COLLECT_MS, () => this.collect());
+    this.timer.unref();
+  }
+
+  collect(): void {
+    const { worker, collected } = this;
+    this.timer?.close();
+    this.timer = null;
+    Atomics.store(this.words, HAS_REPORT, 0);
+    worker.readClock();
+    for (const [i, counter] of REPORTED.entries()) {
+      const count = this.counters[counter];
+      worker.counters[counter] += count - collected[i];
+      collected[i] = count;
+    }
+    this.touches.drain(this.onTouch, MAX_TOUCHES);
+  }
+
+  private readonly onTouch = (shard: number, buf: Buffer, start: number, end: number): void => {
+    const { access, executor } = this.worker;
+    if ((access.stateBits() & LOADING_BITS) !== 0 || !access.latches[shard].tryAcquire()) return;
+    const ks = access.spaces[shard];
+    const h = ks.find(buf.readInt32LE(start), buf.readInt32LE(start + 4), buf, start + HEADER_BYTES, end);
+    ks.clock = executor.usageBits();
+    if (h !== 0) ks.touch(h);
+    access.latches[shard].release();
+  };
+}

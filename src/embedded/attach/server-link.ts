@@ -1,0 +1,115 @@
+/** An attached thread's end of its link to the server: the channels, the waiting for replies, and the server's end. */
+import { EventEmitter } from 'node:events';
+import type { MessagePort } from 'node:worker_threads';
+import { Doorbell } from '../../../native-free-shm/doorbell.ts';
+import { PROCESS } from '../../storage/shard/shared-memory.ts';
+import type { ByteStream } from '../db/db-connection.ts';
+import { skeinError } from '../errors.ts';
+import { type Channel, type ChannelListener, Channels } from './channels.ts';
+import { type Admission, CONTROL, markClosed, SLOT } from './link-memory.ts';
+
+/** A waiting call checks this often whether the server's thread still exists. That is no timeout: a slow server is waited for. */
+const PROBE_MS = 200;
+
+export function serverClosed(): Error {
+  return skeinError('SKEIN_SERVER_CLOSED', 'The server has ended');
+}
+
+export class ServerLink {
+  readonly channels: Channels;
+  readonly serverBell: Doorbell;
+  private readonly control: Int32Array;
+  private readonly process: Int32Array;
+  private readonly callBell: Doorbell;
+  private readonly loopBell: Doorbell;
+  private readonly lifeline: MessagePort;
+  /** Node.js returns from `postMessage` whether the other port still exists. Other runtimes may not. */
+  private readonly canProbe: boolean;
+  private isListening = false;
+  private holds = 0;
+
+  /** `lifeline` closes when the server's thread ends. It must stay open as long as this thread uses the admission. */
+  constructor({ control, slot, shared }: Admission, lifeline: MessagePort) {
+    this.control = new Int32Array(control);
+    this.process = new Int32Array(shared.process);
+    const words = new Int32Array(slot.words);
+    this.callBell = new Doorbell(words, SLOT.callBell);
+    this.loopBell = new Doorbell(words, SLOT.loopBell);
+    this.serverBell = new Doorbell(this.control, CONTROL.doorbell);
+    const accept = (channel: Channel): void => this.channels.close(channel);
+    this.channels = new Channels({ input: slot.replies, output: slot.requests, bell: this.serverBell, accept });
+    this.lifeline = lifeline;
+    this.canProbe = typeof this.probe() === 'boolean';
+  }
+
+  get isClosed(): boolean {
+    return this.control[CONTROL.closed] !== 0;
+  }
+
+  /** Returns the error for a request whose connection has closed. */
+  readonly closedError = (): Error => {
+    if (this.isClosed || this.process[PROCESS.stopping] !== 0) return serverClosed();
+    return skeinError(
+      'SKEIN_CONNECTION_CLOSED',
+      'The connection has closed. A command that was under way may have run',
+    );
+  };
+
+  open(listener: ChannelListener): Channel {
+    const channel = this.channels.open(listener);
+    if (channel === null) throw skeinError('SKEIN_OUT_OF_RANGE', 'A thread can have at most 65,536 connections');
+    return channel;
+  }
+
+  /** Opens a connection whose replies come through the event loop. */
+  openStream(): ByteStream {
+    const { channels } = this;
+    const events = new EventEmitter();
+    const channel = this.open({
+      onBytes: (buf, start, end) => events.emit('data', buf.subarray(start, end)),
+      onSent() {},
+      onClosed: () => events.emit('close'),
+    });
+    if (!this.isListening) this.loopBell.listen(() => channels.poll());
+    this.isListening = true;
+    return Object.assign(events, {
+      write: (bytes: Buffer) => channels.send(channel, bytes, 0, bytes.length),
+      destroy: () => channels.close(channel),
+    });
+  }
+
+  /** Keeps the thread alive until the returned function is called, which may be done more than once. Waiting for a doorbell does not. */
+  hold(): () => void {
+    if (this.holds++ === 0) this.lifeline.ref();
+    let isHeld = true;
+    return () => {
+      if (isHeld && --this.holds === 0) this.lifeline.unref();
+      isHeld = false;
+    };
+  }
+
+  /** Blocks the thread, and serves all channels, until `isDone` returns true. Throws if the server ends first. */
+  waitUntil(isDone: () => boolean): void {
+    for (;;) {
+      // Replies that were sent before the end count, so this is read first.
+      const wasClosed = Atomics.load(this.control, CONTROL.closed) !== 0;
+      const more = this.channels.poll();
+      if (isDone()) return;
+      if (more) continue;
+      if (wasClosed) throw serverClosed();
+      if (!this.callBell.waitSync(PROBE_MS) && this.canProbe && this.probe() !== true) markClosed(this.control);
+    }
+  }
+
+  /** Delivers the last replies, and closes all connections. */
+  end(): void {
+    markClosed(this.control);
+    this.loopBell.close();
+    while (this.channels.poll());
+    this.channels.end();
+  }
+
+  private probe(): unknown {
+    return this.lifeline.postMessage(null);
+  }
+}

@@ -1,0 +1,77 @@
+/**
+ * The watcher: a small thread that learns of the death of attached threads, and lowers their flags. The server's thread cannot do that, because
+ * it may be the one that waits for the flag.
+ *
+ *   attached thread ── one end of a MessageChannel ──► watcher ── came ──► server
+ *                   ◄────────────── answer ───────────         ◄─ answer ──
+ *   the thread dies, and Node.js closes its end ─────► lowers the flag ── left ──► the slot is free
+ *
+ * Node.js closes a thread's ports after its last JavaScript has run, however it ends. So the closed port is proof.
+ */
+import { Worker } from 'node:worker_threads';
+import { type Answer, CONTROL } from './link-memory.ts';
+
+/** `number` names the attached thread in later messages. */
+export type FromWatcher = { kind: 'came'; number: number; threadId: number } | { kind: 'left'; number: number; wasReading: boolean };
+
+/** `flagWord` is the word of the thread's flag, or -1 if it is refused. */
+export interface ToWatcher {
+  number: number;
+  flagWord: number;
+  answer: Answer;
+}
+
+/** It is a text, so that no bundler has to find a file, and no tool changes it. */
+const SOURCE = `
+const { parentPort, threadId, workerData } = process.getBuiltinModule('node:worker_threads');
+const control = new Int32Array(workerData.control);
+const flags = new Int32Array(workerData.flags);
+const threads = new Map();
+let lastNumber = 0;
+
+function announce() {
+  Atomics.add(control, ${CONTROL.news}, 1);
+  Atomics.notify(control, ${CONTROL.news});
+}
+
+process.on('workerMessage', (port, source) => {
+  const number = ++lastNumber;
+  const thread = { port, flagWord: -1 };
+  threads.set(number, thread);
+  parentPort.postMessage({ kind: 'came', number, threadId: source });
+  // A port reports its end only while it has a listener for messages.
+  port.on('message', () => {});
+  port.on('close', () => {
+    threads.delete(number);
+    const wasReading = thread.flagWord >= 0 && Atomics.exchange(flags, thread.flagWord, 0) !== 0;
+    // A thread that has lowered its flag may have died before it woke the waiter.
+    if (thread.flagWord >= 0) Atomics.notify(flags, thread.flagWord);
+    // The thread may have died between ringing the server's doorbell and waking the server. No later ring would do that.
+    Atomics.notify(control, ${CONTROL.doorbell});
+    parentPort.postMessage({ kind: 'left', number, wasReading });
+  });
+});
+
+parentPort.on('message', ({ number, flagWord, answer }) => {
+  const thread = threads.get(number);
+  if (thread === undefined) return;
+  thread.flagWord = flagWord;
+  thread.port.postMessage(answer);
+  announce();
+});
+
+Atomics.store(control, ${CONTROL.watcher}, threadId);
+announce();
+`;
+
+/** Starts the watcher. `flags` is the memory of the ReaderFlags. */
+export function startWatcher(control: SharedArrayBuffer, flags: SharedArrayBuffer): Worker {
+  // The program's preloaded modules and loaders are not needed here.
+  return new Worker(SOURCE, {
+    eval: true,
+    name: 'skein watcher',
+    workerData: { control, flags },
+    execArgv: [],
+    env: {},
+  });
+}
