@@ -1,20 +1,29 @@
-/** Runs commands on the data without a client: no gate, no user, no pause. Journals, WATCH and key events see them like all others. */
+/**
+ * Runs the commands of `flush` and `restore`. Journals, WATCH and key events see them like all others, and they wait for pauses. Unlike those of
+ * `server.db` they have no client, so any number of them can run in one piece, also with `appendfsync always` or `rename-command`.
+ */
 
 import { DONE } from '../engine/api/verdict.ts';
-import { nextIteration } from '../env/pauses.ts';
+import { nextIteration, pause } from '../env/pauses.ts';
 import { Args } from '../resp/args.ts';
 import type { WorkerThread } from '../server/worker/worker-thread.ts';
-import { PROCESS_BITS, STATE } from '../storage/shard/shared-memory.ts';
+import { PROCESS_BITS, STATE, WAIT_BITS } from '../storage/shard/shared-memory.ts';
 
 const MINUS = 45;
+/** The interval at which the end of a pause is looked for. */
+const PAUSED_MS = 5;
 
-/** Runs the commands. Other clients see all or none of them, unless a latch is busy, as it can be while a snapshot is written. */
-export async function runDirectly(thread: WorkerThread, commands: Iterable<DirectCommand>): Promise<void> {
+/**
+ * Runs the commands. Other clients see all or none of them, unless a latch is busy, as it can be while a snapshot is written. `running` returns
+ * the worker, or throws if the server has ended.
+ */
+export async function runDirectly(running: () => WorkerThread, commands: Iterable<DirectCommand>): Promise<void> {
+  const thread = running();
   thread.readClock();
   for (const command of commands) {
     while (!run(thread, command)) {
-      await nextIteration();
-      thread.readClock();
+      await ((thread.access.stateBits() & WAIT_BITS) === 0 ? nextIteration() : pause(PAUSED_MS));
+      running().readClock();
     }
   }
   thread.dispatcher.publish();
@@ -25,13 +34,14 @@ export interface DirectCommand {
   readonly args: Args;
 }
 
-/** Runs one command. Returns false, with nothing done, if a latch is busy. Throws an error reply as an Error. */
+/** Runs one command. Returns false, with nothing done, if a latch is busy or writes are paused. Throws an error reply as an Error. */
 function run({ access, executor, reply }: WorkerThread, { db, args }: DirectCommand): boolean {
   args.located = 0;
   executor.router.route(executor.commands.lookupOwn(args)!, args, db);
   executor.gateBits = access.stateBits() & PROCESS_BITS;
   // The master would not know of the change, so the data would differ from then on.
   if ((executor.gateBits & STATE.readOnly) !== 0) throw new Error('The server is a read-only replica');
+  if ((executor.gateBits & WAIT_BITS) !== 0) return false;
   const start = reply.mark();
   const outcome = executor.execute(executor.commands.lookupOwn(args)!, args, reply, db, true);
   const error = reply.buf[start] === MINUS ? reply.buf.toString('latin1', start + 1, reply.pos).trimEnd() : '';

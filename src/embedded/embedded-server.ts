@@ -19,8 +19,12 @@ import { linkInThread, servePort } from './adapters/pipe-links.ts';
 import { checkCanAttach } from './attach/attach.ts';
 import { AttachedThreads } from './attach/attached-threads.ts';
 import { ClockEffects } from './clock-effects.ts';
+import { createDb } from './db/create-db.ts';
+import type { Db } from './db/db-api.ts';
+import { LocalRunner } from './db/local-runner.ts';
 import { directCommand, runDirectly } from './direct-commands.ts';
 import { EmbeddedHost } from './embedded-host.ts';
+import { noPortError } from './errors.ts';
 import { KeptKeys, keepKeys, putKeys } from './kept-keys.ts';
 import { LocalWorker } from './local-worker.ts';
 import type { ServerOptions, ServerSnapshot, SharedServer, SkeinServer } from './program-api.ts';
@@ -48,13 +52,13 @@ export interface OwnOptions {
 export async function startInThisThread(options: ServerOptions, own: OwnOptions = {}): Promise<EmbeddedServer> {
   const { log = () => {}, ownThread: _, clock, ...settings } = options;
   const follows = followsFakeTimers(clock);
-  const loaded = settingsOf(settings);
+  const loaded = settingsOf(settings.port === false ? { ...settings, port: 0 } : settings);
   const host = new EmbeddedHost(log, own.clock);
   host.letsProcessEnd = own.letsProcessEnd === true;
   const worker = new LocalWorker(host);
   try {
     const acceptor = new Acceptor(await prepareFeatures(FEATURES, loaded, host), [worker], host);
-    if (loaded.values.get('port') === 0) await acceptor.listeners.openFreePort();
+    if (loaded.values.get('port') === 0 && settings.port !== false) await acceptor.listeners.openFreePort();
     // A failure may end the server while `run` stays pending.
     await Promise.race([acceptor.run(), host.closed]);
     const server = new EmbeddedServer(host, acceptor, worker.thread!);
@@ -76,6 +80,7 @@ export class EmbeddedServer implements SkeinServer {
   private readonly acceptor: Acceptor;
   private readonly worker: WorkerThread;
   private threads: AttachedThreads | null = null;
+  private ownDb: Db | null = null;
 
   constructor(host: EmbeddedHost, acceptor: Acceptor, worker: WorkerThread) {
     this.embeddedHost = host;
@@ -84,6 +89,10 @@ export class EmbeddedServer implements SkeinServer {
     this.closed = host.closed;
     this.clockEffects = new ClockEffects(host, worker);
     this.clock = new ProgramClock(host.clock, this.clockEffects);
+  }
+
+  get db(): Db {
+    return (this.ownDb ??= createDb(new LocalRunner(this.worker, this.embeddedHost)));
   }
 
   get port(): number {
@@ -98,6 +107,7 @@ export class EmbeddedServer implements SkeinServer {
 
   get url(): string {
     const { host, port } = this;
+    if (port === 0) throw noPortError();
     const password = Buffer.from(this.acceptor.settings.text('requirepass'), 'latin1').toString();
     const user = password === '' ? '' : `:${encodeURIComponent(password)}@`;
     return `redis://${user}${host.includes(':') ? `[${host}]` : host}:${port}`;
@@ -131,7 +141,7 @@ export class EmbeddedServer implements SkeinServer {
   }
 
   async flush(): Promise<void> {
-    return runDirectly(this.running, [directCommand(0, ['FLUSHALL'])]);
+    return runDirectly(() => this.running, [directCommand(0, ['FLUSHALL'])]);
   }
 
   async snapshot(): Promise<ServerSnapshot> {
@@ -140,7 +150,7 @@ export class EmbeddedServer implements SkeinServer {
 
   async restore(snapshot: ServerSnapshot): Promise<void> {
     if (!(snapshot instanceof KeptKeys)) throw new TypeError('This is no snapshot of a server');
-    await putKeys(this.running, snapshot);
+    await putKeys(() => this.running, snapshot);
   }
 
   async close(): Promise<void> {

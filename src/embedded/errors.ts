@@ -35,6 +35,14 @@ export function replyError(text: string): CodedError {
   return Object.assign(new Error(text), { code: text.split(' ', 1)[0] });
 }
 
+/** Returns the error for the URL of a server without a port. With an empty URL, clients would connect to whatever listens on port 6379. */
+export function noPortError(): CodedError {
+  return skeinError(
+    'SKEIN_INVALID_STATE',
+    'The server has no URL, because it has no port. Use server.db or server.connect()',
+  );
+}
+
 /** An error on its way to another thread. `postMessage` keeps the class, message, stack and cause of an error, but not its code. */
 export interface SentError {
   readonly error: unknown;

@@ -82,8 +82,8 @@ export async function keepKeys({ access, host }: WorkerThread): Promise<KeptKeys
   return new KeptKeys({ bytes: Buffer.concat(parts), layout: Float64Array.from(layout) });
 }
 
-export function putKeys(thread: WorkerThread, kept: KeptKeys): Promise<void> {
-  return runDirectly(thread, withFlush(kept));
+export function putKeys(running: () => WorkerThread, kept: KeptKeys): Promise<void> {
+  return runDirectly(running, withFlush(kept));
 }
 
 function* withFlush(kept: KeptKeys): Generator<DirectCommand> {

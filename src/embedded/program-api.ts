@@ -1,4 +1,5 @@
-/** The types of the package's API. The package ships them together with server-settings.ts (build.ts), so this file imports nothing else. */
+/** The types of the package's API. The package ships them in one file with those that this one imports (package-types.ts). */
+import type { Db } from './db/db-api.ts';
 import type { ServerSettings } from './server-settings.ts';
 
 export interface ServerOptions extends ServerSettings {
@@ -17,10 +18,12 @@ export interface ServerOptions extends ServerSettings {
 }
 
 export interface SkeinServer extends AsyncDisposable {
-  /** For any client: `redis://127.0.0.1:49152`, with the password if `requirepass` is set. */
+  /** For any client: `redis://127.0.0.1:49152`, with the password if `requirepass` is set. It throws with `port: false`. */
   readonly url: string;
   readonly host: string;
   readonly port: number;
+  /** The data, with a synchronous method for each command: `db.set('k', 'v', { ex: 60 })`. */
+  readonly db: Db;
   readonly clock: ServerClock;
   /** Resolves when the server has ended. Rejects with the cause if it ended by itself because of a failure. */
   readonly closed: Promise<void>;

@@ -42,8 +42,8 @@ export interface ServerSettings {
   bind?: string | readonly string[];
   /** Local address for outgoing connections (replication, MIGRATE, the bus of a cluster or Raft group). Default: none. */
   'bind-source-addr'?: string;
-  /** TCP port. 0 = a free one. Default: 0. */
-  port?: number;
+  /** TCP port. 0 = a free one, false = none. Default: 0. */
+  port?: number | false;
   /** Length of the queue of new connections. The kernel has its own limit (net.core.somaxconn). Default: 511. */
   'tcp-backlog'?: number;
   /** Seconds of silence before a TCP keepalive probe. 0 = never. Default: 300. */

@@ -22,7 +22,8 @@ const PREAMBLE = `/**
 export interface ServerSettings {
 `;
 
-function typeOf({ codec }: Setting): string {
+function typeOf({ name, codec }: Setting): string {
+  if (name === 'port') return 'number | false';
   if (codec instanceof YesNoCodec) return "boolean | 'yes' | 'no'";
   if (codec instanceof EnumCodec) {
     const words = codec.words.map((word) => `'${word}'`).join(' | ');
@@ -34,7 +35,7 @@ function typeOf({ codec }: Setting): string {
 
 /** Where a setting means something else here. */
 const TEXTS: Partial<Record<SettingName, string>> = {
-  port: 'TCP port. 0 = a free one.',
+  port: 'TCP port. 0 = a free one, false = none.',
   dir: 'Directory for data files. Created if it does not exist. Needed for `appendonly`, `save`, SAVE and BGSAVE.',
   logfile: 'Log file. See also `log`.',
 };

@@ -72,7 +72,8 @@ export async function serveProgram(port: MessagePort, { options, wantsLog, clock
     if (call.kind === 'close') closing = answered;
   });
   const program = threads.admitProgram();
-  const started: FromThread = { kind: 'started', host: server.host, port: server.port, url: server.url, program };
+  const url = server.port === 0 ? '' : server.url;
+  const started: FromThread = { kind: 'started', host: server.host, port: server.port, url, program };
   port.postMessage(started, [program.lifeline]);
 }
 

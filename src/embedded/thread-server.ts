@@ -13,6 +13,7 @@ import { AttachedRunner } from './attach/attached-runner.ts';
 import { serverClosed } from './attach/server-link.ts';
 import { createDb } from './db/create-db.ts';
 import type { Db } from './db/db-api.ts';
+import { noPortError } from './errors.ts';
 import { type KeptBytes, KeptKeys } from './kept-keys.ts';
 import type { ServerOptions, ServerSnapshot, SharedServer, SkeinServer } from './program-api.ts';
 import { followsFakeTimers, ProgramClock } from './server-clock.ts';
@@ -106,6 +107,7 @@ class ThreadServer implements SkeinServer {
   }
 
   get url(): string {
+    if (this.port === 0) throw noPortError();
     return this.address.url;
   }
 

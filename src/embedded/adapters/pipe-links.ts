@@ -1,16 +1,18 @@
 /** Joins the two ends of a connection without TCP: in one thread, or over a MessagePort (pipe-messages.ts). */
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
+import type { Session } from '../../engine/api/session.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import type { SharedClock } from '../shared-clock.ts';
 import type { OpenLink, ToClient, ToServer } from './pipe-messages.ts';
 import { PipeSocket } from './pipe-socket.ts';
 
-/** Links a client to a server in the same thread. */
-export function linkInThread(worker: WorkerThread): OpenLink {
+/** Links a client to a server in the same thread. `prepare` gets the session before its first command. */
+export function linkInThread(worker: WorkerThread, prepare?: (session: Session) => void): OpenLink {
   return (receive) => {
     // The client's code must not run inside the server. A promise defers it, because no library of fake timers replaces promises.
     const send = (message: ToClient): void => void Promise.resolve(message).then(receive);
     const socket = new PipeSocket(worker, { send });
+    if (socket.connection !== null) prepare?.(socket.connection.session);
     return { send: worker.host.guard((message: ToServer) => socket.receive(message), undefined) };
   };
 }

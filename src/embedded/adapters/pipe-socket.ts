@@ -19,7 +19,7 @@ export class PipeSocket extends LocalSocket {
   private readonly client: ClientLink;
   private readonly worker: WorkerThread;
   /** Null after the close. */
-  private connection: Connection | null = null;
+  connection: Connection | null = null;
   /** The output that does not fit into the window. */
   private readonly output = new OutputQueue();
   private creditBytes = WINDOW_BYTES;

@@ -12,7 +12,9 @@ import { Worker } from 'node:worker_threads';
 import { type Answer, CONTROL } from './link-memory.ts';
 
 /** `number` names the attached thread in later messages. */
-export type FromWatcher = { kind: 'came'; number: number; threadId: number } | { kind: 'left'; number: number; wasReading: boolean };
+export type FromWatcher =
+  | { kind: 'came'; number: number; threadId: number }
+  | { kind: 'left'; number: number; wasReading: boolean };
 
 /** `flagWord` is the word of the thread's flag, or -1 if it is refused. */
 export interface ToWatcher {

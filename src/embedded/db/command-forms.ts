@@ -46,8 +46,8 @@ export function mayWrite(command: Command): boolean {
 }
 
 /** Returns true if the reply comes from another thread or server, also inside a transaction. */
-export function isAnsweredLater({ flagBits, fullName, spec }: Command): boolean {
-  return spec.movesKeys === true || ((flagBits & FLAG.admin) !== 0 && !ANSWERED_AT_ONCE.test(fullName));
+export function isAnsweredLater({ flagBits, fullName, spec, run }: Command): boolean {
+  return run !== null ? spec.movesKeys === true : (flagBits & FLAG.admin) !== 0 && !ANSWERED_AT_ONCE.test(fullName);
 }
 
 /** Returns true if the command blocks only with the option BLOCK, as XREAD does. */

@@ -1,0 +1,322 @@
+/**
+ * Runs requests on the thread of the server. It is a client like any other, with a connection, but its commands go straight to the dispatcher
+ * and its replies are read where they are written.
+ *
+ *   run ──► would it wait for long? refuse ──► Dispatcher ──► write the journal ──► reply buffer ──► value
+ *                                                  │ parked            │ not written or synced yet
+ *                                                  ▼                   ▼
+ *                                               `awaitReply`: does the event loop's work, until the outbox hands over the reply
+ *
+ * Invariant 1: a result is returned only when the outbox would send it (rule "replies leave when they are true").
+ * Invariant 2: a call that throws SKEIN_MUST_WAIT has changed nothing.
+ */
+import type { Command } from '../../engine/api/command.ts';
+import type { Session } from '../../engine/api/session.ts';
+import { ANSWERED } from '../../engine/api/verdict.ts';
+import { noteWaits } from '../../engine/dispatch/durability-waits.ts';
+import { LOADING } from '../../engine/dispatch/gate.ts';
+import { SEVERAL_SHARDS } from '../../engine/dispatch/shard-router.ts';
+import { Args } from '../../resp/args.ts';
+import { RequestReader } from '../../resp/request-reader.ts';
+import type { Connection } from '../../server/net/connection.ts';
+import { MAX_CLIENT_ARGUMENTS } from '../../server/net/connection-limits.ts';
+import { SinkSocket } from '../../server/net/local-socket.ts';
+import type { WorkerThread } from '../../server/worker/worker-thread.ts';
+import { ACCEPTOR, PAUSE_BITS, STATE } from '../../storage/shard/shared-memory.ts';
+import { ConnectionStream } from '../adapters/connection-stream.ts';
+import { linkInThread } from '../adapters/pipe-links.ts';
+import type { EmbeddedHost } from '../embedded-host.ts';
+import { replyError, skeinError } from '../errors.ts';
+import { mustWait } from './command-forms.ts';
+import type { CommandRunner, LeasedConnection } from './command-runner.ts';
+import { ConnectionPool } from './connection-pool.ts';
+import { type ByteStream, withCause } from './db-connection.ts';
+import { LoopUpkeep } from './loop-upkeep.ts';
+import { makeOwnClient } from './own-client.ts';
+import { replyValue } from './reply-values.ts';
+import type { Request } from './request.ts';
+
+/** A call gives up if it could not begin within this time. */
+const MAX_WAIT_MS = 5000;
+/** A call that waits tries this often before it begins to sleep between the attempts. */
+const EAGER_ATTEMPTS = 16;
+const SLEEP_MS = 0.1;
+/** No limit on the size of commands is below this. */
+const SMALL_BYTES = 64 * 1024;
+const MINUS = 45;
+
+const sleeper = new Int32Array(new SharedArrayBuffer(4));
+
+export class LocalRunner implements CommandRunner {
+  private readonly worker: WorkerThread;
+  private readonly host: EmbeddedHost;
+  private readonly upkeep: LoopUpkeep;
+  private readonly pool: ConnectionPool;
+  private readonly databases: number;
+  /** Null before the first call, and after the server has closed it (CLIENT KILL, `timeout`). */
+  private connection: Connection | null = null;
+  /** A reply that has come through the outbox. */
+  private answer: Buffer | null = null;
+  private isRunning = false;
+  /** True if a connection with watched keys has been closed, so that its transaction must not run. */
+  private hasLostWatch = false;
+  private isWatching = false;
+
+  constructor(worker: WorkerThread, host: EmbeddedHost) {
+    this.worker = worker;
+    this.host = host;
+    this.upkeep = new LoopUpkeep(worker);
+    this.databases = worker.settings.number('databases');
+    const connect = (): ByteStream => {
+      if (host.hasEnded) throw this.closedError();
+      return new ConnectionStream(linkInThread(worker, makeOwnClient));
+    };
+    this.pool = new ConnectionPool(connect, () => this.closedError());
+  }
+
+  async runAsync(request: Request, signal?: AbortSignal): Promise<unknown> {
+    if (request.end > SMALL_BYTES) this.checkSize(request);
+    return this.pool.runAsync(request, signal);
+  }
+
+  lease(db: number): LeasedConnection {
+    return this.pool.lease(db);
+  }
+
+  run(request: Request): unknown {
+    const { worker } = this;
+    if (this.isRunning || this.host.hasEnded || worker.executor.ctx.inScript) throw this.unusableError();
+    if (request.end > SMALL_BYTES) this.checkSize(request);
+    if (request.db >= this.databases) throw replyError('ERR DB index is out of range');
+    this.isRunning = true;
+    try {
+      const session = this.begin(request);
+      if (request.command?.spec.group === 'transactions') this.noteWatch(request.command);
+      return request.frames === 1 ? this.runOne(session, request) : this.runTransaction(session, request);
+    } finally {
+      this.isRunning = false;
+    }
+  }
+
+  private begin(request: Request): Session {
+    if (this.upkeep.isDue() || this.connection === null) this.refresh();
+    const { session } = this.connection!;
+    session.db = request.db;
+    if (request.writes && this.worker.durability.journals[0].enabled && this.waitsForSync(request))
+      throw mustWait('its reply has to wait for the disk (appendfsync always)');
+    return session;
+  }
+
+  private noteWatch({ fullName }: Command): void {
+    this.isWatching = fullName === 'watch';
+    this.hasLostWatch = false;
+  }
+
+  private refresh(): void {
+    const { worker } = this;
+    this.guarded(() => this.upkeep.run());
+    const { session } = (this.connection ??= this.connect());
+    session.nowMs = this.upkeep.monotonicMs;
+    worker.clientRecords.touch(session.record, session.nowMs, session.lastCommand, session.db);
+    worker.clientRecords.countCommands(session.record, session.takeNewCommands());
+  }
+
+  private connect(): Connection {
+    const socket = new SinkSocket({
+      onReplies: (buf, start, end) => {
+        this.answer = Buffer.from(buf.subarray(start, end));
+        return true;
+      },
+      onClosed: () => {
+        this.connection = null;
+        this.hasLostWatch = this.isWatching;
+      },
+    });
+    const connection = this.worker.clients.openInProcess(socket);
+    if (connection === null) throw replyError('ERR max number of clients reached');
+    makeOwnClient(connection.session);
+    return connection;
+  }
+
+  /** Runs the last command of the request, and returns its reply as a value. */
+  private runOne(session: Session, { args, wantsBuffers }: Request): unknown {
+    const { reply } = this.worker;
+    const start = reply.pos;
+    if (!this.dispatch(session, args)) return replyValue(this.awaitReply(session), 0, wantsBuffers);
+    try {
+      return replyValue(reply.buf, start, wantsBuffers);
+    } finally {
+      reply.rewind(start);
+      this.publish();
+    }
+  }
+
+  private runTransaction(session: Session, request: Request): unknown {
+    if (this.hasLostWatch) return null;
+    const { reply } = this.worker;
+    const reader = new RequestReader(MAX_CLIENT_ARGUMENTS);
+    reader.authenticated = true;
+    reader.maxBulkBytes = this.worker.limits.bulkBytes;
+    const args = new Args();
+    let cause: unknown;
+    for (let pos = 0; pos < request.args.frameStart; ) {
+      pos = reader.read(request.buf, pos, request.end, args);
+      if (pos < 0) {
+        this.connection!.close();
+        throw replyError(`ERR ${reader.error}`);
+      }
+      const start = reply.pos;
+      const bytes = this.dispatch(session, args) ? reply.buf.subarray(start, reply.pos) : this.awaitReply(session);
+      if (bytes[0] === MINUS) cause ??= replyError(bytes.toString('utf8', 1, bytes.length - 2));
+      reply.rewind(start);
+    }
+    try {
+      return this.runOne(session, request);
+    } catch (error) {
+      throw withCause(error as Error, cause);
+    }
+  }
+
+  /** Returns true if the reply is at the end of the reply buffer and may be used. Otherwise `awaitReply` gets it. */
+  private dispatch(session: Session, args: Args): boolean {
+    const { dispatcher, reply, executor } = this.worker;
+    const start = reply.pos;
+    try {
+      args.located = 0;
+      reply.resp = 3;
+      if (dispatcher.dispatch(session, args) !== ANSWERED) return false;
+      if (this.isStored()) {
+        executor.batch.clear();
+        return true;
+      }
+      dispatcher.replies.complete(session, start);
+      return false;
+    } catch (error) {
+      throw this.failure(error);
+    }
+  }
+
+  /** Writes the journals that the reply shows. Returns true if it need not wait for anything else. */
+  private isStored(): boolean {
+    const { durability, executor } = this.worker;
+    const { batch, ctx } = executor;
+    for (let i = 0; i < batch.touchedCount; i++) {
+      const shard = batch.touched[i];
+      const journal = durability.journals[shard];
+      if (!journal.enabled) continue;
+      if (!journal.drain() || journal.partsUndrained() || durability.diskBroken()) return false;
+      const needsSync = batch.waits[shard] !== 0 && (durability.isAlways(shard) || ctx.rules?.hasAlways === true);
+      if (needsSync && journal.durable() < Math.min(batch.shown[shard], journal.head())) return false;
+    }
+    return true;
+  }
+
+  /** Wakes the clients that the command has served, subscribers, and replicas. */
+  private publish(): void {
+    try {
+      this.worker.dispatcher.publish();
+    } catch (error) {
+      throw this.failure(error);
+    }
+  }
+
+  /** Waits for a command that is parked, or whose reply the outbox holds. Returns the reply. */
+  private awaitReply(session: Session): Buffer {
+    const { worker } = this;
+    const beganMs = worker.host.clock.uptimeMs();
+    for (let attempt = 0; ; attempt++) {
+      if (session.parked && worker.access.latches.some((latch) => latch.holder() === ACCEPTOR))
+        throw this.giveUp(this.unusableError());
+      this.guarded(() => {
+        this.upkeep.run();
+        this.upkeep.serveOthers();
+      });
+      const { answer } = this;
+      this.answer = null;
+      if (answer !== null) return answer;
+      if (session.peer === null)
+        throw replyError('UNKNOWN The disk has failed, so the outcome of the call is not known');
+      // These states end only when the event loop turns.
+      const bits = session.parked ? worker.access.stateBits() : 0;
+      if ((bits & PAUSE_BITS) !== 0) throw this.giveUp(mustWait('clients are paused'));
+      if ((bits & STATE.briefLoad) !== 0) throw this.giveUp(replyError(LOADING));
+      // A write that has run cannot be taken back. It waits only for a write to a file that another thread has begun.
+      const mayGiveUp = session.parked || this.connection!.output.heldOutputs[0]?.wrote === false;
+      if (mayGiveUp && worker.host.clock.uptimeMs() - beganMs > MAX_WAIT_MS)
+        throw this.giveUp(mustWait(`the server has been busy for ${MAX_WAIT_MS} ms`));
+      if (attempt >= EAGER_ATTEMPTS) Atomics.wait(sleeper, 0, 0, SLEEP_MS);
+    }
+  }
+
+  /** Takes back the command that waits, as the end of any client does. Returns `error`. */
+  private giveUp(error: Error): Error {
+    this.connection?.close();
+    return error;
+  }
+
+  /** Returns true if the reply of this write would have to wait for a sync. */
+  private waitsForSync({ command, args, db }: Request): boolean {
+    const { durability, executor } = this.worker;
+    const { ctx, router } = executor;
+    ctx.refreshRules();
+    const isAlways = durability.journals.some(({ shard }) => durability.isAlways(shard));
+    if (ctx.rules === null || !(isAlways || ctx.rules.hasAlways)) return isAlways;
+    if (command === null || command.run === null) return true;
+    args.located = 0;
+    if (!command.arityFits(args.count) || router.route(command, args, db) < SEVERAL_SHARDS) return false;
+    return this.hasSyncedKey(command, args, db);
+  }
+
+  /** Applies the durability rules to the keys of a command that has been routed. */
+  private hasSyncedKey(command: Command, args: Args, db: number): boolean {
+    const { durability, executor } = this.worker;
+    const { ctx, router } = executor;
+    const waits = new Uint8Array(durability.journals.length);
+    const keys = router.keysOf(command, args);
+    ctx.db = db;
+    noteWaits(ctx, durability.journals, command, args, router.keyArgs, keys, waits);
+    return waits.includes(1);
+  }
+
+  /** Applies the limits that the parser applies to other clients. */
+  private checkSize({ args, end }: Request): void {
+    const { bulkBytes, queryBytes } = this.worker.limits;
+    const refuse = (text: string): never => {
+      throw skeinError('SKEIN_OUT_OF_RANGE', text);
+    };
+    if (args.count > MAX_CLIENT_ARGUMENTS) refuse(`A command can have at most ${MAX_CLIENT_ARGUMENTS} arguments`);
+    if (end > queryBytes) refuse('The request is larger than client-query-buffer-limit');
+    for (let i = 0; i < args.count; i++)
+      if (args.length(i) > bulkBytes) refuse('An argument is larger than proto-max-bulk-len');
+  }
+
+  private guarded(run: () => void): void {
+    try {
+      run();
+    } catch (error) {
+      throw this.failure(error);
+    }
+  }
+
+  /** Ends the server for an error of its own, as the event loop would (embedded-host.ts). Returns the error for the caller. */
+  private failure(error: unknown): Error {
+    this.host.fail(error);
+    return skeinError('SKEIN_SERVER_FAILED', 'The server has failed; server.closed has the cause', { cause: error });
+  }
+
+  private unusableError(): Error {
+    if (this.host.hasEnded) return this.closedError();
+    return skeinError(
+      'SKEIN_INVALID_STATE',
+      'The server is in the middle of other work, and has called this code. Use db.async',
+    );
+  }
+
+  private closedError(): Error {
+    if (this.host.hasEnded) return skeinError('SKEIN_SERVER_CLOSED', 'The server has ended');
+    return skeinError(
+      'SKEIN_CONNECTION_CLOSED',
+      'The connection has been closed; a command without a reply may have run',
+    );
+  }
+}

@@ -1,0 +1,63 @@
+/**
+ * Keeps a server going while the program makes synchronous calls and does not return to the event loop: the clock advances, keys expire,
+ * and subscribers and replicas get their output.
+ */
+import type { WorkerThread } from '../../server/worker/worker-thread.ts';
+
+/** A frozen clock does not show that time passes, so the other clocks are read after this many calls at the latest. */
+const CALLS_PER_READING = 1024;
+/** The event loop's work is done this often while the loop stands still. */
+const UPKEEP_MS = 10;
+
+export class LoopUpkeep {
+  /** See Clock.monotonicMs. */
+  monotonicMs = 0;
+  private readonly worker: WorkerThread;
+  private readonly wallMs: () => number;
+  private lastWallMs = 0;
+  private callsLeft = 0;
+  /** The uptime of the next upkeep, or infinity if the event loop has turned since the last call. */
+  private dueMs = Number.POSITIVE_INFINITY;
+
+  constructor(worker: WorkerThread) {
+    this.worker = worker;
+    this.wallMs = worker.host.clock.wallMs;
+  }
+
+  /** Returns true if `run` must be called before the next command. All calls of one millisecond share the rest of the work. */
+  isDue(): boolean {
+    return this.wallMs() !== this.lastWallMs || --this.callsLeft < 0;
+  }
+
+  /** Brings the thread's times and settings up to date, and does the event loop's work if that has had no turn for a while. */
+  run(): void {
+    const { worker } = this;
+    this.monotonicMs = worker.readClock();
+    this.lastWallMs = worker.executor.clockMs;
+    this.callsLeft = CALLS_PER_READING;
+    const { uptimeMs } = worker.host.clock;
+    if (this.dueMs === Number.POSITIVE_INFINITY) {
+      this.dueMs = uptimeMs() + UPKEEP_MS;
+      worker.host.soon(this.noteTurn);
+    } else if (uptimeMs() >= this.dueMs) {
+      worker.maintenance.run();
+      worker.localExpiries.sweep(worker.executor.clockMs);
+      worker.replication.trim();
+      this.serveOthers();
+      this.dueMs = uptimeMs() + UPKEEP_MS;
+    }
+  }
+
+  /** Runs the commands that waited, and sends the output that is ready. */
+  serveOthers(): void {
+    const { worker } = this;
+    worker.onWake();
+    worker.pushes.catchUp();
+    worker.outbox.flushNow();
+    worker.transport.flush();
+  }
+
+  private readonly noteTurn = (): void => {
+    this.dueMs = Number.POSITIVE_INFINITY;
+  };
+}
