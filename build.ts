@@ -8,7 +8,7 @@
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type Plugin, rolldown } from 'rolldown';
-import { packageTypes } from './src/embedded/package-types.ts';
+import { bundleForPrograms } from './build-library.ts';
 import { buildPage } from './src/features/http/dashboard/page-build.ts';
 
 const PROJECT = import.meta.dirname;
@@ -126,42 +126,6 @@ function groupsOf(entry: string) {
         { name: 'early', test: EARLY, priority: 1 },
         { name: 'core', test },
       ];
-}
-
-/** What programs import. It lies as deep as the modules that start threads. */
-const FOR_PROGRAMS = 'src/embedded/skein.cjs';
-
-/**
- * The server for other programs: one file, so that it is there quickly, and in the form that `require` and `import` both take. Beside it, the
- * entry of a thread that runs such a server, and the types.
- */
-export async function bundleForPrograms(): Promise<BuiltFile[]> {
-  const [server, map] = await singleFile('src/embedded/package-entry', 'cjs', ['piscina']);
-  const [thread] = await singleFile('workers/embedded', 'esm', [/thread-calls/]);
-  // V8 keeps a text with a single other character in twice the memory
-  const ascii = server.replace(/[^\0-\x7f]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
-  return [
-    { name: FOR_PROGRAMS, text: ascii },
-    { name: `${FOR_PROGRAMS}.map`, text: map },
-    { name: 'workers/embedded.js', text: thread.replace(/[\w./-]*thread-calls\.ts/, `../${FOR_PROGRAMS}`) },
-    { name: 'skein.d.ts', text: packageTypes() },
-  ];
-}
-
-/** Returns the code, and for CommonJS its source map. */
-async function singleFile(entry: string, format: 'cjs' | 'esm', external: (string | RegExp)[]): Promise<string[]> {
-  const build = await rolldown({
-    input: join(PROJECT, `${entry}.ts`),
-    platform: 'node',
-    external: [/^node:/, ...external],
-  });
-  const { output } = await build.generate({
-    ...{ format, minify: true, codeSplitting: false, sourcemap: format === 'cjs', sourcemapExcludeSources: true },
-    // beside the file that the map is for
-    entryFileNames: FOR_PROGRAMS,
-  });
-  await build.close();
-  return output.map((part) => (part.type === 'chunk' ? part.code : String(part.source)));
 }
 
 /** Writes files into a directory that does not exist yet. */

@@ -3,5 +3,5 @@ import { parentPort, workerData } from 'node:worker_threads';
 import { findModulesByPath } from '../src/env/source-modules.ts';
 
 findModulesByPath(import.meta.filename);
-const { serveProgram } = await import('../src/embedded/thread-calls.ts');
-await serveProgram(parentPort!, workerData);
+// The library's threads are CommonJS, which has no top-level await. A rejection ends the thread with an 'error' event.
+void import('../src/embedded/thread-calls.ts').then(({ serveProgram }) => serveProgram(parentPort!, workerData));

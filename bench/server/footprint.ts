@@ -74,7 +74,7 @@ async function measureIdle(appendonly: string, aimMb: string): Promise<void> {
 
 /** The lists have an element for each server. */
 function embed(servers: number, flags: string[] = []): { beforeMb: number; cpuMs: number[]; residentMb: number[] } {
-  const args = [join(import.meta.dirname, 'footprint-program.cjs'), join(DIST, 'src/embedded/skein.cjs'), `${servers}`];
+  const args = [join(import.meta.dirname, 'footprint-program.cjs'), join(DIST, 'library/index.cjs'), `${servers}`];
   const env = { ...process.env, NODE_COMPILE_CACHE: cache };
   return JSON.parse(execFileSync(process.execPath, [...flags, ...args], { env, encoding: 'utf8' }));
 }

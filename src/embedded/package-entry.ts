@@ -1,5 +1,4 @@
-/** What `import … from 'skein-server'` gives; `serveProgram` is for workers/embedded.ts, which imports the same file in the package. */
+/** What `import … from 'skein-server'` gives. Each file in exports/ is a subpath of the package (build-library.ts). */
 export { attach } from './attach/attach.ts';
 export { createServer } from './embedded-server.ts';
 export { RedisMemoryServer } from './redis-memory-server.ts';
-export { serveProgram } from './thread-calls.ts';

@@ -1,4 +1,4 @@
-/** The package's type declarations, as one file without imports (build.ts). */
+/** The package's type declarations, as one file without imports (build-library.ts). */
 import { readFileSync } from 'node:fs';
 
 const FILES = ['server-settings.ts', 'db/db-commands.ts', 'db/db-api.ts', 'program-api.ts'];

@@ -4,8 +4,8 @@
  */
 
 import type { Duplex } from 'node:stream';
-import { type MessagePort, Worker } from 'node:worker_threads';
-import { threadUrl } from '../env/thread-url.ts';
+import type { MessagePort, Worker } from 'node:worker_threads';
+import { newThread } from '../env/new-thread.ts';
 import { ConnectionStream } from './adapters/connection-stream.ts';
 import { linkOverPort } from './adapters/pipe-links.ts';
 import { checkCanAttach } from './attach/attach.ts';
@@ -31,7 +31,7 @@ type Started = Extract<FromThread, { kind: 'started' }>;
 export async function startThread({ log, ownThread: _, clock, ...options }: ServerOptions): Promise<SkeinServer> {
   const follows = followsFakeTimers(clock);
   const time = new SharedClock();
-  const thread = new Worker(threadUrl('embedded'), {
+  const thread = newThread('embedded', {
     name: 'skein',
     workerData: { options, wantsLog: log !== undefined, clock: time.memory } satisfies ThreadData,
     trackUnmanagedFds: false,

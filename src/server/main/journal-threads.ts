@@ -1,12 +1,12 @@
 /** Starts the threads that write and sync the journals, and logs what they report. */
-import { Worker } from 'node:worker_threads';
+import type { Worker } from 'node:worker_threads';
 import { DOORBELL_WORDS } from '../../../native-free-shm/doorbell.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { INDEX } from '../../config/settings-table.ts';
 import type { Log } from '../../engine/stats/log.ts';
 import { errnoText } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
-import { threadUrl } from '../../env/thread-url.ts';
+import { newThread } from '../../env/new-thread.ts';
 import type { JournalReport } from '../../storage/journal/committer.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { JOURNAL_STATE, POLICY } from '../../storage/journal/journal-memory.ts';
@@ -72,9 +72,8 @@ export class JournalThreads {
   }
 
   private startThread(file: string, workerData: object, name: string, title: string): Worker {
-    const url = threadUrl(file);
     // Other threads may close the files that this one has opened.
-    const thread = new Worker(url, { workerData, name, trackUnmanagedFds: false, resourceLimits });
+    const thread = newThread(file, { workerData, name, trackUnmanagedFds: false, resourceLimits });
     this.parts.supervisor.watchJournal(thread, title);
     this.parts.host.atExit(() => void thread.terminate());
     return thread;

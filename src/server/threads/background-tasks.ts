@@ -80,3 +80,11 @@ export interface SaveResult {
   longestSliceMs: number;
   keptBytes: number;
 }
+
+/** A message to the background thread. It runs one task at a time. */
+export type TaskRequest =
+  | { name: 'runSave'; task: SaveTask }
+  | { name: 'runSync'; task: SyncTask }
+  | { name: 'warmUpSnapshots'; task: WarmUpTask };
+
+export type TaskAnswer = { result: unknown } | { error: unknown };

@@ -1,6 +1,6 @@
 /** Starts the workers, exchanges messages with them, and ends the process when any thread dies. Used by the acceptor. */
-import { Worker } from 'node:worker_threads';
-import { threadUrl } from '../../env/thread-url.ts';
+import type { Worker } from 'node:worker_threads';
+import { newThread } from '../../env/new-thread.ts';
 import { stackOf } from './source-locations.ts';
 import type { FromWorker, SocketMessage, ThreadStart, ToWorker } from './thread-messages.ts';
 
@@ -48,7 +48,7 @@ interface Expected {
 
 /** Starts a worker's thread. It loads its modules, and waits for its memory (`Supervisor.start`). */
 export function startWorkerThread(worker: number): Worker {
-  return new Worker(threadUrl('shard'), {
+  return newThread('shard', {
     name: `skein-worker-${worker}`,
     trackUnmanagedFds: false, // One thread may close a file that another opened.
     resourceLimits: {

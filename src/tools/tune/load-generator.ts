@@ -1,8 +1,8 @@
 /** Measures a server under a workload. The threads live from run to run, so their code stays compiled. */
 import { once } from 'node:events';
 import { availableParallelism } from 'node:os';
-import { Worker } from 'node:worker_threads';
-import { threadUrl } from '../../env/thread-url.ts';
+import type { Worker } from 'node:worker_threads';
+import { newThread } from '../../env/new-thread.ts';
 import type { ServerLink } from '../cli/server-link.ts';
 import type { LoadAnswer, LoadOrder, LoadTarget, ThreadResult } from './load-clients.ts';
 import { askInfo, inTime, withLink } from './server-questions.ts';
@@ -60,8 +60,7 @@ export class LoadGenerator {
   private readonly threads: Worker[];
 
   constructor(threads = USUAL_LOAD_THREADS) {
-    const entry = threadUrl('load');
-    this.threads = Array.from({ length: threads }, () => new Worker(entry));
+    this.threads = Array.from({ length: threads }, () => newThread('load'));
   }
 
   /** Measures for about `ms`, on new connections. Throws if any reply is an error. */

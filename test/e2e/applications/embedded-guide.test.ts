@@ -17,7 +17,8 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { bundle, bundleForPrograms, writeBundle } from '../../../build.ts';
+import { bundle, writeBundle } from '../../../build.ts';
+import { bundleForPrograms } from '../../../build-library.ts';
 import { PROJECT_DIRECTORY } from '../../support/server-command.ts';
 
 const guide = readFileSync(join(PROJECT_DIRECTORY, 'docs/guide/embedded.md'), 'utf8');

@@ -5,8 +5,8 @@
  */
 
 import { dirname, resolve } from 'node:path';
-import { Worker } from 'node:worker_threads';
-import { threadUrl } from '../../../env/thread-url.ts';
+import type { Worker } from 'node:worker_threads';
+import { newThread } from '../../../env/new-thread.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { dataSetLocation } from '../../../server/persistence/data-directory.ts';
 import { claimDirectory } from '../../../server/persistence/directory-claim.ts';
@@ -64,7 +64,7 @@ export class ClusterMember {
     if (conflict !== null) startup.fatal(conflict);
     const path = resolve(dataSetLocation(settings).parent, settings.path('cluster-config-file'));
     const workerData: ClusterThreadData = { memory, path, config: this.claimAndRead(path) };
-    this.thread = new Worker(threadUrl('cluster'), { name: 'skein-cluster', trackUnmanagedFds: false, workerData });
+    this.thread = newThread('cluster', { name: 'skein-cluster', trackUnmanagedFds: false, workerData });
     supervisor.watch(this.thread, 'the cluster thread', () => false);
     this.thread.on('message', (message: FromClusterThread) => this.onMessage(message));
   }

@@ -1,10 +1,9 @@
 /** The files of the page, ready to be sent: compressed, and with a tag by which a browser asks whether its copy is still the right one. */
 import { createHash } from 'node:crypto';
-import { existsSync, readFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import type { PageFile } from './page-build.ts';
+import { pageSource } from './page-source.ts';
 
 const TYPES: Readonly<Record<string, string>> = {
   'dashboard.html': 'text/html; charset=utf-8',
@@ -24,22 +23,8 @@ export type ServedFiles = ReadonlyMap<string, ServedFile>;
 
 /** Returns the files by name. Rejects if the page can neither be found nor built. */
 export async function loadPageFiles(): Promise<ServedFiles> {
-  const files = builtFiles() ?? (await buildFromSources());
+  const files = await pageSource(Object.keys(TYPES));
   return new Map(await Promise.all(files.map(async (file) => [file.name, await prepared(file)] as const)));
-}
-
-/** Returns the files that build.ts has put into the package, or null if the server runs from source. */
-function builtFiles(): PageFile[] | null {
-  const pathOf = (name: string) => fileURLToPath(new URL(`../../dashboard/${name}`, import.meta.url));
-  if (!existsSync(pathOf('dashboard.js'))) return null;
-  return Object.keys(TYPES).map((name) => ({ name, text: readFileSync(pathOf(name), 'utf8') }));
-}
-
-async function buildFromSources(): Promise<PageFile[]> {
-  // The name is computed, so that a bundle of the server does not contain the bundler.
-  const { href } = new URL('page-build.ts', import.meta.url);
-  const { buildPage } = (await import(href)) as typeof import('./page-build.ts');
-  return buildPage();
 }
 
 async function prepared({ name, text }: PageFile): Promise<ServedFile> {

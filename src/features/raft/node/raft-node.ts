@@ -1,9 +1,9 @@
 /** Raft as the acceptor sees it: starts the Raft thread, passes requests to it, and stops it. */
 
-import { Worker } from 'node:worker_threads';
+import type { Worker } from 'node:worker_threads';
 import { systemFiles } from '../../../env/files.ts';
+import { newThread } from '../../../env/new-thread.ts';
 import { pause } from '../../../env/pauses.ts';
-import { threadUrl } from '../../../env/thread-url.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import type { Members } from '../core/raft-types.ts';
 import { RegionTasks } from '../data/region-tasks.ts';
@@ -41,7 +41,7 @@ export class RaftNode {
     const { ports } = tasks;
     const founding = this.founds ? { members: this.founds, data: await this.saveOldData(tasks, acceptor) } : null;
     const identity = { ...this.identity, group: { ...this.identity.group, shards } };
-    this.thread = new Worker(threadUrl('raft'), {
+    this.thread = newThread('raft', {
       ...{ name: 'skein-raft', trackUnmanagedFds: false, transferList: Object.values(ports) },
       workerData: {
         ...{ memory, ports, directory, identity, founding },

@@ -1,0 +1,127 @@
+/**
+ * What programs import from the package, in dist/library. It must survive a program's bundler: it names no file by a path, and takes the
+ * modules of Node.js without `require`.
+ *
+ *   index.cjs, index.mjs   src/embedded/package-entry.ts, for `require` and `import`
+ *   <name>.cjs, .mjs       src/embedded/exports/<name>.ts, as `skein-server/<name>`; its types are <name>.d.ts beside it
+ *   other .cjs files       the code, of which all exports share one copy. What only `import()` reaches is not read before it is needed
+ *   thread-code.cjs        the code of the threads, as text (src/embedded/packed-thread.ts)
+ */
+import { globSync, readFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { type OutputChunk, type Plugin, rolldown } from 'rolldown';
+import type { BuiltFile } from './build.ts';
+import { packageTypes } from './src/embedded/package-types.ts';
+import { buildPage } from './src/features/http/dashboard/page-build.ts';
+
+const PROJECT = import.meta.dirname;
+const EXPORTS = join(PROJECT, 'src/embedded/exports');
+
+/** The files of workers/ that the library starts. They cannot use top-level await. */
+const THREADS = ['embedded', 'journal', 'sync-lane', 'background'];
+
+/** Modules that every embedded server loads. With all that they import they are one file, because each file costs the start time. */
+const ALWAYS_LOADED = /\/(embedded-server|key-moves|replication-main|replication-worker)\.ts$/;
+
+/** The end of the names of the files behind `<name>.cjs` and `<name>.mjs`. */
+const INNER = '-exports';
+
+/** This runs before any other code. An old Node.js would fail somewhere in it, and print the line: pages of minified code. */
+const VERSION_CHECK = `{
+  const [major, minor] = process.versions.node.split('.').map(Number);
+  const message = 'Skein needs Node.js 22.12 or later; this is ' + process.versions.node + '.';
+  if (major < 22 || (major === 22 && minor < 12))
+    throw Object.assign(new Error(message), { code: 'SKEIN_UNSUPPORTED_RUNTIME' });
+}
+`;
+
+/** Returns the files of the library, with names from dist/. */
+export async function bundleForPrograms(): Promise<BuiltFile[]> {
+  const subpaths = globSync('*.ts', { cwd: EXPORTS, exclude: (name) => name.endsWith('.d.ts') })
+    .map((file) => basename(file, '.ts'))
+    .sort();
+  const entries = Object.fromEntries(subpaths.map((name) => [name + INNER, join(EXPORTS, `${name}.ts`)]));
+  const withoutFiles = withoutPaths(await buildPage());
+  const [library, threads] = await Promise.all([
+    chunksOf({ [`index${INNER}`]: join(PROJECT, 'src/embedded/package-entry.ts'), ...entries }, withoutFiles, true),
+    chunksOf(Object.fromEntries(THREADS.map((name) => [name, join(PROJECT, `workers/${name}.ts`)])), withoutFiles),
+  ]);
+  const threadCode = Object.fromEntries(threads.map(({ fileName, code }) => [`./${fileName}`, code]));
+  const files = [
+    ...library.map(({ fileName, code, isEntry }) => ({ name: fileName, text: isEntry ? VERSION_CHECK + code : code })),
+    ...library.filter(({ isEntry }) => !isEntry).map((chunk) => sourceMapOf(chunk, '')),
+    ...library.filter(({ isEntry }) => isEntry).flatMap(outerFiles),
+    ...subpaths.map((name) => ({ name: `${name}.d.ts`, text: readFileSync(join(EXPORTS, `${name}.d.ts`), 'utf8') })),
+    { name: 'thread-code.cjs', text: `module.exports = ${JSON.stringify(threadCode)};\n` },
+    ...threads.map((chunk) => sourceMapOf(chunk, 'threads/')),
+  ];
+  return [
+    ...files.map(({ name, text }) => ({ name: `library/${name}`, text: ascii(text) })),
+    { name: 'skein.d.ts', text: packageTypes() },
+  ];
+}
+
+async function chunksOf(input: Record<string, string>, plugin: Plugin, isForProgram = false): Promise<OutputChunk[]> {
+  const { peerDependencies = {} } = JSON.parse(readFileSync(join(PROJECT, 'package.json'), 'utf8')) as {
+    peerDependencies?: Record<string, string>;
+  };
+  const peers = Object.keys(peerDependencies);
+  const build = await rolldown({
+    input,
+    platform: 'node',
+    transform: { target: 'node22.12', define: { 'import.meta.filename': '""' } },
+    external: (id) => id.startsWith('node:') || id === './thread-code.cjs' || peers.includes(id.split('/')[0]),
+    plugins: isForProgram ? [plugin, BUILTINS_WITHOUT_REQUIRE] : [plugin],
+  });
+  const { output } = await build.generate({
+    ...{ format: 'cjs', exports: 'named', esModule: false, strict: true, dynamicImportInCjs: false },
+    ...{ entryFileNames: '[name].cjs', chunkFileNames: '[name]-[hash].cjs' },
+    ...{ minify: true, sourcemap: 'hidden', sourcemapExcludeSources: true },
+    // The small threads must not load the whole server, so their chunks are left to the bundler.
+    codeSplitting: { groups: isForProgram ? [{ name: 'server', test: ALWAYS_LOADED }] : [] },
+  });
+  await build.close();
+  const chunks = output.filter((part) => part.type === 'chunk');
+  const withPath = chunks.find(({ code }) => /\b__filename\b|import\.meta/.test(code));
+  if (withPath !== undefined) throw new Error(`${withPath.fileName} uses its own path, which a bundler changes`);
+  return chunks;
+}
+
+/** Replaces the two modules that find files by their paths. */
+function withoutPaths(page: readonly BuiltFile[]): Plugin {
+  return {
+    name: 'without paths',
+    resolveId: (id) => (id.endsWith('/new-thread.ts') ? join(PROJECT, 'src/embedded/packed-thread.ts') : null),
+    load: (id) =>
+      id.endsWith('page-source.ts') ? `export const pageSource = async () => ${JSON.stringify(page)};` : null,
+  };
+}
+
+/** A bundle in the form of an ES module has no `require`. Lines keep their numbers, so the source map stays true. */
+const BUILTINS_WITHOUT_REQUIRE: Plugin = {
+  name: 'builtins without require',
+  renderChunk: (code) => ({ code: code.replaceAll('require("node:', 'process.getBuiltinModule("node:'), map: null }),
+};
+
+/**
+ * Returns the two files that package.json names for an export. Runtimes and bundlers disagree about what `import` makes of a CommonJS module
+ * with a default export, so it is spelled out. If there is only a default export, `require` returns that, as it does for a class in CommonJS.
+ */
+function outerFiles({ fileName, exports }: OutputChunk): BuiltFile[] {
+  const name = fileName.slice(0, -`${INNER}.cjs`.length);
+  const required = exports.join() === 'default' ? 'all.default' : '{ __esModule: true, ...all }';
+  const imported = exports.map((one) => `export ${one === 'default' ? one : `const ${one} =`} all.${one};\n`);
+  return [
+    { name: `${name}.cjs`, text: `const all = require('./${fileName}');\nmodule.exports = ${required};\n` },
+    { name: `${name}.mjs`, text: `import all from './${fileName}';\n${imported.join('')}` },
+  ];
+}
+
+function sourceMapOf({ fileName, map }: OutputChunk, directory: string): BuiltFile {
+  return { name: `${directory}${fileName}.map`, text: String(map ?? '{}') };
+}
+
+/** V8 keeps a text with a single other character in twice the memory. */
+function ascii(text: string): string {
+  return text.replace(/[^\0-\x7f]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
+}

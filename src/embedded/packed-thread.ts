@@ -1,0 +1,51 @@
+/**
+ * Starts the threads of the library in the package, where it replaces src/env/new-thread.ts (build-library.ts). Their code is text in a
+ * module, so a program's bundler takes it along unchanged, and no file is needed at run time.
+ */
+import { Worker, type WorkerOptions } from 'node:worker_threads';
+
+declare const __dirname: string | undefined;
+declare function require(name: './thread-code.cjs'): Readonly<Record<string, string>>;
+
+/**
+ * What each thread runs first: a loader for CommonJS modules that are given as text. It is text itself, because a bundler would rewrite a
+ * function. The modules get their file names only for stack traces, whose source maps lie there unless the program is bundled.
+ */
+const LOADER = `
+const threads = process.getBuiltinModule('node:worker_threads');
+const { compileFunction } = process.getBuiltinModule('node:vm');
+const { code, entry, directory, workerData } = threads.workerData;
+const loaded = new Map([
+  ['./thread-code.cjs', { exports: code }],
+  ['node:worker_threads', { exports: { ...threads, workerData } }],
+]);
+function load(name) {
+  if (loaded.has(name)) return loaded.get(name).exports;
+  if (name.startsWith('node:')) return process.getBuiltinModule(name);
+  const module = { exports: {} };
+  loaded.set(name, module);
+  const options = { filename: directory + '/threads' + name.slice(1) };
+  const run = compileFunction(code[name], ['module', 'exports', 'require', '__dirname'], options);
+  run(module, module.exports, load, directory);
+  return module.exports;
+}
+load(entry);
+`;
+
+/** Starts a thread that runs `workers/<name>.ts`. Throws if the system refuses it; later failures are 'error' events of the thread. */
+export function newThread(name: string, options: WorkerOptions = {}): Worker {
+  const code = require('./thread-code.cjs');
+  const entry = `./${name}.cjs`;
+  if (code[entry] === undefined) throw new Error(`workers/${name}.ts is missing in THREADS of build-library.ts`);
+  const directory = typeof __dirname === 'string' ? __dirname : '';
+  const workerData = { code, entry, directory, workerData: options.workerData };
+  return new Worker(LOADER, { ...withoutProgramOptions(), ...options, eval: true, workerData });
+}
+
+/**
+ * Threads inherit the options of the program: its preloads and loaders would run in each of them, and may fail there. Under the permission
+ * model they must inherit, because the options are the permissions.
+ */
+function withoutProgramOptions(): WorkerOptions {
+  return process.permission === undefined ? { execArgv: [], env: { ...process.env, NODE_OPTIONS: '' } } : {};
+}

@@ -1,0 +1,23 @@
+/** Where the files of the page come from. In the package's library this module is replaced by their text (build-library.ts). */
+import { existsSync, readFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import type { PageFile } from './page-build.ts';
+
+/** Returns the files with these names. Rejects if the page can neither be found nor built. */
+export async function pageSource(names: readonly string[]): Promise<PageFile[]> {
+  return builtFiles(names) ?? buildFromSources();
+}
+
+/** Returns the files that build.ts has put into the package, or null if the server runs from source. */
+function builtFiles(names: readonly string[]): PageFile[] | null {
+  const pathOf = (name: string) => fileURLToPath(new URL(`../../dashboard/${name}`, import.meta.url));
+  if (!existsSync(pathOf('dashboard.js'))) return null;
+  return names.map((name) => ({ name, text: readFileSync(pathOf(name), 'utf8') }));
+}
+
+async function buildFromSources(): Promise<PageFile[]> {
+  // The name is computed, so that a bundle of the server does not contain the bundler.
+  const { href } = new URL('page-build.ts', import.meta.url);
+  const { buildPage } = (await import(href)) as typeof import('./page-build.ts');
+  return buildPage();
+}
