@@ -1,0 +1,69 @@
+/** Histories of attached threads and of socket clients together are linearizable. */
+import { afterAll, afterEach, expect, test } from 'vitest';
+import type { Db } from '../../../src/embedded/db/db-api.ts';
+import { createServer } from '../../../src/embedded/embedded-server.ts';
+import { seedOf } from '../../support/property-seed.ts';
+import { ReplyError } from '../../support/reply-reader.ts';
+import { type Command, RespClient } from '../../support/resp-client.ts';
+import { dice, groupCommand, longValueCommand, type Race, singleKeyCommand } from '../checkers/concurrent-clients.ts';
+import { expectLinearizable, History } from '../checkers/history.ts';
+import type { StringOperation } from '../checkers/string-model.ts';
+import { endThreads, removeThreadFile, TestThread } from './test-thread.ts';
+
+const ROUNDS = Number(process.env['THREAD_RACE_ROUNDS'] ?? 2);
+const SEED = seedOf('THREAD_RACE_SEED');
+const KEYS = ['a', 'b', 'c'];
+const THREADS = 3;
+const SOCKETS = 2;
+
+afterEach(endThreads);
+afterAll(removeThreadFile);
+
+/** Runs the commands, each read several times because reads are so much faster. Its times count from `originMs`. */
+function record(db: Db, client: number, commands: Command[], originMs: number) {
+  const now = (): number => performance.now() + (performance.timeOrigin - originMs);
+  return commands
+    .flatMap((input) => (/^M?GET$/.test(String(input[0])) ? [input, input, input] : [input]))
+    .map((input) => {
+      const callMs = now();
+      try {
+        const output = db.call(input);
+        return { client, callMs, returnMs: now(), input, output };
+      } catch (error) {
+        return { client, callMs, returnMs: now(), input, errorText: (error as Error).message };
+      }
+    });
+}
+
+const KINDS: [name: string, commands: number, make: () => Race['command'], groupOf?: () => string][] = [
+  ['single keys', 300, () => singleKeyCommand(KEYS)],
+  ['keys of several shards', 150, () => groupCommand(KEYS), () => 'all'],
+  ['long values', 25, () => longValueCommand(KEYS, 150_000)],
+];
+
+test.each([false, true])('with ownThread: %s', async (ownThread) => {
+  await using server = await createServer({ shards: 4, ownThread });
+  const threads = Array.from({ length: THREADS }, () => new TestThread(server.share()));
+  await Promise.all(threads.map((thread) => thread.run((db) => db.dbsize())));
+  const sockets = await Promise.all(Array.from({ length: SOCKETS }, () => RespClient.connect(server.port)));
+  for (let round = 0; round < ROUNDS; round++)
+    for (const [name, count, make, groupOf] of KINDS) {
+      await server.flush();
+      const roll = dice(SEED + round);
+      const next = make();
+      const commandsOf = (client: number): Command[] => Array.from({ length: count }, () => next(roll, client));
+      const history = new History();
+      const [recorded] = await Promise.all([
+        Promise.all(threads.map((one, i) => one.run(record, SOCKETS + i, commandsOf(i), performance.timeOrigin))),
+        ...sockets.map(async (socket, i) => {
+          for (const command of commandsOf(i)) await history.run(i, socket, [command]);
+        }),
+      ]);
+      const ofThreads = recorded
+        .flat()
+        .map(({ errorText, ...op }) => (errorText === undefined ? op : { ...op, output: new ReplyError(errorText) }));
+      const operations = [...history.operations, ...(ofThreads as StringOperation[])];
+      expect(() => expectLinearizable(operations, groupOf), `${name}, seed ${SEED + round}`).not.toThrow();
+    }
+  for (const socket of sockets) socket.close();
+});

@@ -1,0 +1,170 @@
+/** Threads die in the middle of calls: no latch stays stuck, no shard is damaged, and no acknowledged write is lost. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, afterEach, expect, onTestFinished, test } from 'vitest';
+import type { Db } from '../../../src/embedded/db/db-api.ts';
+import { type EmbeddedServer, startInThisThread } from '../../../src/embedded/embedded-server.ts';
+import type { ServerOptions } from '../../../src/embedded/program-api.ts';
+import { seedOf } from '../../support/property-seed.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+import { dice } from '../checkers/concurrent-clients.ts';
+import { endThreads, removeThreadFile, sharedWords, TestThread, THREAD_FILE } from './test-thread.ts';
+
+const TERMINATIONS = Number(process.env['TERMINATIONS'] ?? 24);
+const SEED = seedOf('TERMINATION_SEED');
+const LANES = 2;
+/** The words that a working thread writes. */
+const ACKNOWLEDGED = 0;
+const HAS_BEGUN = 1;
+
+afterEach(endThreads);
+afterAll(removeThreadFile);
+
+async function start(options: ServerOptions = {}): Promise<EmbeddedServer> {
+  const server = await startInThisThread({ 'enable-debug-command': 'yes', ...options });
+  onTestFinished(() => server.close());
+  return server;
+}
+
+/** Works until the thread is terminated. It throws if it reads something that no whole write has left. */
+function work(db: Db, words: Int32Array, counter: string, readShare: number): void {
+  for (let round = 0; ; round++) {
+    if (round === 1) {
+      Atomics.store(words, 1, 1);
+      Atomics.notify(words, 1);
+    }
+    if (round === 0 || Math.random() >= readShare) {
+      const [count] = db.multi().incr(counter).incr('total').incr('total again').exec();
+      Atomics.store(words, 0, Number(count));
+      // This is longer than a ring, so the thread may die when half of it is sent.
+      if (Math.random() < 0.3) db.set('long', Buffer.alloc(300_000, round));
+    }
+    const [total, again] = db.mget('total', 'total again');
+    if (total !== again) throw new Error(`half a transaction: ${total} and ${again}`);
+    if (new Set(db.hvals('hash')).size !== 1) throw new Error('half an HSET');
+    const long = db.buffers.get('long')!;
+    if (!long.subarray(1).equals(long.subarray(0, -1))) throw new Error('half a SET');
+    db.keys('none*');
+  }
+}
+
+function rewriteHash(db: Db, value: number): void {
+  db.call('HSET', 'hash', ...Array.from({ length: 200 }, (_, i) => [`field ${i}`, `${value}`]).flat());
+}
+
+test(`${TERMINATIONS} terminations in the middle of calls`, async () => {
+  const dir = mkdtempSync(join(tmpdir(), 'skein-terminations-'));
+  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  const options = { dir, shards: 2, appendonly: true, 'durability-rule': ['long none', 'hash none'] };
+  const server = await start(options);
+  const { db } = server;
+  for (let i = 0; i < 2000; i++) db.set(`filler ${i}`, i);
+  db.set('long', Buffer.alloc(300_000));
+  rewriteHash(db, 0);
+  const roll = dice(SEED);
+  const acknowledged: number[] = [];
+
+  async function terminateOne(number: number): Promise<void> {
+    const words = sharedWords(2);
+    const thread = new TestThread(server.share());
+    const working = thread.run(work, words, `counter ${number}`, [0, 0.9, 1][number % 3]);
+    await Promise.race([Atomics.waitAsync(words, HAS_BEGUN, 0).value, working]);
+    for (let turns = roll(30); turns > 0; turns--) await new Promise(setImmediate);
+    void thread.worker.terminate();
+    // If the thread has died in a read, this returns only because the proof of its death needs no event loop here.
+    rewriteHash(db, number);
+    await expect(working).rejects.toThrow('the thread has ended');
+    acknowledged[number] = words[ACKNOWLEDGED];
+  }
+
+  let next = 0;
+  await Promise.all(
+    Array.from({ length: LANES }, async () => {
+      while (next < TERMINATIONS) await terminateOne(next++);
+    }),
+  );
+  await waitUntil('all slots are free', () => server.attachedThreads.count === 0);
+  console.log(`${TERMINATIONS} terminations, ${server.attachedThreads.deathsInReads} with a raised flag`);
+  // The next test makes sure of that case in a short run.
+  if (TERMINATIONS >= 1000) expect(server.attachedThreads.deathsInReads).toBeGreaterThan(TERMINATIONS / 50);
+  expect(await db.async.call('DEBUG', 'CHECK')).toBe('OK');
+  expect(db.call('CLIENT', 'LIST')).not.toContain('name=thread-');
+  await server.close();
+
+  const restarted = (await start(options)).db;
+  const counts = acknowledged.map((_, number) => Number(restarted.get(`counter ${number}`)));
+  // The last transaction of a thread may have run without its reply being seen.
+  expect(counts.filter((count, i) => count !== acknowledged[i] && count !== acknowledged[i] + 1)).toEqual([]);
+  const total = String(counts.reduce((sum, count) => sum + count));
+  expect(restarted.mget('total', 'total again')).toEqual([total, total]);
+});
+
+/** Runs the statements `inRead` while this thread's flag is raised: the handler of KEYS calls `Array.prototype.push`. */
+function stopInRead(db: Db, words: Int32Array, inRead: string): void {
+  const stop = new Function('words', inRead);
+  db.keys('*');
+  const { push } = Array.prototype;
+  Array.prototype.push = function (...items: unknown[]): number {
+    if (typeof items[0] === 'number') {
+      Array.prototype.push = push;
+      Atomics.store(words, 0, 1);
+      stop(words);
+    }
+    return push.apply(this, items);
+  };
+  db.keys('*');
+}
+
+const AWAIT_SIGNAL = 'Atomics.wait(words, 1, 0);';
+
+test.each([
+  ['terminate()', 'for (;;);'],
+  ['process.exit()', `${AWAIT_SIGNAL} process.exit();`],
+  ['a full heap', `${AWAIT_SIGNAL} for (let all = []; ; ) all = [all, new Array(10000).fill(0.5)];`],
+])('a write that waits for a reader goes on when that ends by %s', async (how, inRead) => {
+  const server = await start();
+  server.db.set('key', 'old');
+  const words = sharedWords(2);
+  const thread = new TestThread(server.share(), { resourceLimits: { maxOldGenerationSizeMb: 48 } });
+  void thread.run(stopInRead, words, inRead);
+  await waitUntil('the thread reads', () => words[0] === 1);
+  if (how === 'terminate()') void thread.worker.terminate();
+  Atomics.store(words, 1, 1);
+  Atomics.notify(words, 1);
+  expect(server.db.set('key', 'new')).toBe('OK');
+  await waitUntil('the slot is free', () => server.attachedThreads.count === 0);
+  expect(server.attachedThreads.deathsInReads).toBe(1);
+});
+
+test('a nested thread that dies in a read with its parent stops no write', async () => {
+  const server = await start();
+  server.db.set('key', 'old');
+  const words = sharedWords(2);
+  const parent = new TestThread(server.share());
+  await parent.run(
+    (_, file, message) => {
+      const { Worker, workerData } = process.getBuiltinModule('node:worker_threads');
+      new Worker(file, { workerData }).on('error', () => {}).postMessage(message);
+    },
+    THREAD_FILE,
+    { source: String(stopInRead), args: [words, 'for (;;);'] },
+  );
+  await waitUntil('the thread reads', () => words[0] === 1);
+  void parent.worker.terminate();
+  expect(server.db.set('key', 'new')).toBe('OK');
+  await waitUntil('the slots are free', () => server.attachedThreads.count === 0);
+  expect(server.attachedThreads.deathsInReads).toBe(1);
+});
+
+test('a slow reader is waited for, and sees nothing of the write that waits', async () => {
+  const server = await start();
+  server.db.set('key', 'old');
+  const words = sharedWords(2);
+  const reading = new TestThread(server.share()).run(stopInRead, words, 'Atomics.wait(words, 1, 0, 700); words[1] = 1;');
+  await waitUntil('the thread reads', () => words[0] === 1);
+  server.db.flushall();
+  expect(words[1]).toBe(1);
+  await reading;
+  expect(server.attachedThreads.deathsInReads).toBe(0);
+});

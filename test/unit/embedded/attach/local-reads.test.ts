@@ -1,0 +1,165 @@
+/**
+ * Every command that an attached thread runs itself leaves the server's memory as it was, and replies what the server replies. The reader is in
+ * the server's thread here, so nothing else runs between two looks at the memory.
+ */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { crc32 } from 'node:zlib';
+import { expect, onTestFinished, test } from 'vitest';
+import { Doorbell } from '../../../../native-free-shm/doorbell.ts';
+import { CONTROL } from '../../../../src/embedded/attach/link-memory.ts';
+import { LocalReads, runsLocally } from '../../../../src/embedded/attach/local-reads.ts';
+import { ReadReporter } from '../../../../src/embedded/attach/read-reports.ts';
+import { replyValue } from '../../../../src/embedded/db/reply-values.ts';
+import { Request } from '../../../../src/embedded/db/request.ts';
+import { startInThisThread } from '../../../../src/embedded/embedded-server.ts';
+import type { ServerOptions } from '../../../../src/embedded/program-api.ts';
+import { COMMANDS } from '../../../../src/features/list.ts';
+import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
+import { CommandGenerator } from '../../../e2e/fuzz/command-generator.ts';
+import { PREFIXES, samplesOf, TAGS, TYPES } from '../../../e2e/fuzz/sample-keys.ts';
+import { seedOf } from '../../../support/property-seed.ts';
+import { waitUntil } from '../../../support/wait-until.ts';
+
+const ROUNDS = Number(process.env['LOCAL_READ_ROUNDS'] ?? 4);
+const LINES_PER_COMMAND = 12;
+const LEFT_TO_SERVER = Symbol('left to the server');
+/** The data of these tests lies in the first bytes of the pool, and the rest of a large buffer has no pages yet. */
+const MAX_CHECKED_BYTES = 8 * 2 ** 20;
+
+function buffersIn(value: unknown): SharedArrayBuffer[] {
+  if (value instanceof SharedArrayBuffer) return [value];
+  return typeof value === 'object' && value !== null ? Object.values(value).flatMap(buffersIn) : [];
+}
+
+function outcome(run: () => unknown): unknown {
+  try {
+    return run();
+  } catch (error) {
+    return { error: (error as Error).message };
+  }
+}
+
+async function start(options: ServerOptions = {}) {
+  const server = await startInThisThread(options);
+  const { admission, lifeline } = server.attachedThreads.admitProgram();
+  onTestFinished(() => server.close().finally(() => lifeline.close()));
+  const bell = new Doorbell(new Int32Array(admission.control), CONTROL.doorbell);
+  const reads = new LocalReads(admission, new ReadReporter(admission.slot, bell), () => server.clock.now());
+  const buffers = [...new Set(buffersIn([admission.shared, admission.journal, admission.settings, admission.time]))];
+  const views = buffers.map((one) => new Uint8Array(one, 0, Math.min(one.byteLength, MAX_CHECKED_BYTES)));
+  const read = (...words: string[]): unknown => {
+    const request = new Request();
+    request.addCommand(words);
+    if (!reads.run(COMMANDS.lookupOwn(request.args)!, request.args, 0)) return LEFT_TO_SERVER;
+    return outcome(() => replyValue(reads.reply.buf, 0, false));
+  };
+  return { server, db: server.db, read, checksums: () => views.map((view) => crc32(view)) };
+}
+
+test('no local read changes a byte of the server, and each gives the reply of the server', async () => {
+  const { server, db, read, checksums } = await start({ shards: 2, 'maxmemory-policy': 'allkeys-lfu' });
+  await server.clock.freeze();
+  const choice = new SeededChoice(seedOf('LOCAL_READ_SEED'));
+  const generator = new CommandGenerator(choice, { values: [''], libraries: '', scriptSha: '' });
+  const commands = COMMANDS.byId.filter(runsLocally);
+  const answered = new Set<string>();
+  for (let round = 0; round < ROUNDS; round++) {
+    for (const type of TYPES)
+      for (const key of PREFIXES.flatMap((prefix) => TAGS.map((tag) => prefix + type + tag)))
+        for (const words of choice.one(samplesOf(type, key))) db.call(words);
+    db.set('plain:string{a}', 'long'.repeat(round % 2 === 0 ? 1 : 20_000));
+    // The tables are left in the middle of their growth.
+    for (let i = 0; i < 150; i++) db.set(`filler ${round} ${i}`, i);
+    if (round % 2 === 1) db.pfcount('plain:hyperloglog{a}');
+    const lines = commands.flatMap((command) => Array.from({ length: LINES_PER_COMMAND }, () => generator.line(command)));
+    lines.push(['PFCOUNT', 'plain:hyperloglog{a}'], ['GET', 'plain:string{a}']);
+    const before = checksums();
+    const results = lines.map((words) => read(...words));
+    expect(checksums()).toEqual(before);
+    for (const [i, words] of lines.entries()) {
+      if (results[i] === LEFT_TO_SERVER) continue;
+      answered.add(words[0]);
+      if (/RAND/.test(words[0]) || words.includes('BLOCK')) continue;
+      expect(results[i], words.join(' ')).toEqual(outcome(() => db.call(words)));
+    }
+  }
+  expect(commands.length).toBeGreaterThan(90);
+  expect(commands.map(({ ownName }) => String(ownName)).filter((name) => !answered.has(name))).toEqual([]);
+});
+
+test('that check sees the smallest changes that reads of the server make', async () => {
+  const { server, db, read, checksums } = await start({ 'maxmemory-policy': 'allkeys-lfu' });
+  await server.clock.freeze();
+  db.set('key', 'value');
+  db.pfadd('visitors', 'a');
+  db.exists('key');
+  const untouched = checksums();
+  db.get('key');
+  const touched = checksums();
+  expect(touched.filter((sum, i) => sum !== untouched[i]).length).toBeGreaterThan(0);
+  expect(read('PFCOUNT', 'visitors')).toBe(LEFT_TO_SERVER);
+  expect(checksums()).toEqual(touched);
+  expect([db.pfcount('visitors'), read('PFCOUNT', 'visitors')]).toEqual([1, 1]);
+});
+
+test('what has expired is never read, and never removed', async () => {
+  const { server, db, read, checksums } = await start({ 'enable-debug-command': 'yes' });
+  await db.async.call('DEBUG', 'SET-ACTIVE-EXPIRE', 0);
+  await server.clock.freeze();
+  db.call('SET', 'key', 'value', 'PX', 100);
+  db.call('HSET', 'hash', 'gone', 1, 'kept', 2);
+  db.call('HPEXPIRE', 'hash', 100, 'FIELDS', 1, 'gone');
+  expect([read('PTTL', 'key'), read('HLEN', 'hash')]).toEqual([100, 2]);
+  await server.clock.advance(100);
+  db.set('other', 1);
+  const before = checksums();
+  expect([read('GET', 'key'), read('HGETALL', 'hash')].map((one) => one ?? LEFT_TO_SERVER)).toEqual([
+    LEFT_TO_SERVER,
+    LEFT_TO_SERVER,
+  ]);
+  expect(checksums()).toEqual(before);
+  expect(db.hgetall('hash')).toEqual({ kept: '2' });
+  expect(read('GET', 'key')).toBe(null);
+  expect(db.dbsize()).toBe(3);
+});
+
+test('a change that is not durable yet is left to the server, and other keys are not', async () => {
+  const dir = mkdtempSync(join(tmpdir(), 'skein-local-reads-'));
+  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  const { server, db, read } = await start({ dir, appendonly: true, appendfsync: 'always' });
+  await db.async.mset({ key: 'old', other: 'kept' });
+  // A direct command has run when this returns, and its record is not even written.
+  const flushed = server.flush();
+  expect([read('GET', 'key'), read('DBSIZE')]).toEqual([LEFT_TO_SERVER, LEFT_TO_SERVER]);
+  await flushed;
+  await db.async.set('other', 'kept');
+  expect([read('GET', 'key'), read('GET', 'other')]).toEqual([null, 'kept']);
+});
+
+test('reads wait at the server while all commands are paused, but not while only writes are', async () => {
+  const { db, read } = await start();
+  db.set('key', 'value');
+  await db.async.call('CLIENT', 'PAUSE', 600_000, 'WRITE');
+  expect(read('GET', 'key')).toBe('value');
+  await db.async.call('CLIENT', 'PAUSE', 600_000, 'ALL');
+  expect(read('GET', 'key')).toBe(LEFT_TO_SERVER);
+});
+
+test('a reply over the limit is left to the server', async () => {
+  const { db, read } = await start({ 'client-output-buffer-limit': 'normal 1mb 0 0' });
+  db.sadd('set', 'member');
+  expect(read('SRANDMEMBER', 'set', '-1000000')).toBe(LEFT_TO_SERVER);
+  expect(read('SRANDMEMBER', 'set', '-2')).toEqual(['member', 'member']);
+});
+
+test('local reads count in INFO, and as uses for eviction', async () => {
+  const { server, db, read } = await start({ 'maxmemory-policy': 'allkeys-lru' });
+  db.mset({ used: 1, unused: 1 });
+  await server.clock.advance(3_600_000);
+  expect([read('GET', 'used'), read('GET', 'missing')]).toEqual(['1', null]);
+  await waitUntil('the server knows', () => /keyspace_hits:1\r\nkeyspace_misses:1\r/.test(String(db.call('INFO'))));
+  expect(db.call('OBJECT', 'IDLETIME', 'used')).toBeLessThan(1800);
+  expect(db.call('OBJECT', 'IDLETIME', 'unused')).toBeGreaterThan(1800);
+});
