@@ -18,6 +18,7 @@ import { ConnectionStream } from './adapters/connection-stream.ts';
 import { linkInThread, servePort } from './adapters/pipe-links.ts';
 import { checkCanAttach } from './attach/attach.ts';
 import { AttachedThreads } from './attach/attached-threads.ts';
+import { serverClosed } from './attach/server-link.ts';
 import { ClockEffects } from './clock-effects.ts';
 import { createDb } from './db/create-db.ts';
 import type { Db } from './db/db-api.ts';
@@ -130,8 +131,8 @@ export class EmbeddedServer implements SkeinServer {
 
   /** The first use makes the latches wait for attached readers. */
   get attachedThreads(): AttachedThreads {
-    const worker = this.running;
-    return (this.threads ??= new AttachedThreads(this.embeddedHost, worker));
+    if (this.embeddedHost.hasEnded) throw serverClosed();
+    return (this.threads ??= new AttachedThreads(this.embeddedHost, this.worker));
   }
 
   share(): SharedServer {

@@ -160,7 +160,8 @@ export class LocalReads {
     if (isJournalled && !this.isDurable(command, args)) return false;
     command.run!(ctx, args, reply);
     if (ctx.large.active) ctx.large.finish(reply);
-    return !reply.isCut;
+    // A reply over the limit may have stopped unfinished.
+    return !reply.isCut && reply.pos <= reply.max;
   }
 
   /** Returns true if all changes that the command can show are as durable as the policies require (rule "replies wait for their keys"). */

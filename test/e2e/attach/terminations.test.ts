@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, expect, onTestFinished, test } from 'vitest';
+import { checkMemory } from '../../../native-free-shm/memory-checker.ts';
 import type { Db } from '../../../src/embedded/db/db-api.ts';
 import { type EmbeddedServer, startInThisThread } from '../../../src/embedded/embedded-server.ts';
 import type { ServerOptions } from '../../../src/embedded/program-api.ts';
@@ -90,7 +91,9 @@ test(`${TERMINATIONS} terminations in the middle of calls`, async () => {
   if (TERMINATIONS >= 1000) expect(server.attachedThreads.deathsInReads).toBeGreaterThan(TERMINATIONS / 50);
   expect(await db.async.call('DEBUG', 'CHECK')).toBe('OK');
   expect(db.call('CLIENT', 'LIST')).not.toContain('name=thread-');
+  const { shared } = server['worker'].start;
   await server.close();
+  for (const { arena } of shared.shards) checkMemory(arena);
 
   const restarted = (await start(options)).db;
   const counts = acknowledged.map((_, number) => Number(restarted.get(`counter ${number}`)));

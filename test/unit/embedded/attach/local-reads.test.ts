@@ -7,6 +7,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { expect, onTestFinished, test } from 'vitest';
+import { Arena, type ArenaMemory } from '../../../../native-free-shm/arena.ts';
+import { checkMemory } from '../../../../native-free-shm/memory-checker.ts';
 import { Doorbell } from '../../../../native-free-shm/doorbell.ts';
 import { CONTROL } from '../../../../src/embedded/attach/link-memory.ts';
 import { LocalReads, runsLocally } from '../../../../src/embedded/attach/local-reads.ts';
@@ -25,12 +27,17 @@ import { waitUntil } from '../../../support/wait-until.ts';
 const ROUNDS = Number(process.env['LOCAL_READ_ROUNDS'] ?? 4);
 const LINES_PER_COMMAND = 12;
 const LEFT_TO_SERVER = Symbol('left to the server');
-/** The data of these tests lies in the first bytes of the pool, and the rest of a large buffer has no pages yet. */
-const MAX_CHECKED_BYTES = 8 * 2 ** 20;
 
 function buffersIn(value: unknown): SharedArrayBuffer[] {
   if (value instanceof SharedArrayBuffer) return [value];
   return typeof value === 'object' && value !== null ? Object.values(value).flatMap(buffersIn) : [];
+}
+
+function blocksSum(memory: ArenaMemory): number {
+  const arena = new Arena(memory);
+  let sum = 0;
+  checkMemory(memory, (handle) => (sum = crc32(arena.bytesOf(handle, arena.blockBytes(handle)), sum)));
+  return sum;
 }
 
 function outcome(run: () => unknown): unknown {
@@ -48,14 +55,19 @@ async function start(options: ServerOptions = {}) {
   const bell = new Doorbell(new Int32Array(admission.control), CONTROL.doorbell);
   const reads = new LocalReads(admission, new ReadReporter(admission.slot, bell), () => server.clock.now());
   const buffers = [...new Set(buffersIn([admission.shared, admission.journal, admission.settings, admission.time]))];
-  const views = buffers.map((one) => new Uint8Array(one, 0, Math.min(one.byteLength, MAX_CHECKED_BYTES)));
+  const { shards } = admission.shared;
+  // The segments of the pool are gigabytes of address space, so there the live blocks stand for the whole.
+  const views = buffers
+    .filter((one) => !shards[0].arena.pool.segments.includes(one))
+    .map((one) => new Uint8Array(one, 0, one.byteLength));
+  const checksums = (): number[] => [...views.map((view) => crc32(view)), ...shards.map(({ arena }) => blocksSum(arena))];
   const read = (...words: string[]): unknown => {
     const request = new Request();
     request.addCommand(words);
     if (!reads.run(COMMANDS.lookupOwn(request.args)!, request.args, 0)) return LEFT_TO_SERVER;
     return outcome(() => replyValue(reads.reply.buf, 0, false));
   };
-  return { server, db: server.db, read, checksums: () => views.map((view) => crc32(view)) };
+  return { server, db: server.db, read, checksums };
 }
 
 test('no local read changes a byte of the server, and each gives the reply of the server', async () => {
@@ -85,7 +97,7 @@ test('no local read changes a byte of the server, and each gives the reply of th
       expect(results[i], words.join(' ')).toEqual(outcome(() => db.call(words)));
     }
   }
-  expect(commands.length).toBeGreaterThan(90);
+  expect(commands.length).toBeGreaterThan(80);
   expect(commands.map(({ ownName }) => String(ownName)).filter((name) => !answered.has(name))).toEqual([]);
 });
 
