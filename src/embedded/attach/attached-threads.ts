@@ -47,6 +47,7 @@ export class AttachedThreads {
     });
     this.doorbell = new Doorbell(this.control, CONTROL.doorbell);
     this.doorbell.listen(host.guard(() => this.poll(), false));
+    worker.featureParts.push({ onWake: () => this.threads.forEach(({ reads }) => void reads.collectIfDue()) });
     host.atExit(() => this.close());
   }
 

@@ -20,9 +20,11 @@ import { SEVERAL_SHARDS, ShardRouter } from '../../engine/dispatch/shard-router.
 import { TOLERANCE_MS } from '../../engine/dispatch/shard-time.ts';
 import { systemFiles } from '../../env/files.ts';
 import { quickRandom32 } from '../../env/random.ts';
+import { COMMANDS } from '../../features/list.ts';
 import { Args } from '../../resp/args.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import { newConnectionLimits, OUTPUT_CLASS, readConnectionLimits } from '../../server/net/connection-limits.ts';
+import { commandsNamedBy } from '../../server/threads/command-names.ts';
 import { Journal } from '../../storage/journal/journal.ts';
 import { POLICY } from '../../storage/journal/journal-memory.ts';
 import { KeyUsage, USAGE } from '../../storage/keyspace/key-usage.ts';
@@ -62,8 +64,8 @@ export class LocalReads {
   private readonly flags: ReaderFlags;
   private readonly flagWord: number;
   private readonly wallMs: () => number;
-  /** The result of `runsLocally`, by the id of the command. */
-  private readonly isLocal: (boolean | undefined)[] = [];
+  /** True for the commands that this thread tries to run, by their id. */
+  private readonly isLocal: readonly boolean[];
 
   /** `wallMs` reads the clock of the server. */
   constructor({ shared, journal, settings, slot }: Admission, reporter: ReadReporter, wallMs: () => number) {
@@ -87,6 +89,9 @@ export class LocalReads {
     this.reply.resp = 3;
     this.settings = new SettingsStore(settings);
     this.settings.onChange(() => this.copySettings(limits, usage));
+    // The server does not know a renamed command by the name that the methods use, and has the error for that.
+    const { byId } = commandsNamedBy(COMMANDS, this.settings.text('rename-command'));
+    this.isLocal = byId.map((command) => runsLocally(command) && !(command.parent ?? command).isRenamed);
   }
 
   private copySettings(sizeLimits: SizeLimits, usage: KeyUsage): void {
@@ -102,7 +107,7 @@ export class LocalReads {
 
   /** Runs a command if this thread can. Returns false if the server has to. */
   run(command: Command, args: Args, db: number): boolean {
-    if (!(this.isLocal[command.id] ??= runsLocally(command)) || !command.arityFits(args.count)) return false;
+    if (!this.isLocal[command.id] || !command.arityFits(args.count)) return false;
     if (db >= this.ctx.spaces[0].databases || command.spec.readsUnnamedKeys?.(args)) return false;
     this.settings.refresh();
     args.located = 0;

@@ -69,6 +69,8 @@ export class ReadCollector {
   private readonly collected = REPORTED.map(() => 0);
   private readonly touches: RingReader;
   private timer: Timer | null = null;
+  /** The uptime of the last collection, in ms. */
+  private collectedMs = 0;
 
   constructor(slot: SlotMemory, worker: WorkerThread) {
     this.worker = worker;
@@ -84,12 +86,19 @@ export class ReadCollector {
     this.timer.unref();
   }
 
+  /** Collects without the timer, which cannot fire while the program calls `server.db` in a loop, and perhaps evicts keys. */
+  collectIfDue(): void {
+    if (Atomics.load(this.words, HAS_REPORT) === 0) return;
+    if (this.worker.host.clock.uptimeMs() >= this.collectedMs + COLLECT_MS) this.collect();
+  }
+
   collect(): void {
     const { worker, collected } = this;
     this.timer?.close();
     this.timer = null;
     Atomics.store(this.words, HAS_REPORT, 0);
     worker.readClock();
+    this.collectedMs = worker.host.clock.uptimeMs();
     for (const [i, counter] of REPORTED.entries()) {
       const count = this.counters[counter];
       worker.counters[counter] += count - collected[i];

@@ -11,10 +11,10 @@ const TOO_MANY_CLIENTS = Buffer.from('-ERR max number of clients reached\r\n');
 
 export class ServedThread {
   readonly slot: SlotMemory;
+  readonly reads: ReadCollector;
   private readonly worker: WorkerThread;
   private readonly name: string;
   private readonly channels: Channels;
-  private readonly reads: ReadCollector;
   private readonly bell: { ring(): void };
 
   /** CLIENT LIST shows `name` for the thread's connections. */

@@ -15,6 +15,7 @@ import { LocalReads, runsLocally } from '../../../../src/embedded/attach/local-r
 import { ReadReporter } from '../../../../src/embedded/attach/read-reports.ts';
 import { replyValue } from '../../../../src/embedded/db/reply-values.ts';
 import { Request } from '../../../../src/embedded/db/request.ts';
+import { directCommand, runDirectly } from '../../../../src/embedded/direct-commands.ts';
 import { startInThisThread } from '../../../../src/embedded/embedded-server.ts';
 import type { ServerOptions } from '../../../../src/embedded/program-api.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
@@ -124,30 +125,36 @@ test('what has expired is never read, and never removed', async () => {
   db.call('HSET', 'hash', 'gone', 1, 'kept', 2);
   db.call('HPEXPIRE', 'hash', 100, 'FIELDS', 1, 'gone');
   expect([read('PTTL', 'key'), read('HLEN', 'hash')]).toEqual([100, 2]);
-  await server.clock.advance(100);
-  db.set('other', 1);
+  server['embeddedHost'].clock.write(server.clock.now() + 100, true, true);
   const before = checksums();
-  expect([read('GET', 'key'), read('HGETALL', 'hash')].map((one) => one ?? LEFT_TO_SERVER)).toEqual([
-    LEFT_TO_SERVER,
-    LEFT_TO_SERVER,
-  ]);
+  expect([read('GET', 'key'), read('HGETALL', 'hash')]).toEqual([LEFT_TO_SERVER, LEFT_TO_SERVER]);
   expect(checksums()).toEqual(before);
   expect(db.hgetall('hash')).toEqual({ kept: '2' });
+  // That command has brought the shard to the new time.
   expect(read('GET', 'key')).toBe(null);
-  expect(db.dbsize()).toBe(3);
+  expect(db.dbsize()).toBe(2);
 });
 
 test('a change that is not durable yet is left to the server, and other keys are not', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'skein-local-reads-'));
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
   const { server, db, read } = await start({ dir, appendonly: true, appendfsync: 'always' });
-  await db.async.mset({ key: 'old', other: 'kept' });
-  // A direct command has run when this returns, and its record is not even written.
-  const flushed = server.flush();
-  expect([read('GET', 'key'), read('DBSIZE')]).toEqual([LEFT_TO_SERVER, LEFT_TO_SERVER]);
-  await flushed;
   await db.async.set('other', 'kept');
-  expect([read('GET', 'key'), read('GET', 'other')]).toEqual([null, 'kept']);
+  const worker = server['worker'];
+  const [journal] = worker.durability.journals;
+  let value = 0;
+  // The journal's thread may sync at any moment, so this is repeated until it has been too late.
+  await waitUntil('the reads come between the write to the file and the sync', async () => {
+    const written = runDirectly(worker, [directCommand(0, ['SET', 'key', `${++value}`])]);
+    journal.drain();
+    const results = [read('GET', 'key'), read('DBSIZE'), read('GET', 'other')];
+    const isEarly = journal.durable() < journal.head() && results[2] === 'kept';
+    if (isEarly) expect(results).toEqual([LEFT_TO_SERVER, LEFT_TO_SERVER, 'kept']);
+    await written;
+    return isEarly;
+  });
+  await db.async.set('third', 1);
+  await waitUntil('the key is read here', () => read('GET', 'key') === `${value}`);
 });
 
 test('reads wait at the server while all commands are paused, but not while only writes are', async () => {
@@ -174,4 +181,24 @@ test('local reads count in INFO, and as uses for eviction', async () => {
   await waitUntil('the server knows', () => /keyspace_hits:1\r\nkeyspace_misses:1\r/.test(String(db.call('INFO'))));
   expect(db.call('OBJECT', 'IDLETIME', 'used')).toBeLessThan(1800);
   expect(db.call('OBJECT', 'IDLETIME', 'unused')).toBeGreaterThan(1800);
+});
+
+test('keys that only an attached thread reads survive eviction, also by a loop that never yields', async () => {
+  const { server, db, read } = await start({ 'maxmemory-policy': 'allkeys-lru', maxmemory: '4mb' });
+  const hot = Array.from({ length: 50 }, (_, i) => `hot ${i}`);
+  const value = 'x'.repeat(1000);
+  for (const key of hot) db.set(key, value);
+  const { clock } = server['embeddedHost'];
+  for (let second = 0; second < 100; second++) {
+    clock.write(clock.wallMs() + 1000, false, true);
+    for (let i = 0; i < 150; i++) db.set(`cold ${second} ${i}`, value);
+    for (const key of hot) read('GET', key);
+  }
+  expect(db.dbsize()).toBeLessThan(5000);
+  expect(db.exists(hot)).toBeGreaterThan(40);
+});
+
+test('a renamed command is left to the server', async () => {
+  const { read } = await start({ 'rename-command': ['KEYS ""'] });
+  expect([read('KEYS', '*'), read('DBSIZE')]).toEqual([LEFT_TO_SERVER, 0]);
 });
