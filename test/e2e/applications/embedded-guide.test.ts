@@ -21,7 +21,8 @@ import { bundle, writeBundle } from '../../../build.ts';
 import { bundleForPrograms } from '../../../build-library.ts';
 import { PROJECT_DIRECTORY } from '../../support/server-command.ts';
 
-const guide = readFileSync(join(PROJECT_DIRECTORY, 'docs/guide/embedded.md'), 'utf8');
+const PAGES = ['embedded', 'threads'];
+const guide = PAGES.map((page) => readFileSync(join(PROJECT_DIRECTORY, `docs/guide/${page}.md`), 'utf8')).join('\n');
 const examples = [...guide.matchAll(/^```js (\S+)\n([\s\S]*?)^```$/gm)].map(([, name, code]) => ({ name, code }));
 const home = realpathSync(mkdtempSync(join(tmpdir(), 'skein-guide-')));
 const modules = join(home, 'node_modules');
@@ -29,6 +30,8 @@ const modules = join(home, 'node_modules');
 /** The expected output of the examples that print something. */
 const OUTPUT: Record<string, string> = {
   'start.mjs': 'hello\n',
+  'threads.mjs': 'hello from a thread\n',
+  'rate-limiter.mjs': 'AbortError\nAbortError\nAbortError\n20 of 60 allowed\n',
   'options.mjs': 'redis://:secret@127.0.0.1:17001\n',
   'memory-server.mjs': 'string number\n',
   'mails.mjs': 'sent to ada@example.org\n',

@@ -9,7 +9,7 @@ import { afterAll, afterEach, expect, onTestFinished, test } from 'vitest';
 import { MAX_READERS } from '../../../native-free-shm/reader-flags.ts';
 import { attach } from '../../../src/embedded/attach/attach.ts';
 import { CONTROL, type Share } from '../../../src/embedded/attach/link-memory.ts';
-import { type EmbeddedServer, createServer, startInThisThread } from '../../../src/embedded/embedded-server.ts';
+import { createServer, type EmbeddedServer, startInThisThread } from '../../../src/embedded/embedded-server.ts';
 import type { ServerOptions } from '../../../src/embedded/program-api.ts';
 import { RespClient } from '../../support/resp-client.ts';
 import { waitUntil } from '../../support/wait-until.ts';
@@ -79,41 +79,44 @@ test('a synchronous call waits for a sync, and for the end of a pause', async ()
   expect(Number((time as string[])[0]) * 1000).toBeGreaterThan(pausedMs + 590_000);
 });
 
-test.each(['disabled', 'swapdb'] as const)('during full syncs with repl-diskless-load %s a thread sees whole data sets', async (load) => {
-  const dir = mkdtempSync(join(tmpdir(), 'skein-attached-'));
-  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
-  const keys = Array.from({ length: 5000 }, (_, i) => `key ${i}`);
-  const masters = await Promise.all(['a', 'b'].map(() => createServer({ 'repl-diskless-sync-delay': 0 })));
-  for (const [i, master] of masters.entries()) {
-    onTestFinished(() => master.close());
-    master.db.call(['MSET', ...keys.flatMap((key) => [key, `${i}`])]);
-  }
-  const { server, thread } = await start({ dir, shards: 2, 'repl-diskless-load': load });
-  const words = sharedWords(2);
-  const sample = keys.filter((_, i) => i % 250 === 0);
-  const reading = thread.run(
-    (db, words, sample) => {
-      while (Atomics.wait(words, 0, 0, 0.05) === 'timed-out') {
-        try {
-          const values = new Set(db.mget(sample));
-          if (values.size !== 1) throw new Error(`a mixed data set: ${[...values]}`);
-          words[1] = Number([...values][0] ?? -1) + 1;
-        } catch (error) {
-          if ((error as { code?: string }).code !== 'LOADING') throw error;
+test.each(['disabled', 'swapdb'] as const)(
+  'during full syncs with repl-diskless-load %s a thread sees whole data sets',
+  async (load) => {
+    const dir = mkdtempSync(join(tmpdir(), 'skein-attached-'));
+    onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+    const keys = Array.from({ length: 5000 }, (_, i) => `key ${i}`);
+    const masters = await Promise.all(['a', 'b'].map(() => createServer({ 'repl-diskless-sync-delay': 0 })));
+    for (const [i, master] of masters.entries()) {
+      onTestFinished(() => master.close());
+      master.db.call(['MSET', ...keys.flatMap((key) => [key, `${i}`])]);
+    }
+    const { server, thread } = await start({ dir, shards: 2, 'repl-diskless-load': load });
+    const words = sharedWords(2);
+    const sample = keys.filter((_, i) => i % 250 === 0);
+    const reading = thread.run(
+      (db, words, sample) => {
+        while (Atomics.wait(words, 0, 0, 0.05) === 'timed-out') {
+          try {
+            const values = new Set(db.mget(sample));
+            if (values.size !== 1) throw new Error(`a mixed data set: ${[...values]}`);
+            words[1] = Number([...values][0] ?? -1) + 1;
+          } catch (error) {
+            if ((error as { code?: string }).code !== 'LOADING') throw error;
+          }
         }
-      }
-    },
-    words,
-    sample,
-  );
-  for (const i of [0, 1, 0]) {
-    await server.db.async.call('REPLICAOF', '127.0.0.1', masters[i].port);
-    await Promise.race([reading, waitUntil('the thread reads the new data', () => words[1] === i + 1)]);
-  }
-  words[0] = 1;
-  await reading;
-  await expect(thread.run((db) => db.set('key', 1))).rejects.toMatchObject({ code: 'READONLY' });
-});
+      },
+      words,
+      sample,
+    );
+    for (const i of [0, 1, 0]) {
+      await server.db.async.call('REPLICAOF', '127.0.0.1', masters[i].port);
+      await Promise.race([reading, waitUntil('the thread reads the new data', () => words[1] === i + 1)]);
+    }
+    words[0] = 1;
+    await reading;
+    await expect(thread.run((db) => db.set('key', 1))).rejects.toMatchObject({ code: 'READONLY' });
+  },
+);
 
 test('a killed connection is replaced, but a transaction does not outlive its watch', async () => {
   const { server, thread } = await start();
@@ -161,22 +164,25 @@ test('attach() says what is wrong', async () => {
   expect(() => attach(server.share())).toThrow('use server.db');
 });
 
-test.each([false, true])('the end of the server fails calls that wait and later ones, with ownThread: %s', async (ownThread) => {
-  const server = await createServer({ ownThread });
-  const shared = server.share();
-  const [blocked, awaiting] = [new TestThread(shared), new TestThread(shared)];
-  const popped = awaiting.run((db) => db.async.blpop('never', 0));
-  await waitUntil('a thread waits', () => String(server.db.call('CLIENT', 'LIST')).includes('cmd=blpop'));
-  await server.db.async.call('CLIENT', 'PAUSE', 600_000, 'WRITE');
-  const written = blocked.run((db) => db.set('key', 1));
-  await waitUntil('both wait', () => String(server.db.call('CLIENT', 'LIST')).split('name=thread-').length === 3);
-  await server.close();
-  const closed = { code: 'SKEIN_SERVER_CLOSED' };
-  for (const call of [popped, written, blocked.run((db) => db.get('key'))])
-    await expect(call).rejects.toMatchObject(closed);
-  for (const call of [() => server.db.get('key'), () => server.share(), () => attach(shared)])
-    expect(call).toThrow(expect.objectContaining(closed));
-});
+test.each([false, true])(
+  'the end of the server fails calls that wait and later ones, with ownThread: %s',
+  async (ownThread) => {
+    const server = await createServer({ ownThread });
+    const shared = server.share();
+    const [blocked, awaiting] = [new TestThread(shared), new TestThread(shared)];
+    const popped = awaiting.run((db) => db.async.blpop('never', 0));
+    await waitUntil('a thread waits', () => String(server.db.call('CLIENT', 'LIST')).includes('cmd=blpop'));
+    await server.db.async.call('CLIENT', 'PAUSE', 600_000, 'WRITE');
+    const written = blocked.run((db) => db.set('key', 1));
+    await waitUntil('both wait', () => String(server.db.call('CLIENT', 'LIST')).split('name=thread-').length === 3);
+    await server.close();
+    const closed = { code: 'SKEIN_SERVER_CLOSED' };
+    for (const call of [popped, written, blocked.run((db) => db.get('key'))])
+      await expect(call).rejects.toMatchObject(closed);
+    for (const call of [() => server.db.get('key'), () => server.share(), () => attach(shared)])
+      expect(call).toThrow(expect.objectContaining(closed));
+  },
+);
 
 test('a synchronous call fails if the thread of the server is terminated', async () => {
   const server = await createServer({ ownThread: true });
@@ -198,9 +204,14 @@ test('a db and a share that the program keeps do not keep the pages of a closed 
   db.set('key', 'value');
   await Promise.all([db.get('key'), db.async.get('key')]);
   await server.close();
-  await waitUntil('the memory is collected', () => {
-    gc();
-    return pages.deref() === undefined;
-  }, undefined, 50);
+  await waitUntil(
+    'the memory is collected',
+    () => {
+      gc();
+      return pages.deref() === undefined;
+    },
+    undefined,
+    50,
+  );
   expect([typeof shared.skein, typeof db.get]).toEqual(['string', 'function']);
 });

@@ -16,7 +16,8 @@ const utf8 = (latin1: string): string => Buffer.from(latin1, 'latin1').toString(
 function asValue(reply: Reply): unknown {
   if (reply instanceof ReplyError) return { error: utf8(reply.message) };
   if (Array.isArray(reply)) return reply.map(asValue);
-  if (reply instanceof Map) return Object.fromEntries([...reply].map(([name, one]) => [utf8(String(name)), asValue(one)]));
+  if (reply instanceof Map)
+    return Object.fromEntries([...reply].map(([name, one]) => [utf8(String(name)), asValue(one)]));
   return typeof reply === 'string' ? utf8(reply) : reply;
 }
 

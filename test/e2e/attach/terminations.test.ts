@@ -164,7 +164,11 @@ test('a slow reader is waited for, and sees nothing of the write that waits', as
   const server = await start();
   server.db.set('key', 'old');
   const words = sharedWords(2);
-  const reading = new TestThread(server.share()).run(stopInRead, words, 'Atomics.wait(words, 1, 0, 700); words[1] = 1;');
+  const reading = new TestThread(server.share()).run(
+    stopInRead,
+    words,
+    'Atomics.wait(words, 1, 0, 700); words[1] = 1;',
+  );
   await waitUntil('the thread reads', () => words[0] === 1);
   server.db.flushall();
   expect(words[1]).toBe(1);

@@ -43,7 +43,11 @@ test('each channel delivers its own bytes in order, whatever the sizes, the clos
           const received: Buffer[] = [];
           const onBytes: ChannelListener['onBytes'] = (buf, start, end) =>
             void received.push(Buffer.from(buf.subarray(start, end)));
-          all.push({ channel: client.open({ onBytes, onSent() {}, onClosed: () => expect.unreachable() })!, sent: [], received });
+          all.push({
+            channel: client.open({ onBytes, onSent() {}, onClosed: () => expect.unreachable() })!,
+            sent: [],
+            received,
+          });
         } else if (kind === 'close') client.close(one.channel);
         else {
           one.sent.push(Buffer.alloc(bytes, `${i} `));

@@ -8,8 +8,8 @@ import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { expect, onTestFinished, test } from 'vitest';
 import { Arena, type ArenaMemory } from '../../../../native-free-shm/arena.ts';
-import { checkMemory } from '../../../../native-free-shm/memory-checker.ts';
 import { Doorbell } from '../../../../native-free-shm/doorbell.ts';
+import { checkMemory } from '../../../../native-free-shm/memory-checker.ts';
 import { CONTROL } from '../../../../src/embedded/attach/link-memory.ts';
 import { LocalReads, runsLocally } from '../../../../src/embedded/attach/local-reads.ts';
 import { ReadReporter } from '../../../../src/embedded/attach/read-reports.ts';
@@ -61,7 +61,10 @@ async function start(options: ServerOptions = {}) {
   const views = buffers
     .filter((one) => !shards[0].arena.pool.segments.includes(one))
     .map((one) => new Uint8Array(one, 0, one.byteLength));
-  const checksums = (): number[] => [...views.map((view) => crc32(view)), ...shards.map(({ arena }) => blocksSum(arena))];
+  const checksums = (): number[] => [
+    ...views.map((view) => crc32(view)),
+    ...shards.map(({ arena }) => blocksSum(arena)),
+  ];
   const read = (...words: string[]): unknown => {
     const request = new Request();
     request.addCommand(words);
@@ -86,7 +89,9 @@ test('no local read changes a byte of the server, and each gives the reply of th
     // The tables are left in the middle of their growth.
     for (let i = 0; i < 150; i++) db.set(`filler ${round} ${i}`, i);
     if (round % 2 === 1) db.pfcount('plain:hyperloglog{a}');
-    const lines = commands.flatMap((command) => Array.from({ length: LINES_PER_COMMAND }, () => generator.line(command)));
+    const lines = commands.flatMap((command) =>
+      Array.from({ length: LINES_PER_COMMAND }, () => generator.line(command)),
+    );
     lines.push(['PFCOUNT', 'plain:hyperloglog{a}'], ['GET', 'plain:string{a}']);
     const before = checksums();
     const results = lines.map((words) => read(...words));
@@ -139,17 +144,19 @@ test('a change that is not durable yet is left to the server, and other keys are
   const dir = mkdtempSync(join(tmpdir(), 'skein-local-reads-'));
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
   const { server, db, read } = await start({ dir, appendonly: true, appendfsync: 'always' });
-  await db.async.set('other', 'kept');
+  // One of two other keys may share its place in the change table with the key.
+  await db.async.mset({ other: 'kept', another: 'kept' });
   const worker = server['worker'];
   const [journal] = worker.durability.journals;
   let value = 0;
   // The journal's thread may sync at any moment, so this is repeated until it has been too late.
   await waitUntil('the reads come between the write to the file and the sync', async () => {
-    const written = runDirectly(worker, [directCommand(0, ['SET', 'key', `${++value}`])]);
+    const written = runDirectly(() => worker, [directCommand(0, ['SET', 'key', `${++value}`])]);
     journal.drain();
-    const results = [read('GET', 'key'), read('DBSIZE'), read('GET', 'other')];
-    const isEarly = journal.durable() < journal.head() && results[2] === 'kept';
-    if (isEarly) expect(results).toEqual([LEFT_TO_SERVER, LEFT_TO_SERVER, 'kept']);
+    const results = [read('GET', 'key'), read('DBSIZE')];
+    const others = [read('GET', 'other'), read('GET', 'another')];
+    const isEarly = journal.durable() < journal.head() && others.includes('kept');
+    if (isEarly) expect(results).toEqual([LEFT_TO_SERVER, LEFT_TO_SERVER]);
     await written;
     return isEarly;
   });
