@@ -4,7 +4,8 @@
  *   raise the flag ─► latches free? ─► state ordinary? ─► keys durable? ─► handler ─► lower the flag
  *                           └────────────────┴──────────────────┴─────────────┴─► no: the server runs the command
  *
- * Invariant 1: nothing here takes a lock or changes memory of the server, apart from the flag and the thread's own slot.
+ * Invariant 1: nothing here takes a lock or changes memory of the server, apart from the flag and the thread's own slot (rule "attached threads
+ *              only read").
  * Invariant 2: whatever is unusual is left to the server, which has the errors and knows how to wait. So a local reply is one that it could have given.
  */
 import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
