@@ -25,6 +25,10 @@ const BENCHMARKS: NamedRuns = {
     'node bench/server/memory/changing-load.ts',
   ],
   defrag: ['the CPU time of the steps of active defragmentation', 'node bench/micro/defrag-steps.ts'],
+  library: [
+    'server.db beside lru-cache, lmdb, node:sqlite and Redis',
+    'node --expose-gc bench/server/library/library.ts',
+  ],
   footprint: ['start, memory and idle CPU of the package', 'node build.ts && node bench/server/footprint.ts'],
   'start-time': ['time and CPU of a start', 'node bench/server/start-time.ts'],
   pause: ['the longest pause while keys are loaded', 'node bench/server/load-pause.ts'],

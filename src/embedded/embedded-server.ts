@@ -93,7 +93,7 @@ export class EmbeddedServer implements SkeinServer {
   }
 
   get db(): Db {
-    return (this.ownDb ??= createDb(new LocalRunner(this.worker, this.embeddedHost)));
+    return (this.ownDb ??= createDb(new LocalRunner(this.worker, this.acceptor, this.embeddedHost)));
   }
 
   get port(): number {

@@ -18,6 +18,7 @@ import { LOADING } from '../../engine/dispatch/gate.ts';
 import { SEVERAL_SHARDS } from '../../engine/dispatch/shard-router.ts';
 import { Args } from '../../resp/args.ts';
 import { RequestReader } from '../../resp/request-reader.ts';
+import type { Acceptor } from '../../server/main/acceptor.ts';
 import type { Connection } from '../../server/net/connection.ts';
 import { MAX_CLIENT_ARGUMENTS } from '../../server/net/connection-limits.ts';
 import { SinkSocket } from '../../server/net/local-socket.ts';
@@ -62,10 +63,10 @@ export class LocalRunner implements CommandRunner {
   private hasLostWatch = false;
   private isWatching = false;
 
-  constructor(worker: WorkerThread, host: EmbeddedHost) {
+  constructor(worker: WorkerThread, acceptor: Acceptor, host: EmbeddedHost) {
     this.worker = worker;
     this.host = host;
-    this.upkeep = new LoopUpkeep(worker);
+    this.upkeep = new LoopUpkeep(worker, acceptor);
     this.databases = worker.settings.number('databases');
     const connect = (): ByteStream => {
       if (host.hasEnded) throw this.closedError();

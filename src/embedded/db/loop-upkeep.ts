@@ -2,6 +2,7 @@
  * Keeps a server going while the program makes synchronous calls and does not return to the event loop: the clock advances, keys expire,
  * and subscribers and replicas get their output.
  */
+import type { Acceptor } from '../../server/main/acceptor.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 
 /** A frozen clock does not show that time passes, so the other clocks are read after this many calls at the latest. */
@@ -13,13 +14,15 @@ export class LoopUpkeep {
   /** See Clock.monotonicMs. */
   monotonicMs = 0;
   private readonly worker: WorkerThread;
+  private readonly acceptor: Acceptor;
   private readonly wallMs: () => number;
   private lastWallMs = 0;
   private callsLeft = 0;
   /** The uptime of the next upkeep, or infinity if the event loop has turned since the last call. */
   private dueMs = Number.POSITIVE_INFINITY;
 
-  constructor(worker: WorkerThread) {
+  constructor(worker: WorkerThread, acceptor: Acceptor) {
+    this.acceptor = acceptor;
     this.worker = worker;
     this.wallMs = worker.host.clock.wallMs;
   }
@@ -43,6 +46,8 @@ export class LoopUpkeep {
       worker.maintenance.run();
       worker.localExpiries.sweep(worker.executor.clockMs);
       worker.replication.trim();
+      // Only pages that are first used after this become huge, and programs often load all their data in one loop.
+      this.acceptor.freePages.askForHugePages();
       this.serveOthers();
       this.dueMs = uptimeMs() + UPKEEP_MS;
     }

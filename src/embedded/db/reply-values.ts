@@ -21,6 +21,11 @@ const EXACT_DIGITS = 15;
 /** The `txt:` at the start of a verbatim string. */
 const FORMAT_BYTES = 4;
 
+/** What `toString` calls after it has checked its arguments, which takes half as long again. Bun and Deno have it, too. */
+interface Utf8Slices {
+  utf8Slice(start: number, end: number): string;
+}
+
 /** The position of the next element. No code of the program runs while a reply is read, so one is enough for the thread. */
 let pos = 0;
 
@@ -93,7 +98,7 @@ function readString(buf: Buffer, skipped: number, wantsBuffers: boolean): string
   const start = pos + skipped;
   const end = pos + length;
   pos = end + 2;
-  return wantsBuffers ? Buffer.from(buf.subarray(start, end)) : buf.toString(undefined, start, end);
+  return wantsBuffers ? Buffer.from(buf.subarray(start, end)) : (buf as Buffer & Utf8Slices).utf8Slice(start, end);
 }
 
 function readLine(buf: Buffer): string {

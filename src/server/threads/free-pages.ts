@@ -33,7 +33,7 @@ export class FreePages {
   /** Plans the next steps. It is called a few times a second. Without `mayPrefault` no page is taken ahead of its use. */
   tick(mayPrefault: boolean): void {
     const dataBytes = this.access.liveBytes();
-    if (dataBytes >= MIN_HUGE_BYTES && !this.hasAskedForHugePages) this.askForHugePages();
+    this.askForHugePages();
     this.ticksOfGrowth = dataBytes > this.lastDataBytes ? this.ticksOfGrowth + 1 : 0;
     this.lastDataBytes = dataBytes;
     // A single huge value, and its record in the journal, say nothing about what comes next.
@@ -43,8 +43,9 @@ export class FreePages {
     this.schedule();
   }
 
-  /** Without `node:ffi` this does nothing: the C library has then asked for them at the start (src/main.ts). */
-  private askForHugePages(): void {
+  /** Asks once, when there is enough data. Without `node:ffi` this does nothing: the C library has then asked for them at the start (src/main.ts). */
+  askForHugePages(): void {
+    if (this.hasAskedForHugePages || this.access.liveBytes() < MIN_HUGE_BYTES) return;
     this.hasAskedForHugePages = true;
     if (!wantsHugePages()) return;
     for (const { u8 } of this.access.pools) for (const segment of u8) preferHugePages(segment);

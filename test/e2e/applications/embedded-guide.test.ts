@@ -1,5 +1,5 @@
 /**
- * Runs every example of docs/guide/embedded.md as a user would: in a directory of its own, with the package as it is built. The directory in an example's name
+ * Runs every example of the guides in PAGES as a user would: in a directory of its own, with the package as it is built. The directory in an example's name
  * says what runs it.
  */
 import { spawnSync } from 'node:child_process';
@@ -21,7 +21,7 @@ import { bundle, writeBundle } from '../../../build.ts';
 import { bundleForPrograms } from '../../../build-library.ts';
 import { PROJECT_DIRECTORY } from '../../support/server-command.ts';
 
-const PAGES = ['embedded', 'threads'];
+const PAGES = ['embedded', 'library', 'threads'];
 const guide = PAGES.map((page) => readFileSync(join(PROJECT_DIRECTORY, `docs/guide/${page}.md`), 'utf8')).join('\n');
 const examples = [...guide.matchAll(/^```js (\S+)\n([\s\S]*?)^```$/gm)].map(([, name, code]) => ({ name, code }));
 const home = realpathSync(mkdtempSync(join(tmpdir(), 'skein-guide-')));
@@ -32,6 +32,8 @@ const OUTPUT: Record<string, string> = {
   'start.mjs': 'hello\n',
   'threads.mjs': 'hello from a thread\n',
   'rate-limiter.mjs': 'AbortError\nAbortError\nAbortError\n20 of 60 allowed\n',
+  'library.mjs': "hello\n{ name: 'Ada', visits: '1' }\n",
+  'promises.mjs': 'news hello\n',
   'options.mjs': 'redis://:secret@127.0.0.1:17001\n',
   'memory-server.mjs': 'string number\n',
   'mails.mjs': 'sent to ada@example.org\n',
@@ -84,7 +86,12 @@ test('the types of the package are complete', () => {
      await createServer({ maxmemorypolicy: 'noeviction' });
      // @ts-expect-error
      await createServer({ 'maxmemory-policy': 'none' });
-     console.log(port);`,
+     const [count, text]: [number | bigint, Buffer | null] = server.db.buffers.multi().incr('n').get('k').exec();
+     // @ts-expect-error
+     server.db.blpop('list', 0);
+     // @ts-expect-error
+     server.db.set('k', 'v', { ttl: 1 });
+     console.log(port, count, text);`,
   );
   const options = [
     '--noEmit',

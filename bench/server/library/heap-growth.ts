@@ -1,0 +1,43 @@
+/** What a million keys add to the JavaScript heap and to a full collection. Each store is measured in a process of its own, which runs this file. */
+import { execFileSync } from 'node:child_process';
+import { createRequire } from 'node:module';
+import { LRUCache } from 'lru-cache';
+import { median } from '../../../src/tools/tune/rounds.ts';
+import { tableHead, tableLine } from '../../support/run-options.ts';
+
+const KEYS = 1_000_000;
+/** The first figures are taken with this many keys, when the code has been compiled. */
+const FEW_KEYS = 1000;
+
+function heapState(): string[] {
+  const pauses = Array.from({ length: 9 }, () => {
+    const began = performance.now();
+    gc!();
+    return performance.now() - began;
+  });
+  return [(process.memoryUsage().heapUsed / 2 ** 20).toFixed(1), median(pauses).toFixed(1)];
+}
+
+/** Returns the lines of a table. `packagePath` is the file that programs import. */
+export function heapRows(packagePath: string): string[] {
+  const row = (...args: string[]): string =>
+    execFileSync(process.execPath, ['--expose-gc', import.meta.filename, ...args], { encoding: 'utf8' }).trim();
+  const head = ['store', 'heap with 1,000 keys, MB', 'full collection, ms', 'with 1,000,000 keys, MB', 'ms'];
+  return [tableHead(head), row('server.db', packagePath), row('lru-cache')];
+}
+
+if (import.meta.main) {
+  const [name, path] = process.argv.slice(2);
+  const server = path === undefined ? null : await createRequire(import.meta.url)(path).createServer({ port: false });
+  const store = server?.db ?? new LRUCache({ max: KEYS });
+  const fill = (keys: number): void => {
+    for (let i = 0; i < KEYS; i++) store.set(`user:${i % keys}`, Buffer.alloc(64, `${i} `).toString());
+  };
+  fill(FEW_KEYS);
+  const before = heapState();
+  fill(KEYS);
+  console.log(tableLine([name, ...before, ...heapState()]));
+  // This also keeps the store alive until here.
+  if (store.get('user:0') === undefined) throw new Error('The store has lost a key');
+  await server?.close();
+}

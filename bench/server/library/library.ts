@@ -1,0 +1,89 @@
+/**
+ * `npm run bench -- library`: what a call of `server.db` takes beside other stores that a Node.js program can use, with JavaScript strings in and
+ * out. It measures the package as it is built.
+ *
+ *   --keys 300000    --rounds 5    --only skein,lru-cache
+ */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { parseArgs } from 'node:util';
+import { conditions, Printout, tableHead, tableLine } from '../../support/run-options.ts';
+import { alternate, type Stats } from '../../support/taking-turns.ts';
+import { heapRows } from './heap-growth.ts';
+import { builtPackage, STORES, type Store } from './stores.ts';
+
+const VALUE_BYTES = 64;
+
+const { values: options } = parseArgs({
+  options: {
+    keys: { type: 'string', default: '300000' },
+    rounds: { type: 'string', default: '5' },
+    only: { type: 'string' },
+  },
+});
+const count = Number(options.keys);
+const rounds = Number(options.rounds);
+const values = Array.from({ length: 1024 }, (_, i) => Buffer.alloc(VALUE_BYTES, `${i} `).toString());
+
+/** Returns the keys in a random order. They are new strings, as those from a request are: V8 has no hash for them yet. */
+function randomKeys(calls: number): string[] {
+  return Array.from({ length: calls }, () => Buffer.from(`user:${Math.floor(Math.random() * count)}`).toString());
+}
+
+async function microsPerCall(calls: number, run: (keys: string[]) => unknown): Promise<number> {
+  const keys = randomKeys(calls);
+  gc!();
+  const began = performance.now();
+  await run(keys);
+  return ((performance.now() - began) * 1000) / calls;
+}
+
+async function measure(store: Store): Promise<Stats> {
+  const calls = store.isSlow ? count / 20 : count;
+  const get = await microsPerCall(calls, async (keys) => {
+    if ((await store.getAll(keys)) !== calls * VALUE_BYTES) throw new Error(`${store.name} has lost values`);
+  });
+  return { get, set: await microsPerCall(calls, (keys) => store.setAll(keys, values)) };
+}
+
+function goalLines(results: ReadonlyMap<string, Stats>): string[] {
+  const { get, set } = results.get('server.db')!;
+  const others = [...results].filter(([name]) => !/^(server\.db|lru-cache)/.test(name)).map(([, stats]) => stats.get);
+  const goal = (text: string, ratio: number, max: number): string =>
+    tableLine([text, ratio.toFixed(2), `at most ${max}`, ratio <= max ? 'met' : '**missed**']);
+  return [
+    tableHead(['goal', 'measured', 'aim', '']),
+    goal('GET, to that of lru-cache', get / results.get('lru-cache')!.get, 1.5),
+    goal('GET, to the fastest of the others', get / Math.min(...others), 1),
+    goal('SET without a journal, to GET', set / get, 1.3),
+  ];
+}
+
+const directory = mkdtempSync(join(tmpdir(), 'skein-library-'));
+const stores: Store[] = [];
+try {
+  const path = await builtPackage(directory);
+  for (const [name, open] of Object.entries(STORES))
+    if (options.only?.split(',').includes(name) ?? true) stores.push(await open(join(directory, name), path));
+  const allKeys = Array.from({ length: count }, (_, i) => Buffer.from(`user:${i}`).toString());
+  for (const store of stores) {
+    await store.fill(allKeys, values);
+    await measure(store);
+  }
+  const results = await alternate(stores, rounds, measure);
+  const out = new Printout();
+  out.add('# Calls without a socket', '', conditions(rounds), '');
+  out.add(
+    `${count.toLocaleString('en')} keys in random order, values of ${VALUE_BYTES} bytes, one call at a time.`,
+    '',
+  );
+  out.add(tableHead(['store', 'GET, µs', 'SET, µs']));
+  for (const [name, { get, set }] of results) out.add(tableLine([name, get.toFixed(2), set.toFixed(2)]));
+  out.add('', ...goalLines(new Map(results)));
+  if (options.only === undefined) out.add('', '## A million keys and the heap', '', ...heapRows(path));
+  out.keepAs('library');
+} finally {
+  for (const store of stores) await store.close();
+  rmSync(directory, { recursive: true, force: true });
+}

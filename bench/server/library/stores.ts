@@ -1,0 +1,123 @@
+/** The stores of the benchmark. Each has loops of its own, so that the compiler sees one store in each. */
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
+import { Redis } from 'ioredis';
+import { open as openLmdb } from 'lmdb';
+import { LRUCache } from 'lru-cache';
+import { writeBundle } from '../../../build.ts';
+import { bundleForPrograms } from '../../../build-library.ts';
+import type { createServer } from '../../../src/embedded/embedded-server.ts';
+import type { ServerOptions } from '../../../src/embedded/program-api.ts';
+import { ServerProcess } from '../../../test/support/server-process.ts';
+import { peers } from '../../support/peers.ts';
+
+export interface Store {
+  readonly name: string;
+  /** A slow store gets a twentieth of the calls. */
+  readonly isSlow?: boolean;
+  /** Sets the keys as fast as it can. */
+  fill(keys: string[], values: string[]): unknown;
+  /** Gets one key after the other. Returns the total length of the values. */
+  getAll(keys: string[]): number | Promise<number>;
+  setAll(keys: string[], values: string[]): unknown;
+  close(): unknown;
+}
+
+/** Builds the package in a directory. Returns the path of the file that programs import. */
+export async function builtPackage(directory: string): Promise<string> {
+  writeBundle(join(directory, 'dist'), await bundleForPrograms());
+  return join(directory, 'dist/library/index.cjs');
+}
+
+async function skein(name: string, path: string, options: ServerOptions): Promise<Store> {
+  const start: typeof createServer = createRequire(import.meta.url)(path).createServer;
+  const server = await start({ port: false, ...options });
+  const { db } = server;
+  const setAll = (keys: string[], values: string[]): void => {
+    for (let i = 0; i < keys.length; i++) db.set(keys[i], values[i % values.length]);
+  };
+  const getAll = (keys: string[]): number => {
+    let length = 0;
+    for (let i = 0; i < keys.length; i++) length += db.get(keys[i])!.length;
+    return length;
+  };
+  return { name, fill: setAll, getAll, setAll, close: () => server.close() };
+}
+
+function lruCache(): Store {
+  const cache = new LRUCache<string, string>({ max: 1_000_000 });
+  const setAll = (keys: string[], values: string[]): void => {
+    for (let i = 0; i < keys.length; i++) cache.set(keys[i], values[i % values.length]);
+  };
+  const getAll = (keys: string[]): number => {
+    let length = 0;
+    for (let i = 0; i < keys.length; i++) length += cache.get(keys[i])!.length;
+    return length;
+  };
+  return { name: 'lru-cache', fill: setAll, getAll, setAll, close() {} };
+}
+
+/** Its writes are in one transaction and are not synced, which is its fastest way. */
+function lmdb(path: string): Store {
+  const db = openLmdb<string, string>({ path, encoding: 'string', noSync: true });
+  const setAll = (keys: string[], values: string[]): void =>
+    db.transactionSync(() => {
+      for (let i = 0; i < keys.length; i++) db.putSync(keys[i], values[i % values.length]);
+    });
+  const getAll = (keys: string[]): number => {
+    let length = 0;
+    for (let i = 0; i < keys.length; i++) length += db.get(keys[i])!.length;
+    return length;
+  };
+  return { name: 'lmdb (all writes in one transaction)', fill: setAll, getAll, setAll, close: () => db.close() };
+}
+
+function sqlite(): Store {
+  const db = new DatabaseSync(':memory:');
+  db.exec('CREATE TABLE kv (key TEXT PRIMARY KEY, value TEXT) WITHOUT ROWID');
+  const select = db.prepare('SELECT value FROM kv WHERE key = ?');
+  const replace = db.prepare('REPLACE INTO kv VALUES (?, ?)');
+  const setAll = (keys: string[], values: string[]): void => {
+    for (let i = 0; i < keys.length; i++) replace.run(keys[i], values[i % values.length]);
+  };
+  const getAll = (keys: string[]): number => {
+    let length = 0;
+    for (let i = 0; i < keys.length; i++) length += (select.get(keys[i])!['value'] as string).length;
+    return length;
+  };
+  return { name: 'node:sqlite, in memory', fill: setAll, getAll, setAll, close: () => db.close() };
+}
+
+async function redis(): Promise<Store> {
+  const [[title, command]] = peers();
+  const server = await ServerProcess.start({ command });
+  const client = new Redis(server.port, '127.0.0.1');
+  return {
+    name: `ioredis with ${title}`,
+    isSlow: true,
+    fill: (keys, values) => client.mset(new Map(keys.map((key, i) => [key, values[i % values.length]]))),
+    async getAll(keys) {
+      let length = 0;
+      for (const key of keys) length += (await client.get(key))!.length;
+      return length;
+    },
+    async setAll(keys, values) {
+      for (const [i, key] of keys.entries()) await client.set(key, values[i % values.length]);
+    },
+    async close() {
+      client.disconnect();
+      await server.remove();
+    },
+  };
+}
+
+/** By their names for `--only`. Each gets a path for its files, and that of the package. */
+export const STORES: Record<string, (directory: string, packagePath: string) => Store | Promise<Store>> = {
+  skein: (_, path) => skein('server.db', path, {}),
+  journal: (dir, path) => skein('server.db with a journal (everysec)', path, { dir, appendonly: true }),
+  'lru-cache': lruCache,
+  lmdb,
+  sqlite,
+  redis,
+};

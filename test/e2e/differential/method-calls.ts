@@ -1,0 +1,130 @@
+/**
+ * Makes random calls of the typed methods of `server.db`, each together with the command that it must mean. The words come straight from the
+ * command table, as the fuzzer's do, so they do not depend on the code that encodes the call.
+ */
+import { isCount, nameInPair, type Signature } from '../../../src/embedded/db/signature.ts';
+import type { CommandDocArgument } from '../../../src/engine/api/spec.ts';
+import { poolOf, valueFrom } from '../fuzz/argument-values.ts';
+import type { Payloads, Words } from '../fuzz/sample-keys.ts';
+import type { SeededChoice } from './seeded-choice.ts';
+
+/** It shows which words have become keys, and which arguments. */
+export const SCRIPT = "return {KEYS, ARGV, KEYS[1] and redis.call('APPEND', KEYS[1], 'x')}";
+
+export interface MethodCall {
+  /** The name of the method, or `call`. */
+  readonly method: string;
+  readonly given: unknown[];
+  /** Strings are latin1. */
+  readonly words: Words;
+}
+
+/** Returns a word as a program would pass it: ASCII as a string, other bytes as a Buffer. */
+export function asValue(word: string): string | Buffer {
+  return /[\x80-\xff]/.test(word) ? Buffer.from(word, 'latin1') : word;
+}
+
+export class CallMaker {
+  private readonly choice: SeededChoice;
+  private readonly payloads: Payloads;
+  private readonly signature: Signature;
+  private readonly keys: readonly string[];
+  private readonly repeats: number;
+  private readonly words: Words;
+  /** What was chosen for each argument that occurs. */
+  private readonly values = new Map<CommandDocArgument, unknown>();
+
+  constructor(choice: SeededChoice, payloads: Payloads, signature: Signature, keys: readonly string[]) {
+    this.choice = choice;
+    this.payloads = payloads;
+    this.signature = signature;
+    this.keys = keys;
+    this.repeats = choice.one([1, 1, 2, 3]);
+    this.words = signature.command.fullName.toUpperCase().split('|');
+  }
+
+  make(): MethodCall {
+    const { signature, values } = this;
+    this.addAll(signature.command.spec.arguments ?? []);
+    const given = signature.parameters.flatMap(({ argument }) => this.spelled(argument));
+    const options = [...signature.options.values()].flatMap(({ name, argument }) => {
+      // The option for a block whose first element has the word is a copy of that block.
+      const [, block] = [...values].find(([one]) => one.type === 'block' && one.name === argument.name) ?? [];
+      const value = values.get(argument) ?? (argument.type === 'block' ? block : undefined);
+      return value === undefined ? [] : [[name, value]];
+    });
+    if (options.length > 0) given.push(Object.fromEntries(options));
+    else while (given.length > 0 && given.at(-1) === undefined) given.pop();
+    return { method: signature.name, given, words: this.words };
+  }
+
+  /** Returns the value of a parameter in one of the ways in which it can be written. */
+  private spelled(argument: CommandDocArgument): unknown[] {
+    const value = this.values.get(argument);
+    if (argument.multiple !== true || value === undefined || argument.type === 'oneof') return [value];
+    const list = value as unknown[][];
+    if (this.choice.chance(0.5)) return [list];
+    if (list.length === 1 || (this.signature.hasRest && argument.type !== 'block')) return list.flat();
+    const nameAt = nameInPair(argument);
+    // An object has each name once, and puts numeric names first.
+    const names = new Set(
+      list.map((pair) => pair[nameAt]).filter((name) => typeof name === 'string' && /^\D/.test(name)),
+    );
+    if (nameAt < 0 || names.size < list.length) return [list];
+    return [Object.fromEntries(list.map((pair) => [pair[nameAt], pair[1 - nameAt]]))];
+  }
+
+  /** Returns the values of the arguments, without the counts. */
+  private addAll(all: readonly CommandDocArgument[]): unknown[] {
+    const values: unknown[] = [];
+    for (const [i, argument] of all.entries()) {
+      if (!isCount(argument, all[i + 1])) values.push(this.add(argument, i > 0 && isCount(all[i - 1], argument)));
+      else this.words.push(...(argument.token === undefined ? [] : [argument.token]), String(this.repeats));
+    }
+    return values;
+  }
+
+  private add(argument: CommandDocArgument, isCounted = false): unknown {
+    if (argument.optional && !isCounted && this.choice.chance(0.6)) return undefined;
+    const token = argument.token === undefined ? [] : [argument.token];
+    if (!argument.multipleToken) this.words.push(...token);
+    const elements = Array.from({ length: argument.multiple ? this.repeats : 1 }, () => {
+      if (argument.multipleToken) this.words.push(...token);
+      return this.addElement(argument);
+    });
+    const value = argument.multiple ? elements : elements[0];
+    this.values.set(argument, value);
+    return value;
+  }
+
+  private addElement(argument: CommandDocArgument): unknown {
+    const { type, arguments: inner } = argument;
+    if (type === 'pure-token') return true;
+    if (type === 'block') {
+      const values = this.addAll(inner!);
+      return isCount(inner![0], inner![1]) ? values[0] : values;
+    }
+    if (type === 'oneof') {
+      const start = this.words.length;
+      this.add(this.choice.one(inner!));
+      return argument.multiple ? this.words.slice(start) : this.words[start];
+    }
+    const word = this.wordOf(argument);
+    this.words.push(word);
+    const isNumeric = type === 'integer' || type === 'unix-time' || type === 'double';
+    return isNumeric && String(Number(word)) === word ? Number(word) : asValue(word);
+  }
+
+  private wordOf(argument: CommandDocArgument): string {
+    const { choice, payloads } = this;
+    const { fullName, spec } = this.signature.command;
+    if (argument.type === 'key') return choice.one(this.keys);
+    if (argument.name === 'script') return SCRIPT;
+    if (argument.name === 'sha1') return payloads.scriptSha;
+    if (argument.name === 'serialized-value')
+      return spec.group === 'scripting' ? payloads.libraries : choice.one(payloads.values);
+    const pool = poolOf(fullName, argument);
+    // An extreme number can ask for a reply or a value of any size.
+    return valueFrom(pool, choice, argument.type === 'string' && pool.extreme.includes('HYLL') ? 0.1 : 0);
+  }
+}
