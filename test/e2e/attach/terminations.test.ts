@@ -129,7 +129,10 @@ test.each([
   const server = await start();
   server.db.set('key', 'old');
   const words = sharedWords(2);
-  const thread = new TestThread(server.share(), { resourceLimits: { maxOldGenerationSizeMb: 48 } });
+  // Node.js aborts the whole process if a large young generation is moved into the full heap.
+  const thread = new TestThread(server.share(), {
+    resourceLimits: { maxOldGenerationSizeMb: 48, maxYoungGenerationSizeMb: 3 },
+  });
   void thread.run(stopInRead, words, inRead);
   await waitUntil('the thread reads', () => words[0] === 1);
   if (how === 'terminate()') void thread.worker.terminate();
