@@ -435,13 +435,24 @@ function quotable(args: Args, index: number, maxBytes: number): string {
   return args.buf.toString('latin1', args.starts[index], end).replace(/[\r\n]/g, ' ');
 }
 
+/** A pattern for names of commands in lower case, and what to tell a client that sends one. */
+export type MissingCommands = readonly [names: RegExp, reason: string];
+const missingCommands: MissingCommands[] = [];
+
+export function addMissingCommands(missing: readonly MissingCommands[]): void {
+  missingCommands.push(...missing);
+}
+
 /** Returns the error text for an unknown command. It quotes the name and the first arguments, shortened as in Redis. */
 export function unknownCommandError(args: Args): string {
+  const name = quotable(args, 0, QUOTED_BYTES);
+  const missing = missingCommands.find(([names]) => names.test(name.toLowerCase()));
+  if (missing !== undefined) return `ERR unknown command '${name}': ${missing[1]}`;
   let shown = '';
   for (let i = 1; i < args.count && shown.length < QUOTED_BYTES; i++) {
     shown += `'${quotable(args, i, QUOTED_BYTES - shown.length)}' `;
   }
-  return `ERR unknown command '${quotable(args, 0, QUOTED_BYTES)}', with args beginning with: ${shown}`;
+  return `ERR unknown command '${name}', with args beginning with: ${shown}`;
 }
 
 /** Returns the error text for an argument 1 that is not a subcommand of the container. */

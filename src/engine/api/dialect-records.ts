@@ -23,7 +23,7 @@ interface Rewrite {
   readonly dialect: Dialect;
 }
 
-const NAMES: ReadonlySet<string> = new Set([...NEWER_RECORDS, 'HSETEX', 'RESTORE']);
+const NAMES = new Set([...NEWER_RECORDS, 'HSETEX', 'RESTORE']);
 const PAYLOAD = 3;
 const ENTRY_ID = 4;
 const NO_BYTES = Buffer.alloc(0);
@@ -33,6 +33,11 @@ reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
 const args = new Args();
 const entryId = new StreamId();
 const inner = new ReplyWriter(1024);
+
+/** Has the records with this name wrapped in every dialect (CommandSpec.isWrapped). */
+export function addWrappedRecord(name: string): void {
+  NAMES.add(name.toUpperCase());
+}
 
 /** Returns true if records with this name can need another form. */
 export function mayBeForeign(name: string): boolean {

@@ -7,6 +7,7 @@ import type { SettingName } from '../../config/settings-table.ts';
 import type { DataType } from '../../storage/keyspace/data-type.ts';
 import { CORE_HEALTH, type HealthCheck } from '../stats/health.ts';
 import { CORE_SECTIONS, type InfoSection, type InfoWriter } from '../stats/info.ts';
+import type { MissingCommands } from './command.ts';
 import type { CommandSpec, SessionHandler } from './spec.ts';
 
 export interface FeatureDeclarations {
@@ -18,6 +19,8 @@ export interface FeatureDeclarations {
   readonly subcommands?: Readonly<Record<string, readonly CommandSpec[]>>;
   /** Handlers that replace those of session commands while the feature is on, by command name. */
   readonly replacedCommands?: Readonly<Record<string, SessionHandler>>;
+  /** Commands of Redis that users may expect beside its own, and that are not built. They stay unknown, but their error says why. */
+  readonly missingCommands?: readonly MissingCommands[];
   /** New ACL categories, in lower case and without '@'. A command joins one by naming it in its `acl`. */
   readonly aclCategories?: readonly string[];
   readonly settings?: readonly Setting<SettingName>[];

@@ -182,6 +182,8 @@ export interface CommandSpec {
    * journal cannot be written; other writes then reply with an error.
    */
   handsOut?: true;
+  /** No other server can run its records, or effects with its name. The replication stream wraps them (wrapped-records.ts). */
+  isWrapped?: true;
   /** It only removes and needs no memory: it runs even if the shard is full. */
   freesOnly?: true;
   /**

@@ -52,7 +52,7 @@ export class StreamSink extends RecordSink implements RecordWriter {
 
   override takeCommand(ctx: CommandContext, command: Command): void {
     const { args, db } = ctx;
-    const isForeign = command.fullName === 'xnack';
+    const isForeign = command.fullName === 'xnack' || command.spec.isWrapped === true;
     if (isForeign || args.frameStart < 0) {
       this.start(ctx, ctx.ks, db, args.count);
       this.mayBeForeign = isForeign;

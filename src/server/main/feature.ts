@@ -8,7 +8,8 @@ import { fixSettings } from '../../config/settings-config.ts';
 import type { LoadedSettings } from '../../config/settings-parser.ts';
 import { addSettings } from '../../config/settings-table.ts';
 import { addCategories } from '../../engine/acl/categories.ts';
-import { CommandTable } from '../../engine/api/command.ts';
+import { addMissingCommands, CommandTable } from '../../engine/api/command.ts';
+import { addWrappedRecord } from '../../engine/api/dialect-records.ts';
 import { withFeatureCommands } from '../../engine/api/feature-declarations.ts';
 import type { FeatureSet } from '../../engine/api/feature-set.ts';
 import type { Host } from '../../env/host.ts';
@@ -105,6 +106,8 @@ export function declareFeatures(features: readonly Feature[]): FeatureSet<Featur
     if (fixedSettings !== undefined) fixSettings(fixedSettings, (store) => feature.isOn(store));
     addDataTypes(types);
     addCategories(aclCategories);
+    addMissingCommands(feature.missingCommands ?? []);
+    for (const { name, isWrapped } of feature.commands ?? []) if (isWrapped) addWrappedRecord(name);
   }
   return { features, commands: new CommandTable(withFeatureCommands(CORE_COMMANDS, features)) };
 }
