@@ -29,6 +29,7 @@ export const LAYERS = [
   'src/server/net',
   'src/server/worker',
   'src/server/main',
+  'src/features/vectors',
   'src/features/migrate',
   'src/features/replication',
   'src/features/raft',

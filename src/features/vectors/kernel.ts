@@ -1,0 +1,108 @@
+/**
+ * Multiplies rounded rows with a rounded query. WebAssembly cannot address an arena, so each thread has one small memory, and copies rows into it.
+ *
+ *   memory   | two queries of int16 | products f64 | rows |
+ */
+import { MAX_DIMENSIONS } from './distances.ts';
+import { KIND, MAX_ROW_CODE, ROW, rowBytesFor, rowsPerBlockFor } from './row-layout.ts';
+
+/** kernel.wat, assembled. After a change of that file, the failing test prints the new text. */
+export const KERNEL_BASE64 =
+  'AGFzbQEAAAABEAJgA39/fwF8YAV/f39/fwACEgEGa2VybmVsBm1lbW9yeQIAAQMDAgABBwwBCG11bHRpcGx5AAEK3QECmAECAnsBfyAAIAJq' +
+  'IQUDQCADIAD9AQMAIAH9AAQA/boBIAD9AQMIIAH9AAQQ/boB/a4B/a4BIQMgBCAA/QEDECAB/QAEIP26ASAA/QEDGCAB/QAEMP26Af2uAf2u' +
+  'ASEEIAFBwABqIQEgAEEgaiIAIAVJDQALIAMgBP2uASEDIAP9GwC3IAP9GwG3oCAD/RsCtyAD/RsDt6CgC0EBAX8DQCAAKAIAIgUEQCAEIABB' +
+  'GGogBUEBayADQQF0bCADEAA5AwALIAAgAmohACAEQQhqIQQgAUEBayIBDQALCw==';
+
+/** The kernel takes this many numbers at a time. It reads past the end of a row, where the query has zeros. */
+const STRIDE = 32;
+const MAX_ROWS = rowsPerBlockFor(1);
+const PRODUCTS_AT = 2 * MAX_DIMENSIONS * 2;
+const ROWS_AT = PRODUCTS_AT + Math.ceil(MAX_ROWS / 8) * 64;
+const PAGE_BYTES = 65536;
+const PAGES = Math.ceil((ROWS_AT + rowBytesFor(MAX_DIMENSIONS) + STRIDE) / PAGE_BYTES);
+
+type Multiply = (row: number, rows: number, rowBytes: number, count: number, out: number) => void;
+
+/** The part of WebAssembly that is used here. TypeScript declares it only for browsers. */
+export interface WebAssemblyApi {
+  Memory: new (pages: { initial: number; maximum: number }) => { buffer: ArrayBuffer };
+  Module: new (bytes: Uint8Array) => object;
+  Instance: new (module: object, imports: object) => { exports: { multiply: Multiply } };
+}
+
+/** Returns the number of codes in a query, which is filled up with zeros. */
+export function queryCodesFor(dimensions: number): number {
+  return Math.ceil(dimensions / STRIDE) * STRIDE;
+}
+
+/** Returns the greatest code of a query with which no sum of the kernel overflows. */
+export function maxQueryCodeFor(dimensions: number): number {
+  return Math.min(0x7fff, Math.floor(0x7fffffff / (MAX_ROW_CODE * (queryCodesFor(dimensions) / 4))));
+}
+
+export class Kernel {
+  /** Says why the slower JavaScript loop is used, or is null if WebAssembly is. */
+  readonly fallbackReason: string | null = null;
+  /** The results of `multiply`, one per row. Those of empty rows mean nothing. */
+  readonly products: Float64Array;
+  private readonly bytes: Buffer;
+  private readonly queries: Int16Array;
+  private readonly run: Multiply;
+  private count = 0;
+
+  constructor(api: WebAssemblyApi | undefined) {
+    let buffer: ArrayBuffer;
+    try {
+      if (api === undefined) throw new Error('this process has no WebAssembly');
+      // A memory reserves gigabytes of address space, which fails under `ulimit -v`. A module fails on a processor without SIMD.
+      const memory = new api.Memory({ initial: PAGES, maximum: PAGES });
+      const module = new api.Module(Buffer.from(KERNEL_BASE64, 'base64'));
+      this.run = new api.Instance(module, { kernel: { memory } }).exports.multiply;
+      buffer = memory.buffer;
+    } catch (error) {
+      this.fallbackReason = String(error);
+      buffer = new ArrayBuffer(PAGES * PAGE_BYTES);
+      this.run = multiplyInJavaScript(buffer);
+    }
+    this.bytes = Buffer.from(buffer);
+    this.queries = new Int16Array(buffer, 0, 2 * MAX_DIMENSIONS);
+    this.products = new Float64Array(buffer, PRODUCTS_AT, MAX_ROWS);
+  }
+
+  /** Sets the codes of the query for plain rows, followed by those for centred rows. */
+  setQueries(codes: Int16Array): void {
+    this.queries.set(codes);
+    this.count = codes.length / 2;
+  }
+
+  /** Fills `products` for one or more rows of one block, which begin at buf[start]. */
+  multiply(buf: Buffer, start: number, rows: number, rowBytes: number): void {
+    buf.copy(this.bytes, ROWS_AT, start, start + rows * rowBytes);
+    this.run(ROWS_AT, rows, rowBytes, this.count, PRODUCTS_AT);
+  }
+}
+
+/** Returns a function that does the same as kernel.wat. */
+function multiplyInJavaScript(buffer: ArrayBuffer): Multiply {
+  const codes = new Int8Array(buffer);
+  const queries = new Int16Array(buffer);
+  const products = new Float64Array(buffer);
+  return (row, rows, rowBytes, count, out) => {
+    for (let index = 0; index < rows; index++, row += rowBytes) {
+      const kind = codes[row + ROW.kind];
+      if (kind === KIND.empty) continue;
+      const query = (kind - KIND.plain) * count;
+      let sum = 0;
+      for (let i = 0; i < count; i++) sum += codes[row + ROW.codes + i] * queries[query + i];
+      products[(out >> 3) + index] = sum;
+    }
+  };
+}
+
+let shared: Kernel | undefined;
+
+/** Returns this thread's kernel, which is created at the first call. */
+export function threadKernel(): Kernel {
+  shared ??= new Kernel((globalThis as { WebAssembly?: WebAssemblyApi }).WebAssembly);
+  return shared;
+}

@@ -1,0 +1,170 @@
+/**
+ * Finds all rows that can be within a distance of a query, from their rounded vectors.
+ *
+ * With an origin c (zero or the centre), q' = query - c and r = vector - c, each distance is `base + term - factor × q'·r`:
+ *
+ *   L2           base = |q'|²         term = |r|²    factor = 2
+ *   IP, COSINE   base = 1 - query·c   term = -c·r    factor = 1
+ *
+ * The kernel gives q'·r for the rounded q' and r. By the inequality of Cauchy and Schwarz it is off by at most
+ * |q'| × (error of r) + (error of q') × (|r| + error of r). So a row is left out only if it is certainly too far.
+ */
+import { distance, type Metric, normalize, product } from './distances.ts';
+import { type Kernel, maxQueryCodeFor, queryCodesFor, threadKernel } from './kernel.ts';
+import { MAX_ROUNDED_SQUARES, round } from './rounding.ts';
+import { BLOCK_HEADER_BYTES, KIND, ROW, rowBytesFor, rowsPerBlockFor } from './row-layout.ts';
+import type { VectorRows } from './vector-rows.ts';
+
+const OFFSET_MASK = 0x3ffffff;
+/** The share of a distance's terms that is allowed for floating-point errors. It also covers callers that round distances to float32. */
+const SLACK = 2 ** -21;
+/** Distances below this may have underflowed. */
+const MIN_SLACK = 1e-37;
+/** Estimates of the work, in nanoseconds. */
+const NANOS = { block: 100, row: 15, code: 0.12, codeInJavaScript: 1.5, visit: 500, visitedNumber: 3 } as const;
+
+/** What `step` returns after the last row. */
+export const SCAN_END = -1;
+
+export interface ScanVisitor {
+  /** Rows whose distance is certainly greater are left out. It is read for each row, so `visit` may lower it. */
+  readonly limit: number;
+  /** A cheap filter, which is asked before any arithmetic, also for rows without a vector. */
+  includes?(row: number): boolean;
+  /**
+   * Gets each row that may be within the limit, to compute its true distance. It must not change the rows or run another scan.
+   * If it can take much longer than a distance does, it returns an estimate of the additional nanoseconds; otherwise 0.
+   */
+  visit(row: number): number;
+}
+
+/** The query minus one origin, rounded. An infinite error means that it is too long for that. */
+interface RoundedQuery {
+  readonly base: number;
+  readonly scale: number;
+  readonly error: number;
+  readonly length: number;
+  readonly originLength: number;
+}
+
+/** One query. It can scan any number of tables with its metric and dimensions, and keeps no handle between steps. */
+export class VectorScan {
+  private readonly metric: Metric;
+  private readonly query: Float64Array;
+  private readonly kernel: Kernel;
+  private readonly codes: Int16Array;
+  private readonly rowBytes: number;
+  private readonly plain: RoundedQuery;
+  private centred: RoundedQuery;
+  /** The centre for which `centred` was made. */
+  private readonly centre: Float32Array;
+  private nanosLeft = 0;
+
+  /** `query` has only finite numbers, and must not change afterwards. */
+  constructor(metric: Metric, query: Float64Array, kernel: Kernel = threadKernel()) {
+    this.metric = metric;
+    this.query = query;
+    this.kernel = kernel;
+    this.codes = new Int16Array(2 * queryCodesFor(query.length));
+    this.rowBytes = rowBytesFor(query.length);
+    this.centre = new Float32Array(query.length);
+    this.plain = this.roundQuery(0);
+    this.centred = this.plain;
+    this.codes.copyWithin(this.codes.length / 2, 0);
+  }
+
+  /** Returns the true distance of a vector from the query. */
+  distanceTo(vector: Float64Array): number {
+    return distance(this.metric, this.query, vector);
+  }
+
+  /**
+   * Scans the rows from `row` on in ascending order, for about `micros` microseconds by an estimate that reads no clock; Infinity scans all.
+   * Returns the row with which the next step begins, or SCAN_END. The latch must be held during a step, and the table may change between steps.
+   */
+  step(rows: VectorRows, root: number, row: number, micros: number, visitor: ScanVisitor): number {
+    if (rows.dimensions(root) !== this.query.length || rows.metric(root) !== this.metric)
+      throw new RangeError('vectors: the query does not fit the table');
+    this.useCentre(rows.centre(root));
+    this.kernel.setQueries(this.codes);
+    this.nanosLeft = micros * 1000;
+    const rowsPerBlock = rowsPerBlockFor(this.query.length);
+    for (let index = Math.floor(row / rowsPerBlock); index < rows.blocks(root); index++) {
+      const block = rows.block(root, index);
+      const first = index * rowsPerBlock;
+      const end = first + rows.capacity(block);
+      const start = ((block & OFFSET_MASK) << 4) + BLOCK_HEADER_BYTES;
+      while (row < end) {
+        const runEnd = includedUntil(visitor, row, end);
+        this.nanosLeft -= NANOS.row;
+        if (runEnd === row) row++;
+        else row = this.scanRun(rows, block >>> 26, start + (row - first) * this.rowBytes, row, runEnd, visitor);
+        if (this.nanosLeft <= 0) return row;
+      }
+      row = first + rowsPerBlock;
+      this.nanosLeft -= NANOS.block;
+      if (this.nanosLeft <= 0) return row;
+    }
+    return SCAN_END;
+  }
+
+  /** Scans rows [first, end) of one block, which begin at byte `at` of a segment. Returns the next row: `end`, unless visits use up the time. */
+  private scanRun(rows: VectorRows, segment: number, at: number, first: number, end: number, to: ScanVisitor): number {
+    const { kernel, rowBytes } = this;
+    const view = rows.arena.view[segment];
+    kernel.multiply(rows.arena.buf[segment], at, end - first, rowBytes);
+    const nanosPerCode = kernel.fallbackReason === null ? NANOS.code : NANOS.codeInJavaScript;
+    this.nanosLeft -= NANOS.block + (end - first) * (NANOS.row + rowBytes * nanosPerCode);
+    for (let row = first; row < end; row++, at += rowBytes) {
+      const kind = view.getInt32(at + ROW.kind, true);
+      if (kind === KIND.empty) continue;
+      const query = kind === KIND.plain ? this.plain : this.centred;
+      // A bound that is NaN, because an error is infinite, excludes nothing.
+      if (this.lowerBound(query, view, at, kernel.products[row - first]) > to.limit) continue;
+      this.nanosLeft -= to.visit(row) + NANOS.visit + this.query.length * NANOS.visitedNumber;
+      if (this.nanosLeft <= 0) return row + 1;
+    }
+    return end;
+  }
+
+  private lowerBound(query: RoundedQuery, view: DataView, at: number, codeProduct: number): number {
+    const error = view.getFloat32(at + ROW.error, true);
+    const length = view.getFloat32(at + ROW.length, true);
+    const estimate = codeProduct * query.scale * view.getFloat32(at + ROW.scale, true);
+    const maxProduct = estimate + query.length * error + query.error * (length + error);
+    const rest = query.base + view.getFloat64(at + ROW.term, true);
+    if (this.metric === 'L2')
+      return rest - 2 * maxProduct - SLACK * (query.length + length) * (query.length + length) - MIN_SLACK;
+    return rest - maxProduct - SLACK * (1 + (query.length + query.originLength) * (length + query.originLength));
+  }
+
+  private useCentre(centre: Float32Array): void {
+    let same = 0;
+    while (same < centre.length && centre[same] === this.centre[same]) same++;
+    if (same === centre.length) return;
+    this.centre.set(centre);
+    this.centred = this.roundQuery(this.codes.length / 2);
+  }
+
+  /** Rounds the query minus `this.centre` into the codes from index `at` on. */
+  private roundQuery(at: number): RoundedQuery {
+    const origin = new Float64Array(this.centre);
+    const difference = this.query.slice();
+    if (this.metric === 'COSINE') normalize(difference, difference);
+    const originProduct = product(difference, origin);
+    for (let i = 0; i < origin.length; i++) difference[i] -= origin[i];
+    const squares = product(difference, difference);
+    if (squares > MAX_ROUNDED_SQUARES)
+      return { base: 0, scale: 0, error: Number.POSITIVE_INFINITY, length: 0, originLength: 0 };
+    const { scale, error } = round(difference, maxQueryCodeFor(origin.length), this.codes, at);
+    const base = this.metric === 'L2' ? squares : 1 - originProduct;
+    return { base, scale, error, length: Math.sqrt(squares), originLength: Math.sqrt(product(origin, origin)) };
+  }
+}
+
+/** Returns the first row in [row, end) that the visitor excludes, or `end`. */
+function includedUntil(visitor: ScanVisitor, row: number, end: number): number {
+  if (visitor.includes === undefined) return end;
+  while (row < end && visitor.includes(row)) row++;
+  return row;
+}
