@@ -71,6 +71,7 @@ async function chunksOf(input: Record<string, string>, plugin: Plugin, isForProg
     platform: 'node',
     transform: { target: 'node22.12', define: { 'import.meta.filename': '""' } },
     external: (id) => id.startsWith('node:') || id === './thread-code.cjs' || peers.includes(id.split('/')[0]),
+    makeAbsoluteExternalsRelative: false,
     plugins: isForProgram ? [plugin, BUILTINS_WITHOUT_REQUIRE] : [plugin],
   });
   const { output } = await build.generate({

@@ -4,6 +4,7 @@
  * On Node 24 (bench/micro/micro-table.ts) Buffer.copy and Buffer.compare cost about 40 and 110 ns for any length, an unrolled loop 0.8 ns
  * per byte. Creating a view or subarray costs 20 to 48 ns, so these functions create none.
  */
+import { isArrayBuffer } from 'node:util/types';
 
 /** A longer private buffer holds one request or reply, and a cached view must not keep it alive. */
 export const LONG_BUFFER_BYTES = 2 ** 20;
@@ -42,7 +43,7 @@ export class LastView {
   }
 
   private newView({ buffer, byteOffset, byteLength }: Uint8Array): DataView {
-    if (byteLength > LONG_BUFFER_BYTES && buffer instanceof ArrayBuffer) {
+    if (byteLength > LONG_BUFFER_BYTES && isArrayBuffer(buffer)) {
       if (withLongViews.size === MAX_WITH_LONG_VIEWS) forgetLongViews();
       withLongViews.add(this);
     }

@@ -20,8 +20,10 @@
  * Invariant 5: a pending waitAsync does not keep the thread alive: the owner needs another ref'd handle.
  */
 
-// The program around an embedded server may replace the global functions later, for its tests.
-const { setImmediate, clearImmediate } = globalThis;
+import timers from 'node:timers';
+
+// The program around an embedded server may replace these functions later, for its tests. And jsdom hides the global ones.
+const { setImmediate, clearImmediate } = timers;
 
 export const DOORBELL_WORDS = 16;
 

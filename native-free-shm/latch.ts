@@ -24,6 +24,8 @@
  * Atomic access to word 0 orders plain access to the protected memory: a release's exchange synchronises with the next acquirer's
  * compare-exchange that reads it.
  */
+
+import { performance } from 'node:perf_hooks';
 import type { Doorbell } from './doorbell.ts';
 import type { Heartbeats } from './heartbeats.ts';
 import { spinPause } from './spin-pause.ts';

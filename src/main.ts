@@ -60,7 +60,8 @@ findModulesByPath(import.meta.filename);
 // The process could not start over. The other threads read the variable when they start.
 if (compileCache !== null) {
   env['NODE_COMPILE_CACHE'] = compileCache;
-  nodeModule.enableCompileCache(compileCache);
+  // Deno has no such function, and a cache of its own.
+  nodeModule.enableCompileCache?.(compileCache);
 }
 const { startServer } = await import('../workers/acceptor.ts');
 await startServer(process.argv.slice(2));

@@ -2,6 +2,7 @@
  * Functions of the C library, through `node:ffi` of Node.js 26. Nothing is compiled for them. Only this file uses that experimental module,
  * and the server works without it.
  */
+import { runInThisContext } from 'node:vm';
 
 type Parameter = 'int32' | 'uint64';
 type Foreign<Result = number> = (...args: (number | bigint)[]) => Result;
@@ -140,11 +141,13 @@ function ifPresent(open: () => Foreign): Foreign | null {
 
 /** The module warns that it is experimental. The program around an embedded server must still get its own warnings. */
 function withoutWarnings<T>(run: () => T): T {
-  const { emitWarning } = process;
-  process.emitWarning = () => {};
+  // Under Jest the global `process` is a copy.
+  const own = runInThisContext('process') as NodeJS.Process;
+  const { emitWarning } = own;
+  own.emitWarning = () => {};
   try {
     return run();
   } finally {
-    process.emitWarning = emitWarning;
+    own.emitWarning = emitWarning;
   }
 }

@@ -12,6 +12,8 @@ function original<Name extends keyof typeof timers>(name: Name): (typeof timers)
 
 export const setTimeout = original('setTimeout');
 export const clearTimeout = original('clearTimeout');
+export const setInterval = original('setInterval');
+export const clearInterval = original('clearInterval');
 export const setImmediate = original('setImmediate');
 
 /** Returns false for a function that a program has put in the place of a built-in one. */

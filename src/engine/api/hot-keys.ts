@@ -6,6 +6,7 @@
  * Invariant: after a change of `control`, the epoch of the settings changes, so that all workers call refresh().
  */
 
+import { performance } from 'node:perf_hooks';
 import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { quickRandom32 } from '../../env/random.ts';

@@ -5,6 +5,7 @@
  *   data: message,news,hello
  */
 
+import { clearInterval, setInterval } from '../../env/real-time.ts';
 import { replyEnd } from '../../resp/reply-end.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { ReplySink } from '../../server/net/local-socket.ts';

@@ -44,7 +44,8 @@ export class LoadMeter {
   /** Adds the work of the event loop since the last call to the counters. A wait inside the transport ends a cycle, as one in the loop does. */
   countLoop(): void {
     const { counters, counted, transport } = this;
-    const cycles = performance.nodeTiming.uvMetricsInfo.loopCount + transport.waits;
+    // Bun does not count the cycles of its loop.
+    const cycles = (performance.nodeTiming.uvMetricsInfo?.loopCount ?? 0) + transport.waits;
     const activeMs = performance.eventLoopUtilization().active - transport.waitedMs;
     counters[COUNTER.loopCycles] += cycles - counted.cycles;
     counters[COUNTER.loopMs] += activeMs - counted.activeMs;

@@ -8,6 +8,7 @@ import { once } from 'node:events';
 import { readSync } from 'node:fs';
 import net from 'node:net';
 import type { Host } from '../../env/host.ts';
+import { IS_NODE } from '../../env/runtime.ts';
 import { decryptInto, decryptNow } from './tls-reading.ts';
 
 export interface ByteSink {
@@ -148,7 +149,8 @@ let outcome: Promise<boolean> | null = null;
 
 /** Tests over the loopback interface whether wrapped handles read into a static buffer; takes a few milliseconds, once. */
 export function readerWorks(): Promise<boolean> {
-  return (outcome ??= tryReader());
+  // Bun and Deno imitate Node's handles. They accept a wrapped one, and may then never read from it.
+  return (outcome ??= IS_NODE ? tryReader() : Promise.resolve(false));
 }
 
 async function tryReader(): Promise<boolean> {
