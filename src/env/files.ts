@@ -8,6 +8,7 @@ import fs from 'node:fs';
 import { constants as osConstants } from 'node:os';
 import { basename, dirname } from 'node:path';
 import { getSystemErrorMessage } from 'node:util';
+import { isError } from './thrown.ts';
 
 /** The ways to open a file: read it, read and write an existing one, or create one that must not exist. */
 export const OPEN = { read: 0, update: 1, create: 2 } as const;
@@ -147,7 +148,7 @@ const ERRNO_EIO = -5;
 
 /** Returns the system's (negative) error number of a thrown value, or EIO if it has none. */
 export function errnoOf(error: unknown): number {
-  const errno = error instanceof Error ? (error as NodeJS.ErrnoException).errno : undefined;
+  const errno = isError(error) ? (error as NodeJS.ErrnoException).errno : undefined;
   return typeof errno === 'number' && errno < 0 ? errno : ERRNO_EIO;
 }
 

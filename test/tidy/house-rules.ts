@@ -54,6 +54,11 @@ const BANS: readonly Ban[] = [
     pattern: /\bsetTimeout\b/,
     allowed: (path) => !path.startsWith('test/') || path === 'test/support/wait-until.ts',
   },
+  {
+    what: 'instanceof fails for errors of another realm (src/env/thrown.ts)',
+    pattern: /\binstanceof (Range)?Error\b/,
+    allowed: (path) => !path.startsWith('src/') || /^src\/env\/thrown|\/dashboard\/page\//.test(path),
+  },
   { what: 'any', pattern: /(: |[<|&] ?|\bas )any\b/, allowed: nowhere },
   { what: 'a barrel', pattern: /^export \*/m, allowed: nowhere },
   { what: 'a default export', pattern: /^export default\b/m, allowed: nowhere },

@@ -1,4 +1,6 @@
 /** Error replies that several families use, with the texts of Redis 7.2. The first word is the error code. */
+
+import { isError } from '../../env/thrown.ts';
 import { type Args, ArgumentTooLongError } from '../../resp/args.ts';
 import { RUNS } from '../scripting/script-store.ts';
 
@@ -35,7 +37,7 @@ export function invalidExpireTime(commandName: string): string {
 /** Returns the error reply for an exception in the command `name`, which has changed no data. */
 export function exceptionError(name: string, error: unknown): string {
   if (error instanceof ArgumentTooLongError) return `ERR ${error.message}`;
-  return `ERR internal error in ${name}: ${error instanceof Error ? error.message : String(error)}`;
+  return `ERR internal error in ${name}: ${isError(error) ? error.message : String(error)}`;
 }
 
 /** Returns the error for arguments that the arity of the subcommand allows, but its handler does not. */

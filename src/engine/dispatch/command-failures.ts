@@ -4,6 +4,7 @@
  */
 
 import { ServerEndedError } from '../../env/host.ts';
+import { isError } from '../../env/thrown.ts';
 import { type Args, ArgumentTooLongError } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Command } from '../api/command.ts';
@@ -18,7 +19,7 @@ export function reportFailure(session: Session, command: Command | null, error: 
   if (error instanceof ServerEndedError) throw error;
   const name = command?.fullName ?? 'an unknown command';
   if (!(error instanceof ArgumentTooLongError))
-    session.server.control.log(`Internal error in ${name}: ${error instanceof Error ? error.stack : error}`);
+    session.server.control.log(`Internal error in ${name}: ${isError(error) ? error.stack : error}`);
   return exceptionError(name, error);
 }
 

@@ -1,5 +1,6 @@
 /** Says why a record of a journal or of a Raft log cannot be applied, in the same words for a start, a follower and `skein check`. */
 
+import { isError } from '../../env/thrown.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Command } from '../api/command.ts';
@@ -19,9 +20,9 @@ export class HalfAppliedError extends Error {}
 
 /** The `fail` of an executor that runs records. It leaves the end of the process to the caller, who knows the record. */
 export function failHalfApplied(cause: unknown): never {
-  const error = new HalfAppliedError(`internal error: ${cause instanceof Error ? cause.message : String(cause)}`);
+  const error = new HalfAppliedError(`internal error: ${isError(cause) ? cause.message : String(cause)}`);
   // A crash report must show where the bug is.
-  throw cause instanceof Error ? Object.assign(error, { stack: cause.stack }) : error;
+  throw isError(cause) ? Object.assign(error, { stack: cause.stack }) : error;
 }
 
 /** Returns the error that a record has got as its reply, or null. It empties `reply`. */

@@ -4,6 +4,7 @@
  * Invariant 1: when `ScriptHost.call` has returned false, SCRIPT_ENDED is thrown, which no Lua code can catch.
  */
 
+import { isError } from '../../env/thrown.ts';
 import type { Library } from '../../lua/compiler/bindings.ts';
 import { compile, HEAP_BYTES_PER_CHARACTER } from '../../lua/compiler/compile.ts';
 import { LuaSyntaxError } from '../../lua/compiler/lexer.ts';
@@ -234,7 +235,7 @@ export class CompiledEngine implements ScriptEngine {
     try {
       return errorOf(thrown);
     } catch {
-      this.parts.host.log(WARNING, `Mistake in the script engine: ${thrown instanceof Error ? thrown.stack : thrown}`);
+      this.parts.host.log(WARNING, `Mistake in the script engine: ${isError(thrown) ? thrown.stack : thrown}`);
       return new LuaError('the script engine has made a mistake, see the log');
     }
   }

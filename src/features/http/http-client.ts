@@ -12,6 +12,8 @@ import type { User } from '../../engine/acl/user.ts';
 import { authenticate, WRONG_PASSWORD } from '../../engine/api/authentication.ts';
 import { REPLY_MODE } from '../../engine/api/reply-mode.ts';
 import type { ServerContext, Session } from '../../engine/api/session.ts';
+import { setImmediate } from '../../env/real-time.ts';
+import { isError } from '../../env/thrown.ts';
 import type { CommandConnection, ReplySink } from '../../server/net/local-socket.ts';
 import type { Figures, HttpWorker } from './command-connection.ts';
 import { CommandFrames, type CommandWords } from './command-frames.ts';
@@ -252,7 +254,7 @@ export class HttpClient implements ReplySink {
       return this.sink === null || this.sink.onReplies(buf, start, end);
     } catch (error) {
       // The error must not escape, because other clients' replies are being sent, too.
-      this.server.control.log(`An HTTP answer has failed: ${error instanceof Error ? error.stack : error}`);
+      this.server.control.log(`An HTTP answer has failed: ${isError(error) ? error.stack : error}`);
       this.socket.destroy();
       return true;
     }

@@ -1,5 +1,6 @@
 /** One HTTP request and its response, as the routes see them. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { isError } from '../../env/thrown.ts';
 import type { CommandWords } from './command-frames.ts';
 import { readCredentials, readToken } from './credentials.ts';
 import { type HttpClient, TOO_MANY_CLIENTS } from './http-client.ts';
@@ -43,7 +44,7 @@ export class HttpExchange implements BodyHolder {
 
   /** Runs a part of the answer. What it throws becomes status 500. */
   attempt(part: () => void | Promise<void>): void {
-    const fail = (error: unknown): void => this.fail(500, `ERR ${error instanceof Error ? error.message : error}`);
+    const fail = (error: unknown): void => this.fail(500, `ERR ${isError(error) ? error.message : error}`);
     try {
       part()?.catch(fail);
     } catch (error) {

@@ -4,6 +4,7 @@
  *   source ──► parser.ts: Chunk ──► variable-types.ts, bindings.ts ──► generate-*.ts: text ──► function
  */
 import { Script } from 'node:vm';
+import { isRangeError } from '../../env/thrown.ts';
 import { keepCode, newFileName } from '../runtime/code-files.ts';
 import * as coroutines from '../runtime/coroutine.ts';
 import { allocate, counted, look, MAX_DEPTH, overflow, run } from '../runtime/limits.ts';
@@ -71,7 +72,7 @@ export function compile(source: string, name: string, library: Library): LuaFunc
     return main;
   } catch (error) {
     // A chain of thousands of operators is as deep as it is long.
-    if (error instanceof RangeError) throw new LuaSyntaxError(`${name}: chunk has too many syntax levels`);
+    if (isRangeError(error)) throw new LuaSyntaxError(`${name}: chunk has too many syntax levels`);
     throw error;
   }
 }

@@ -1,4 +1,6 @@
 /** Calls whose errors Lua code can catch. */
+
+import { isRangeError } from '../../env/thrown.ts';
 import { checkAny } from './arguments.ts';
 import { counted, run } from './limits.ts';
 import { callFromLibrary, LuaError, PROTECTED, whereThrown } from './lua-errors.ts';
@@ -18,7 +20,7 @@ const TOO_DEEP = 'Maximum call stack size exceeded';
 export function errorOf(thrown: unknown): LuaError {
   if (run.isInServer) throw thrown;
   if (thrown instanceof LuaError) return thrown;
-  if (thrown instanceof RangeError) {
+  if (isRangeError(thrown)) {
     if (thrown.message === TOO_DEEP) return new LuaError(`${whereThrown(thrown)}stack overflow`);
     if (TOO_LARGE.test(thrown.message)) return new LuaError('not enough memory');
   }

@@ -3,6 +3,7 @@
 import type { AcceptorRequest, Asker } from '../../engine/api/acceptor-requests.ts';
 import { exceptionError } from '../../engine/api/errors.ts';
 import { ServerEndedError } from '../../env/host.ts';
+import { isError } from '../../env/thrown.ts';
 import type { MessageHandlers } from '../threads/message-handlers.ts';
 import type { FromWorker } from '../threads/thread-messages.ts';
 
@@ -58,7 +59,7 @@ export function answeringFailures(
         await handle(request);
       } catch (error) {
         if (error instanceof ServerEndedError || parts.holdsLatch()) throw error;
-        parts.warn(`Internal error in ${kind}: ${error instanceof Error ? error.stack : error}`);
+        parts.warn(`Internal error in ${kind}: ${isError(error) ? error.stack : error}`);
         const reply = `-${exceptionError(kind, error).replace(/[^ -~]/g, ' ')}\r\n`;
         for (let i = countReplies(request); i > 0; i--) parts.answer(request, reply);
       }

@@ -2,6 +2,7 @@
 
 import { DurabilityRules } from '../../engine/api/durability-rules.ts';
 import { errnoOf, type Files, removeQuietly, systemFiles } from '../../env/files.ts';
+import { isSystemError } from '../../env/thrown.ts';
 import { RdbFileWriter } from '../../storage/files/rdb-file-writer.ts';
 import { RdbOutput, type RdbSink } from '../../storage/files/rdb-output.ts';
 import { EntryTooLarge, RestoreOutput } from '../../storage/files/restore-output.ts';
@@ -88,7 +89,7 @@ class SaveRun {
       }
     } catch (error) {
       if (error instanceof SnapshotStopped) this.result.errorText = STOPPED;
-      else if (error instanceof Error && 'syscall' in error) this.result.errorText = error.message;
+      else if (isSystemError(error)) this.result.errorText = error.message;
       else if (error instanceof EntryTooLarge) this.result.errorText = error.message;
       else throw error;
       this.open?.abandon();

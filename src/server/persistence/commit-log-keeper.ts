@@ -4,6 +4,7 @@ import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Log } from '../../engine/stats/log.ts';
 import { closeQuietly, errnoText, removeQuietly, systemFiles } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
+import { isSystemError } from '../../env/thrown.ts';
 import { commitLogPath, createCommitLog } from '../../storage/files/commit-log-file.ts';
 import { DamageError } from '../../storage/files/damage.ts';
 import { type DataSetLocation, readShardManifest, shardFiles } from '../../storage/files/data-set.ts';
@@ -120,7 +121,7 @@ export class CommitLogKeeper {
   }
 
   private giveUp(error: unknown): void {
-    if (!(error instanceof DamageError) && !(error instanceof Error && 'syscall' in error)) throw error;
+    if (!(error instanceof DamageError) && !isSystemError(error)) throw error;
     this.remove();
     this.close();
     this.warn(error.message);

@@ -10,6 +10,7 @@ import { enumWord } from '../../config/settings-table.ts';
 import type { Log } from '../../engine/stats/log.ts';
 import { systemFiles } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
+import { isSystemError } from '../../env/thrown.ts';
 import { positionOfFields, type StreamPosition } from '../../storage/backlog/stream-position.ts';
 import {
   createDataSet,
@@ -225,7 +226,7 @@ export class DataDirectory {
     try {
       fenceOffRedis(this.location);
     } catch (error) {
-      if (!(error instanceof Error && 'syscall' in error)) throw error;
+      if (!isSystemError(error)) throw error;
       this.log.line('warning', `Redis could start in this directory without the data of Skein: ${error.message}`);
     }
   }

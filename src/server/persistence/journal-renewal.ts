@@ -16,6 +16,7 @@ import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Log } from '../../engine/stats/log.ts';
 import { closeQuietly, systemFiles } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
+import { isSystemError } from '../../env/thrown.ts';
 import type { ManifestFile } from '../../storage/files/aof-manifest.ts';
 import { DamageError } from '../../storage/files/damage.ts';
 import { type DataSetLocation, dropUnfinished, finishReplacing, isHalfMoved } from '../../storage/files/data-set.ts';
@@ -99,7 +100,7 @@ export class JournalRenewal {
     try {
       return await this.renew(location);
     } catch (error) {
-      if (!(error instanceof DamageError) && !(error instanceof Error && 'syscall' in error)) throw error;
+      if (!(error instanceof DamageError) && !isSystemError(error)) throw error;
       return error.message;
     } finally {
       dropUnfinished(location);

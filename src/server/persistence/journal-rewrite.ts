@@ -20,6 +20,7 @@ import type { Log } from '../../engine/stats/log.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
 import { closeQuietly, removeQuietly, replaceFile, systemFiles, writeSynced } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
+import { isSystemError } from '../../env/thrown.ts';
 import {
   formatManifest,
   incrementFileName,
@@ -90,7 +91,7 @@ export async function trackRewrite(
     errorText = await rewrite();
   } catch (error) {
     const isKnown = error instanceof DamageError || error instanceof DataSetError;
-    if (!isKnown && !(error instanceof Error && 'syscall' in error)) throw error;
+    if (!isKnown && !isSystemError(error)) throw error;
     errorText = error.message;
   }
   saves[SAVE.rewriteBegunMs] = 0;

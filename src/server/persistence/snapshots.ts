@@ -13,6 +13,7 @@ import type { Log } from '../../engine/stats/log.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
 import type { Host } from '../../env/host.ts';
 import { nextIteration, pause } from '../../env/pauses.ts';
+import { isSystemError } from '../../env/thrown.ts';
 import { positionFields, type StreamPosition } from '../../storage/backlog/stream-position.ts';
 import type { SavedUsage } from '../../storage/files/snapshot-writer.ts';
 import type { DialectName } from '../../storage/keyspace/dialects.ts';
@@ -127,7 +128,7 @@ export class Snapshots {
     try {
       cut = await this.cut(() => !this.parts.isBehind());
     } catch (error) {
-      if (!(error instanceof Error && 'syscall' in error)) throw error;
+      if (!isSystemError(error)) throw error;
       saves[SAVE.begunMs] = 0;
       return this.noteFailure(error.message, inBackground);
     }

@@ -9,6 +9,7 @@ import type { Executor } from '../../engine/dispatch/executor.ts';
 import { HalfAppliedError } from '../../engine/dispatch/record-errors.ts';
 import { systemFiles } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
+import { isSystemError } from '../../env/thrown.ts';
 import { DamageError } from '../../storage/files/damage.ts';
 import { DataSetError } from '../../storage/files/data-set.ts';
 import { isRdbFile } from '../../storage/files/rdb-file-reader.ts';
@@ -233,5 +234,5 @@ export class WorkerLoader {
 function isDataError(error: unknown): error is Error {
   if (error instanceof DamageError || error instanceof DataSetError) return true;
   if (error instanceof FileTooLargeError || error instanceof TruncatedError) return true;
-  return error instanceof Error && 'syscall' in error;
+  return isSystemError(error);
 }

@@ -2,13 +2,14 @@
 import { readFileSync } from 'node:fs';
 import { SourceMap } from 'node:module';
 import { fileURLToPath } from 'node:url';
+import { isError } from '../../env/thrown.ts';
 
 /** The end of a line of a stack: `file:///…/dist/src/server/core-x.js:12:34` or `/…/skein.cjs:1:23`, perhaps followed by a bracket. */
 const LOCATION = /((?:file:\/\/|\/)[^\s()]+?\.c?js):(\d+):(\d+)(?=\)?$)/gm;
 
 /** Returns the text of an error for the log, with its stack. */
 export function stackOf(error: unknown): string {
-  return error instanceof Error ? withSourceLocations(error.stack ?? error.message) : String(error);
+  return isError(error) ? withSourceLocations(error.stack ?? error.message) : String(error);
 }
 
 /**

@@ -7,6 +7,7 @@ import type { Users } from '../../engine/acl/users.ts';
 import { setHistoryRules } from '../../engine/api/history-rules.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
 import type { Host } from '../../env/host.ts';
+import { isSystemError } from '../../env/thrown.ts';
 import type { JournalControl } from '../../storage/journal/journal-control.ts';
 import { type JournalMemory, POLICY } from '../../storage/journal/journal-memory.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
@@ -162,7 +163,7 @@ function switchJournal(targets: SettingsTargets): string | null {
       claimOnce(access.process, location, host) ?? turnJournalOn(location, access, journalMemory, policies, libraries)
     );
   } catch (error) {
-    if (error instanceof Error && 'syscall' in error) return error.message;
+    if (isSystemError(error)) return error.message;
     throw error;
   } finally {
     unlockDataSet(access.process);

@@ -4,6 +4,7 @@
  */
 import { basename, dirname } from 'node:path';
 import { type Files, readWhole } from '../../env/files.ts';
+import { isError } from '../../env/thrown.ts';
 import { parseManifest } from './aof-manifest.ts';
 import { ADVICE_FOR_DIRECTORIES, DamageError } from './damage.ts';
 import { parseTopManifest, shardDirectoryName, TOP_MANIFEST } from './data-set.ts';
@@ -90,7 +91,7 @@ function checkManifest(files: Files, path: string, validators: RecordValidators)
     const { base, increments } = parseManifest(readWhole(files, path), true);
     names = [...(base === null ? [] : [base.name]), ...increments.map(({ name }) => name)];
   } catch (error) {
-    return [incomplete(path, lines, error instanceof Error ? error.message : String(error))];
+    return [incomplete(path, lines, isError(error) ? error.message : String(error))];
   }
   const paths = names.map((name) => `${dirname(path)}/${name}`);
   const missing = paths.find((file) => !files.exists(file));

@@ -4,6 +4,7 @@ import { readSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { addressLimits } from '../../env/address-space.ts';
 import { OPEN, realDirectory, systemFiles } from '../../env/files.ts';
+import { isSystemError } from '../../env/thrown.ts';
 import { COMMANDS } from '../../features/list.ts';
 import { checkNodeDirectory } from '../../features/raft/store/directory-check.ts';
 import { IDENTITY_FILE } from '../../features/raft/store/node-identity.ts';
@@ -72,7 +73,7 @@ export function runCheck(args: readonly string[]): number {
     try {
       allValid = checkPath(path, validators, options) && allValid;
     } catch (error) {
-      if (!(error instanceof Error && 'syscall' in error)) throw error;
+      if (!isSystemError(error)) throw error;
       process.stdout.write(`${path}: ${error.message}\n`);
       allValid = false;
     }

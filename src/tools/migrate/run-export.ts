@@ -4,6 +4,7 @@ import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { forEachEntry } from '../../commands/generic/keys-scan.ts';
 import { systemFiles } from '../../env/files.ts';
+import { isSystemError } from '../../env/thrown.ts';
 import { DIALECTS, type Dialect, isPeerDialectName, PEER_DIALECT_NAMES } from '../../storage/keyspace/dialects.ts';
 import { isLossyIn } from '../../storage/keyspace/rdb-payload.ts';
 import type { OfflineData } from '../check/offline-data.ts';
@@ -49,8 +50,7 @@ export async function runExport(args: readonly string[]): Promise<number> {
     else exportData(parse(args));
     return 0;
   } catch (error) {
-    const isSystemError = error instanceof Error && 'syscall' in error;
-    if (!(error instanceof UsageError || isReplayError(error) || isSystemError)) throw error;
+    if (!(error instanceof UsageError || isReplayError(error) || isSystemError(error))) throw error;
     process.stderr.write(`${error.message}${error instanceof UsageError ? ' See skein export --help.' : ''}\n`);
     return 1;
   } finally {

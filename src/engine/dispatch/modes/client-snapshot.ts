@@ -10,6 +10,7 @@
 import { VersionView } from '../../../../native-free-shm/block-versions.ts';
 import { type CleanupSteps, latchFor } from '../../../../native-free-shm/deferred-cleanup.ts';
 import { TableWalk } from '../../../../native-free-shm/table-walk.ts';
+import { isRangeError } from '../../../env/thrown.ts';
 import { CopyTooLargeError, ValueCopy } from '../../../storage/keyspace/value-copy.ts';
 import { ViewedEntry } from '../../../storage/keyspace/viewed-entry.ts';
 import type { ShardVersions } from '../../../storage/shard/shard-versions.ts';
@@ -134,7 +135,7 @@ export class ClientSnapshot implements Past {
       return copy.isRead;
     } catch (error) {
       // A RangeError means that no buffer of that size could be allocated.
-      if (!(error instanceof CopyTooLargeError || error instanceof RangeError)) throw error;
+      if (!(error instanceof CopyTooLargeError || isRangeError(error))) throw error;
       copy.drop();
       this.close();
       return true;

@@ -1,5 +1,6 @@
 /** Answers requests for the files of the dashboard. They contain no data, so they need no login: the page asks for it and sends it with its commands. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { isError } from '../../../env/thrown.ts';
 import { loadPageFiles, type ServedFiles } from './page-files.ts';
 
 /**
@@ -53,7 +54,7 @@ export async function serveDashboard(request: IncomingMessage, response: ServerR
 }
 
 function notBuilt(error: unknown): string {
-  const cause = error instanceof Error ? error.message : String(error);
+  const cause = isError(error) ? error.message : String(error);
   return `The dashboard cannot be built from its sources: ${cause}\nRun "npm install" in the directory of the sources, or use the package.\n`;
 }
 

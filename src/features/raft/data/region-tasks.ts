@@ -13,6 +13,7 @@ import { basename, dirname } from 'node:path';
 import { MessageChannel } from 'node:worker_threads';
 import { DurabilityRules } from '../../../engine/api/durability-rules.ts';
 import { systemFiles } from '../../../env/files.ts';
+import { isSystemError } from '../../../env/thrown.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { loadRdbFile } from '../../../server/persistence/load-requests.ts';
 import { recountByRules } from '../../../server/persistence/memory-rule-switch.ts';
@@ -86,8 +87,7 @@ export class RegionTasks {
       else await this.changes(() => this[order.kind as 'open' | 'lead' | 'pause' | 'resume'](order));
       return {};
     } catch (error) {
-      if (error instanceof DamageError || (error instanceof Error && 'syscall' in error))
-        return { errorText: error.message };
+      if (error instanceof DamageError || isSystemError(error)) return { errorText: error.message };
       throw error;
     }
   }

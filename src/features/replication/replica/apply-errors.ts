@@ -8,6 +8,7 @@
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { Log } from '../../../engine/stats/log.ts';
 import { readWhole, replaceFile, systemFiles } from '../../../env/files.ts';
+import { isSystemError } from '../../../env/thrown.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import { refuseStaleReads } from './role-switch.ts';
@@ -83,7 +84,7 @@ export class ApplyErrors {
     try {
       change();
     } catch (error) {
-      if (!(error instanceof Error && 'syscall' in error)) throw error;
+      if (!isSystemError(error)) throw error;
       this.worker.control.logAt('warning', `A restart will not know of this change: ${error.message}`);
     }
   }

@@ -2,6 +2,7 @@
 import { open, rename } from 'node:fs/promises';
 import { SAVE } from '../../../engine/stats/save-state.ts';
 import { errnoOf, removeQuietly, systemFiles } from '../../../env/files.ts';
+import { isSystemError } from '../../../env/thrown.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { dataSetLocation } from '../../../server/persistence/data-directory.ts';
 import { writeBases } from '../../../server/persistence/data-set-writer.ts';
@@ -39,7 +40,7 @@ export async function replaceJournal(
     new Float64Array(memory.saves)[SAVE.baseBytes] = written.fileBytes;
     return installDataSet(acceptor, location, written.bases);
   } catch (error) {
-    if (error instanceof Error && 'syscall' in error) return error.message;
+    if (isSystemError(error)) return error.message;
     throw error;
   } finally {
     dropUnfinished(location);
@@ -58,7 +59,7 @@ function installDataSet(
     const shards = recoverShards(location, dataSet, { loadTruncated: false, warn() {} });
     return shards.map((one) => startOf(one, policies[one.shard]));
   } catch (error) {
-    if (!(error instanceof Error && 'syscall' in error)) throw error;
+    if (!isSystemError(error)) throw error;
     // The old files are closed: no change is made until JournalRenewal has written new ones.
     const control = new JournalControl(journal);
     control.reportSyncFailure(0, errnoOf(error));

@@ -1,6 +1,7 @@
 /** A worker's part in a full synchronization: loads the keys of its shards from the master's snapshot into the hidden databases. */
 
 import { BroadcastPipe } from '../../../../native-free-shm/broadcast-pipe.ts';
+import { isSystemError } from '../../../env/thrown.ts';
 import { DamageError, UnknownDataError } from '../../../storage/files/damage.ts';
 import type { SumShare } from '../../../storage/files/rdb-input.ts';
 import {
@@ -37,7 +38,7 @@ export function* syncLoadSteps(source: SyncSource, given: SyncLoadParts): LoadSt
     return { loaded: yield* steps, libraries };
   } catch (error) {
     const isKnown = error instanceof DamageError || error instanceof FileTooLargeError;
-    if (!isKnown && !(error instanceof Error && 'syscall' in error)) throw error;
+    if (!isKnown && !isSystemError(error)) throw error;
     return { errorText: error.message, cause: causeOf(error) };
   }
 }

@@ -1,0 +1,19 @@
+/**
+ * Tells what kind of error was thrown. `instanceof` cannot: Jest runs the server in a realm of its own, and errors of Node.js and of compiled
+ * Lua code come from another one.
+ */
+import { isNativeError } from 'node:util/types';
+
+export function isError(thrown: unknown): thrown is Error {
+  return thrown instanceof Error || isNativeError(thrown);
+}
+
+/** Returns true for a failure of a system call, such as a full disk. */
+export function isSystemError(thrown: unknown): thrown is NodeJS.ErrnoException {
+  return isError(thrown) && 'syscall' in thrown;
+}
+
+/** Returns true for the error with which the engine reports a full stack or a failed allocation. */
+export function isRangeError(thrown: unknown): thrown is RangeError {
+  return isError(thrown) && thrown.name === 'RangeError';
+}
