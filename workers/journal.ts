@@ -46,6 +46,7 @@ function runCommitter(): void {
     report: (report) => parentPort!.postMessage(report),
     syncedForAlways: latency && latencyNoter(latency),
   });
+  parentPort!.postMessage('running');
   while (Atomics.load(words, GLOBAL.stop) === 0) bell.waitSync(committer.tick());
   committer.finish();
 }

@@ -8,6 +8,7 @@ import { nextIteration, pause } from '../env/pauses.ts';
 import { Args } from '../resp/args.ts';
 import type { WorkerThread } from '../server/worker/worker-thread.ts';
 import { PROCESS_BITS, STATE, WAIT_BITS } from '../storage/shard/shared-memory.ts';
+import { replyError } from './errors.ts';
 
 const MINUS = 45;
 /** The interval at which the end of a pause is looked for. */
@@ -40,14 +41,15 @@ function run({ access, executor, reply }: WorkerThread, { db, args }: DirectComm
   executor.router.route(executor.commands.lookupOwn(args)!, args, db);
   executor.gateBits = access.stateBits() & PROCESS_BITS;
   // The master would not know of the change, so the data would differ from then on.
-  if ((executor.gateBits & STATE.readOnly) !== 0) throw new Error('The server is a read-only replica');
+  if ((executor.gateBits & STATE.readOnly) !== 0)
+    throw Object.assign(new Error('The server is a read-only replica'), { code: 'READONLY' });
   if ((executor.gateBits & WAIT_BITS) !== 0) return false;
   const start = reply.mark();
   const outcome = executor.execute(executor.commands.lookupOwn(args)!, args, reply, db, true);
   const error = reply.buf[start] === MINUS ? reply.buf.toString('latin1', start + 1, reply.pos).trimEnd() : '';
   reply.rewind(start);
   executor.batch.clear();
-  if (outcome === DONE && error !== '') throw new Error(error);
+  if (outcome === DONE && error !== '') throw replyError(error);
   return outcome === DONE;
 }
 

@@ -8,6 +8,8 @@
 import { microsecondClock } from '../env/clock.ts';
 import { type Host, type ProcessEvents, ServerEndedError, type Timer } from '../env/host.ts';
 import { clearTimeout, setImmediate, setTimeout } from '../env/real-time.ts';
+import { isError } from '../env/thrown.ts';
+import { skeinError } from './errors.ts';
 import { SharedClock } from './shared-clock.ts';
 
 /** What an empty server uses; it takes only address space. */
@@ -169,11 +171,11 @@ export class EmbeddedHost implements Host {
     for (const timer of this.waiting) timer.close();
     for (const free of this.frees.splice(0)) free();
     if (failure === null) this.settle(null);
-    else this.settle(new Error(firstLine(failure), { cause: failure }));
+    else this.settle(skeinError('SKEIN_SERVER_FAILED', firstLine(failure), { cause: failure }));
   }
 }
 
 function firstLine(failure: unknown): string {
-  const text = failure instanceof Error ? failure.message : String(failure);
+  const text = isError(failure) ? failure.message : String(failure);
   return text.split('\n', 1)[0];
 }

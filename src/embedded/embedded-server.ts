@@ -25,13 +25,14 @@ import type { Db } from './db/db-api.ts';
 import { LocalRunner } from './db/local-runner.ts';
 import { directCommand, runDirectly } from './direct-commands.ts';
 import { EmbeddedHost } from './embedded-host.ts';
-import { noPortError } from './errors.ts';
+import { noPortError, skeinError } from './errors.ts';
 import { KeptKeys, keepKeys, putKeys } from './kept-keys.ts';
 import { LocalWorker } from './local-worker.ts';
 import type { ServerOptions, ServerSnapshot, SharedServer, SkeinServer } from './program-api.ts';
 import { followsFakeTimers, ProgramClock } from './server-clock.ts';
 import { settingsOf } from './server-options.ts';
 import type { SharedClock } from './shared-clock.ts';
+import { checkThreadsAllowed, startError, warnIfUnwatched } from './start-checks.ts';
 import { startThread } from './thread-server.ts';
 
 // Servers come and go in this process, so their memory must be given back.
@@ -39,7 +40,14 @@ giveBackPages();
 
 /** Starts a server. Without options it listens on a free port, keeps everything in memory and logs nothing. */
 export async function createServer(options: ServerOptions = {}): Promise<SkeinServer> {
-  return options.ownThread === true ? startThread(options) : startInThisThread(options);
+  try {
+    checkThreadsAllowed(options);
+    const server = await (options.ownThread === true ? startThread(options) : startInThisThread(options));
+    warnIfUnwatched(server);
+    return server;
+  } catch (error) {
+    throw startError(error);
+  }
 }
 
 /** What the package itself can choose for a server, beside the options. */
@@ -61,7 +69,7 @@ export async function startInThisThread(options: ServerOptions, own: OwnOptions 
     const acceptor = new Acceptor(await prepareFeatures(FEATURES, loaded, host), [worker], host);
     if (loaded.values.get('port') === 0 && settings.port !== false) await acceptor.listeners.openFreePort();
     // A failure may end the server while `run` stays pending.
-    await Promise.race([acceptor.run(), host.closed]);
+    await Promise.race([acceptor.run().then(() => acceptor.journalThreads.running), host.closed]);
     const server = new EmbeddedServer(host, acceptor, worker.thread!);
     if (follows) server.clock.followFakeTimers(host.closed);
     return server;
@@ -115,7 +123,7 @@ export class EmbeddedServer implements SkeinServer {
   }
 
   private get running(): WorkerThread {
-    if (this.embeddedHost.hasEnded) throw new Error('The server has ended');
+    if (this.embeddedHost.hasEnded) throw skeinError('SKEIN_SERVER_CLOSED', 'The server has ended');
     return this.worker;
   }
 
@@ -150,7 +158,7 @@ export class EmbeddedServer implements SkeinServer {
   }
 
   async restore(snapshot: ServerSnapshot): Promise<void> {
-    if (!(snapshot instanceof KeptKeys)) throw new TypeError('This is no snapshot of a server');
+    if (!(snapshot instanceof KeptKeys)) throw skeinError('SKEIN_INVALID_ARGUMENT', 'This is no snapshot of a server');
     await putKeys(() => this.running, snapshot);
   }
 
@@ -167,7 +175,7 @@ export class EmbeddedServer implements SkeinServer {
     stop(false);
     // If the server ended earlier, `closed` has the cause.
     await this.closed.catch(() => {});
-    if (errorText !== '') throw new Error(`The data could not be saved: ${errorText}`);
+    if (errorText !== '') throw skeinError('SKEIN_SAVE_FAILED', `The data could not be saved: ${errorText}`);
   }
 
   [Symbol.asyncDispose](): Promise<void> {

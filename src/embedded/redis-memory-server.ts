@@ -2,6 +2,7 @@
 import { parseCommandLine } from '../config/settings-parser.ts';
 import { fromByteString, splitWords } from '../config/settings-words.ts';
 import { createServer } from './embedded-server.ts';
+import { skeinError } from './errors.ts';
 import type { RedisInstance, RedisMemoryServerOptions, SkeinServer } from './program-api.ts';
 import type { ServerSettings } from './server-settings.ts';
 
@@ -27,7 +28,7 @@ export class RedisMemoryServer {
   }
 
   async start(): Promise<boolean> {
-    if (this.running !== null) throw new Error('The server has been started already');
+    if (this.running !== null) throw skeinError('SKEIN_INVALID_STATE', 'The server has been started already');
     this.running = this.run();
     this.instance = await this.running;
     return true;

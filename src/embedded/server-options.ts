@@ -12,6 +12,7 @@ import { SETTINGS, type SettingName, settingByName } from '../config/settings-ta
 import { fromByteString, toByteString } from '../config/settings-words.ts';
 import { realDirectory } from '../env/files.ts';
 import { randomHex } from '../env/random.ts';
+import { skeinError } from './errors.ts';
 import type { ServerSettings } from './server-settings.ts';
 
 /** The defaults that differ from those of a server without a configuration file. With them, nothing is written. */
@@ -51,20 +52,25 @@ export function settingsOf(options: ServerSettings): LoadedSettings {
       if (value === undefined) continue;
       const setting = settingByName(name);
       if (setting === undefined || (given === options && WITHOUT_MEANING.includes(setting.name)))
-        throw new TypeError(`There is no setting ${name}`);
+        throw skeinError('SKEIN_INVALID_OPTION', `There is no setting ${name}`);
       if (isForRaft(setting.name))
-        throw new TypeError('An embedded server cannot be a member of a Raft group: start it as a process');
+        throw skeinError(
+          'SKEIN_INVALID_OPTION',
+          'An embedded server cannot be a member of a Raft group: start it as a process',
+        );
       values.set(setting.name, parse(setting, value, values));
       if (given === options) locations.set(setting.name, [`option ${name}`]);
     }
   const [secretError] = readSecretFiles(values, (path) => readFileSync(path));
-  if (secretError !== undefined) throw new TypeError(secretError);
+  if (secretError !== undefined) throw skeinError('SKEIN_INVALID_OPTION', secretError);
   if (values.get('cluster-enabled') === 1)
-    throw new TypeError(
+    throw skeinError(
+      'SKEIN_INVALID_OPTION',
       'An embedded server cannot be a node of a cluster: start it as a process, or use cluster-ports',
     );
   const keepsFiles = values.get('appendonly') === 1 || values.get('save') !== '';
-  if (keepsFiles && !locations.has('dir')) throw new TypeError('The settings appendonly and save need the setting dir');
+  if (keepsFiles && !locations.has('dir'))
+    throw skeinError('SKEIN_INVALID_OPTION', 'The settings appendonly and save need the setting dir');
   const isImplemented = ({ name, implemented, defaultValue }: Setting<SettingName>): boolean =>
     implemented === true || !locations.has(name) || values.get(name) === defaultValue;
   const withoutEffect = SETTINGS.filter((setting) => !isImplemented(setting)).map(({ name }) => name);
@@ -87,7 +93,7 @@ function parse(
     const context: ParseContext = { previous: value, starting: true, first: i === 0, directory: madeDirectory };
     const parsed = codec.parse(valueWords(codec, toByteString(path)), context);
     const refusal = parsed instanceof Refusal ? parsed.reason : missingFeatureOf(setting, parsed);
-    if (refusal !== null) throw new TypeError(`Setting ${name}: ${refusal}`);
+    if (refusal !== null) throw skeinError('SKEIN_INVALID_OPTION', `Setting ${name}: ${refusal}`);
     value = parsed as SettingValue;
   }
   return value;

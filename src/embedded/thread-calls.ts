@@ -2,6 +2,7 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { ProgramAdmission } from './attach/link-memory.ts';
 import { type EmbeddedServer, startInThisThread } from './embedded-server.ts';
+import { errorToSend, type SentError } from './errors.ts';
 import { type KeptBytes, KeptKeys } from './kept-keys.ts';
 import type { ServerOptions } from './program-api.ts';
 import { SharedClock } from './shared-clock.ts';
@@ -34,8 +35,8 @@ export interface ThreadData {
 export type FromThread =
   | { kind: 'started'; host: string; port: number; url: string; program: ProgramAdmission }
   | { kind: 'answer'; number: number; kept: KeptBytes | null }
-  | { kind: 'refusal'; number: number; error: unknown }
-  | { kind: 'ended'; error: unknown }
+  | ({ kind: 'refusal'; number: number } & SentError)
+  | ({ kind: 'ended' } & SentError)
   | { kind: 'log'; line: string };
 
 /** Runs a server in this thread. The thread ends with it. */
@@ -43,7 +44,7 @@ export async function serveProgram(port: MessagePort, { options, wantsLog, clock
   const send = (message: FromThread): void => port.postMessage(message);
   const log = wantsLog ? (line: string) => send({ kind: 'log', line }) : undefined;
   const end = (error: unknown): void => {
-    send({ kind: 'ended', error });
+    send({ kind: 'ended', ...errorToSend(error) });
     port.close();
   };
   let server: EmbeddedServer;
@@ -66,7 +67,7 @@ export async function serveProgram(port: MessagePort, { options, wantsLog, clock
     const { number, call } = message;
     const answered = carryOut(server, call).then(
       (kept) => send({ kind: 'answer', number, kept }),
-      (error) => send({ kind: 'refusal', number, error }),
+      (error) => send({ kind: 'refusal', number, ...errorToSend(error) }),
     );
     // The answer to `close` is the last one, and must be sent before the port closes.
     if (call.kind === 'close') closing = answered;

@@ -13,7 +13,7 @@ import { AttachedRunner } from './attach/attached-runner.ts';
 import { serverClosed } from './attach/server-link.ts';
 import { createDb } from './db/create-db.ts';
 import type { Db } from './db/db-api.ts';
-import { noPortError } from './errors.ts';
+import { noPortError, receivedError, skeinError } from './errors.ts';
 import { type KeptBytes, KeptKeys } from './kept-keys.ts';
 import type { ServerOptions, ServerSnapshot, SharedServer, SkeinServer } from './program-api.ts';
 import { followsFakeTimers, ProgramClock } from './server-clock.ts';
@@ -23,7 +23,7 @@ import type { Call, FromThread, ThreadData, ToThread } from './thread-calls.ts';
 /** The stack size, as in the threads of the program `skein`: scripts may nest 20,000 calls. */
 const STACK_MB = 32;
 
-const HAS_ENDED = new Error('The server has ended');
+const HAS_ENDED = skeinError('SKEIN_SERVER_CLOSED', 'The server has ended');
 
 type Started = Extract<FromThread, { kind: 'started' }>;
 
@@ -57,7 +57,7 @@ class ThreadServer implements SkeinServer {
   private lastCall = 0;
   private hasEnded = false;
   /** Why the server ended, or null if it was closed. */
-  private failure: unknown = new Error('The thread of the server has ended');
+  private failure: unknown = skeinError('SKEIN_SERVER_FAILED', 'The thread of the server has ended');
 
   constructor(thread: Worker, log: (line: string) => void, time: SharedClock) {
     this.thread = thread;
@@ -70,9 +70,9 @@ class ThreadServer implements SkeinServer {
     closed.promise.catch(() => {});
     thread.on('message', (message: FromThread) => {
       if (message.kind === 'log') log(message.line);
-      else if (message.kind === 'ended') this.failure = message.error;
+      else if (message.kind === 'ended') this.failure = receivedError(message);
       else if (message.kind === 'answer') this.take(message.number)?.resolve(message.kept);
-      else if (message.kind === 'refusal') this.take(message.number)?.reject(message.error);
+      else if (message.kind === 'refusal') this.take(message.number)?.reject(receivedError(message));
       else {
         const { program, ...address } = message;
         this.address = address;
@@ -81,7 +81,9 @@ class ThreadServer implements SkeinServer {
       }
     });
     thread.on('error', (error) => {
-      this.failure = error;
+      this.failure = skeinError('SKEIN_SERVER_FAILED', `The thread of the server has failed: ${error}`, {
+        cause: error,
+      });
     });
     thread.on('exit', () => {
       this.attached?.runner.end();
@@ -155,7 +157,7 @@ class ThreadServer implements SkeinServer {
   }
 
   async restore(snapshot: ServerSnapshot): Promise<void> {
-    if (!(snapshot instanceof KeptKeys)) throw new TypeError('This is no snapshot of a server');
+    if (!(snapshot instanceof KeptKeys)) throw skeinError('SKEIN_INVALID_ARGUMENT', 'This is no snapshot of a server');
     const { bytes, layout } = snapshot;
     await this.call({ kind: 'restore', kept: { bytes, layout } });
   }

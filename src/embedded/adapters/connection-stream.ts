@@ -4,6 +4,7 @@
  * Bytes pass in both directions without a timer and without `process.nextTick`, so that they also pass while a test has replaced those.
  */
 import { Duplex } from 'node:stream';
+import { skeinError } from '../errors.ts';
 import {
   asBuffer,
   CREDIT_BYTES,
@@ -90,7 +91,9 @@ export class ConnectionStream extends Duplex {
 
   override _destroy(error: Error | null, done: Done): void {
     this.link.send({ kind: 'close' });
-    this.unsent?.done(error ?? new Error('The connection was destroyed before all bytes were written'));
+    this.unsent?.done(
+      error ?? skeinError('SKEIN_CONNECTION_CLOSED', 'The connection was destroyed before all bytes were written'),
+    );
     this.unsent = null;
     done(error);
   }

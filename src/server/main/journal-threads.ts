@@ -34,6 +34,8 @@ export class JournalThreads {
   private readonly parts: JournalThreadsParts;
   private readonly control: JournalControl;
   private hasStarted = false;
+  /** Resolves when the journal thread has loaded its code, or at once if none was started. Its death is reported by the supervisor. */
+  running: Promise<void> = Promise.resolve();
 
   constructor(parts: JournalThreadsParts) {
     this.parts = parts;
@@ -50,10 +52,11 @@ export class JournalThreads {
     const latency = { events: latencyEvents, numbers: settings.values, threshold: INDEX['latency-monitor-threshold'] };
     const thread = this.startThread('journal', { journal, doorbells, latency }, 'skein-journal', 'the journal thread');
     const { host } = this.parts;
-    thread.on(
-      'message',
-      host.guard((report: JournalReport) => this.onReport(report), undefined),
-    );
+    this.running = new Promise((resolve) => {
+      const onMessage = (message: JournalReport | 'running') =>
+        message === 'running' ? resolve() : this.onReport(message);
+      thread.on('message', host.guard(onMessage, undefined));
+    });
   }
 
   /** Starts the journal thread once there is a journal. Returns whether it was ever started. */
