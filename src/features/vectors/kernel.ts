@@ -23,7 +23,7 @@ const PAGES = Math.ceil((ROWS_AT + rowBytesFor(MAX_DIMENSIONS) + STRIDE) / PAGE_
 
 type Multiply = (row: number, rows: number, rowBytes: number, count: number, out: number) => void;
 
-/** The part of WebAssembly that is used here. TypeScript declares it only for browsers. */
+/** The part of WebAssembly that is used here. With `--jitless` Node.js has none. */
 export interface WebAssemblyApi {
   Memory: new (pages: { initial: number; maximum: number }) => { buffer: ArrayBuffer };
   Module: new (bytes: Uint8Array) => object;
@@ -103,6 +103,6 @@ let shared: Kernel | undefined;
 
 /** Returns this thread's kernel, which is created at the first call. */
 export function threadKernel(): Kernel {
-  shared ??= new Kernel((globalThis as { WebAssembly?: WebAssemblyApi }).WebAssembly);
+  shared ??= new Kernel((globalThis as { WebAssembly?: unknown }).WebAssembly as WebAssemblyApi | undefined);
   return shared;
 }
