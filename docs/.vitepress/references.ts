@@ -21,6 +21,7 @@ const GROUP_TITLES: Readonly<Record<CommandGroup, string>> = {
   bitmap: 'Bitmaps',
   hyperloglog: 'HyperLogLogs',
   geo: 'Places',
+  json: 'JSON documents',
   generic: 'Keys of any type',
   transactions: 'Transactions',
   scripting: 'Scripts and functions',

@@ -7,6 +7,7 @@ import { databaseArgument } from '../../engine/api/integer-arguments.ts';
 import type { Session } from '../../engine/api/session.ts';
 import { CLIENT_FLAG } from '../../engine/stats/client-records.ts';
 import { sendsRedirects } from '../../engine/stats/info-source.ts';
+import { replyModules } from '../../engine/stats/modules.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInteger, parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -127,7 +128,7 @@ function replyHello(session: Session, reply: ReplyWriter): void {
   reply.bulkText('role');
   reply.bulkText('master');
   reply.bulkText('modules');
-  reply.array(0);
+  replyModules(reply);
   if (zone === '') return;
   reply.bulkText('availability_zone');
   reply.bulkText(zone);

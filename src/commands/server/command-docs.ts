@@ -94,6 +94,7 @@ class DocsWriter {
     this.text(entries, 'group', spec.group);
     this.text(entries, 'complexity', spec.complexity);
     this.statusSet(entries, 'doc_flags', spec.docFlags);
+    this.text(entries, 'module', spec.module);
     this.text(entries, 'deprecated_since', spec.deprecatedSince);
     this.text(entries, 'replaced_by', spec.replacedBy);
     this.history(entries, spec.history);

@@ -193,7 +193,10 @@ export function namesInCategory(table: CommandTable, category: string): string[]
 
 /** Returns the filter of COMMAND LIST FILTERBY, or null if there is no such kind of filter. */
 function listFilter(args: Args): ((command: Command) => boolean) | null {
-  if (args.equalsIgnoreCase(3, 'module')) return () => false;
+  if (args.equalsIgnoreCase(3, 'module')) {
+    const name = args.text(4).toLowerCase();
+    return (command) => (command.parent ?? command).spec.module?.toLowerCase() === name;
+  }
   if (args.equalsIgnoreCase(3, 'aclcat')) {
     const bit = CATEGORIES.indexOf(args.text(4).toLowerCase());
     return (command) => bit >= 0 && (command.categoryBits & (1 << bit)) !== 0;

@@ -11,12 +11,13 @@ import {
   several,
   text,
 } from '../../engine/api/spec-parts.ts';
+import { replyModules } from '../../engine/stats/modules.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { helpCommand } from './help-command.ts';
 
 function moduleList(_session: Session, _args: Args, reply: ReplyWriter): void {
-  reply.array(0);
+  replyModules(reply);
 }
 
 function moduleLoad(_session: Session, _args: Args, reply: ReplyWriter): void {
@@ -51,6 +52,6 @@ export const MODULE_COMMANDS: CommandSpec[] = [
     command('unload', '4.0.0', 3, CHANGES, 'Unloads a module.', moduleUnload, {
       arguments: [text('name')],
     }),
-    helpCommand('MODULE', '5.0.0', 'server', [], ['LIST', '    The loaded modules: none.']),
+    helpCommand('MODULE', '5.0.0', 'server', [], ['LIST', '    The modules whose commands are built in.']),
   ]),
 ];

@@ -7,6 +7,7 @@ import type { SettingName } from '../../config/settings-table.ts';
 import type { DataType } from '../../storage/keyspace/data-type.ts';
 import { CORE_HEALTH, type HealthCheck } from '../stats/health.ts';
 import { CORE_SECTIONS, type InfoSection, type InfoWriter } from '../stats/info.ts';
+import type { RedisModule } from '../stats/modules.ts';
 import type { MissingCommands } from './command.ts';
 import type { CommandSpec, SessionHandler } from './spec.ts';
 
@@ -28,6 +29,8 @@ export interface FeatureDeclarations {
   readonly settingsTitle?: string;
   /** Settings, its own or those of others, that CONFIG SET must not change while the feature is on. */
   readonly fixedSettings?: FixedSettings;
+  /** The module of Redis whose commands it provides. */
+  readonly module?: RedisModule;
   readonly types?: readonly DataType[];
   readonly info?: readonly FeatureSection[];
   /** Writers that replace those of INFO sections while the feature is on, by section name. */

@@ -86,7 +86,7 @@ export class ScanRequest {
 
   /** Returns true if entry `h` fits the options MATCH and TYPE. */
   wants(ks: Keyspace, h: number, args: Args): boolean {
-    if (this.type !== 0 && !args.equalsIgnoreCase(this.type, typeName(ks.typeOf(h)))) return false;
+    if (this.type !== 0 && !args.equalsIgnoreCase(this.type, typeName(ks.typeOf(h)).toLowerCase())) return false;
     return this.matches(ks, h);
   }
 

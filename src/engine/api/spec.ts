@@ -6,6 +6,7 @@
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import type { ValueSource } from '../../storage/keyspace/payload-build.ts';
 import type { CommandContext } from './command-context.ts';
 import type { Session } from './session.ts';
 
@@ -83,6 +84,7 @@ export type CommandGroup =
   | 'stream'
   | 'hyperloglog'
   | 'geo'
+  | 'json'
   | 'pubsub'
   | 'scripting'
   | 'transactions'
@@ -134,6 +136,8 @@ export interface CommandSpec {
   acl: string[];
   since: string;
   group: CommandGroup;
+  /** The name of the module that has this command in Redis (FeatureDeclarations.module). */
+  module?: string;
   /** A summary in our own words, not copied from Redis. */
   summary: string;
   complexity: string;
@@ -177,6 +181,8 @@ export interface CommandSpec {
   };
   /** The argument with a DUMP payload for its only key. A long one is read in steps before the command runs (CommandContext.build). */
   payloadArg?: number;
+  /** Makes `payloadArg` an argument of another format. It is called for a long one before the first step, without latches, and must not use the memory of `ks`. */
+  payloadSource?: (args: Args, ks: Keyspace) => ValueSource;
   /**
    * Its reply has the only copy of what it removed (LPOP) or assigned to the client (XREADGROUP). The client gets this reply even if the
    * journal cannot be written; other writes then reply with an error.
@@ -216,7 +222,7 @@ export interface CommandSpec {
   /** It takes a few microseconds for data of any size: only a sample of the calls is timed, as with the flag `fast`. */
   isQuick?: true;
   /** It treats each key alike (DEL, MSET), so its record can be split by keys. The number of arguments per key, the key included. */
-  argumentsPerKey?: 1 | 2;
+  argumentsPerKey?: 1 | 2 | 3;
   /** Key argument `key` is changed in another database (MOVE, COPY). `number` returns that database, or -1 for the client's own. */
   otherDatabase?: { key: number; number: (args: Args) => number };
   run?: DataHandler;

@@ -1,4 +1,4 @@
-/** RESTORE with a long payload waits while its value is built, one step per attempt (src/storage/keyspace/payload-build.ts). */
+/** A command with a long payload, such as RESTORE, waits while its value is built, one step per attempt (src/storage/keyspace/payload-build.ts). */
 import { type CleanupSteps, type DeferredCleanup, latchFor } from '../../../native-free-shm/deferred-cleanup.ts';
 import type { Latch } from '../../../native-free-shm/latch.ts';
 import type { Args } from '../../resp/args.ts';
@@ -9,16 +9,18 @@ import { BUSY, GATE, type Verdict } from '../api/verdict.ts';
 import type { Executor } from './executor.ts';
 
 /** Returns true if the command has a payload of the right form that is long enough to be built in steps. */
-export function hasLongPayload({ payloadArg }: Command, args: Args): boolean {
+export function hasLongPayload({ payloadArg, spec }: Command, args: Args): boolean {
   if (payloadArg === 0 || args.length(payloadArg) <= LONG_PAYLOAD_BYTES) return false;
-  return hasPayloadForm(args.buf, args.starts[payloadArg], args.ends[payloadArg]);
+  return spec.payloadSource !== undefined || hasPayloadForm(args.buf, args.starts[payloadArg], args.ends[payloadArg]);
 }
 
 /** Starts to build the value of the payload. The command must be routed and own its arguments. */
-export function beginBuild({ ctx }: Executor, { payloadArg }: Command, args: Args): PayloadBuild {
+export function beginBuild({ ctx }: Executor, { payloadArg, spec }: Command, args: Args): PayloadBuild {
   const shard = ctx.held[0];
   const payload = args.buf.subarray(args.starts[payloadArg], args.ends[payloadArg]);
-  return new PayloadBuild(ctx.spaces[shard], payload, (start, end) => ctx.records.prepare(shard, start, end));
+  const ks = ctx.spaces[shard];
+  const source = spec.payloadSource?.(args, ks);
+  return new PayloadBuild(ks, payload, (start, end) => ctx.records.prepare(shard, start, end), source);
 }
 
 /** Runs one step for a routed command. Returns BUSY, or GATE after the step: the command is tried again in the next event loop iteration. */

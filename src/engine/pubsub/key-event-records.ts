@@ -25,7 +25,7 @@ const LETTERS: readonly [letter: string, bit: number][] = [
   ['x', EVENT_CLASS.expired],
   ['e', EVENT_CLASS.evicted],
   ['t', EVENT_CLASS.stream],
-  ['d', 0],
+  ['d', EVENT_CLASS.module],
   ['n', EVENT_CLASS.newKey],
   ['o', EVENT_CLASS.overwritten],
   ['c', EVENT_CLASS.typeChanged],

@@ -15,6 +15,7 @@ import { addKeySizes } from './info-key-sizes.ts';
 import type { InfoCommand, InfoSource } from './info-source.ts';
 import { sendsRedirects } from './info-source.ts';
 import { MemoryUse, slotIndexBytes, tableBytes } from './memory-use.ts';
+import { modulesSection } from './modules.ts';
 import { SAVE } from './save-state.ts';
 import type { CounterName } from './server-counters.ts';
 
@@ -444,7 +445,7 @@ export const CORE_SECTIONS: readonly InfoSection[] = [
   { name: 'persistence', title: 'Persistence', write: persistence, isDefault: true },
   { name: 'stats', title: 'Stats', write: stats, isDefault: true },
   { name: 'cpu', title: 'CPU', write: cpu, isDefault: true },
-  { name: 'modules', title: 'Modules', write() {}, isDefault: true },
+  { name: 'modules', title: 'Modules', write: modulesSection, isDefault: true },
   { name: 'commandstats', title: 'Commandstats', write: commandstats, isDefault: false },
   { name: 'latencystats', title: 'Latencystats', write: latencystats, isDefault: false },
   { name: 'errorstats', title: 'Errorstats', write: errorstats, isDefault: true },

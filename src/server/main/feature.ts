@@ -12,6 +12,7 @@ import { addMissingCommands, CommandTable } from '../../engine/api/command.ts';
 import { addWrappedRecord } from '../../engine/api/dialect-records.ts';
 import { withFeatureCommands } from '../../engine/api/feature-declarations.ts';
 import type { FeatureSet } from '../../engine/api/feature-set.ts';
+import { addModule } from '../../engine/stats/modules.ts';
 import type { Host } from '../../env/host.ts';
 import { addDataTypes } from '../../storage/keyspace/data-type-table.ts';
 import type { SharedMemory } from '../../storage/shard/shared-memory.ts';
@@ -104,6 +105,7 @@ export function declareFeatures(features: readonly Feature[]): FeatureSet<Featur
     const { settings, settingsTitle = 'Other features', fixedSettings, types = [], aclCategories = [] } = feature;
     if (settings !== undefined) addSettings(settingsTitle, settings);
     if (fixedSettings !== undefined) fixSettings(fixedSettings, (store) => feature.isOn(store));
+    if (feature.module !== undefined) addModule(feature.module);
     addDataTypes(types);
     addCategories(aclCategories);
     addMissingCommands(feature.missingCommands ?? []);

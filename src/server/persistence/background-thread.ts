@@ -2,7 +2,7 @@
 import type { Worker } from 'node:worker_threads';
 import type { Host } from '../../env/host.ts';
 import { newThread } from '../../env/new-thread.ts';
-import { hasFeatureTypes } from '../../storage/keyspace/data-type-table.ts';
+import { featureTypeNames } from '../../storage/keyspace/data-type-table.ts';
 import type {
   SaveResult,
   SaveTask,
@@ -113,7 +113,7 @@ async function startThread(host: Host): Promise<TaskLine> {
   try {
     const thread = newThread('background', {
       name: 'skein-background',
-      workerData: { needsFeatures: hasFeatureTypes() },
+      workerData: { featureTypes: featureTypeNames() },
       trackUnmanagedFds: false,
       // The thread runs little code, and its objects die young.
       resourceLimits: { codeRangeSizeMb: 32, maxYoungGenerationSizeMb: 3 },

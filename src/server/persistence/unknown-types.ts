@@ -7,6 +7,7 @@ import type { Args } from '../../resp/args.ts';
 import type { SkippedKey } from '../../storage/files/rdb-walk.ts';
 import { isForeignRdbType, writesForeignValues } from '../../storage/keyspace/rdb-foreign-values.ts';
 import { hasPayloadForm, payloadType } from '../../storage/keyspace/rdb-payload.ts';
+import { DamagedRdbError, RdbReader } from '../../storage/types/rdb-reader.ts';
 
 const REMEMBERED_KEYS = 1000;
 const MAX_BYTES_SHOWN = 1024;
@@ -52,5 +53,12 @@ function isForeign(command: Command | null, args: Args): boolean {
   if (command === null) return args.count > 1 && writesForeignValues(args.textPrefix(0, MAX_BYTES_SHOWN));
   if (!command.fullName.startsWith('restore') || !command.arityFits(args.count)) return false;
   const [start, end] = [args.starts[3], args.ends[3]];
-  return hasPayloadForm(args.buf, start, end) && isForeignRdbType(payloadType(args.buf, start, end));
+  if (!hasPayloadForm(args.buf, start, end)) return false;
+  // RESTORE itself reports a payload that is damaged.
+  try {
+    return isForeignRdbType(payloadType(args.buf, start, end), new RdbReader(args.buf, start + 1, end));
+  } catch (error) {
+    if (error instanceof DamagedRdbError) return false;
+    throw error;
+  }
 }

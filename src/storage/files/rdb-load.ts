@@ -311,7 +311,6 @@ class RdbLoad extends RdbWalk {
 
   protected override entry(rdbType: number): void {
     const { reader, parts } = this;
-    this.readKey(rdbType);
     const length = reader.sEnd - reader.sStart;
     if (this.key.length < length) this.key = Buffer.alloc(length * 2);
     reader.sBuf.copy(this.key, 0, reader.sStart, reader.sEnd);

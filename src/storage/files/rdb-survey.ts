@@ -55,7 +55,6 @@ class Survey extends RdbWalk {
   }
 
   protected override entry(rdbType: number): void {
-    this.readKey(rdbType);
     this.validator(rdbType, this.reader);
     this.keys++;
     if (this.expiry !== NO_EXPIRY) this.expiries++;

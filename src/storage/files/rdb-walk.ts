@@ -4,7 +4,7 @@ import { isKnownRdbType } from '../keyspace/data-type-table.ts';
 import { MAX_KEY_BYTES, NO_EXPIRY } from '../keyspace/entry.ts';
 import { isForeignRdbType, skipForeignValue, skipModuleParts } from '../keyspace/rdb-foreign-values.ts';
 import { readRdbLibrary } from '../keyspace/rdb-library.ts';
-import { RDB_OPCODE, rdbTypeOf } from '../keyspace/rdb-types.ts';
+import { RDB_OPCODE, RDB_TYPE, rdbTypeOf } from '../keyspace/rdb-types.ts';
 import { ADVICE_FOR_MODULES, moduleName, refuseRdbType, UnknownRdbError } from '../keyspace/rdb-unknown.ts';
 import type { RdbInput } from './rdb-input.ts';
 
@@ -45,7 +45,7 @@ export abstract class RdbWalk {
     this.databases = databases;
   }
 
-  /** Reads key and value of an entry. The reader is at the key. */
+  /** Reads the value of an entry. Its key is the reader's last string. */
   protected abstract entry(rdbType: number): void;
 
   /** Called when entries of another database follow. */
@@ -66,25 +66,21 @@ export abstract class RdbWalk {
       this.streamDb = Math.max(Number(reader.sBuf.toString('latin1', reader.sStart, reader.sEnd)) | 0, 0);
   }
 
-  /** Reads the key of an entry. Throws if its type or length is not supported. */
-  protected readKey(rdbType: number): void {
-    const { reader } = this;
-    reader.string();
-    if (!isKnownRdbType(rdbType))
-      refuseRdbType(rdbType, reader, reader.sBuf.toString('latin1', reader.sStart, reader.sEnd));
-    const bytes = reader.sEnd - reader.sStart;
-    if (bytes > MAX_KEY_BYTES) throw new UnknownRdbError(`a key of ${bytes} bytes is too long`, ADVICE_FOR_LONG_KEYS);
-  }
-
-  private foreignEntry(rdbType: number): SkippedKey {
+  /** Reads an entry from its key on. Throws if its type or the length of its key is not supported. */
+  private readEntry(rdbType: number): void {
     const { reader, db } = this;
-    reader.string();
-    const key = reader.sBuf.toString(
-      'latin1',
-      reader.sStart,
-      Math.min(reader.sEnd, reader.sStart + MAX_SKIPPED_KEY_BYTES),
-    );
-    return { db, key, type: skipForeignValue(rdbType, reader) };
+    // The look at a module's id can fetch bytes of the file, which would overwrite the key.
+    if (rdbType === RDB_TYPE.moduleValue) reader.heldString();
+    else reader.string();
+    const bytes = reader.sEnd - reader.sStart;
+    if (!isKnownRdbType(rdbType, reader)) {
+      const key = reader.sBuf.toString('latin1', reader.sStart, reader.sStart + Math.min(bytes, MAX_SKIPPED_KEY_BYTES));
+      if (this.skipKey === null || !isForeignRdbType(rdbType, reader)) refuseRdbType(rdbType, reader, key);
+      this.skipKey({ db, key, type: skipForeignValue(rdbType, reader) });
+      return;
+    }
+    if (bytes > MAX_KEY_BYTES) throw new UnknownRdbError(`a key of ${bytes} bytes is too long`, ADVICE_FOR_LONG_KEYS);
+    this.entry(rdbType);
   }
 
   /** Reads an entry or opcode. Returns true at the end. Throws DamagedRdbError and DamageError. */
@@ -139,9 +135,7 @@ export abstract class RdbWalk {
         if (reader.isValkey) throw new UnknownRdbError('slots were being moved to the server', ADVICE_FOR_MOVES);
         throw new UnknownRdbError('a module has attached data to a key', ADVICE_FOR_MODULES);
     }
-    const rdbType = rdbTypeOf(code, reader.isValkey);
-    if (this.skipKey !== null && isForeignRdbType(rdbType)) this.skipKey(this.foreignEntry(rdbType));
-    else this.entry(rdbType);
+    this.readEntry(rdbTypeOf(code, reader.isValkey));
     this.expiry = NO_EXPIRY;
     this.idleSeconds = this.frequency = -1;
     return false;

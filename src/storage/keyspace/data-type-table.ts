@@ -12,6 +12,7 @@ import { RDB_TYPE } from './rdb-types.ts';
 import { refuseRdbType } from './rdb-unknown.ts';
 
 const byId: (DataType | undefined)[] = [];
+const byModuleId = new Map<bigint, DataType>();
 const byRdbType = new Map<number, DataType>();
 
 /** The types by their ids, with gaps. */
@@ -25,6 +26,7 @@ export function addDataTypes(types: readonly DataType[]): void {
       throw new Error(`${name} cannot have the id ${id}`);
     const taken = rdbTypes.find((one) => one === RDB_TYPE.string || byRdbType.has(one));
     if (taken !== undefined) throw new Error(`${name} cannot have the RDB type ${taken}`);
+    if (type.moduleId !== undefined) byModuleId.set(type.moduleId, type);
     byId[id] = type;
     for (const one of rdbTypes) byRdbType.set(one, type);
   }
@@ -33,9 +35,9 @@ export function addDataTypes(types: readonly DataType[]): void {
 const CORE_TYPES = [LIST_TYPE, SET_TYPE, SORTED_SET_TYPE, HASH_TYPE, STREAM_TYPE];
 addDataTypes(CORE_TYPES);
 
-/** Returns true if a feature has added a type. */
-export function hasFeatureTypes(): boolean {
-  return byId.some((type) => !CORE_TYPES.includes(type!));
+/** Returns the names of the types that features have added. */
+export function featureTypeNames(): string[] {
+  return byId.filter((type) => !CORE_TYPES.includes(type!)).map((type) => type!.name);
 }
 
 /** Returns the type of an entry that is no string. Throws if there is none. */
@@ -52,12 +54,18 @@ export function typeName(id: number): string {
 
 /** Returns the type that reads this form, which is not that of strings. Throws UnknownRdbError with advice if there is none. */
 export function dataTypeReading(rdbType: number, from: RdbReader): DataType {
-  return byRdbType.get(rdbType) ?? refuseRdbType(rdbType, from);
+  return readerOf(rdbType, from) ?? refuseRdbType(rdbType, from);
 }
 
-/** Returns true if values of this form can be read. */
-export function isKnownRdbType(rdbType: number): boolean {
-  return rdbType === RDB_TYPE.string || byRdbType.has(rdbType);
+/** The values of all modules have one form, and begin with the id of their type. `from` stays before it. */
+function readerOf(rdbType: number, from: RdbReader): DataType | undefined {
+  if (rdbType !== RDB_TYPE.moduleValue) return byRdbType.get(rdbType);
+  return byModuleId.get(from.peekBigLength());
+}
+
+/** Returns true if the value at `from`, which has this form, can be read. */
+export function isKnownRdbType(rdbType: number, from: RdbReader): boolean {
+  return rdbType === RDB_TYPE.string || readerOf(rdbType, from) !== undefined;
 }
 
 /** Moves `from` behind a value of any form. */

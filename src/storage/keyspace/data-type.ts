@@ -21,6 +21,8 @@ export interface DataType {
   readonly name: string;
   /** The forms in files and payloads that `read` and `skip` take: RDB_TYPE numbers, or further ones below the opcodes. */
   readonly rdbTypes: readonly number[];
+  /** The id of its values if they have the form of a Redis module (`moduleId`). They begin with it, also for `read` and `skip`. */
+  readonly moduleId?: bigint;
   /** Creates the object that works on this type's values in one shard. */
   open(arena: Arena, hasher: HalfSipHash, limits: SizeLimits): ValueKind;
   /** Creates a writer. It must read blocks only through views from `blocks.another()`, which may show an earlier moment. */

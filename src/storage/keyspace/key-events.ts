@@ -10,6 +10,8 @@ export const EVENT_CLASS = {
   evicted: 1 << 9,
   stream: 1 << 10,
   miss: 1 << 11,
+  /** The events of the types that Redis has in modules. */
+  module: 1 << 13,
   newKey: 1 << 14,
   overwritten: 1 << 15,
   typeChanged: 1 << 16,

@@ -1,18 +1,19 @@
 /** Values of types that Skein does not have, but whose end it can find: those of modules, and the arrays of Redis 8.8. They can be left out. */
 import { DamagedRdbError, type RdbReader } from '../types/rdb-reader.ts';
+import { isKnownRdbType } from './data-type-table.ts';
 import { RDB_TYPE } from './rdb-types.ts';
 import { moduleName } from './rdb-unknown.ts';
 
 /** Kinds of parts in a module's data. Each part begins with its kind as a length. */
-const MODULE_PART = { end: 0, signed: 1, unsigned: 2, float: 3, double: 4, string: 5 } as const;
+export const MODULE_PART = { end: 0, signed: 1, unsigned: 2, float: 3, double: 4, string: 5 } as const;
 /** Kinds of elements of an array. */
 const ELEMENT = { string: 0, integer: 1, double: 2, shortString: 3 } as const;
 /** Modules name their commands `module.command`, except for the vector sets of Redis 8. The others write arrays. */
 const FOREIGN_WRITES = /^(?:\w+\.\w+|v(?:add|rem|setattr)|ar(?:set|mset|del|delrange|insert|ring|seek))$/i;
 
-/** Returns true if values of this form can only be skipped. */
-export function isForeignRdbType(rdbType: number): boolean {
-  return rdbType === RDB_TYPE.moduleValue || rdbType === RDB_TYPE.array;
+/** Returns true if the value at `from`, which has this form, can only be skipped. */
+export function isForeignRdbType(rdbType: number, from: RdbReader): boolean {
+  return (rdbType === RDB_TYPE.moduleValue && !isKnownRdbType(rdbType, from)) || rdbType === RDB_TYPE.array;
 }
 
 /** Returns true if a command that Skein does not know writes such values. Any other one might change a value that Skein has. */

@@ -25,7 +25,7 @@ export const RDB_TYPE = {
   sortedSet: 3,
   hash: 4,
   sortedSet2: 5,
-  /** This type is not read: only the name of the module is shown. */
+  /** It is read only if a type has the module's id (DataType.moduleId). */
   moduleValue: 7,
   hashZipmap: 9,
   listZiplist: 10,

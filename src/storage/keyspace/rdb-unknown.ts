@@ -40,6 +40,12 @@ export function refuseRdbType(rdbType: number, from: RdbReader, key = ''): never
 const MODULE_NAME_BYTES = 9;
 const MODULE_NAME_CHARACTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
 
+/** Returns the id of a module type, which `moduleName` decodes. */
+export function moduleId(name: string, version: number): bigint {
+  const characters = [...name].reduce((id, one) => (id << 6n) | BigInt(MODULE_NAME_CHARACTERS.indexOf(one)), 0n);
+  return (characters << 10n) | BigInt(version);
+}
+
 /** Returns the name of a module type: nine characters of six bits, then ten bits of version. */
 export function moduleName(id: bigint): string {
   const character = (i: number): string => MODULE_NAME_CHARACTERS[Number((id >> BigInt(58 - 6 * i)) & 63n)];

@@ -63,6 +63,18 @@ export class RdbValueReader implements ValueSink {
     }
   }
 
+  /** Works like `readInSteps` for a value of `type` that `steps` builds in this sink. It yields whenever they do. */
+  *buildInSteps(type: number, steps: Iterable<void>): Generator<void, number> {
+    this.type = type;
+    this.root = 0;
+    try {
+      yield* steps;
+      return READ.ok;
+    } catch (error) {
+      return this.failure(error);
+    }
+  }
+
   /** Yields between the parts of the types that large values have. `read` does without generators: they would slow down loading. */
   private readParts(rdbType: number, from: RdbReader): Iterable<void> {
     if (rdbType === RDB_TYPE.string) {

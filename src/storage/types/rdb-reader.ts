@@ -103,6 +103,18 @@ export class RdbReader {
     return this.unsigned64();
   }
 
+  /** Works like `bigLength`, but stays before the number. */
+  peekBigLength(): bigint {
+    this.need(1);
+    const first = this.buf[this.pos];
+    // All bytes must be there first, because a reader of files may move them when it fetches more.
+    this.need(first === 0x81 ? 9 : first === 0x80 ? 5 : first >> 6 === 1 ? 2 : 1);
+    const { pos } = this;
+    const number = this.bigLength();
+    this.pos = pos;
+    return number;
+  }
+
   private unsigned64(): bigint {
     this.need(8);
     this.pos += 8;

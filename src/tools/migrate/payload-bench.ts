@@ -38,7 +38,9 @@ export function hasSameBytes(one: string, other: string): boolean {
 /** Returns the name of the payload's type if Skein does not have it, or else null. */
 export function foreignTypeOf(payload: string): string | null {
   const form = formOf(payload);
-  return isForeignRdbType(form) ? skipForeignValue(form, readerOf(Buffer.from(payload, 'latin1'))) : null;
+  if (form !== RDB_TYPE.moduleValue && form !== RDB_TYPE.array) return null;
+  const from = readerOf(Buffer.from(payload, 'latin1'));
+  return isForeignRdbType(form, from) ? skipForeignValue(form, from) : null;
 }
 
 function readerOf(payload: Buffer): RdbReader {

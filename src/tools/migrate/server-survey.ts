@@ -1,6 +1,8 @@
 /** Looks at both servers before anything changes: what stands in the way, and what the operator must move by hand. */
 import { quoteWord } from '../../config/settings-words.ts';
 import { humanBytes } from '../../engine/stats/human-bytes.ts';
+import { MODULES } from '../../engine/stats/modules.ts';
+import { DATA_TYPES } from '../../storage/keyspace/data-type-table.ts';
 import type { KeyValues } from './key-values.ts';
 import type { MigrateOptions } from './migrate-options.ts';
 import { counted } from './migrate-screen.ts';
@@ -8,7 +10,8 @@ import type { Peer } from './peer.ts';
 import { callsByCommand, seemsHandedOver } from './write-pause.ts';
 
 const OLDEST_VERSION = 7;
-const KNOWN_TYPES: ReadonlySet<string> = new Set(['none', 'string', 'list', 'set', 'zset', 'hash', 'stream']);
+const isKnownType = (name: string): boolean =>
+  name === 'none' || name === 'string' || DATA_TYPES.some((type) => type?.name === name);
 /** The settings by which clients, or the operator after a crash, would notice the move. None of them is a secret. */
 const COMPARED_SETTINGS = [
   ...['appendonly', 'appendfsync', 'save', 'maxmemory', 'maxmemory-policy', 'databases', 'notify-keyspace-events'],
@@ -100,7 +103,7 @@ export async function surveyKeys(values: KeyValues): Promise<void> {
   if (source.isSkein && target.dialect.name === 'redis-8') return;
   for await (const { db, keys } of source.scan('Looking at the keys')) {
     const types = (await source.askAll(keys.map((key) => ['TYPE', key]))).map(({ text }) => text);
-    for (const [i, type] of types.entries()) if (!KNOWN_TYPES.has(type)) omissions.noteUnknown(db, keys[i], type);
+    for (const [i, type] of types.entries()) if (!isKnownType(type)) omissions.noteUnknown(db, keys[i], type);
     if (target.isSkein) continue;
     const rich = keys.filter((_, i) => types[i] === 'hash' || types[i] === 'stream');
     for (const part of await values.split({ db, keys: rich })) await values.atSource(part);
@@ -133,8 +136,8 @@ async function moduleNotes(source: Peer, target: Peer): Promise<string[]> {
   const notes: string[] = [];
   const modules = (await source.tryAsk('MODULE', 'LIST'))?.items.map(({ items }) => items[1].text) ?? [];
   // Valkey runs its scripts in a module.
-  const lacking = modules.filter((name) => name !== 'lua');
-  if (lacking.length > 0) notes.push(`Skein has no modules. The source has: ${lacking.join(', ')}.`);
+  const lacking = modules.filter((name) => name !== 'lua' && !MODULES.some((own) => own.name === name));
+  if (lacking.length > 0) notes.push(`The source has modules that Skein lacks: ${lacking.join(', ')}.`);
   const used = [...(await callsByCommand(source)).keys()];
   const specs = (await target.tryAsk('COMMAND', 'INFO', 'ping', ...used))?.items.slice(1);
   // These come from this program and from the members of a Raft group, not from clients.

@@ -1,0 +1,33 @@
+/** The modules of Redis whose commands features provide. Clients look for them in MODULE LIST, HELLO and INFO. */
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { InfoFields } from './info-fields.ts';
+
+export interface RedisModule {
+  readonly name: string;
+  /** The version whose commands it has: 20800 stands for 2.8.0. */
+  readonly version: number;
+}
+
+const modules: RedisModule[] = [];
+export const MODULES: readonly RedisModule[] = modules;
+
+export function addModule(module: RedisModule): void {
+  modules.push(module);
+}
+
+/** Writes the list of MODULE LIST and HELLO. The path is empty, as that of the modules that are built into Redis 8. */
+export function replyModules(reply: ReplyWriter): void {
+  reply.array(modules.length);
+  for (const { name, version } of modules) {
+    reply.map(4);
+    for (const text of ['name', name, 'ver']) reply.bulkText(text);
+    reply.integer(version);
+    for (const text of ['path', '', 'args']) reply.bulkText(text);
+    reply.emptyArray();
+  }
+}
+
+export function modulesSection(_source: unknown, fields: InfoFields): void {
+  for (const { name, version } of modules)
+    fields.add('module', `name=${name},ver=${version},api=1,filters=0,usedby=[],using=[],options=[]`);
+}
