@@ -1,8 +1,10 @@
 /** The background thread: runs one task after the other, and answers each (src/server/threads/background-tasks.ts). */
 import { parentPort, workerData } from 'node:worker_threads';
+import { FEATURE_TYPES } from '../src/features/type-list.ts';
 import { runSave, runSync } from '../src/server/persistence/background-save.ts';
 import { warmUpSnapshots } from '../src/server/persistence/snapshot-warm-up.ts';
 import type { TaskAnswer, TaskRequest } from '../src/server/threads/background-tasks.ts';
+import { addDataTypes } from '../src/storage/keyspace/data-type-table.ts';
 
 const port = parentPort!;
 const send = (answer: TaskAnswer): void => port.postMessage(answer);
@@ -20,8 +22,12 @@ async function answer(request: TaskRequest): Promise<void> {
   }
 }
 
-// The list brings all commands with it, so it is loaded only if it has types of values that snapshots must write.
-let last: Promise<unknown> = workerData.needsFeatures ? import('../src/features/list.ts') : Promise.resolve();
+// The list of features brings all commands with it, so it is loaded only if snapshots must write a type that the short list lacks.
+const areTypesListed = (workerData.featureTypes as string[]).every((one) =>
+  FEATURE_TYPES.some(({ name }) => name === one),
+);
+if (areTypesListed) addDataTypes(FEATURE_TYPES);
+let last: Promise<unknown> = areTypesListed ? Promise.resolve() : import('../src/features/list.ts');
 port.on('message', (request: TaskRequest) => {
   last = last.then(() => answer(request));
 });

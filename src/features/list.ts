@@ -2,12 +2,22 @@
 import { declareFeatures } from '../server/main/feature.ts';
 import { CLUSTER, CLUSTER_PORTS } from './cluster/cluster-feature.ts';
 import { HTTP } from './http/http-feature.ts';
+import { JSON_DOCUMENTS } from './json/json-feature.ts';
 import { MIGRATE } from './migrate/migrate-feature.ts';
 import { RAFT } from './raft/raft-feature.ts';
 import { REPLICATION } from './replication/replication-feature.ts';
 import { WARM_UP } from './warm-up/warm-up-feature.ts';
 
-export const FEATURES = declareFeatures([MIGRATE, REPLICATION, RAFT, CLUSTER, CLUSTER_PORTS, HTTP, WARM_UP]);
+export const FEATURES = declareFeatures([
+  MIGRATE,
+  REPLICATION,
+  RAFT,
+  CLUSTER,
+  CLUSTER_PORTS,
+  JSON_DOCUMENTS,
+  HTTP,
+  WARM_UP,
+]);
 
 /** All commands of this build. */
 export const COMMANDS = FEATURES.commands;

@@ -11,7 +11,7 @@ afterAll(() => servers.removeAll());
 const ALIKE = [
   ...['ACL WHOAMI', 'ACL USERS', 'ACL CAT nonsense', 'ACL GETUSER x'],
   ...['ACL', 'ACL nonsense', 'ACL GENPASS 0', 'ACL GENPASS 4097', 'ACL GENPASS x'],
-  ...['MODULE LIST', 'MODULE LOAD /x.so', 'MODULE LOADEX /x.so', 'MODULE UNLOAD x', 'MODULE nonsense'],
+  ...['MODULE LOAD /x.so', 'MODULE LOADEX /x.so', 'MODULE UNLOAD x', 'MODULE nonsense'],
   ...['CLUSTER INFO', 'CLUSTER SLOTS', 'CLUSTER HELP', 'CLUSTER', 'READONLY', 'READWRITE', 'ASKING'],
   ...['CLUSTER MEET 127.0.0.1 1', 'CLUSTER COUNTKEYSINSLOT 1', 'CLUSTER KEYSLOT', 'CLUSTER NOTHING'],
   ...['REPLICAOF NO ONE', 'slaveof no one', 'REPLICAOF', 'ROLE'],
@@ -40,6 +40,7 @@ describeWith([STOCK.program], 'a single server', () => {
 
   test('native modules are rejected', () => {
     const skein = new InProcess({ settings: { 'enable-module-command': 'yes' } });
+    expect(skein.run('MODULE', 'LIST')).toMatch(/^\*1\r\n\*8\r\n\$4\r\nname\r\n\$6\r\nReJSON\r\n/);
     expect(skein.run('MODULE', 'LOAD', '/x.so')).toContain('native modules are not supported');
   });
 

@@ -77,7 +77,9 @@ function parameterLists(signature: Signature, condition: string, earlier: readon
           0,
           parameters.findIndex(({ isOptional }) => isOptional),
         );
-  const needed = isByOption ? shown.length : shown.findIndex(({ name }) => name === condition) + 1;
+  const selected = isByOption ? shown.length : shown.findIndex(({ name }) => name === condition) + 1;
+  // A parameter that precedes a required one cannot be left out.
+  const needed = Math.max(selected, shown.findLastIndex(({ isOptional }) => !isOptional) + 1);
   let lists: string[][] = [[]];
   for (const [i, parameter] of shown.entries()) {
     const forms = formsOf(signature, parameter, parameter.isOptional && i >= needed);

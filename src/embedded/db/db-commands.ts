@@ -89,6 +89,8 @@ export type FunctionRestoreOptions = { flush?: boolean; append?: boolean; replac
 export type FunctionListOptions = { libraryname?: Value; withcode?: boolean };
 export type FunctionLoadOptions = { replace?: boolean };
 export type FunctionFlushOptions = { async?: boolean; sync?: boolean };
+export type JsonGetOptions = { indent?: Value; newline?: Value; space?: Value };
+export type JsonSetOptions = { nx?: boolean; xx?: boolean };
 
 export interface Commands<S, F extends Form> {
   /** GET: Returns the string at a key. Takes O(1). */ get(key: Value): Result<S, F, S | null>;
@@ -261,7 +263,7 @@ export interface Commands<S, F extends Form> {
   /** OBJECT FREQ: Returns the logarithmic LFU counter of a key. Takes O(1). */ objectFreq(key: Value): Result<S, F, number | null>;
   /** OBJECT IDLETIME: Returns the seconds since a key was last used. Takes O(1). */ objectIdletime(key: Value): Result<S, F, number | null>;
   /** OBJECT REFCOUNT: Returns the number of references to a value. Takes O(1). */ objectRefcount(key: Value): Result<S, F, number | null>;
-  /** OBJECT VERSION: Returns a text that changes whenever the key does. Takes O(1). */ objectVersion(key: Value): Result<S, F, number | bigint | null>;
+  /** OBJECT VERSION: Returns a text that changes whenever the key does. Takes O(1). */ objectVersion(key: Value): Result<S, F, S | null>;
   /** LPUSH: Adds elements at the head of a list, or creates it. Takes O(1) for each element. */ lpush(key: Value, ...element: Value[]): Result<S, F, number>; /** LPUSH: Adds elements at the head of a list, or creates it. Takes O(1) for each element. */ lpush(key: Value, element: List<Value>): Result<S, F, number>;
   /** RPUSH: Adds elements at the tail of a list, or creates it. Takes O(1) for each element. */ rpush(key: Value, ...element: Value[]): Result<S, F, number>; /** RPUSH: Adds elements at the tail of a list, or creates it. Takes O(1) for each element. */ rpush(key: Value, element: List<Value>): Result<S, F, number>;
   /** LPUSHX: Adds elements at the head of a list if it exists. Takes O(1) for each element. */ lpushx(key: Value, ...element: Value[]): Result<S, F, number>; /** LPUSHX: Adds elements at the head of a list if it exists. Takes O(1) for each element. */ lpushx(key: Value, element: List<Value>): Result<S, F, number>;
@@ -319,6 +321,30 @@ export interface Commands<S, F extends Form> {
   /** FUNCTION DELETE: Deletes a library. Takes O(1). */ functionDelete(libraryName: Value): Result<S, F, 'OK'>;
   /** FUNCTION DUMP: Serializes all libraries. Takes O(N) for N functions. */ functionDump(): Result<S, F, S>;
   /** TRIMSLOTS: Internal: a Redis master has its replicas delete the keys of slots. Takes O(N) for N keys in the slots; without cluster mode, in their shards. */ trimslots(slots: Iterable<readonly [startslot: Integer, endslot: Integer]>): Result<S, F, Reply<S>>; /** TRIMSLOTS: Internal: a Redis master has its replicas delete the keys of slots. Takes O(N) for N keys in the slots; without cluster mode, in their shards. */ trimslots(startslot: Integer, endslot: Integer): Result<S, F, Reply<S>>;
+  /** JSON.GET: Returns the values at one or more paths as JSON. Takes O(N) for the N bytes of the values that the path visits. */ jsonGet(key: Value, path?: List<Value>, options?: JsonGetOptions): Result<S, F, S | null>;
+  /** JSON.MGET: Returns the values at a path in several documents. Takes O(N) for the N bytes of the values that the path visits. */ jsonMget(key: List<Value>, path: Value): Result<S, F, (S | null)[]>;
+  /** JSON.TYPE: Returns the types of the values at a path. Takes O(N) for the N bytes of the values that the path visits. */ jsonType(key: Value, path?: Value): Result<S, F, Reply<S>>;
+  /** JSON.STRLEN: Returns the bytes of the strings at a path. Takes O(N) for the N bytes of the values that the path visits. */ jsonStrlen(key: Value, path?: Value): Result<S, F, number | null | (number | null)[]>;
+  /** JSON.ARRLEN: Returns the lengths of the arrays at a path. Takes O(N) for the N bytes of the values that the path visits. */ jsonArrlen(key: Value, path?: Value): Result<S, F, number | null | (number | null)[]>;
+  /** JSON.OBJLEN: Returns the numbers of members of the objects at a path. Takes O(N) for the N bytes of the values that the path visits. */ jsonObjlen(key: Value, path?: Value): Result<S, F, number | null | (number | null)[]>;
+  /** JSON.OBJKEYS: Returns the names in the objects at a path. Takes O(N) for the N bytes of the values that the path visits. */ jsonObjkeys(key: Value, path?: Value): Result<S, F, Reply<S>>;
+  /** JSON.RESP: Returns the values at a path as nested replies. Takes O(N) for the N bytes of the values that the path visits. */ jsonResp(key: Value, path?: Value): Result<S, F, Reply<S>>;
+  /** JSON.ARRINDEX: Returns the first index of a value in the arrays at a path. Takes O(N) for the N bytes of the values that the path visits. */ jsonArrindex(key: Value, path: Value, value: Value, start?: Integer, stop?: Integer): Result<S, F, number | null | (number | null)[]>;
+  /** JSON.DEBUG MEMORY: Returns the bytes that the values at a path take. Takes O(N) for the N bytes of the values that the path visits. */ jsonDebugMemory(key: Value, path?: Value): Result<S, F, Reply<S>>;
+  /** JSON.SET: Sets a document, or the values at a path. Takes O(N) for the N bytes of the values that the path visits. */ jsonSet(key: Value, path: Value, value: Value, options?: JsonSetOptions): Result<S, F, 'OK' | null>;
+  /** JSON.MSET: Sets values in several documents, all or none. Takes O(N) for the N bytes of the values that the path visits. */ jsonMset(triplet: Iterable<readonly [key: Value, path: Value, value: Value]>): Result<S, F, 'OK'>; /** JSON.MSET: Sets values in several documents, all or none. Takes O(N) for the N bytes of the values that the path visits. */ jsonMset(key: Value, path: Value, value: Value): Result<S, F, 'OK'>;
+  /** JSON.MERGE: Merges a patch into the values at a path. Takes O(N) for the N bytes of the values that the path visits. */ jsonMerge(key: Value, path: Value, value: Value): Result<S, F, 'OK' | null>;
+  /** JSON.DEL: Deletes a document, or the values at a path. Takes O(N) for the N bytes of the values that the path visits. */ jsonDel(key: Value, path?: Value): Result<S, F, number>;
+  /** JSON.FORGET: Does the same as JSON.DEL. Takes O(N) for the N bytes of the values that the path visits. */ jsonForget(key: Value, path?: Value): Result<S, F, number>;
+  /** JSON.CLEAR: Empties the arrays and objects at a path, and sets numbers to 0. Takes O(N) for the N bytes of the values that the path visits. */ jsonClear(key: Value, path?: Value): Result<S, F, number>;
+  /** JSON.TOGGLE: Negates the booleans at a path. Takes O(N) for the N bytes of the values that the path visits. */ jsonToggle(key: Value, path: Value): Result<S, F, Reply<S>>;
+  /** JSON.NUMINCRBY: Adds to the numbers at a path. Takes O(N) for the N bytes of the values that the path visits. */ jsonNumincrby(key: Value, path: Value, value: Double): Result<S, F, (number | null)[]>;
+  /** JSON.NUMMULTBY: Multiplies the numbers at a path. Takes O(N) for the N bytes of the values that the path visits. */ jsonNummultby(key: Value, path: Value, value: Double): Result<S, F, (number | null)[]>;
+  /** JSON.STRAPPEND: Appends to the strings at a path. Takes O(N) for the N bytes of the values that the path visits. */ jsonStrappend(key: Value, path: Value, value: Value): Result<S, F, number | null | (number | null)[]>;
+  /** JSON.ARRAPPEND: Appends values to the arrays at a path. Takes O(N) for the N bytes of the values that the path visits. */ jsonArrappend(key: Value, path: Value, ...value: Value[]): Result<S, F, number | null | (number | null)[]>; /** JSON.ARRAPPEND: Appends values to the arrays at a path. Takes O(N) for the N bytes of the values that the path visits. */ jsonArrappend(key: Value, path: Value, value: List<Value>): Result<S, F, number | null | (number | null)[]>;
+  /** JSON.ARRINSERT: Inserts values into the arrays at a path. Takes O(N) for the N bytes of the values that the path visits. */ jsonArrinsert(key: Value, path: Value, index: Integer, ...value: Value[]): Result<S, F, number | null | (number | null)[]>; /** JSON.ARRINSERT: Inserts values into the arrays at a path. Takes O(N) for the N bytes of the values that the path visits. */ jsonArrinsert(key: Value, path: Value, index: Integer, value: List<Value>): Result<S, F, number | null | (number | null)[]>;
+  /** JSON.ARRPOP: Removes and returns an element of the arrays at a path. Takes O(N) for the N bytes of the values that the path visits. */ jsonArrpop(key: Value, path?: Value, index?: Integer): Result<S, F, S | null | (S | null)[]>;
+  /** JSON.ARRTRIM: Keeps only a range of the arrays at a path. Takes O(N) for the N bytes of the values that the path visits. */ jsonArrtrim(key: Value, path: Value, start: Integer, stop: Integer): Result<S, F, number | null | (number | null)[]>;
 }
 
 export interface BlockingCommands<S, F extends Form> {

@@ -29,6 +29,10 @@ const SAMPLES: Readonly<Record<string, Sample>> = {
     show: (key) => ['HMGET', key, ...range(1100).map((n) => `field ${n}`)],
   },
   stream: { add: (key, n) => ['XADD', key, `${n + 1}-0`, 'n', n], show: (key) => ['XRANGE', key, '-', '+'] },
+  'ReJSON-RL': {
+    add: (key, n) => ['JSON.MERGE', key, '$', JSON.stringify({ map: { [`name ${n}`]: [n, 'text'] }, last: n })],
+    show: (key) => ['JSON.GET', key],
+  },
   tally: { add: (key, n) => ['TALLY.ADD', key, n], show: (key) => ['TALLY.GET', key] },
 };
 

@@ -61,8 +61,22 @@ const library = (name: string, result: number): string =>
 export const SCRIPT = "return redis.call('APPEND', KEYS[1], redis.call('TIME')[2])";
 export const LIBRARY = library('first', 0);
 
+const JSON_PATHS: ValuePool = {
+  ordinary: words('$ $ $.a $.a $.* $..* .b $.c $..a $.a[0] $.n $.d $.a[?@>1]'),
+  extreme: ['', '$..*..*..*', '$[0,0,-1]', '$..[::-1]', '$..[?@=~"x+"]', '$.a[9007199254740993]', '$[', '\xff'],
+};
+const JSON_VALUES: ValuePool = {
+  ordinary: words('1 2.5 "x" "x" true null [1,2] {"a":[3],"b":null} {"a":[1,2],"b":"x","c":true,"n":1}'),
+  extreme: [
+    ...['', '{', '1e308', `${MAX_I64}`, '-0', '{"a":1, "a":"\\u0000"}', `${'['.repeat(128)}${']'.repeat(128)}`],
+    ...[...LONG_TEXTS.map((text) => `"${text}"`), `[${'1234,'.repeat(15_000)}0]`],
+  ],
+};
+
 /** The first pattern that matches `<command> <argument>` decides. */
 const BY_NAME: readonly (readonly [RegExp, ValuePool])[] = [
+  [/^json\.\S+ path$/, JSON_PATHS],
+  [/^json\.(?!num)\S+ value$/, JSON_VALUES],
   [/ (db|destination-db|index[12])$/, DATABASE_NUMBERS],
   [/ unix-time-seconds$/, { ordinary: words('1 4000000000 4000000001'), extreme: EXTREME_INTEGERS }],
   [/ unix-time-milliseconds$/, { ordinary: words('1 4000000000000 4000000000001'), extreme: EXTREME_INTEGERS }],

@@ -30,6 +30,10 @@ const SAMPLES: Readonly<Record<string, readonly (readonly string[])[]>> = {
     [...ENTRIES, 'XGROUP CREATE _ a 0', 'XGROUP CREATE _ b 0', 'XREADGROUP GROUP a b STREAMS _ >', 'XDEL 2-0'],
     ['XGROUP CREATE _ a $ MKSTREAM'],
   ],
+  json: [
+    ['JSON.SET $ {"a":[1,2,{"a":[]}],"b":"x","c":true,"n":5}'],
+    [`JSON.SET $ {"a":[${MANY.map((n) => `"${n.repeat(30)}",${n}`)}],"b":"x","c":false,"n":1.5}`],
+  ],
   geo: [['GEOADD 1 1 a 1.5 2 b 13.4 50 c']],
   hyperloglog: [['PFADD a b c'], [`PFADD ${MANY.join(' ')}`]],
 };

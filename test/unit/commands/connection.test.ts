@@ -58,12 +58,13 @@ describe('the connection', () => {
 
   it('HELLO chooses the protocol', () => {
     const server = new InProcess();
-    const tail = (id: number) =>
-      `${bulk('id')}:${id}\r\n${bulk('mode')}${bulk('standalone')}${bulk('role')}${bulk('master')}${bulk('modules')}*0\r\n`;
+    const tail = (id: number, proto = 2) =>
+      `${bulk('id')}:${id}\r\n${bulk('mode')}${bulk('standalone')}${bulk('role')}${bulk('master')}${bulk('modules')}*1\r\n` +
+      `${proto === 2 ? '*8' : '%4'}\r\n${bulk('name')}${bulk('ReJSON')}${bulk('ver')}:20800\r\n${bulk('path')}${bulk('')}${bulk('args')}*0\r\n`;
     const head = `${bulk('server')}${bulk('redis')}${bulk('version')}${bulk('7.4.0')}${bulk('proto')}`;
     const { id } = server.session;
     expect(server.run('HELLO')).toBe(`*14\r\n${head}:2\r\n${tail(id)}`);
-    expect(server.run('HELLO', 3, 'SETNAME', 'zoe')).toBe(`%7\r\n${head}:3\r\n${tail(id)}`);
+    expect(server.run('HELLO', 3, 'SETNAME', 'zoe')).toBe(`%7\r\n${head}:3\r\n${tail(id, 3)}`);
     expect(server.session.name).toBe('zoe');
     expect(server.server.clients.read(server.session.record)).toMatchObject({ resp: 3, name: 'zoe' });
     expect(server.run('HELLO')).toMatch(/^%7/);

@@ -30,7 +30,10 @@ describe('INFO', () => {
     expect(titles('everything')).toBe(titles('all'));
     expect(titles('keyspace', 'Server')).toBe('# Server # Keyspace');
     expect(server.run('INFO', 'nosuch')).toBe('$0\r\n\r\n');
-    expect(server.run('INFO', 'cluster', 'modules')).toBe(bulk('# Modules\r\n\r\n# Cluster\r\ncluster_enabled:0\r\n'));
+    const module = 'module:name=ReJSON,ver=20800,api=1,filters=0,usedby=[],using=[],options=[]';
+    expect(server.run('INFO', 'cluster', 'modules')).toBe(
+      bulk(`# Modules\r\n${module}\r\n\r\n# Cluster\r\ncluster_enabled:0\r\n`),
+    );
   });
 
   it('reports correct values', () => {
@@ -138,7 +141,7 @@ describe('COMMAND', () => {
     expect(server.run('COMMAND', 'LIST', 'FILTERBY', 'MODULE', 'x')).toBe('*0\r\n');
     expect(server.run('COMMAND', 'LIST', 'FILTERBY', 'aclcat', 'connection')).toContain(bulk('hello'));
     expect(server.run('COMMAND', 'LIST')).toContain(bulk('object|encoding'));
-    expect(server.run('COMMAND', 'LIST')).not.toContain('debug|');
+    expect(server.run('COMMAND', 'LIST')).not.toContain('\ndebug|');
     for (const bad of [['x'], ['FILTERBY', 'x'], ['FILTERBY', 'x', 'y'], ['FILTERBY', 'MODULE', 'a', 'b']]) {
       expect(server.run('COMMAND', 'LIST', ...bad)).toBe('-ERR syntax error\r\n');
     }

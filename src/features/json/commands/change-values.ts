@@ -1,0 +1,213 @@
+/** The commands that change the values at a path. A legacy path changes all matches too, but the reply is that of the last one. */
+import type { CommandContext } from '../../../engine/api/command-context.ts';
+import type { Args } from '../../../resp/args.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import type { KeyEvent } from '../../../storage/keyspace/key-events.ts';
+import { JsonError } from '../json-error.ts';
+import { LEGACY_ROOT } from '../path/parse-path.ts';
+import { JsonValue } from '../store/json-value.ts';
+import type { CheckedText } from '../text/check-text.ts';
+import { COMMA, decodedLength, QUOTE } from '../text/compact-text.ts';
+import { add, formatNumber, type JsonNumber, multiply, numberOf } from '../text/exact-numbers.ts';
+import { TextBuffer } from '../text/text-buffer.ts';
+import {
+  checkMaxArguments,
+  DocumentChange,
+  distinctMatches,
+  documentEntry,
+  indexArgument,
+  JSON_EVENT,
+  pathArgument,
+  replyIntegers,
+  replyResults,
+  valueArgument,
+  wrongKind,
+} from './document-access.ts';
+
+const NOT_AN_ARRAY = ' or not an array';
+const isArray = (value: JsonValue): boolean => value.isArray;
+
+function plainText(text: string): CheckedText {
+  return { buf: Buffer.from(text, 'latin1'), start: 0, end: text.length, depth: 0 };
+}
+
+export function jsonDel(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  checkMaxArguments(args, 3);
+  const path = pathArgument(args, 2);
+  const entry = documentEntry(ctx, ctx.findWrite(1));
+  if (entry === 0) return reply.integer(0);
+  if (path.segments.length === 0) {
+    ctx.ks.remove(ctx.db, entry);
+    ctx.signalModified(1, JSON_EVENT['json.del']);
+    return reply.integer(1);
+  }
+  const change = new DocumentChange(ctx, entry);
+  const values = outermost(distinctMatches(change.root, path));
+  for (const value of values) change.plan.remove(value);
+  change.commit(JSON_EVENT['json.del']);
+  reply.integer(values.length);
+}
+
+/** Leaves out the values that lie in others. */
+function outermost(values: JsonValue[]): JsonValue[] {
+  if (values.every(({ depth }) => depth === values[0].depth)) return values;
+  const addresses = new Set(values.map(({ address }) => address));
+  return values.filter((value) => {
+    let around = value.parent;
+    while (around !== null && !addresses.has(around.address)) around = around.parent;
+    return around === null;
+  });
+}
+
+export function jsonClear(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  checkMaxArguments(args, 3);
+  const path = pathArgument(args, 2);
+  const change = new DocumentChange(ctx);
+  const isFull = (value: JsonValue): boolean =>
+    value.isNumber ? Number(numberOf(value)) !== 0 : (value.isArray || value.isObject) && value.length() > 0;
+  const values = outermost(distinctMatches(change.root, path).filter(isFull));
+  for (const value of values) change.plan.replace(value, plainText(value.isNumber ? '0' : value.isArray ? '[]' : '{}'));
+  change.commit(JSON_EVENT['json.clear']);
+  reply.integer(values.length);
+}
+
+export function jsonToggle(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  const path = pathArgument(args, 2);
+  const change = new DocumentChange(ctx);
+  const isBoolean = (value: JsonValue): boolean => !value.isNumber && value.kind === 'boolean';
+  const results = change.each(path, ' or not a bool', isBoolean, (value) => {
+    change.plan.replace(value, plainText(String(!value.isTrue)));
+    return !value.isTrue;
+  });
+  change.commit(JSON_EVENT['json.toggle']);
+  replyResults(reply, path, results, (is) => (path.isLegacy ? reply.bulkText(String(is)) : reply.integer(Number(is))));
+}
+
+export function jsonNumincrby(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
+  calculate(ctx, reply, add, JSON_EVENT['json.numincrby']);
+}
+
+export function jsonNummultby(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
+  calculate(ctx, reply, multiply, JSON_EVENT['json.nummultby']);
+}
+
+function calculate(ctx: CommandContext, reply: ReplyWriter, operation: typeof add, event: KeyEvent): void {
+  const path = pathArgument(ctx.args, 2);
+  const text = valueArgument(ctx, 3);
+  const change = new DocumentChange(ctx);
+  const operand = JsonValue.ofText(change.root.place.docs, text, change.root.place.work);
+  if (!operand.isNumber) throw new JsonError('ERR bad input number');
+  const by = numberOf(operand);
+  const isNumber = (value: JsonValue): boolean => value.isNumber;
+  const results = change.each(path, ' or does not contains a number', isNumber, (value) => {
+    const result = operation(numberOf(value), by);
+    change.plan.replace(value, plainText(formatNumber(result)));
+    return result;
+  });
+  change.commit(event);
+  if (reply.resp === 3)
+    return replyResults(reply, { ...path, isLegacy: false }, results, (one) => replyNumber(reply, one));
+  const texts = results.map((result) => (result === null ? 'null' : formatNumber(result)));
+  reply.bulkText(path.isLegacy ? texts.at(-1)! : `[${texts.join(',')}]`);
+}
+
+function replyNumber(reply: ReplyWriter, number: JsonNumber): void {
+  if (typeof number === 'bigint') reply.bigInteger(number);
+  else reply.double(number);
+}
+
+export function jsonStrappend(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  checkMaxArguments(args, 4);
+  const path = args.count === 3 ? LEGACY_ROOT : pathArgument(args, 2);
+  const text = valueArgument(ctx, args.count - 1);
+  const change = new DocumentChange(ctx);
+  const { docs, work } = change.root.place;
+  if (text.buf[text.start] !== QUOTE) throw wrongKind('string', JsonValue.ofText(docs, text, work));
+  const inside = { ...text, start: text.start + 1, end: text.end - 1 };
+  const added = decodedLength(inside.buf, inside.start, inside.end);
+  const isString = (value: JsonValue): boolean => value.isString;
+  const lengths = change.each(path, ' or not a string', isString, (value) => {
+    change.plan.append(value, inside);
+    return value.length() + added;
+  });
+  change.commit(JSON_EVENT['json.strappend']);
+  replyIntegers(reply, path, lengths);
+}
+
+/** Returns the values from argument `first` on, with commas between them. */
+function valueArguments(ctx: CommandContext, first: number): CheckedText {
+  if (first === ctx.args.count - 1) return valueArgument(ctx, first);
+  const out = new TextBuffer();
+  let depth = 0;
+  for (let arg = first; arg < ctx.args.count; arg++) {
+    const text = valueArgument(ctx, arg);
+    if (arg > first) out.byte(COMMA);
+    out.add(text);
+    depth = Math.max(depth, text.depth);
+  }
+  return { buf: out.buf, start: 0, end: out.end, depth };
+}
+
+export function jsonArrappend(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  const path = pathArgument(args, 2);
+  const text = valueArguments(ctx, 3);
+  const change = new DocumentChange(ctx);
+  const lengths = change.each(path, NOT_AN_ARRAY, isArray, (array) => {
+    change.plan.append(array, text);
+    return array.length() + args.count - 3;
+  });
+  change.commit(JSON_EVENT['json.arrappend']);
+  replyIntegers(reply, path, lengths);
+}
+
+export function jsonArrinsert(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  const path = pathArgument(args, 2);
+  const index = indexArgument(args, 3);
+  const text = valueArguments(ctx, 4);
+  const change = new DocumentChange(ctx);
+  const lengths = change.each(path, NOT_AN_ARRAY, isArray, (array) => {
+    const length = array.length();
+    if (Math.abs(index) > length) throw new JsonError('ERR index out of bounds');
+    if (index === length) change.plan.append(array, text);
+    else change.plan.insertBefore(array.element(index)!, text);
+    return length + args.count - 4;
+  });
+  change.commit(JSON_EVENT['json.arrinsert']);
+  replyIntegers(reply, path, lengths);
+}
+
+export function jsonArrpop(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  checkMaxArguments(args, 4);
+  const path = pathArgument(args, 2);
+  const index = indexArgument(args, 3, -1);
+  const change = new DocumentChange(ctx);
+  const popped = change.each(path, NOT_AN_ARRAY, isArray, (array) => {
+    const length = array.length();
+    if (length === 0) return null;
+    const element = array.element(index < 0 ? Math.max(length + index, 0) : Math.min(index, length - 1))!;
+    change.plan.remove(element);
+    return element.copy();
+  });
+  change.commit(JSON_EVENT['json.arrpop']);
+  replyResults(reply, path, popped, ({ buf, start, end }) => reply.bulk(buf, start, end));
+}
+
+export function jsonArrtrim(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  const path = pathArgument(args, 2);
+  const [start, stop] = [indexArgument(args, 3), indexArgument(args, 4)];
+  const change = new DocumentChange(ctx);
+  const lengths = change.each(path, NOT_AN_ARRAY, isArray, (array) => {
+    const length = array.length();
+    const first = start < 0 ? Math.max(length + start, 0) : start;
+    const end = Math.min((stop < 0 ? Math.max(length + stop, 0) : stop) + 1, length);
+    if (first >= end) {
+      if (length > 0) change.plan.replace(array, plainText('[]'));
+      return 0;
+    }
+    change.plan.removeRange(array, 0, first);
+    change.plan.removeRange(array, end, length);
+    return end - first;
+  });
+  change.commit(JSON_EVENT['json.arrtrim']);
+  replyIntegers(reply, path, lengths);
+}

@@ -1,0 +1,172 @@
+/** What all JSON commands do: read paths and values from their arguments, open a document, carry out a plan, and reply for each match. */
+import type { CommandContext } from '../../../engine/api/command-context.ts';
+import { ERR } from '../../../engine/api/errors.ts';
+import type { DataHandler } from '../../../engine/api/spec.ts';
+import type { Args } from '../../../resp/args.ts';
+import { parseInt64 } from '../../../resp/numbers.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { EVENT_CLASS, type KeyEvent, keyEvents } from '../../../storage/keyspace/key-events.ts';
+import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import { JsonError } from '../json-error.ts';
+import { LEGACY_ROOT, parsePath } from '../path/parse-path.ts';
+import type { Path } from '../path/path-syntax.ts';
+import { allMatches } from '../path/select-values.ts';
+import { ChangePlan } from '../store/change-plan.ts';
+import { documentsOf, ENCODING, TYPE_JSON } from '../store/documents.ts';
+import { JsonValue, Work } from '../store/json-value.ts';
+import { type CheckedText, checkText } from '../text/check-text.ts';
+
+export const JSON_EVENT = keyEvents(EVENT_CLASS.module, [
+  ...(['json.set', 'json.mset', 'json.merge', 'json.del', 'json.clear', 'json.toggle', 'json.strappend'] as const),
+  ...(['json.numincrby', 'json.nummultby', 'json.arrappend', 'json.arrinsert', 'json.arrpop', 'json.arrtrim'] as const),
+]);
+
+export const NO_KEY_ERROR = "ERR could not perform this operation on a key that doesn't exist";
+/** Every command may do this much work, and more for each byte of its documents and arguments. */
+const FREE_WORK = 2 ** 25;
+const WORK_PER_BYTE = 32;
+/** The memory for an entry and for the growth of the keyspace's table. */
+export const SLACK_BYTES = 1 << 20;
+
+/** Returns a handler that replies with the text of a JsonError. */
+export function replyingErrors(run: DataHandler): DataHandler {
+  return (ctx, args, reply) => {
+    const start = reply.pos;
+    try {
+      run(ctx, args, reply);
+    } catch (error) {
+      if (!(error instanceof JsonError)) throw error;
+      reply.rewind(start);
+      reply.error(error.message);
+    }
+  };
+}
+
+/** Returns the path in argument `arg`. Without that argument it is the legacy root. */
+export function pathArgument(args: Args, arg: number): Path {
+  return arg < args.count ? parsePath(args.buf, args.starts[arg], args.ends[arg]) : LEGACY_ROOT;
+}
+
+export function valueArgument(ctx: CommandContext, arg: number): CheckedText {
+  const { args } = ctx;
+  return checkText(args.buf, args.starts[arg], args.ends[arg], ctx.ks.hasher);
+}
+
+/** Returns an index, rounded beyond ±2^53. Without that argument it returns `absent`. */
+export function indexArgument(args: Args, arg: number, absent = 0): number {
+  if (arg >= args.count) return absent;
+  const index = parseInt64(args.buf, args.starts[arg], args.ends[arg]);
+  if (index === null) throw new JsonError(ERR.NOT_INTEGER);
+  return Number(index);
+}
+
+export function checkMaxArguments(args: Args, max: number): void {
+  if (args.count > max)
+    throw new JsonError(`ERR wrong number of arguments for '${args.text(0).toLowerCase()}' command`);
+}
+
+export function missingPath({ shown }: Path, alternative = ''): JsonError {
+  return new JsonError(`ERR Path '${shown}' does not exist${alternative}`);
+}
+
+export function wrongKind(expected: string, { kind }: JsonValue): JsonError {
+  return new JsonError(`WRONGTYPE wrong type of path value - expected ${expected} but found ${kind}`);
+}
+
+/** Returns the work that the running command may do. A record has no limit: its work depends on how the pieces lie, and it must not fail. */
+export function commandWork(ctx: CommandContext): Work {
+  const { starts, ends, count } = ctx.args;
+  return new Work(ctx.isRecord ? Number.POSITIVE_INFINITY : FREE_WORK + (ends[count - 1] - starts[0]) * WORK_PER_BYTE);
+}
+
+/** Returns `entry` if it is 0 or has a document. Throws WRONGTYPE otherwise. */
+export function documentEntry(ctx: CommandContext, entry: number): number {
+  if (entry !== 0 && ctx.ks.typeOf(entry) !== TYPE_JSON) throw new JsonError(ERR.WRONGTYPE);
+  return entry;
+}
+
+/** Returns the document with this root block, and allows more work for its size. */
+export function openRoot(ks: Keyspace, root: number, work: Work): JsonValue {
+  const docs = documentsOf(ks);
+  work.left += docs.documentBytes(root) * WORK_PER_BYTE;
+  return JsonValue.ofDocument(docs, root, work);
+}
+
+/** Returns the document of key argument `arg`, or null if the key does not exist. */
+export function readDocument(ctx: CommandContext, arg = 1): JsonValue | null {
+  const entry = documentEntry(ctx, ctx.findRead(arg));
+  return entry === 0 ? null : openRoot(ctx.ks, ctx.ks.structure(entry), commandWork(ctx));
+}
+
+export function reserveMemory(ks: Keyspace, bytes: number): void {
+  if (!ks.reserve(bytes + SLACK_BYTES)) throw new JsonError(ERR.OOM);
+}
+
+/** Returns the matches of a path, each only once, although `$[0,0]` names one twice. */
+export function distinctMatches(root: JsonValue, { segments }: Pick<Path, 'segments'>): JsonValue[] {
+  const matches = allMatches(root, segments);
+  return matches.length < 2 ? matches : [...new Map(matches.map((value) => [value.address, value])).values()];
+}
+
+/** The change of the document in key argument 1. */
+export class DocumentChange {
+  readonly root: JsonValue;
+  readonly plan: ChangePlan;
+  private readonly ctx: CommandContext;
+  private readonly entry: number;
+
+  /** Throws JsonError if the key has no document. */
+  constructor(ctx: CommandContext, entry: number = documentEntry(ctx, ctx.findWrite(1))) {
+    if (entry === 0) throw new JsonError(NO_KEY_ERROR);
+    const { ks } = ctx;
+    this.ctx = ctx;
+    this.entry = entry;
+    this.root = openRoot(ks, ks.structure(entry), commandWork(ctx));
+    this.plan = new ChangePlan(ks, ks.structure(entry));
+  }
+
+  /**
+   * Calls `change` for each match that is suitable, and returns its results, with null for the other matches. A legacy path must have a suitable
+   * match; `alternative` ends the error otherwise.
+   */
+  each<Result>(
+    path: Path,
+    alternative: string,
+    isSuitable: (value: JsonValue) => boolean,
+    change: (value: JsonValue) => Result,
+  ): (Result | null)[] {
+    const matches = distinctMatches(this.root, path);
+    if (!path.isLegacy) return matches.map((value) => (isSuitable(value) ? change(value) : null));
+    const results = matches.filter(isSuitable).map(change);
+    if (results.length === 0) throw missingPath(path, alternative);
+    return results;
+  }
+
+  /** Reserves memory and makes the planned changes, if there are any. All values of the document are invalid afterwards. */
+  commit(event: KeyEvent): void {
+    const { ctx, plan } = this;
+    if (plan.isEmpty) return;
+    reserveMemory(ctx.ks, plan.bytes());
+    ctx.ks.setStructure(ctx.db, this.entry, plan.apply(), ENCODING.document);
+    plan.cleanUp();
+    ctx.signalModified(1, event);
+  }
+}
+
+/** Replies with all results, or for a legacy path with the last one. */
+export function replyResults<Result>(
+  reply: ReplyWriter,
+  path: Path,
+  results: readonly (Result | null)[],
+  write: (result: Result) => void,
+): void {
+  if (!path.isLegacy) reply.array(results.length);
+  for (const result of path.isLegacy ? results.slice(-1) : results) {
+    if (result === null) reply.null();
+    else write(result);
+  }
+}
+
+export function replyIntegers(reply: ReplyWriter, path: Path, results: readonly (number | null)[]): void {
+  replyResults(reply, path, results, (result) => reply.integer(result));
+}

@@ -1,0 +1,126 @@
+/** JSON.GET and JSON.MGET, which reply with text. */
+import type { CommandContext } from '../../../engine/api/command-context.ts';
+import { ERR } from '../../../engine/api/errors.ts';
+import type { Args } from '../../../resp/args.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { JsonError } from '../json-error.ts';
+import { LEGACY_ROOT } from '../path/parse-path.ts';
+import type { Path } from '../path/path-syntax.ts';
+import { firstMatch, visitMatches } from '../path/select-values.ts';
+import { TEXT, textStart } from '../store/blocks.ts';
+import { documentsOf, TYPE_JSON } from '../store/documents.ts';
+import type { JsonValue } from '../store/json-value.ts';
+import {
+  CLOSE_ARRAY,
+  CLOSE_OBJECT,
+  COLON,
+  COMMA,
+  encodeString,
+  OPEN_ARRAY,
+  OPEN_OBJECT,
+  type Text,
+  textOf,
+} from '../text/compact-text.ts';
+import { formatText, type Layout } from '../text/format-text.ts';
+import { TextBuffer } from '../text/text-buffer.ts';
+import { commandWork, documentEntry, missingPath, openRoot, pathArgument } from './document-access.ts';
+
+const MAX_PATHS = 4096;
+const MAX_TEXT_BYTES = 2 ** 30;
+const NO_BYTES = Buffer.alloc(0);
+const LAYOUT_OPTIONS = ['indent', 'newline', 'space'] as const;
+
+export function jsonGet(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  const isPlain = args.count === 2 || (args.count === 3 && args.length(2) === 1 && args.buf[args.starts[2]] === 46);
+  const request = isPlain ? null : readRequest(args);
+  const entry = documentEntry(ctx, ctx.findRead(1));
+  if (entry === 0) return reply.null();
+  const { ks } = ctx;
+  const block = ks.structure(entry);
+  const docs = documentsOf(ks);
+  if (request === null && docs.word(block, TEXT.references) === 0)
+    return reply.bulk(ks.arena.buf[block >>> 26], textStart(block), textStart(block) + docs.word(block, TEXT.bytes));
+  const root = openRoot(ks, block, commandWork(ctx));
+  let text: Text = request === null ? root.copy() : selectedText(root, request.paths);
+  if (request?.layout) text = formatText(text, request.layout, (bytes) => spendOutput(root, bytes));
+  reply.bulk(text.buf, text.start, text.end);
+}
+
+/** The paths are keyed by their argument as compact text, which is their name in a reply for several. */
+function readRequest(args: Args): { paths: Map<string, Path>; layout: Layout | null } {
+  const paths = new Map<string, Path>();
+  let layout: Layout | null = null;
+  for (let arg = 2; arg < args.count; arg++) {
+    const option = LAYOUT_OPTIONS.find((name) => args.equalsIgnoreCase(arg, name));
+    if (option !== undefined) {
+      if (++arg === args.count) throw new JsonError(ERR.SYNTAX);
+      layout ??= { indent: NO_BYTES, newline: NO_BYTES, space: NO_BYTES };
+      layout[option] = args.buf.subarray(args.starts[arg], args.ends[arg]);
+    } else if (!args.equalsIgnoreCase(arg, 'noescape')) {
+      if (paths.size === MAX_PATHS || args.ends[arg] - args.starts[2] > 2 ** 20)
+        throw new JsonError(`ERR a command can have at most ${MAX_PATHS} paths, in 1 MiB of arguments`);
+      paths.set(args.text(arg), pathArgument(args, arg));
+    }
+  }
+  if (paths.size === 0) paths.set('.', LEGACY_ROOT);
+  return { paths, layout };
+}
+
+function spendOutput(root: JsonValue, bytes: number): void {
+  if (bytes > MAX_TEXT_BYTES) throw new JsonError('ERR the reply would be longer than 1 GiB');
+  root.place.work.spend(bytes);
+}
+
+function selectedText(root: JsonValue, paths: Map<string, Path>): Text {
+  const out = new TextBuffer();
+  const isLegacy = paths.values().every((path) => path.isLegacy);
+  for (const [name, path] of paths) {
+    if (paths.size > 1) {
+      out.byte(out.end === 0 ? OPEN_OBJECT : COMMA);
+      out.add(textOf(encodeString(Buffer.from(name, 'latin1').toString())));
+      out.byte(COLON);
+    }
+    if (!writeMatches(root, path, isLegacy, out)) throw missingPath(path);
+  }
+  if (paths.size > 1) out.byte(CLOSE_OBJECT);
+  return out;
+}
+
+/** Writes an array of all matches, or with `isLegacy` the first one. Returns false if that does not exist. */
+function writeMatches(root: JsonValue, { segments }: Path, isLegacy: boolean, out: TextBuffer): boolean {
+  const write = (value: JsonValue): void => {
+    const before = out.end;
+    value.write(out);
+    root.place.work.spend(out.end - before);
+    if (out.end > MAX_TEXT_BYTES) spendOutput(root, out.end);
+  };
+  if (isLegacy) {
+    const value = firstMatch(root, segments);
+    if (value !== null) write(value);
+    return value !== null;
+  }
+  out.byte(OPEN_ARRAY);
+  const start = out.end;
+  visitMatches(root, segments, (value) => {
+    if (out.end > start) out.byte(COMMA);
+    write(value);
+  });
+  out.byte(CLOSE_ARRAY);
+  return true;
+}
+
+export function jsonMget(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  const path = pathArgument(args, args.count - 1);
+  const work = commandWork(ctx);
+  const out = new TextBuffer();
+  reply.array(args.count - 2);
+  for (let arg = 1; arg < args.count - 1 && !reply.isCut; arg++) {
+    const entry = ctx.findRead(arg);
+    const { ks } = ctx;
+    out.end = 0;
+    const isDocument = entry !== 0 && ks.typeOf(entry) === TYPE_JSON;
+    if (isDocument && writeMatches(openRoot(ks, ks.structure(entry), work), path, path.isLegacy, out))
+      reply.bulk(out.buf, 0, out.end);
+    else reply.null();
+  }
+}

@@ -1,0 +1,89 @@
+/** JSON.MERGE, as RFC 7396 says. It changes only the members that the patch names. */
+import { hash } from 'node:crypto';
+import type { CommandContext } from '../../../engine/api/command-context.ts';
+import type { Args } from '../../../resp/args.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { JsonError } from '../json-error.ts';
+import type { ChangePlan } from '../store/change-plan.ts';
+import { documentsOf } from '../store/documents.ts';
+import { JsonValue } from '../store/json-value.ts';
+import { type CheckedText, checkText } from '../text/check-text.ts';
+import { bytesOf, CLOSE_OBJECT, COLON, COMMA, OPEN_OBJECT } from '../text/compact-text.ts';
+import { TextBuffer } from '../text/text-buffer.ts';
+import {
+  commandWork,
+  DocumentChange,
+  distinctMatches,
+  documentEntry,
+  JSON_EVENT,
+  pathArgument,
+  reserveMemory,
+  valueArgument,
+} from './document-access.ts';
+import { documentMemory, memberText, NOT_AT_ROOT, planNewMember, setDocument } from './set-documents.ts';
+
+const EVENT = JSON_EVENT['json.merge'];
+
+export function jsonMerge(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  const path = pathArgument(args, 2);
+  const text = valueArgument(ctx, 3);
+  const entry = documentEntry(ctx, ctx.findWrite(1));
+  if (entry === 0) {
+    if (path.segments.length > 0) throw new JsonError(NOT_AT_ROOT);
+    const document = withoutNulls(JsonValue.ofText(documentsOf(ctx.ks), text, commandWork(ctx)));
+    reserveMemory(ctx.ks, documentMemory(ctx.ks, document));
+    setDocument(ctx, 1, 0, document);
+    ctx.signalModified(1, EVENT);
+    return reply.ok();
+  }
+  const change = new DocumentChange(ctx, entry);
+  const { root, plan } = change;
+  const patch = JsonValue.ofText(root.place.docs, text, root.place.work);
+  const matches = distinctMatches(root, path);
+  // With `..` two matches can reach the same object, which must not get a name twice.
+  const added = path.segments.some(({ isDeep }) => isDeep) ? new Set<string>() : null;
+  for (const target of matches) planMerge(plan, target, patch, added);
+  if (matches.length === 0 && !patch.isNull) {
+    planNewMember(plan, root, path, withoutNulls(patch));
+    if (plan.isEmpty) return reply.null();
+  }
+  change.commit(EVENT);
+  reply.ok();
+}
+
+function planMerge(plan: ChangePlan, target: JsonValue, patch: JsonValue, added: Set<string> | null): void {
+  if (patch.isNull && target.depth > 0) return plan.remove(target);
+  if (!patch.isObject || !target.isObject) return plan.replace(target, withoutNulls(patch));
+  patch.each((member) => {
+    const old = target.member(member.name);
+    if (old !== null) return planMerge(plan, old, member, added);
+    if (member.isNull || (added !== null && !isFirstAddition(added, target, member))) return;
+    plan.append(target, memberText(member.name, withoutNulls(member)));
+  });
+}
+
+function isFirstAddition(added: Set<string>, target: JsonValue, member: JsonValue): boolean {
+  const { size } = added;
+  return added.add(`${target.address} ${hash('sha256', bytesOf(member.name), 'binary')}`).size > size;
+}
+
+/** Returns the result of merging a patch into nothing. */
+function withoutNulls(patch: JsonValue): CheckedText {
+  const out = new TextBuffer(patch.end - patch.start);
+  writeWithoutNulls(patch, out);
+  // The check finds the depth.
+  return checkText(out.buf, 0, out.end, patch.place.docs.hasher);
+}
+
+function writeWithoutNulls(patch: JsonValue, out: TextBuffer): void {
+  if (!patch.isObject) return patch.write(out);
+  out.byte(OPEN_OBJECT);
+  patch.each((member) => {
+    if (member.isNull) return;
+    if (out.last !== OPEN_OBJECT) out.byte(COMMA);
+    out.add(member.name);
+    out.byte(COLON);
+    writeWithoutNulls(member, out);
+  });
+  out.byte(CLOSE_OBJECT);
+}

@@ -1,0 +1,162 @@
+/** JSON.SET, and what JSON.MSET and JSON.MERGE share with it. */
+import type { CommandContext } from '../../../engine/api/command-context.ts';
+import { ERR } from '../../../engine/api/errors.ts';
+import type { Args } from '../../../resp/args.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import type { ValueSink } from '../../../storage/keyspace/data-type.ts';
+import { NO_EXPIRY } from '../../../storage/keyspace/entry.ts';
+import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import type { ValueSource } from '../../../storage/keyspace/payload-build.ts';
+import { READ } from '../../../storage/keyspace/rdb-value-reader.ts';
+import { JsonError } from '../json-error.ts';
+import { buildDocument } from '../json-type.ts';
+import { isSingular, type Path } from '../path/path-syntax.ts';
+import { firstMatch } from '../path/select-values.ts';
+import { TEXT } from '../store/blocks.ts';
+import { type ChangePlan, checkDocumentBytes } from '../store/change-plan.ts';
+import { documentsOf, ENCODING, TYPE_JSON } from '../store/documents.ts';
+import type { JsonValue } from '../store/json-value.ts';
+import { atOnce, Packer, packedBytes } from '../store/packing.ts';
+import { type CheckedText, checkText } from '../text/check-text.ts';
+import { COLON, type Text } from '../text/compact-text.ts';
+import { TextBuffer } from '../text/text-buffer.ts';
+import {
+  DocumentChange,
+  distinctMatches,
+  documentEntry,
+  JSON_EVENT,
+  pathArgument,
+  reserveMemory,
+  valueArgument,
+} from './document-access.ts';
+
+export const NOT_AT_ROOT = 'ERR new objects must be created at the root';
+
+type Condition = 'nx' | 'xx' | null;
+
+/** The long value of a JSON.SET. It is checked without a latch, and a whole document is also built in steps before the command runs. */
+export class LongValue implements ValueSource {
+  readonly type = TYPE_JSON;
+  private readonly isDocument: boolean;
+  private readonly checked: CheckedText | JsonError;
+
+  constructor(args: Args, ks: Keyspace) {
+    this.isDocument = args.length(2) === 1 && '$.'.includes(args.text(2));
+    try {
+      const text = checkText(args.buf, args.starts[3], args.ends[3], ks.hasher);
+      checkDocumentBytes(text.end - text.start);
+      this.checked = text;
+    } catch (error) {
+      if (!(error instanceof JsonError)) throw error;
+      this.checked = error;
+    }
+  }
+
+  /** Throws the error of the check. */
+  text(): CheckedText {
+    if (this.checked instanceof JsonError) throw this.checked;
+    return this.checked;
+  }
+
+  build(sink: ValueSink): Iterable<void> {
+    return this.isDocument && !(this.checked instanceof JsonError) ? buildDocument(this.checked, sink) : [];
+  }
+}
+
+export function jsonSet(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  const condition = readCondition(args);
+  const path = pathArgument(args, 2);
+  const text = ctx.build === null ? valueArgument(ctx, 3) : (ctx.build.source as LongValue).text();
+  const entry = documentEntry(ctx, ctx.findWrite(1));
+  if (path.segments.length === 0) {
+    if (condition === (entry === 0 ? 'xx' : 'nx')) return reply.null();
+    if (ctx.build === null) {
+      reserveMemory(ctx.ks, documentMemory(ctx.ks, text));
+      setDocument(ctx, 1, entry, text);
+    } else {
+      if (ctx.build.take() !== READ.ok) throw new JsonError(ERR.OOM);
+      linkDocument(ctx, 1, entry, ctx.build.value.root);
+    }
+    ctx.signalModified(1, JSON_EVENT['json.set']);
+    return reply.ok();
+  }
+  if (entry === 0 && condition === 'xx') return reply.null();
+  if (entry === 0) throw new JsonError(NOT_AT_ROOT);
+  const change = new DocumentChange(ctx, entry);
+  planSet(change.plan, change.root, path, text, condition);
+  if (change.plan.isEmpty) return reply.null();
+  change.commit(JSON_EVENT['json.set']);
+  reply.ok();
+}
+
+function readCondition(args: Args): Condition {
+  let condition: Condition = null;
+  for (let arg = 4; arg < args.count; arg++) {
+    if (args.equalsIgnoreCase(arg, 'fpha')) throw new JsonError('ERR FPHA is not supported: numbers keep their digits');
+    if (condition !== null) throw new JsonError(ERR.SYNTAX);
+    condition = args.equalsIgnoreCase(arg, 'nx') ? 'nx' : args.equalsIgnoreCase(arg, 'xx') ? 'xx' : null;
+    if (condition === null) throw new JsonError(ERR.SYNTAX);
+  }
+  return condition;
+}
+
+/** Plans to replace the matches of a path that is not the root, or without a match to add a member. */
+export function planSet(plan: ChangePlan, root: JsonValue, path: Path, text: CheckedText, condition: Condition): void {
+  const matches = distinctMatches(root, path);
+  if (condition !== 'nx') for (const value of matches) plan.replace(value, text);
+  if (condition !== 'xx' && matches.length === 0) planNewMember(plan, root, path, text);
+}
+
+/** Plans to add the member that a path without a match names, if its object exists. */
+export function planNewMember(plan: ChangePlan, root: JsonValue, { segments }: Path, text: CheckedText): void {
+  if (!segments.every(isSingular)) throw new JsonError('ERR wrong static path');
+  const [last] = segments.at(-1)!.selectors;
+  if (last.kind !== 'name') throw new JsonError('ERR array index out of range');
+  const parent = firstMatch(root, segments.slice(0, -1));
+  if (parent?.isObject) plan.append(parent, memberText(last.name, text));
+}
+
+export function memberText(name: Text, value: CheckedText): CheckedText {
+  const out = new TextBuffer(name.end - name.start + 1 + value.end - value.start);
+  out.add(name);
+  out.byte(COLON);
+  out.add(value);
+  return { buf: out.buf, start: 0, end: out.end, depth: value.depth };
+}
+
+/** Returns the memory to reserve for a new document. Throws JsonError if it is too long. */
+export function documentMemory(ks: Keyspace, { start, end, depth }: CheckedText): number {
+  checkDocumentBytes(end - start);
+  return packedBytes(documentsOf(ks), end - start, depth);
+}
+
+/** Returns the root of a new document, for which memory is reserved. */
+export function createDocument(ks: Keyspace, text: Text): number {
+  const docs = documentsOf(ks);
+  if (text.end - text.start <= docs.pieceBytes) return docs.storeText(0, text, 0);
+  return atOnce(new Packer(docs, text, false).document());
+}
+
+/** Makes a text the document of key argument `arg`, whose entry may be 0. */
+export function setDocument(ctx: CommandContext, arg: number, entry: number, text: Text): void {
+  const { ks } = ctx;
+  const docs = documentsOf(ks);
+  const old = entry === 0 ? 0 : ks.structure(entry);
+  if (old === 0 || docs.word(old, TEXT.references) !== 0 || text.end - text.start > docs.pieceBytes)
+    return linkDocument(ctx, arg, entry, createDocument(ks, text));
+  const root = docs.storeText(old, text, 0);
+  if (root !== old) ks.setStructure(ctx.db, entry, root, ENCODING.document);
+}
+
+/** Gives key argument `arg` the document with this root, and frees its old one. The key keeps its expiry time. */
+export function linkDocument(ctx: CommandContext, arg: number, entry: number, root: number): void {
+  const { ks, db, args } = ctx;
+  const [start, end] = [args.starts[arg], args.ends[arg]];
+  if (entry === 0) {
+    ks.createStructure(db, ctx.hashOf(arg), args.buf, start, end, TYPE_JSON, root, ENCODING.document, NO_EXPIRY, 0);
+    return;
+  }
+  const old = ks.structure(entry);
+  ks.setStructure(db, entry, root, ENCODING.document);
+  ks.values.drop(TYPE_JSON, old, ENCODING.document);
+}

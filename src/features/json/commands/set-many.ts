@@ -1,0 +1,138 @@
+/**
+ * JSON.MSET makes all its changes or none. The changes of one key depend on each other, so several are made in a copy of its document, which then
+ * takes the place of the original.
+ */
+import type { CommandContext } from '../../../engine/api/command-context.ts';
+import type { Args } from '../../../resp/args.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { JsonError } from '../json-error.ts';
+import { ChangePlan } from '../store/change-plan.ts';
+import { ENCODING, TYPE_JSON } from '../store/documents.ts';
+import type { Work } from '../store/json-value.ts';
+import type { CheckedText } from '../text/check-text.ts';
+import { MAX_DEPTH } from '../text/compact-text.ts';
+import {
+  commandWork,
+  documentEntry,
+  JSON_EVENT,
+  openRoot,
+  pathArgument,
+  reserveMemory,
+  valueArgument,
+} from './document-access.ts';
+import { createDocument, documentMemory, linkDocument, NOT_AT_ROOT, planSet } from './set-documents.ts';
+
+/** Each change has objects in the JavaScript heap until the command ends. */
+const MAX_CHANGES = 100_000;
+/** The memory of a new entry besides its key. */
+const ENTRY_BYTES = 128;
+
+/** What happens to one key: it gets the new document `root`, or `plan` is applied. */
+interface KeyChange {
+  /** The indexes of the key in the arguments. */
+  readonly args: number[];
+  entry: number;
+  root: number;
+  plan: ChangePlan | null;
+}
+
+export function jsonMset(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  if (args.count % 3 !== 1) throw new JsonError("ERR wrong number of arguments for 'json.mset' command");
+  if (args.count > 3 * MAX_CHANGES + 1) throw new JsonError(`ERR JSON.MSET can have at most ${MAX_CHANGES} keys`);
+  const changes = changesByKey(ctx, args);
+  try {
+    const work = commandWork(ctx);
+    for (const change of changes) change.entry = documentEntry(ctx, ctx.findWrite(change.args[0]));
+    for (const change of changes) prepare(ctx, change, work);
+    reserveAll(ctx, changes);
+  } catch (error) {
+    for (const change of changes) dropRoot(ctx, change);
+    throw error;
+  }
+  for (const {
+    args: [arg],
+    entry,
+    root,
+    plan,
+  } of changes) {
+    const ks = ctx.space(arg);
+    if (plan === null) linkDocument(ctx, arg, entry, root);
+    else if (plan.isEmpty) continue;
+    else ks.setStructure(ctx.db, entry, plan.apply(), ENCODING.document);
+    ctx.signalModified(arg, JSON_EVENT['json.mset']);
+  }
+  for (const change of changes) {
+    ctx.space(change.args[0]);
+    change.plan?.cleanUp();
+  }
+  // In one shard the journal gets the command itself.
+  if (ctx.heldCount > 1 && ctx.dirty > 0) for (let i = 0; i < ctx.heldCount; i++) recordShard(ctx, args, ctx.held[i]);
+  reply.ok();
+}
+
+function changesByKey(ctx: CommandContext, args: Args): KeyChange[] {
+  const changes: KeyChange[] = [];
+  const byHash = new Map<number, KeyChange[]>();
+  for (let arg = 1; arg < args.count; arg += 3) {
+    const key = args.buf.subarray(args.starts[arg], args.ends[arg]);
+    const similar = byHash.get(ctx.hashOf(arg)) ?? [];
+    const same = similar.find((change) => args.equals(change.args[0], key));
+    if (same !== undefined) same.args.push(arg);
+    else {
+      const change: KeyChange = { args: [arg], entry: 0, root: 0, plan: null };
+      changes.push(change);
+      byHash.set(ctx.hashOf(arg), [...similar, change]);
+    }
+  }
+  return changes;
+}
+
+function prepare(ctx: CommandContext, change: KeyChange, work: Work): void {
+  const ks = ctx.space(change.args[0]);
+  const useDocument = (text: CheckedText): void => {
+    dropRoot(ctx, change);
+    reserveMemory(ks, documentMemory(ks, text));
+    change.root = createDocument(ks, text);
+  };
+  for (const arg of change.args) {
+    const path = pathArgument(ctx.args, arg + 1);
+    const text = valueArgument(ctx, arg + 2);
+    if (path.segments.length === 0) {
+      useDocument(text);
+      continue;
+    }
+    if (change.root === 0 && change.entry === 0) throw new JsonError(NOT_AT_ROOT);
+    if (change.root === 0 && change.args.length > 1)
+      useDocument({ ...openRoot(ks, ks.structure(change.entry), work).copy(), depth: MAX_DEPTH });
+    const root = change.root === 0 ? ks.structure(change.entry) : change.root;
+    const plan = new ChangePlan(ks, root);
+    planSet(plan, openRoot(ks, root, work), path, text, null);
+    if (change.root === 0) change.plan = plan;
+    else {
+      reserveMemory(ks, plan.bytes());
+      change.root = plan.apply();
+      plan.cleanUp();
+    }
+  }
+}
+
+function dropRoot(ctx: CommandContext, change: KeyChange): void {
+  if (change.root !== 0) ctx.space(change.args[0]).values.drop(TYPE_JSON, change.root, ENCODING.document);
+  change.root = 0;
+}
+
+function reserveAll(ctx: CommandContext, changes: readonly KeyChange[]): void {
+  const bytes = new Float64Array(ctx.shards);
+  for (const { args, plan } of changes)
+    bytes[ctx.shardOfArg[args[0]]] += plan?.bytes() ?? ctx.args.length(args[0]) + ENTRY_BYTES;
+  for (let i = 0; i < ctx.heldCount; i++) reserveMemory(ctx.spaceOf(ctx.held[i]), bytes[ctx.held[i]]);
+}
+
+/** Records a JSON.MSET of the shard's own keys (rule "closed records"). */
+function recordShard(ctx: CommandContext, args: Args, shard: number): void {
+  const own: number[] = [];
+  for (let arg = 1; arg < args.count; arg += 3) if (ctx.shardOfArg[arg] === shard) own.push(arg, arg + 1, arg + 2);
+  const effect = ctx.effectIn(ctx.spaceOf(shard), ctx.db, 1 + own.length);
+  effect.argText('JSON.MSET');
+  for (const arg of own) effect.arg(args.buf, args.starts[arg], args.ends[arg]);
+}

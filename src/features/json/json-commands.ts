@@ -1,0 +1,173 @@
+/** The table of the JSON commands. `since` is the version of RedisJSON, as in Redis. */
+import { helpCommand } from '../../commands/server/help-command.ts';
+import type { CommandDocArgument, CommandSpec, DataHandler, FlagName, KeySpec } from '../../engine/api/spec.ts';
+import {
+  block,
+  commandFamily,
+  container,
+  double,
+  integer,
+  keyArgument,
+  oneKey,
+  oneOf,
+  option,
+  optional,
+  several,
+  text,
+  token,
+} from '../../engine/api/spec-parts.ts';
+import {
+  jsonArrappend,
+  jsonArrinsert,
+  jsonArrpop,
+  jsonArrtrim,
+  jsonClear,
+  jsonDel,
+  jsonNumincrby,
+  jsonNummultby,
+  jsonStrappend,
+  jsonToggle,
+} from './commands/change-values.ts';
+import { replyingErrors } from './commands/document-access.ts';
+import { jsonGet, jsonMget } from './commands/get-documents.ts';
+import {
+  jsonArrindex,
+  jsonArrlen,
+  jsonDebugMemory,
+  jsonObjkeys,
+  jsonObjlen,
+  jsonResp,
+  jsonStrlen,
+  jsonType,
+} from './commands/inspect-values.ts';
+import { jsonMerge } from './commands/merge-patch.ts';
+import { jsonSet, LongValue } from './commands/set-documents.ts';
+import { jsonMset } from './commands/set-many.ts';
+
+export const JSON_MODULE = { name: 'ReJSON', version: 20800 };
+
+const family = commandFamily('json', 'json');
+const KEY = keyArgument();
+const PATH = text('path');
+const VALUE = text('value');
+const KEY_AND_PATH = [KEY, optional(PATH)];
+const READ_KEY = oneKey(1, 'RO', 'access');
+const WRITTEN_KEY = oneKey(1, 'RW', 'access', 'update');
+
+/** A path with `$` gives an array, and a legacy path one value. */
+const PER_MATCH = 'number | null | (number | null)[]';
+/** The types that the methods of `server.db` return. */
+const RESULTS: Readonly<Record<string, string | undefined>> = {
+  ...{ 'json.get': 'S | null', 'json.mget': '(S | null)[]', 'json.arrpop': 'S | null | (S | null)[]' },
+  ...{ 'json.set': "'OK' | null", 'json.merge': "'OK' | null", 'json.mset': "'OK'" },
+  ...{ 'json.del': 'number', 'json.forget': 'number', 'json.clear': 'number' },
+  ...{ 'json.numincrby': '(number | null)[]', 'json.nummultby': '(number | null)[]' },
+  ...{ 'json.strlen': PER_MATCH, 'json.arrlen': PER_MATCH, 'json.objlen': PER_MATCH, 'json.arrindex': PER_MATCH },
+  ...{
+    'json.strappend': PER_MATCH,
+    'json.arrappend': PER_MATCH,
+    'json.arrinsert': PER_MATCH,
+    'json.arrtrim': PER_MATCH,
+  },
+};
+
+/** Returns a function that describes commands with these flags and this key. */
+function commandsWith(flags: FlagName[], key: KeySpec) {
+  return (
+    name: string,
+    arity: number,
+    run: DataHandler,
+    summary: string,
+    args: CommandDocArgument[],
+    details: Partial<CommandSpec> = {},
+  ): CommandSpec =>
+    family(name, '1.0.0', arity, [...flags, 'module'], [key], {
+      ...{ summary, arguments: args, run: replyingErrors(run), module: JSON_MODULE.name },
+      complexity: 'O(N) for the N bytes of the values that the path visits',
+      result: RESULTS[name],
+      ...details,
+    });
+}
+
+const read = commandsWith(['readonly'], READ_KEY);
+const grow = commandsWith(['write', 'denyoom'], WRITTEN_KEY);
+const change = commandsWith(['write'], WRITTEN_KEY);
+
+const READS = [
+  read('json.get', -2, jsonGet, 'Returns the values at one or more paths as JSON.', [
+    KEY,
+    ...['indent', 'newline', 'space'].map((name) => option(name.toUpperCase(), text(name))),
+    optional(several(PATH)),
+  ]),
+  read('json.mget', -3, jsonMget, 'Returns the values at a path in several documents.', [several(KEY), PATH], {
+    keys: [{ ...READ_KEY, find: { kind: 'range', last: -2, step: 1, limit: 0 } }],
+  }),
+  read('json.type', -2, jsonType, 'Returns the types of the values at a path.', KEY_AND_PATH),
+  read('json.strlen', -2, jsonStrlen, 'Returns the bytes of the strings at a path.', KEY_AND_PATH),
+  read('json.arrlen', -2, jsonArrlen, 'Returns the lengths of the arrays at a path.', KEY_AND_PATH),
+  read('json.objlen', -2, jsonObjlen, 'Returns the numbers of members of the objects at a path.', KEY_AND_PATH),
+  read('json.objkeys', -2, jsonObjkeys, 'Returns the names in the objects at a path.', KEY_AND_PATH),
+  read('json.resp', -2, jsonResp, 'Returns the values at a path as nested replies.', KEY_AND_PATH),
+  read('json.arrindex', -4, jsonArrindex, 'Returns the first index of a value in the arrays at a path.', [
+    ...[KEY, PATH, VALUE],
+    optional(block('range', integer('start'), optional(integer('stop')))),
+  ]),
+  container('json', 'json.debug', '1.0.0', 'Container of commands that look into documents.', [
+    read('memory', -3, jsonDebugMemory, 'Returns the bytes that the values at a path take.', KEY_AND_PATH, {
+      keys: [oneKey(2, 'RO')],
+      tips: ['nondeterministic_output'],
+    }),
+    helpCommand('JSON.DEBUG', '1.0.0', 'json', ['json'], ['MEMORY <key> [<path>]', '    The bytes that values take.']),
+  ]),
+].map((spec) => ({ ...spec, module: JSON_MODULE.name }));
+
+const CONDITION = optional(oneOf('condition', token('NX'), token('XX')));
+const TRIPLES = several(block('triplet', KEY, PATH, VALUE));
+const VALUES = several(VALUE);
+const NUMBER = [KEY, PATH, double('value')];
+
+const WRITES = [
+  grow('json.set', -4, jsonSet, 'Sets a document, or the values at a path.', [KEY, PATH, VALUE, CONDITION], {
+    payloadArg: 3,
+    payloadSource: (args, ks) => new LongValue(args, ks),
+  }),
+  grow('json.mset', -4, jsonMset, 'Sets values in several documents, all or none.', [TRIPLES], {
+    since: '2.6.0',
+    keys: [{ ...WRITTEN_KEY, find: { kind: 'range', last: -1, step: 3, limit: 0 } }],
+    argumentsPerKey: 3,
+  }),
+  grow('json.merge', 4, jsonMerge, 'Merges a patch into the values at a path.', [KEY, PATH, VALUE], { since: '2.6.0' }),
+  change('json.del', -2, jsonDel, 'Deletes a document, or the values at a path.', KEY_AND_PATH),
+  change('json.forget', -2, jsonDel, 'Does the same as JSON.DEL.', KEY_AND_PATH),
+  change(
+    'json.clear',
+    -2,
+    jsonClear,
+    'Empties the arrays and objects at a path, and sets numbers to 0.',
+    KEY_AND_PATH,
+    {
+      since: '2.0.0',
+    },
+  ),
+  change('json.toggle', 3, jsonToggle, 'Negates the booleans at a path.', [KEY, PATH], { since: '2.0.0' }),
+  change('json.numincrby', 4, jsonNumincrby, 'Adds to the numbers at a path.', NUMBER),
+  change('json.nummultby', 4, jsonNummultby, 'Multiplies the numbers at a path.', NUMBER),
+  grow('json.strappend', -3, jsonStrappend, 'Appends to the strings at a path.', [...KEY_AND_PATH, VALUE]),
+  grow('json.arrappend', -4, jsonArrappend, 'Appends values to the arrays at a path.', [KEY, PATH, VALUES]),
+  grow('json.arrinsert', -5, jsonArrinsert, 'Inserts values into the arrays at a path.', [
+    ...[KEY, PATH, integer('index'), VALUES],
+  ]),
+  change(
+    'json.arrpop',
+    -2,
+    jsonArrpop,
+    'Removes and returns an element of the arrays at a path.',
+    [KEY, optional(block('place', PATH, optional(integer('index'))))],
+    { handsOut: true },
+  ),
+  change('json.arrtrim', 5, jsonArrtrim, 'Keeps only a range of the arrays at a path.', [
+    ...[KEY, PATH, integer('start'), integer('stop')],
+  ]),
+];
+
+export const JSON_COMMANDS: CommandSpec[] = [...READS, ...WRITES];

@@ -1,0 +1,93 @@
+/** Documents as a DataType. In files and payloads they have the form of Redis Stack: a module's value with one string, the text. */
+import { type BlockView, LiveView } from '../../../native-free-shm/block-view.ts';
+import type { DataType, StructureWriter, ValueSink } from '../../storage/keyspace/data-type.ts';
+import { MODULE_PART, skipModuleParts } from '../../storage/keyspace/rdb-foreign-values.ts';
+import { RDB_TYPE } from '../../storage/keyspace/rdb-types.ts';
+import { moduleId } from '../../storage/keyspace/rdb-unknown.ts';
+import { mixInto } from '../../storage/keyspace/value-digest.ts';
+import { DamagedRdbError, type RdbReader } from '../../storage/types/rdb-reader.ts';
+import type { RdbWriter } from '../../storage/types/rdb-writer.ts';
+import { JsonError } from './json-error.ts';
+import { TEXT, TEXT_HEADER_BYTES } from './store/blocks.ts';
+import { Documents, documentsOf, ENCODING, TYPE_JSON } from './store/documents.ts';
+import { atOnce, Packer } from './store/packing.ts';
+import { TextWalk } from './store/text-walk.ts';
+import { checkText } from './text/check-text.ts';
+import { bytesOf, type Text } from './text/compact-text.ts';
+import { TextBuffer } from './text/text-buffer.ts';
+
+const NAME = 'ReJSON-RL';
+const MODULE_ID = moduleId(NAME, 3);
+/** A piece is as long as this many elements of other types. */
+const ELEMENTS_PER_PIECE = 8;
+
+export const JSON_TYPE: DataType = {
+  id: TYPE_JSON,
+  name: NAME,
+  rdbTypes: [],
+  moduleId: MODULE_ID,
+  open: (arena, hasher) => new Documents(arena, hasher),
+  writer: documentWriter,
+  read: (_rdbType, from, sink) => atOnce(readDocument(from, sink)),
+  readInSteps: (_rdbType, from, sink) => readDocument(from, sink),
+  skip(_rdbType, from) {
+    from.bigLength();
+    skipModuleParts(from);
+  },
+  copy: () => 'whole',
+  digest(digest, ks, h) {
+    const text = new TextBuffer(documentsOf(ks).documentBytes(ks.structure(h)));
+    const walk = new TextWalk(new LiveView(ks.arena), text);
+    walk.beginDocument(ks.structure(h));
+    walk.step(Number.POSITIVE_INFINITY);
+    mixInto(digest, bytesOf(text));
+  },
+  defragment: (ks, root, _encoding, mover) => documentsOf(ks).defragment(root, mover),
+};
+
+function documentWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
+  const view = blocks.another();
+  const walk = new TextWalk(view, out);
+  return {
+    rdbType: () => RDB_TYPE.moduleValue,
+    begin(root) {
+      out.bigLength(MODULE_ID);
+      out.length(MODULE_PART.string);
+      const bytes = walk.word(root, TEXT.documentBytes);
+      if (walk.word(root, TEXT.references) === 0) {
+        out.string(view.buf, view.byte + TEXT_HEADER_BYTES, view.byte + TEXT_HEADER_BYTES + bytes);
+        out.length(MODULE_PART.end);
+        return false;
+      }
+      // A long text is not compressed, because its length would then be known only at its end.
+      out.length(bytes);
+      walk.beginDocument(root);
+      return true;
+    },
+    step(budget) {
+      if (walk.step(Math.ceil(budget / ELEMENTS_PER_PIECE))) return true;
+      out.length(MODULE_PART.end);
+      return false;
+    },
+  };
+}
+
+function* readDocument(from: RdbReader, sink: ValueSink): Generator<void, void> {
+  from.bigLength();
+  if (from.length() !== MODULE_PART.string) throw new DamagedRdbError('a JSON document has no text');
+  yield* from.stringInParts((bytes) => Buffer.allocUnsafeSlow(bytes));
+  let text: Text;
+  try {
+    text = checkText(from.sBuf, from.sStart, from.sEnd, sink.ks.hasher);
+  } catch (error) {
+    throw error instanceof JsonError ? new DamagedRdbError(`a JSON document is not valid: ${error.message}`) : error;
+  }
+  yield* buildDocument(text, sink);
+  if (from.length() !== MODULE_PART.end) throw new DamagedRdbError('a JSON document has more than its text');
+}
+
+/** Builds a document from compact text, and yields after each piece. */
+export function buildDocument(text: Text, sink: ValueSink): Generator<void, number> {
+  const packer = new Packer(documentsOf(sink.ks), text, false, sink.reserve);
+  return packer.document((root) => sink.keep({ root, encoding: ENCODING.document }));
+}

@@ -1,0 +1,190 @@
+/** Parses both syntaxes of paths. A legacy path is a JSONPath without its `$`, and perhaps without its first dot. */
+import { isUtf8 } from 'node:buffer';
+import { JsonError } from '../json-error.ts';
+import { ESCAPED, encodeString, type Text, textOf } from '../text/compact-text.ts';
+import type { Comparison, Operand, Path, Query, Segment, Selector, Test } from './path-syntax.ts';
+
+export const LEGACY_ROOT: Path = { isLegacy: true, segments: [], shown: '.' };
+const ROOT: Path = { isLegacy: false, segments: [], shown: '$' };
+
+/** These bound the heap that a path takes, and the stack of its evaluation. */
+const MAX_PATH_BYTES = 64 * 1024;
+const MAX_SEGMENTS = 256;
+const MAX_NESTING = 32;
+const CACHED_PATHS = 256;
+const MAX_CACHED_BYTES = 256;
+
+const SPACE = /[ \t\n\r]*/y;
+const NAME = /[\w$#%:/^~\x80-\xff-]+/y;
+const INTEGER = /-?\d+/y;
+const LITERAL = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null/y;
+const COMPARISON = /==|!=|<=|>=|=~|<|>/y;
+const HEX = /u[0-9a-fA-F]{4}/y;
+
+const cache = new Map<string, Path>();
+
+/** Returns the path in buf[start, end). Throws JsonError. */
+export function parsePath(buf: Buffer, start: number, end: number): Path {
+  if (end - start === 1 && buf[start] === 36) return ROOT;
+  if (end - start === 1 && buf[start] === 46) return LEGACY_ROOT;
+  if (end - start > MAX_PATH_BYTES) throw new JsonError(`ERR a path can have at most ${MAX_PATH_BYTES} bytes`);
+  const text = buf.toString('latin1', start, end);
+  let path = cache.get(text);
+  if (path !== undefined) return path;
+  if (!isUtf8(buf.subarray(start, end))) throw new JsonError('ERR the path is not valid UTF-8');
+  const isLegacy = !/^\$(?:$|[.[\s])/.test(text);
+  const shown = isLegacy ? `$${text.startsWith('.') || text.startsWith('[') ? '' : '.'}${text}` : text;
+  path = { isLegacy, segments: new PathParser(shown).whole(), shown };
+  if (cache.size === CACHED_PATHS) cache.clear();
+  if (text.length <= MAX_CACHED_BYTES) cache.set(text, path);
+  return path;
+}
+
+/** The text has one character for each byte. */
+class PathParser {
+  private readonly text: string;
+  private at = 1;
+  private segmentCount = 0;
+  private nesting = 0;
+
+  constructor(text: string) {
+    this.text = text;
+  }
+
+  whole(): Segment[] {
+    const segments = this.segments();
+    if (this.at < this.text.length) this.fail('expected . or [');
+    return segments;
+  }
+
+  private match(pattern: RegExp): string | null {
+    pattern.lastIndex = this.at;
+    const found = pattern.exec(this.text)?.[0] ?? null;
+    this.at += found?.length ?? 0;
+    return found;
+  }
+
+  /** Moves behind `word` if that comes next, perhaps after white space. */
+  private take(word: string): boolean {
+    const before = this.at;
+    this.match(SPACE);
+    const isThere = this.text.startsWith(word, this.at);
+    this.at = isThere ? this.at + word.length : before;
+    return isThere;
+  }
+
+  private expect(word: string): void {
+    if (!this.take(word)) this.fail(`expected ${word}`);
+  }
+
+  private segments(): Segment[] {
+    const segments: Segment[] = [];
+    for (;;) {
+      const isDeep = this.take('..');
+      const hasDot = isDeep || this.take('.');
+      const hasBracket = this.take('[');
+      if (!hasDot && !hasBracket) return segments;
+      if (++this.segmentCount > MAX_SEGMENTS) this.fail(`more than ${MAX_SEGMENTS} segments`);
+      segments.push({ isDeep, selectors: hasBracket ? this.bracket() : [this.afterDot()] });
+    }
+  }
+
+  private afterDot(): Selector {
+    if (this.match(/\*/y) !== null) return { kind: 'all' };
+    const name = this.match(NAME) ?? this.fail('expected a name');
+    return { kind: 'name', name: textOf(Buffer.from(`"${name}"`, 'latin1')) };
+  }
+
+  private bracket(): Selector[] {
+    const selectors = [this.selector()];
+    while (this.take(',')) selectors.push(this.selector());
+    this.expect(']');
+    return selectors;
+  }
+
+  private selector(): Selector {
+    if (this.take('*')) return { kind: 'all' };
+    if (this.take('?')) return { kind: 'filter', test: this.anyOf() };
+    const name = this.string();
+    if (name !== null) return { kind: 'name', name };
+    const start = this.integer();
+    if (!this.take(':')) return { kind: 'index', index: start ?? this.fail('expected a selector') };
+    const end = this.integer();
+    return { kind: 'slice', start, end, step: (this.take(':') ? this.integer() : null) ?? 1 };
+  }
+
+  private integer(): number | null {
+    this.match(SPACE);
+    const digits = this.match(INTEGER);
+    if (digits === null) return null;
+    return Math.max(Math.min(Number(digits), Number.MAX_SAFE_INTEGER), Number.MIN_SAFE_INTEGER);
+  }
+
+  /** Returns the compact text of a string in single or double quotes, or null if none comes next. */
+  private string(): Text | null {
+    const quote = ['"', "'"].find((one) => this.take(one));
+    if (quote === undefined) return null;
+    let decoded = '';
+    for (;;) {
+      const plain = this.match(quote === '"' ? /[^"\\]*/y : /[^'\\]*/y)!;
+      decoded += Buffer.from(plain, 'latin1').toString();
+      if (this.at >= this.text.length) this.fail(`expected ${quote}`);
+      if (this.text[this.at++] === quote) break;
+      decoded += this.escaped();
+    }
+    if (!decoded.isWellFormed()) this.fail('a lone surrogate');
+    return textOf(encodeString(decoded));
+  }
+
+  /** A backslash that begins no escape stays, so that a pattern can have `\d`. */
+  private escaped(): string {
+    const hex = this.match(HEX);
+    if (hex !== null) return String.fromCharCode(Number.parseInt(hex.slice(1), 16));
+    const code = this.text[this.at] === "'" ? 39 : ESCAPED[this.text.charCodeAt(this.at)];
+    if (code === undefined) return '\\';
+    this.at++;
+    return String.fromCharCode(code);
+  }
+
+  private anyOf(): Test {
+    if (++this.nesting > MAX_NESTING) this.fail(`more than ${MAX_NESTING} levels`);
+    const tests = [this.allOf()];
+    while (this.take('||')) tests.push(this.allOf());
+    this.nesting--;
+    return tests.length === 1 ? tests[0] : { kind: 'or', tests };
+  }
+
+  private allOf(): Test {
+    const tests: Test[] = [];
+    do tests.push(this.take('!') ? { kind: 'not', test: this.test() } : this.test());
+    while (this.take('&&'));
+    return tests.length === 1 ? tests[0] : { kind: 'and', tests };
+  }
+
+  private test(): Test {
+    if (this.take('(')) {
+      const test = this.anyOf();
+      this.expect(')');
+      return test;
+    }
+    const left = this.operand();
+    this.match(SPACE);
+    const comparison = this.match(COMPARISON) as Comparison | null;
+    if (comparison !== null) return { kind: 'compare', comparison, left, right: this.operand() };
+    return left.kind === 'literal' ? this.fail('expected a comparison') : { kind: 'exists', query: left };
+  }
+
+  private operand(): Operand {
+    const kind: Query['kind'] | null = this.take('@') ? 'current' : this.take('$') ? 'root' : null;
+    if (kind !== null) return { kind, segments: this.segments() };
+    const text = this.string();
+    if (text !== null) return { kind: 'literal', text };
+    this.match(SPACE);
+    const literal = this.match(LITERAL) ?? this.fail('expected @, $, a string, a number, true, false or null');
+    return { kind: 'literal', text: textOf(Buffer.from(literal, 'latin1')) };
+  }
+
+  private fail(what: string): never {
+    throw new JsonError(`ERR JSON Path error: ${what} at position ${this.at + 1}`);
+  }
+}

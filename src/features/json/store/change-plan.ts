@@ -1,0 +1,296 @@
+/**
+ * The changes of one command in one document. They are first collected, which changes nothing and may throw; then the caller reserves `bytes()`;
+ * then `apply` rewrites each affected text block once (rule "nothing fails under a latch").
+ *
+ * All changes refer to the document as it was. One that lies inside a value which is replaced or removed has no effect.
+ */
+import { LiveView } from '../../../../native-free-shm/block-view.ts';
+import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import { JsonError } from '../json-error.ts';
+import type { CheckedText } from '../text/check-text.ts';
+import {
+  COMMA,
+  decodedLength,
+  MAX_DEPTH,
+  OPEN_ARRAY,
+  OPEN_OBJECT,
+  QUOTE,
+  skipString,
+  skipValue,
+  type Text,
+} from '../text/compact-text.ts';
+import { TextBuffer } from '../text/text-buffer.ts';
+import { NODE, nodesInText, REFERENCE_BYTES, TEXT } from './blocks.ts';
+import { type Documents, documentsOf, ENCODING, type Piece, TYPE_JSON } from './documents.ts';
+import { ByteCount, type JsonValue, type Place } from './json-value.ts';
+import { atOnce, Packer, packedBytes } from './packing.ts';
+import { TextWalk } from './text-walk.ts';
+
+/** The longest text of a document. It must fit into one string of an RDB file, and into one RESTORE. */
+export const MAX_DOCUMENT_BYTES = 500 * 1024 * 1024;
+/** Each edit is an object in the JavaScript heap. */
+const MAX_EDITS = 2 ** 20;
+const NO_TEXT: Text = { buf: Buffer.alloc(0), start: 0, end: 0 };
+
+/** Replaces buf[start, end) of a place by `text`. The kind says what happens to the commas around it. */
+interface Edit {
+  readonly kind: 'replace' | 'remove' | 'insert' | 'append';
+  readonly start: number;
+  readonly end: number;
+  readonly text: Text;
+  /** True if it adds or removes elements of the place's node. */
+  readonly isOfNode: boolean;
+}
+
+interface BlockEdits {
+  readonly place: Place;
+  readonly edits: Edit[];
+  addedBytes: number;
+}
+
+/** Throws JsonError if a document would be too long. */
+export function checkDocumentBytes(bytes: number): void {
+  if (bytes > MAX_DOCUMENT_BYTES) throw new JsonError(`ERR a document can have at most ${MAX_DOCUMENT_BYTES} bytes`);
+}
+
+/** The text of one block while it is rewritten. */
+const rewritten = new TextBuffer(0);
+const KEPT_BYTES = 64 * 1024;
+
+export class ChangePlan {
+  private readonly ks: Keyspace;
+  private readonly docs: Documents;
+  private root: number;
+  /** The edits by node, which is 0 for the root block, and then by piece. */
+  private readonly nodes = new Map<number, Map<number, BlockEdits>>();
+  private count = 0;
+  private addedBytes = 0;
+  /** While the plan is applied: the length of the document's text, and the nodes that are no longer part of it. */
+  private documentBytes: number;
+  private readonly dropped: number[] = [];
+
+  constructor(ks: Keyspace, root: number) {
+    this.ks = ks;
+    this.docs = documentsOf(ks);
+    this.root = root;
+    this.documentBytes = this.docs.documentBytes(root);
+  }
+
+  get isEmpty(): boolean {
+    return this.count === 0;
+  }
+
+  // ---- planning
+
+  replace(value: JsonValue, text: CheckedText): void {
+    checkDepth(value.depth + text.depth);
+    this.add(value.place, { kind: 'replace', start: value.start, end: value.end, text, isOfNode: false });
+  }
+
+  /** Removes an element or a member. */
+  remove({ place, entryStart, end, isOfNode }: JsonValue): void {
+    this.add(place, { kind: 'remove', start: entryStart, end, text: NO_TEXT, isOfNode });
+  }
+
+  /** Removes the elements [first, end) of an array, without a visit to each. */
+  removeRange(array: JsonValue, first: number, end: number): void {
+    if (first >= end) return;
+    const [from, to] = [array.element(first)!, array.element(end - 1)!];
+    for (let piece = from.place.piece; piece <= to.place.piece; piece++) {
+      const place = array.node === 0 ? array.place : array.placeOf(piece);
+      const start = piece === from.place.piece ? from.start : place.start;
+      const last = piece === to.place.piece ? to.end : place.end - 1;
+      this.add(place, { kind: 'remove', start, end: last, text: NO_TEXT, isOfNode: from.isOfNode });
+    }
+  }
+
+  /** Inserts elements, which have commas between them, before an element. */
+  insertBefore({ place, start, depth, isOfNode }: JsonValue, text: CheckedText): void {
+    checkDepth(depth + text.depth);
+    this.add(place, { kind: 'insert', start, end: start, text, isOfNode });
+  }
+
+  /** Adds elements to an array, members with new names to an object, or characters without quotes to a string. */
+  append(value: JsonValue, text: CheckedText): void {
+    if (!value.isString) checkDepth(value.depth + 1 + text.depth);
+    const isOfNode = value.node !== 0;
+    const place = isOfNode ? value.placeOf(this.docs.pieces(value.node) - 1) : value.place;
+    const start = isOfNode ? place.end : value.end - 1;
+    const kind = value.isString ? 'replace' : isOfNode ? 'insert' : 'append';
+    this.add(place, { kind, start, end: start, text, isOfNode });
+  }
+
+  private add(place: Place, edit: Edit): void {
+    if (++this.count > MAX_EDITS) throw new JsonError(`ERR a command can change at most ${MAX_EDITS} values`);
+    const bytes = edit.kind === 'remove' ? 0 : edit.text.end - edit.text.start + 1;
+    this.addedBytes += bytes;
+    if (bytes > 0) checkDocumentBytes(this.documentBytes + this.addedBytes);
+    place.work.spend(bytes);
+    let pieces = this.nodes.get(place.node);
+    if (pieces === undefined) this.nodes.set(place.node, (pieces = new Map()));
+    let block = pieces.get(place.piece);
+    if (block === undefined) pieces.set(place.piece, (block = { place, edits: [], addedBytes: 0 }));
+    block.edits.push(edit);
+    block.addedBytes += bytes;
+  }
+
+  /** Returns an upper bound of the memory that `apply` allocates. */
+  bytes(): number {
+    const { docs } = this;
+    let bytes = 0;
+    for (const [node, pieces] of this.nodes) {
+      let newPieces = 0;
+      for (const { place, addedBytes } of pieces.values()) {
+        const length = place.end - place.start + addedBytes;
+        bytes += packedBytes(docs, length, MAX_DEPTH);
+        if (length > docs.pieceBytes) newPieces += 4 * Math.ceil(length / docs.pieceBytes);
+      }
+      if (node !== 0) bytes += docs.directoryGrowthBytes(node, newPieces);
+      if (this.isObject(node)) bytes += docs.names.growthBytes(node, this.namesAtMost(node, pieces));
+    }
+    return bytes;
+  }
+
+  private isObject(node: number): boolean {
+    return node !== 0 && this.docs.word(node, NODE.opener) === OPEN_OBJECT;
+  }
+
+  /** Each edit that inserts into an object adds one name. */
+  private namesAtMost(node: number, pieces: Map<number, BlockEdits>): number {
+    let names = this.docs.elements(node);
+    for (const { edits } of pieces.values())
+      for (const edit of edits) if (edit.isOfNode && edit.kind === 'insert') names++;
+    return names;
+  }
+
+  // ---- applying
+
+  /** Makes the changes, and returns the root block, which may be another one. */
+  apply(): number {
+    const { docs } = this;
+    for (const [node, pieces] of this.nodes) {
+      if (node === 0) this.rewriteRoot(pieces.get(0)!);
+      else this.rewriteNode(node, pieces);
+    }
+    if (rewritten.buf.length > KEPT_BYTES) rewritten.buf = NO_TEXT.buf;
+    for (const node of this.dropped) this.documentBytes -= this.textBytesOf(node) - REFERENCE_BYTES;
+    docs.setWord(this.root, TEXT.documentBytes, this.documentBytes);
+    return this.root;
+  }
+
+  /** Frees what `apply` has left over. It reserves for itself, so it comes after everything for which the command has reserved. */
+  cleanUp(): void {
+    for (const node of this.nodes.keys()) {
+      if (node !== 0) this.docs.shrinkDirectory(node);
+      if (this.isObject(node)) this.docs.names.shrink(node, this.docs.elements(node));
+    }
+    for (const node of this.dropped) this.ks.values.drop(TYPE_JSON, node, ENCODING.node);
+  }
+
+  private textBytesOf(node: number): number {
+    const count = new ByteCount();
+    const walk = new TextWalk(new LiveView(this.docs.arena), count);
+    walk.beginNode(node);
+    walk.step(Number.POSITIVE_INFINITY);
+    return count.bytes;
+  }
+
+  private rewriteRoot(block: BlockEdits): void {
+    const { docs } = this;
+    const references = this.splice(block, () => {});
+    if (rewritten.end <= docs.pieceBytes) this.root = docs.storeText(this.root, rewritten, references);
+    else {
+      docs.arena.release(this.root);
+      this.root = atOnce(new Packer(docs, rewritten, references > 0).document());
+    }
+  }
+
+  private rewriteNode(node: number, pieces: Map<number, BlockEdits>): void {
+    const { docs } = this;
+    const wasEmpty = docs.elements(node) === 0;
+    if (this.isObject(node)) docs.names.grow(node, this.namesAtMost(node, pieces));
+    let [first, last] = [Number.POSITIVE_INFINITY, 0];
+    for (const piece of pieces.keys()) [first, last] = [Math.min(first, piece), Math.max(last, piece)];
+    const result: Piece[] = [];
+    for (let piece = first; piece <= last; piece++) {
+      const block = pieces.get(piece);
+      if (block === undefined) result.push(docs.piece(node, piece));
+      else for (const one of this.rewritePiece(block)) result.push(one);
+    }
+    if (result.length === 0 && last + 1 - first === docs.pieces(node))
+      result.push({ block: docs.storeText(0, NO_TEXT, 0), elements: 0, id: docs.newPieceId(node) });
+    docs.splicePieces(node, first, last + 1, result);
+    // An empty node has no last comma whose place its closing bracket could take.
+    this.documentBytes += Number(docs.elements(node) === 0) - Number(wasEmpty);
+  }
+
+  /** Returns the pieces that take the place of one. */
+  private rewritePiece(edits: BlockEdits): Piece[] {
+    const { docs } = this;
+    const { node, piece } = edits.place;
+    let { block, elements, id } = docs.piece(node, piece);
+    const references = this.splice(edits, (text, sign) => {
+      elements += sign * this.register(node, id, text, sign);
+    });
+    if (rewritten.end > 0 && rewritten.end <= docs.pieceBytes)
+      return [{ block: docs.storeText(block, rewritten, references), elements, id }];
+    docs.arena.release(block);
+    if (this.isObject(node)) this.register(node, id, rewritten, -1);
+    // Appending leaves full pieces behind. Elsewhere both halves get room, or each further insertion would split again.
+    const isLast = piece === docs.pieces(node) - 1;
+    const isHalved = !isLast && rewritten.end < 2 * docs.pieceBytes;
+    const targetBytes = isHalved ? Math.ceil(rewritten.end / 2) : docs.pieceBytes;
+    return new Packer(docs, rewritten, references > 0).split(node, targetBytes);
+  }
+
+  /** Returns the number of a node's elements in a text. With `sign` 1 it adds their names to the table, and with -1 it removes them. */
+  private register(node: number, id: number, { buf, start, end }: Text, sign: number): number {
+    const { docs } = this;
+    const opener = docs.word(node, NODE.opener);
+    if (opener === QUOTE) return decodedLength(buf, start, end);
+    let count = 0;
+    for (let at = start; at < end; at = skipValue(buf, at, end) + 1, count++) {
+      if (opener === OPEN_ARRAY) continue;
+      const nameEnd = skipString(buf, at, end);
+      if (sign > 0) docs.names.add(node, docs.hasher.hash(buf, at, nameEnd), id);
+      else docs.names.remove(node, docs.hasher.hash(buf, at, nameEnd), id);
+      at = nameEnd + 1;
+    }
+    return count;
+  }
+
+  /** Writes the new text of a block into `rewritten`, and returns its number of references. `onElements` gets what the node gains and loses. */
+  private splice({ place, edits }: BlockEdits, onElements: (text: Text, sign: number) => void): number {
+    const { buf } = place;
+    let references = this.docs.word(place.block, TEXT.references);
+    let copied = place.start;
+    rewritten.end = 0;
+    for (const edit of edits.sort((a, b) => a.start - b.start || b.end - a.end)) {
+      const { kind, start, end, text } = edit;
+      if (start < copied) continue;
+      rewritten.raw(buf, copied, start);
+      copied = end;
+      if (references > 0) references -= this.dropReferences({ buf, start, end });
+      if (edit.isOfNode) onElements(kind === 'remove' ? { buf, start, end } : text, kind === 'remove' ? -1 : 1);
+      if (kind === 'append' && rewritten.last !== OPEN_ARRAY && rewritten.last !== OPEN_OBJECT) rewritten.byte(COMMA);
+      rewritten.add(text);
+      if (kind === 'insert') rewritten.byte(COMMA);
+      if (kind !== 'remove') continue;
+      if (buf[end] === COMMA) copied++;
+      else if (rewritten.last === COMMA) rewritten.end--;
+    }
+    rewritten.raw(buf, copied, place.end);
+    this.documentBytes += rewritten.end - (place.end - place.start);
+    return references;
+  }
+
+  private dropReferences(text: Text): number {
+    const nodes = nodesInText(text);
+    for (const node of nodes) this.dropped.push(node);
+    return nodes.length;
+  }
+}
+
+function checkDepth(depth: number): void {
+  if (depth > MAX_DEPTH) throw new JsonError('ERR recursion limit exceeded');
+}

@@ -1,0 +1,261 @@
+/** The documents of one shard: the directories of their nodes, their size, and how they are freed and defragmented (layout: blocks.ts). */
+import type { Arena } from '../../../../native-free-shm/arena.ts';
+import type { BlockMover } from '../../../../native-free-shm/block-mover.ts';
+import type { HalfSipHash } from '../../../../native-free-shm/half-siphash.ts';
+import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import type { ValueKind } from '../../../storage/types/value-kind.ts';
+import { Blocks, ENTRY, ENTRY_WORDS, NODE, NODE_BYTES, referenceAt, TEXT, writeReference } from './blocks.ts';
+import { NameTables } from './name-table.ts';
+
+/** The number of the type in the entry of a key. */
+export const TYPE_JSON = 7;
+/** The value of a key is a document. A node is a value only while it is freed in steps, after a change has removed it. */
+export const ENCODING = { document: 0, node: 1 } as const;
+const PIECE_BYTES = 8180;
+/** Freeing a piece with references costs about as much as freeing this many blocks. */
+const SCAN_COST = 8;
+
+/** An entry of a directory. */
+export interface Piece {
+  readonly block: number;
+  readonly elements: number;
+  readonly id: number;
+}
+
+export function documentsOf(ks: Keyspace): Documents {
+  return ks.values.kind(TYPE_JSON) as Documents;
+}
+
+export class Documents extends Blocks implements ValueKind {
+  readonly hasher: HalfSipHash;
+  readonly names = new NameTables(this);
+  /** The length of text beyond which a value becomes a node, and a piece is split. With its header a piece fills 8 KiB. Tests lower it. */
+  pieceBytes = PIECE_BYTES;
+
+  constructor(arena: Arena, hasher: HalfSipHash) {
+    super(arena);
+    this.hasher = hasher;
+  }
+
+  // ---- nodes
+
+  /** Returns a node without pieces. The caller must add one. */
+  createNode(opener: number): number {
+    const node = this.arena.allocateZeroed(NODE_BYTES);
+    this.setWord(node, NODE.opener, opener);
+    this.setWord(node, NODE.directory, this.arena.allocate(ENTRY_WORDS * 4));
+    return node;
+  }
+
+  newPieceId(node: number): number {
+    // After 2^32 splits an id comes again, but never 0, which marks a free slot.
+    const id = (this.word(node, NODE.nextId) + 1) | 0 || 1;
+    this.setWord(node, NODE.nextId, id);
+    return id;
+  }
+
+  pieces(node: number): number {
+    return this.word(node, NODE.pieces);
+  }
+
+  /** Returns a field of ENTRY for a piece. */
+  entry(node: number, piece: number, field: number): number {
+    return this.word(this.word(node, NODE.directory), piece * ENTRY_WORDS + field);
+  }
+
+  /** Returns the number of elements in the pieces before `piece`. */
+  elementsBefore(node: number, piece: number): number {
+    return piece === 0 ? 0 : this.entry(node, piece - 1, ENTRY.elementsEnd);
+  }
+
+  elements(node: number): number {
+    return this.elementsBefore(node, this.pieces(node));
+  }
+
+  piece(node: number, piece: number): Piece {
+    const elements = this.elementsBefore(node, piece + 1) - this.elementsBefore(node, piece);
+    return { block: this.entry(node, piece, ENTRY.block), elements, id: this.entry(node, piece, ENTRY.id) };
+  }
+
+  /** Returns the piece that has the element with this index. */
+  pieceWithElement(node: number, index: number): number {
+    let [low, high] = [0, this.pieces(node) - 1];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (this.entry(node, middle, ENTRY.elementsEnd) > index) high = middle;
+      else low = middle + 1;
+    }
+    return low;
+  }
+
+  /** Returns the piece with this id. Ids are given in order, so the search begins where the piece is if none was split or removed. */
+  pieceWithId(node: number, id: number): number {
+    const directory = this.word(node, NODE.directory);
+    const pieces = this.pieces(node);
+    const guess = Math.min((id - 1) >>> 0, pieces - 1);
+    for (let distance = 0; distance < pieces; distance++) {
+      const [before, behind] = [guess - distance, guess + distance];
+      if (before >= 0 && this.word(directory, before * ENTRY_WORDS + ENTRY.id) === id) return before;
+      if (behind < pieces && this.word(directory, behind * ENTRY_WORDS + ENTRY.id) === id) return behind;
+    }
+    throw new Error('the table of a JSON object names a piece that it does not have');
+  }
+
+  /** Replaces the entries [first, end) of the directory. It frees no piece. */
+  splicePieces(node: number, first: number, end: number, added: readonly Piece[]): void {
+    const pieces = this.pieces(node);
+    const count = pieces - (end - first) + added.length;
+    const oldEnd = this.elementsBefore(node, end);
+    let elementsEnd = this.elementsBefore(node, first);
+    const growth = added.reduce((sum, { elements }) => sum + elements, elementsEnd) - oldEnd;
+    const touched = count === pieces && growth === 0 ? end : Math.max(count, pieces);
+    const words = this.changeWords(this.directoryFor(node, count), first * ENTRY_WORDS, touched * ENTRY_WORDS);
+    const tail = added.length * ENTRY_WORDS;
+    if (count !== pieces) words.copyWithin(tail, (end - first) * ENTRY_WORDS, (pieces - first) * ENTRY_WORDS);
+    for (const [i, { block, elements, id }] of added.entries()) {
+      words[i * ENTRY_WORDS + ENTRY.block] = block;
+      words[i * ENTRY_WORDS + ENTRY.elementsEnd] = elementsEnd += elements;
+      words[i * ENTRY_WORDS + ENTRY.id] = id;
+    }
+    if (growth !== 0) for (let at = tail + ENTRY.elementsEnd; at < words.length; at += ENTRY_WORDS) words[at] += growth;
+    if (count !== pieces) this.setWord(node, NODE.pieces, count);
+  }
+
+  /** Returns an upper bound of what the directory allocates while it grows by `pieces` entries, apart from a share of these entries. */
+  directoryGrowthBytes(node: number, pieces: number): number {
+    const bytes = (this.pieces(node) + pieces) * ENTRY_WORDS * 4;
+    return bytes > this.arena.blockBytes(this.word(node, NODE.directory)) ? 2 * bytes : 0;
+  }
+
+  private directoryFor(node: number, pieces: number): number {
+    const directory = this.word(node, NODE.directory);
+    return pieces * ENTRY_WORDS * 4 <= this.arena.blockBytes(directory) ? directory : this.moveDirectory(node, pieces);
+  }
+
+  /** Makes a directory smaller that is almost empty, if there is memory for it. It ends the promise of an earlier reservation. */
+  shrinkDirectory(node: number): void {
+    const bytes = this.pieces(node) * ENTRY_WORDS * 4;
+    const isSparse = 4 * bytes < this.arena.blockBytes(this.word(node, NODE.directory));
+    if (isSparse && this.arena.reserve(2 * bytes)) this.moveDirectory(node, this.pieces(node));
+  }
+
+  /** Moves the directory to a block for one and a half times `pieces` entries. */
+  private moveDirectory(node: number, pieces: number): number {
+    const { arena } = this;
+    const old = this.word(node, NODE.directory);
+    const used = this.pieces(node) * ENTRY_WORDS * 4;
+    const directory = arena.allocate(pieces * ENTRY_WORDS * 6);
+    arena.bytesOf(old, used).copy(arena.bytesOf(directory, used));
+    arena.release(old);
+    this.setWord(node, NODE.directory, directory);
+    return directory;
+  }
+
+  // ---- sizes
+
+  /** Returns the length of a document's text. */
+  documentBytes(root: number): number {
+    return this.word(root, TEXT.documentBytes);
+  }
+
+  /** Returns the nodes that a text block refers to. */
+  nodesIn(block: number): number[] {
+    const buf = this.arena.buf[block >>> 26];
+    return this.referencesIn(block).map((at) => referenceAt(buf, at));
+  }
+
+  /** Returns the bytes of all blocks of a node and of the nodes in it. */
+  nodeMemory(node: number): number {
+    let bytes = NODE_BYTES + this.arena.blockBytes(this.word(node, NODE.directory));
+    if (this.word(node, NODE.table) !== 0) bytes += this.arena.blockBytes(this.word(node, NODE.table));
+    for (let piece = this.pieces(node) - 1; piece >= 0; piece--)
+      bytes += this.textMemory(this.entry(node, piece, ENTRY.block));
+    return bytes;
+  }
+
+  private textMemory(block: number): number {
+    return this.nodesIn(block).reduce((sum, node) => sum + this.nodeMemory(node), this.arena.blockBytes(block));
+  }
+
+  memoryBytes(root: number, encoding: number): number {
+    return encoding === ENCODING.node ? this.nodeMemory(root) : this.textMemory(root);
+  }
+
+  /** Redis reports this for the values of all modules. */
+  encodingName(): string {
+    return 'raw';
+  }
+
+  count(): number {
+    return 1;
+  }
+
+  // ---- freeing
+
+  freeEffort(root: number, encoding: number): number {
+    if (encoding === ENCODING.node) return Number.POSITIVE_INFINITY;
+    return this.word(root, TEXT.references) === 0 ? 1 : this.documentBytes(root) / this.pieceBytes;
+  }
+
+  releaseStep(root: number, encoding: number, budget: number): boolean {
+    return (encoding === ENCODING.node ? this.releaseNode(root, budget) : this.releaseText(root, budget)) < 0;
+  }
+
+  /** Frees a text block and its nodes, from the end. Returns what is left of the budget, or -1 if the block is still there. */
+  private releaseText(block: number, budget: number): number {
+    if (this.word(block, TEXT.references) !== 0) {
+      const nodes = this.nodesIn(block);
+      while (nodes.length > 0) {
+        budget = this.releaseNode(nodes.pop()!, budget);
+        if (budget < 0) return -1;
+        this.setWord(block, TEXT.references, nodes.length);
+      }
+      budget -= SCAN_COST;
+    }
+    this.arena.release(block);
+    return Math.max(budget - 1, 0);
+  }
+
+  private releaseNode(node: number, budget: number): number {
+    for (let piece = this.pieces(node) - 1; piece >= 0; piece--) {
+      if (budget === 0) return -1;
+      budget = this.releaseText(this.entry(node, piece, ENTRY.block), budget);
+      if (budget < 0) return -1;
+      this.setWord(node, NODE.pieces, piece);
+    }
+    if (this.word(node, NODE.table) !== 0) this.arena.release(this.word(node, NODE.table));
+    this.arena.release(this.word(node, NODE.directory));
+    this.arena.release(node);
+    return budget;
+  }
+
+  // ---- defragmentation
+
+  /** Moves the nodes of a text block, and all that is in them. Returns true if the next step must continue. */
+  defragment(block: number, mover: BlockMover): boolean {
+    if (this.word(block, TEXT.references) === 0) return false;
+    const offsets = this.referencesIn(block);
+    const buf = this.arena.buf[block >>> 26];
+    return mover.repeat((i) => {
+      if (i >= offsets.length) return 0;
+      const old = referenceAt(buf, offsets[i]);
+      const node = mover.mayChange(block) ? mover.move(old) : old;
+      if (node !== old) {
+        this.arena.willChange(block);
+        writeReference(buf, offsets[i], node);
+      }
+      return this.defragmentNode(node, mover) ? null : (i + 1) % offsets.length;
+    });
+  }
+
+  private defragmentNode(node: number, mover: BlockMover): boolean {
+    mover.moveAt(node, NODE.table);
+    const directory = mover.moveAt(node, NODE.directory);
+    const pieces = this.pieces(node);
+    return mover.repeat((piece) => {
+      if (piece >= pieces) return 0;
+      const block = mover.moveAt(directory, piece * ENTRY_WORDS + ENTRY.block);
+      return this.defragment(block, mover) ? null : (piece + 1) % pieces;
+    });
+  }
+}

@@ -1,0 +1,297 @@
+/**
+ * One value in a stored document or in plain compact text, and the ways to its elements. Paths are evaluated on these objects. They point into the
+ * arena, so they are valid only under the shard's latch, and until the document changes.
+ */
+import { LiveView } from '../../../../native-free-shm/block-view.ts';
+import { equalBytes } from '../../../../native-free-shm/bytes.ts';
+import { JsonError } from '../json-error.ts';
+import {
+  decodedLength,
+  decodeString,
+  OPEN_ARRAY,
+  OPEN_OBJECT,
+  QUOTE,
+  skipString,
+  skipValue,
+  type Text,
+} from '../text/compact-text.ts';
+import { numberOf } from '../text/exact-numbers.ts';
+import { TextBuffer, type TextSink } from '../text/text-buffer.ts';
+import { ENTRY, NODE, nextReference, nodesInText, REFERENCE, REFERENCE_BYTES, referenceAt, TEXT } from './blocks.ts';
+import type { Documents } from './documents.ts';
+import { TextWalk } from './text-walk.ts';
+
+/** The names that JSON.TYPE gives. */
+export type JsonKind = 'object' | 'array' | 'string' | 'integer' | 'number' | 'boolean' | 'null';
+
+/** Visiting a value takes about as long as skipping this many bytes. */
+export const WORK_PER_VALUE = 32;
+
+/** Bounds the work of one command. The unit is the time that it takes to skip one byte. */
+export class Work {
+  left: number;
+
+  constructor(limit: number) {
+    this.left = limit;
+  }
+
+  /** Throws JsonError if the limit is passed. */
+  spend(units: number): void {
+    this.left -= units;
+    if (this.left < 0) throw new JsonError('ERR the path needs too much work for this document');
+  }
+}
+
+/** A text in which values lie: a piece of `node`, the root block (node 0), or text outside the arena (block 0). */
+export interface Place extends Text {
+  readonly docs: Documents;
+  readonly work: Work;
+  readonly block: number;
+  readonly node: number;
+  readonly piece: number;
+}
+
+/** Ends a loop over values by returning true. */
+export type Visitor = (value: JsonValue) => unknown;
+
+export class JsonValue implements Text {
+  readonly place: Place;
+  readonly buf: Buffer;
+  /** The start of its name if it is a member, otherwise the same as `start`. */
+  readonly entryStart: number;
+  readonly start: number;
+  readonly end: number;
+  /** The array or object that it is in, or null. */
+  readonly parent: JsonValue | null;
+  /** The number of arrays and objects around it. */
+  readonly depth: number;
+  /** True if it is an element of its place's node, and not of a value inside the piece. */
+  readonly isOfNode: boolean;
+  /** The node that has its contents, or 0 if they are buf[start, end). */
+  readonly node: number;
+
+  constructor(place: Place, entryStart: number, start: number, end: number, parent: JsonValue | null) {
+    this.place = place;
+    this.buf = place.buf;
+    this.entryStart = entryStart;
+    this.start = start;
+    this.end = end;
+    this.parent = parent;
+    this.depth = parent === null ? 0 : parent.depth + 1;
+    this.isOfNode = parent !== null && parent.node !== 0;
+    this.node = place.buf[start] === REFERENCE ? referenceAt(place.buf, start) : 0;
+  }
+
+  /** Returns the whole document with this root block. */
+  static ofDocument(docs: Documents, root: number, work: Work): JsonValue {
+    return JsonValue.ofText(docs, docs.text(root), work, root);
+  }
+
+  static ofText(docs: Documents, { buf, start, end }: Text, work: Work, block = 0): JsonValue {
+    return new JsonValue({ buf, start, end, docs, work, block, node: 0, piece: 0 }, start, start, end, null);
+  }
+
+  /** The first byte of its text. */
+  get opener(): number {
+    return this.node === 0 ? this.buf[this.start] : this.place.docs.word(this.node, NODE.opener);
+  }
+
+  get isArray(): boolean {
+    return this.opener === OPEN_ARRAY;
+  }
+
+  get isObject(): boolean {
+    return this.opener === OPEN_OBJECT;
+  }
+
+  get isString(): boolean {
+    return this.opener === QUOTE;
+  }
+
+  get isNumber(): boolean {
+    return this.opener >= 45 && this.opener <= 57;
+  }
+
+  get isNull(): boolean {
+    return this.opener === 110;
+  }
+
+  get isTrue(): boolean {
+    return this.opener === 116;
+  }
+
+  get kind(): JsonKind {
+    if (this.isNumber) return typeof numberOf(this) === 'bigint' ? 'integer' : 'number';
+    if (this.isObject) return 'object';
+    if (this.isArray) return 'array';
+    if (this.isString) return 'string';
+    return this.isNull ? 'null' : 'boolean';
+  }
+
+  /** A number that no other value of the shard has. */
+  get address(): number {
+    return (this.place.block >>> 0) * 16 + this.start - this.place.start;
+  }
+
+  /** The name of a member, with its quotes. */
+  get name(): Text {
+    return { buf: this.buf, start: this.entryStart, end: this.start - 1 };
+  }
+
+  /** Returns the number of elements or members, or the UTF-8 bytes of a string. */
+  length(): number {
+    if (this.node !== 0) return this.place.docs.elements(this.node);
+    const { buf, end } = this;
+    this.place.work.spend(end - this.start);
+    if (this.isString) return decodedLength(buf, this.start + 1, end - 1);
+    let count = 0;
+    for (let at = this.start + 1; at < end - 1; at = skipValue(buf, at, end) + 1) count++;
+    return this.isObject ? count / 2 : count;
+  }
+
+  /** Returns the place of one piece of its node. */
+  placeOf(piece: number): Place {
+    const { docs, work } = this.place;
+    const block = docs.entry(this.node, piece, ENTRY.block);
+    const { buf, start, end } = docs.text(block);
+    return { buf, start, end, docs, work, block, node: this.node, piece };
+  }
+
+  /** Visits the members of an object, or the elements of an array from index `first` on. Returns true if the visitor has ended the loop. */
+  each(visit: Visitor, first = 0): boolean {
+    if (!this.isArray && !this.isObject) return false;
+    if (this.node === 0) return this.eachIn(this.place, this.start + 1, this.end - 1, first, visit);
+    const { docs } = this.place;
+    for (let piece = docs.pieceWithElement(this.node, first); piece < docs.pieces(this.node); piece++) {
+      const place = this.placeOf(piece);
+      if (this.eachIn(place, place.start, place.end, first - docs.elementsBefore(this.node, piece), visit)) return true;
+    }
+    return false;
+  }
+
+  private eachIn(place: Place, at: number, end: number, skipped: number, visit: Visitor): boolean {
+    const { buf, work } = place;
+    const { isObject } = this;
+    const from = at;
+    for (; skipped > 0 && at < end; skipped--) at = skipValue(buf, at, end) + 1;
+    work.spend(at - from);
+    while (at < end) {
+      const start = isObject ? skipString(buf, at, end) + 1 : at;
+      const valueEnd = skipValue(buf, start, end);
+      work.spend(valueEnd - at + WORK_PER_VALUE);
+      if (visit(new JsonValue(place, at, start, valueEnd, this)) === true) return true;
+      at = valueEnd + 1;
+    }
+    return false;
+  }
+
+  /** Returns an element of an array, or null. A negative index counts from the end. */
+  element(index: number): JsonValue | null {
+    if (!this.isArray) return null;
+    if (index < 0) index += this.length();
+    let found: JsonValue | null = null;
+    const take = (element: JsonValue): boolean => {
+      found = element;
+      return true;
+    };
+    if (index >= 0) this.each(take, index);
+    return found;
+  }
+
+  /** Returns a member of an object, or null. `name` is compact text with its quotes. */
+  member(name: Text): JsonValue | null {
+    if (!this.isObject) return null;
+    if (this.node === 0) return this.memberIn(this.place, this.start + 1, this.end - 1, name);
+    const { docs, work } = this.place;
+    work.spend(name.end - name.start + WORK_PER_VALUE);
+    for (const id of docs.names.piecesWith(this.node, docs.hasher.hash(name.buf, name.start, name.end))) {
+      const place = this.placeOf(docs.pieceWithId(this.node, id));
+      const found = this.memberIn(place, place.start, place.end, name);
+      if (found !== null) return found;
+    }
+    return null;
+  }
+
+  private memberIn(place: Place, from: number, end: number, name: Text): JsonValue | null {
+    const { buf } = place;
+    const length = name.end - name.start;
+    let found: JsonValue | null = null;
+    let at = from;
+    while (at < end && found === null) {
+      const nameEnd = skipString(buf, at, end);
+      const valueEnd = skipValue(buf, nameEnd + 1, end);
+      if (nameEnd - at === length && equalBytes(buf, at, name.buf, name.start, length))
+        found = new JsonValue(place, at, nameEnd + 1, valueEnd, this);
+      at = valueEnd + 1;
+    }
+    place.work.spend(at - from + WORK_PER_VALUE);
+    return found;
+  }
+
+  /** Writes its compact text. */
+  write(out: TextSink): void {
+    const { buf, end, place } = this;
+    if (place.block === 0 || place.docs.word(place.block, TEXT.references) === 0) return out.raw(buf, this.start, end);
+    const walk = new TextWalk(new LiveView(place.docs.arena), out);
+    for (let at = this.start; at < end; at += REFERENCE_BYTES) {
+      const from = at;
+      at = nextReference(buf, at, end);
+      out.raw(buf, from, at);
+      if (at === end) return;
+      walk.beginNode(referenceAt(buf, at));
+      walk.step(Number.POSITIVE_INFINITY);
+    }
+  }
+
+  /** Returns the nodes that its text refers to. */
+  nodes(): number[] {
+    return nodesInText(this);
+  }
+
+  /** Returns a copy of its compact text. */
+  copy(): Text {
+    const out = new TextBuffer(this.end - this.start);
+    this.write(out);
+    this.place.work.spend(out.end);
+    return { buf: out.buf, start: 0, end: out.end };
+  }
+
+  /** Returns the UTF-8 bytes of a string. They may lie in the arena. */
+  string(): Buffer {
+    this.place.work.spend(this.end - this.start + WORK_PER_VALUE);
+    return decodeString(this.node === 0 ? this : this.copy());
+  }
+}
+
+/** Counts the bytes that are written to it. */
+export class ByteCount implements TextSink {
+  bytes = 0;
+
+  raw(_buf: Buffer, start: number, end: number): void {
+    this.bytes += end - start;
+  }
+
+  byte(): void {
+    this.bytes++;
+  }
+}
+
+/** Returns true if two values are equal. The order of members does not matter, and 1 equals 1.0 unless `isExact`. */
+export function areEqual(a: JsonValue, b: JsonValue, isExact = false): boolean {
+  if (a.isNumber && b.isNumber) {
+    a.place.work.spend(a.end - a.start + b.end - b.start + WORK_PER_VALUE);
+    const [x, y] = [numberOf(a), numberOf(b)];
+    return isExact ? x === y : x <= y && x >= y;
+  }
+  if (a.opener !== b.opener) return false;
+  if (a.isString && a.node === 0 && b.node === 0)
+    return a.end - a.start === b.end - b.start && equalBytes(a.buf, a.start, b.buf, b.start, a.end - a.start);
+  if (!a.isString && !a.isArray && !a.isObject) return true;
+  if (a.length() !== b.length()) return false;
+  if (a.isString) return a.string().equals(b.string());
+  let index = 0;
+  return !a.each((one) => {
+    const other = a.isArray ? b.element(index++) : b.member(one.name);
+    return other === null || !areEqual(one, other, isExact);
+  });
+}

@@ -1,0 +1,108 @@
+/**
+ * The table of an object's node, which says in which piece a name is. It has open addressing, and holds no names: a hit must be confirmed in the
+ * piece. The hash has the secret key of the keyspace.
+ *
+ *   slot   | hash of the name | id of the piece, or 0 if the slot is free |
+ */
+import { type Blocks, NODE } from './blocks.ts';
+
+const SLOT_BYTES = 8;
+const MIN_SLOTS = 8;
+const MAX_LOAD = 0.85;
+const LOAD_AFTER_RESIZE = 0.6;
+const MIN_LOAD = 0.15;
+
+function slotsFor(names: number): number {
+  return Math.max(Math.ceil(names / LOAD_AFTER_RESIZE), MIN_SLOTS);
+}
+
+/** Home slots ascend with the hashes, so a resize reads and writes memory in order. */
+function homeOf(hash: number, slots: number): number {
+  return Math.floor(((hash >>> 0) / 2 ** 32) * slots);
+}
+
+export class NameTables {
+  private readonly blocks: Blocks;
+
+  constructor(blocks: Blocks) {
+    this.blocks = blocks;
+  }
+
+  /** Returns the bytes that `grow` would allocate. */
+  growthBytes(node: number, names: number): number {
+    return names > this.blocks.word(node, NODE.slots) * MAX_LOAD ? slotsFor(names) * SLOT_BYTES : 0;
+  }
+
+  /** Makes the table large enough for `names` names in total. */
+  grow(node: number, names: number): void {
+    if (this.growthBytes(node, names) > 0) this.resize(node, slotsFor(names));
+  }
+
+  /** Makes a table smaller that is almost empty, if there is memory for it. It ends the promise of an earlier reservation. */
+  shrink(node: number, names: number): void {
+    const slots = this.blocks.word(node, NODE.slots);
+    if (slots <= MIN_SLOTS || names >= slots * MIN_LOAD) return;
+    if (this.blocks.arena.reserve(slotsFor(names) * SLOT_BYTES)) this.resize(node, slotsFor(names));
+  }
+
+  private resize(node: number, slots: number): void {
+    const { blocks } = this;
+    const old = blocks.word(node, NODE.table);
+    const oldSlots = blocks.word(node, NODE.slots);
+    const table = blocks.arena.allocateZeroed(slots * SLOT_BYTES);
+    const words = blocks.changeWords(table, 0, slots * 2);
+    for (let from = 0; from < oldSlots; from++) {
+      const id = blocks.word(old, from * 2 + 1);
+      if (id === 0) continue;
+      const hash = blocks.word(old, from * 2);
+      let slot = homeOf(hash, slots);
+      while (words[slot * 2 + 1] !== 0) slot = (slot + 1) % slots;
+      words[slot * 2] = hash;
+      words[slot * 2 + 1] = id;
+    }
+    blocks.setWord(node, NODE.table, table);
+    blocks.setWord(node, NODE.slots, slots);
+    if (old !== 0) blocks.arena.release(old);
+  }
+
+  /** Returns the ids of the pieces that have a name with this hash. */
+  piecesWith(node: number, hash: number): number[] {
+    const { blocks } = this;
+    const table = blocks.word(node, NODE.table);
+    const slots = blocks.word(node, NODE.slots);
+    const ids: number[] = [];
+    if (table === 0) return ids;
+    for (let slot = homeOf(hash, slots); blocks.word(table, slot * 2 + 1) !== 0; slot = (slot + 1) % slots)
+      if (blocks.word(table, slot * 2) === hash) ids.push(blocks.word(table, slot * 2 + 1));
+    return ids;
+  }
+
+  /** Adds a name, for which `grow` has made space. */
+  add(node: number, hash: number, id: number): void {
+    const { blocks } = this;
+    const table = blocks.word(node, NODE.table);
+    const slots = blocks.word(node, NODE.slots);
+    let slot = homeOf(hash, slots);
+    while (blocks.word(table, slot * 2 + 1) !== 0) slot = (slot + 1) % slots;
+    blocks.setWord(table, slot * 2, hash);
+    blocks.setWord(table, slot * 2 + 1, id);
+  }
+
+  /** Removes a name. Later slots move into the gap, so that no search ends too early. */
+  remove(node: number, hash: number, id: number): void {
+    const { blocks } = this;
+    const table = blocks.word(node, NODE.table);
+    const slots = blocks.word(node, NODE.slots);
+    let gap = homeOf(hash, slots);
+    for (; blocks.word(table, gap * 2) !== hash || blocks.word(table, gap * 2 + 1) !== id; gap = (gap + 1) % slots)
+      if (blocks.word(table, gap * 2 + 1) === 0) throw new Error('a name of a JSON object is not in its table');
+    for (let slot = (gap + 1) % slots; blocks.word(table, slot * 2 + 1) !== 0; slot = (slot + 1) % slots) {
+      const other = blocks.word(table, slot * 2);
+      if ((slot - homeOf(other, slots) + slots) % slots < (slot - gap + slots) % slots) continue;
+      blocks.setWord(table, gap * 2, other);
+      blocks.setWord(table, gap * 2 + 1, blocks.word(table, slot * 2 + 1));
+      gap = slot;
+    }
+    blocks.setWord(table, gap * 2 + 1, 0);
+  }
+}

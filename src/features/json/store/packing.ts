@@ -1,0 +1,169 @@
+/**
+ * Turns long compact text into nodes and pieces. The text lies outside the arena, and may have references already.
+ *
+ * Invariant 1: a piece ends behind each new node, and is stored before that node is filled. So at every yield all blocks can be reached from the
+ *              root, and a build that is given up can be freed.
+ */
+import {
+  COMMA,
+  characterBytes,
+  closerOf,
+  OPEN_ARRAY,
+  OPEN_OBJECT,
+  QUOTE,
+  skipString,
+  skipValue,
+  type Text,
+} from '../text/compact-text.ts';
+import { TextBuffer } from '../text/text-buffer.ts';
+import { NODE, nodesInText, REFERENCE_BYTES, TEXT, writeReference } from './blocks.ts';
+import type { Documents, Piece } from './documents.ts';
+
+/** A long value costs a node, a directory and a piece for each of its levels, and a name costs a slot in each size of a growing table. */
+const BYTES_PER_LEVEL = 256;
+const BYTES_PER_NAME = 56;
+const SHORTEST_MEMBER_BYTES = 5;
+
+/** Returns an upper bound of what packing a text of this length allocates, if it has at most `depth` levels. */
+export function packedBytes(docs: Documents, bytes: number, depth: number): number {
+  if (bytes <= docs.pieceBytes) return bytes + BYTES_PER_LEVEL;
+  const nodes = Math.ceil(bytes / docs.pieceBytes) * (depth + 3);
+  return bytes + Math.ceil(bytes / SHORTEST_MEMBER_BYTES) * BYTES_PER_NAME + nodes * BYTES_PER_LEVEL;
+}
+
+/** Runs steps to their end, and returns their result. */
+export function atOnce<Result>(steps: Generator<void, Result>): Result {
+  for (;;) {
+    const step = steps.next();
+    if (step.done) return step.value;
+  }
+}
+
+/** Packs one text. Its methods yield after each piece. */
+export class Packer {
+  private readonly docs: Documents;
+  private readonly buf: Buffer;
+  private readonly end: number;
+  private readonly reserve: (bytes: number) => void;
+  private readonly hasReferences: boolean;
+  private readonly scratch = new TextBuffer();
+  private at: number;
+
+  /** `reserve` is called before each allocation, and may throw. */
+  constructor(docs: Documents, text: Text, hasReferences: boolean, reserve: (bytes: number) => void = () => {}) {
+    this.docs = docs;
+    this.buf = text.buf;
+    this.at = text.start;
+    this.end = text.end;
+    this.hasReferences = hasReferences;
+    this.reserve = reserve;
+  }
+
+  /** Stores the text as a document, and calls `keep` with its root as soon as that exists. Returns the root. */
+  *document(keep: (root: number) => void = () => {}): Generator<void, number> {
+    const { docs, at, end } = this;
+    const isLong = this.valueEnd(at) < 0;
+    this.reserve(isLong ? BYTES_PER_LEVEL : end - at);
+    const node = isLong ? docs.createNode(this.buf[at]) : 0;
+    const root = this.store(at, isLong ? at : end, node, false);
+    docs.setWord(root, TEXT.documentBytes, end - at);
+    keep(root);
+    if (isLong) yield* this.fill(node);
+    return root;
+  }
+
+  /** Stores the text of a piece of `node` that has become too long, as pieces of about `targetBytes`. Returns them for the directory. */
+  split(node: number, targetBytes: number): Piece[] {
+    const pieces: Piece[] = [];
+    atOnce(this.cut(node, targetBytes, (piece) => pieces.push(piece)));
+    return pieces;
+  }
+
+  /** Fills a new node with the value at `at`, and moves behind it. */
+  private *fill(node: number): Generator<void, void> {
+    const { docs } = this;
+    this.at++;
+    yield* this.cut(node, docs.pieceBytes, (piece) => {
+      docs.splicePieces(node, docs.pieces(node), docs.pieces(node), [piece]);
+    });
+    this.at++;
+  }
+
+  private *cut(node: number, targetBytes: number, add: (piece: Piece) => void): Generator<void, void> {
+    const { docs, buf } = this;
+    const opener = docs.word(node, NODE.opener);
+    const closer = closerOf(opener);
+    let names = 0;
+    while (this.at < this.end && buf[this.at] !== closer) {
+      const start = this.at;
+      const hashes: number[] | null = opener === OPEN_OBJECT ? [] : null;
+      const elements = opener === QUOTE ? this.takeCharacters(targetBytes) : this.takeElements(targetBytes, hashes);
+      const hasChild = elements < 0;
+      names += hashes?.length ?? 0;
+      const growth = docs.directoryGrowthBytes(node, 1) + docs.names.growthBytes(node, names);
+      this.reserve(this.at - start + growth + BYTES_PER_LEVEL);
+      const child = hasChild ? docs.createNode(buf[this.at]) : 0;
+      const id = docs.newPieceId(node);
+      docs.names.grow(node, names);
+      for (const hash of hashes ?? []) docs.names.add(node, hash, id);
+      add({ block: this.store(start, this.at, child, opener !== QUOTE), elements: Math.abs(elements), id });
+      if (hasChild) yield* this.fill(child);
+      if (opener !== QUOTE && this.at < this.end && buf[this.at] === COMMA) this.at++;
+      yield;
+    }
+  }
+
+  /** Moves behind the characters of one piece, and returns their number. */
+  private takeCharacters(targetBytes: number): number {
+    const { buf } = this;
+    const limit = Math.min(this.at + targetBytes, this.end);
+    let { at } = this;
+    let count = 0;
+    for (; at < limit && buf[at] !== QUOTE; count++) at += characterBytes(buf, at);
+    this.at = at;
+    return count;
+  }
+
+  /**
+   * Moves to the end of the last element of one piece, and returns their number. If that element needs a node, it stops at the start of the value,
+   * and the number is negative. It adds the hashes of the names to `hashes`.
+   */
+  private takeElements(targetBytes: number, hashes: number[] | null): number {
+    const { buf, end } = this;
+    const limit = this.at + targetBytes;
+    for (let count = 0, start = this.at; ; start = this.at + 1) {
+      const valueStart = hashes === null ? start : skipString(buf, start, end) + 1;
+      const valueEnd = this.valueEnd(valueStart);
+      if (count > 0 && (valueEnd < 0 ? valueStart + REFERENCE_BYTES : valueEnd) >= limit) return count;
+      hashes?.push(this.docs.hasher.hash(buf, start, valueStart - 1));
+      count++;
+      this.at = valueEnd < 0 ? valueStart : valueEnd;
+      if (valueEnd < 0) return -count;
+      if (valueEnd + 1 >= end || buf[valueEnd] !== COMMA) return count;
+    }
+  }
+
+  /** Returns the end of the value at `start`, or -1 if it needs a node. */
+  private valueEnd(start: number): number {
+    const { buf, end } = this;
+    const first = buf[start];
+    if (first !== QUOTE && first !== OPEN_ARRAY && first !== OPEN_OBJECT) return skipValue(buf, start, end);
+    const limit = Math.min(start + this.docs.pieceBytes, end);
+    const valueEnd = skipValue(buf, start, limit);
+    return valueEnd > limit ? -1 : valueEnd;
+  }
+
+  /** Returns a new text block with buf[start, end), a reference to `node` unless that is 0, and perhaps a comma. */
+  private store(start: number, end: number, node: number, hasComma: boolean): number {
+    const { scratch } = this;
+    scratch.end = 0;
+    scratch.raw(this.buf, start, end);
+    const references = this.hasReferences ? nodesInText(scratch).length : 0;
+    if (node !== 0) {
+      for (let i = 0; i < REFERENCE_BYTES; i++) scratch.byte(0);
+      writeReference(scratch.buf, scratch.end - REFERENCE_BYTES, node);
+    }
+    if (hasComma) scratch.byte(COMMA);
+    return this.docs.storeText(0, scratch, references + (node === 0 ? 0 : 1));
+  }
+}

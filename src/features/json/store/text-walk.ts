@@ -1,0 +1,83 @@
+/** Writes the text of a stored value, with the text of each node in place of its reference. It reads through a view, which may show an earlier moment. */
+import type { BlockView } from '../../../../native-free-shm/block-view.ts';
+import { closerOf, QUOTE } from '../text/compact-text.ts';
+import type { TextSink } from '../text/text-buffer.ts';
+import {
+  ENTRY,
+  ENTRY_WORDS,
+  NODE,
+  nextReference,
+  REFERENCE_BYTES,
+  referenceAt,
+  TEXT,
+  TEXT_HEADER_BYTES,
+} from './blocks.ts';
+
+/** The position in one node, or with node 0 in the root block. It has no offsets of segments, because a view may find a block elsewhere later. */
+interface Position {
+  readonly node: number;
+  piece: number;
+  offset: number;
+}
+
+/** Call `beginDocument` or `beginNode`, then `step` until it returns false. */
+export class TextWalk {
+  private readonly view: BlockView;
+  private readonly out: TextSink;
+  private positions: Position[] = [];
+  private root = 0;
+
+  constructor(view: BlockView, out: TextSink) {
+    this.view = view;
+    this.out = out;
+  }
+
+  word(block: number, index: number): number {
+    const { view } = this;
+    view.open(block);
+    return view.i32[(view.byte >> 2) + index];
+  }
+
+  beginDocument(root: number): void {
+    this.root = root;
+    this.positions = [{ node: 0, piece: 0, offset: 0 }];
+  }
+
+  beginNode(node: number): void {
+    this.out.byte(this.word(node, NODE.opener));
+    this.positions.push({ node, piece: 0, offset: 0 });
+  }
+
+  /** Writes up to `budget` runs of text. Returns true while there are more. */
+  step(budget: number): boolean {
+    for (; budget > 0 && this.positions.length > 0; budget--) this.writeRun(this.positions.at(-1)!);
+    return this.positions.length > 0;
+  }
+
+  /** Writes up to the next reference, or to the end of the block. */
+  private writeRun(position: Position): void {
+    const { node, piece } = position;
+    const isLast = node === 0 || piece === this.word(node, NODE.pieces) - 1;
+    const opener = node === 0 ? QUOTE : this.word(node, NODE.opener);
+    const block =
+      node === 0 ? this.root : this.word(this.word(node, NODE.directory), piece * ENTRY_WORDS + ENTRY.block);
+    const hasReferences = this.word(block, TEXT.references) !== 0;
+    const bytes = this.word(block, TEXT.bytes);
+    const { buf, byte } = this.view;
+    const start = byte + TEXT_HEADER_BYTES;
+    // The closing bracket takes the place of the last comma.
+    const end = start + (isLast && opener !== QUOTE ? Math.max(bytes - 1, 0) : bytes);
+    const runEnd = hasReferences ? nextReference(buf, start + position.offset, end) : end;
+    this.out.raw(buf, start + position.offset, runEnd);
+    if (runEnd < end) {
+      position.offset = runEnd + REFERENCE_BYTES - start;
+      this.beginNode(referenceAt(buf, runEnd));
+    } else if (isLast) {
+      if (node !== 0) this.out.byte(closerOf(opener));
+      this.positions.pop();
+    } else {
+      position.piece++;
+      position.offset = 0;
+    }
+  }
+}

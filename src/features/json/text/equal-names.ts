@@ -1,0 +1,46 @@
+/** Finds and removes members of an object that have the same name. `starts` has the offsets of its members in compact text. */
+import { equalBytes } from '../../../../native-free-shm/bytes.ts';
+import type { HalfSipHash } from '../../../../native-free-shm/half-siphash.ts';
+import { COMMA, skipString } from './compact-text.ts';
+import { TextBuffer } from './text-buffer.ts';
+
+/**
+ * Returns for each member the index of the one whose text takes its place: the last of equal names takes the place of the first, and the others
+ * get -1. Returns null if all names differ. The hash has a secret key, so that no client can choose names that collide.
+ */
+export function keptMembers(buf: Buffer, starts: Int32Array, hasher: HalfSipHash): Int32Array | null {
+  const count = starts.length;
+  const mask = 2 ** (33 - Math.clz32(count)) - 1;
+  const slots = new Int32Array(mask + 1);
+  let kept: Int32Array | null = null;
+  for (let i = 0; i < count; i++) {
+    const start = starts[i];
+    const end = skipString(buf, start, buf.length);
+    let slot = hasher.hash(buf, start, end) & mask;
+    while (slots[slot] !== 0 && !hasName(buf, starts[slots[slot] - 1], start, end)) slot = (slot + 1) & mask;
+    if (slots[slot] === 0) {
+      slots[slot] = i + 1;
+      continue;
+    }
+    kept ??= starts.map((_, member) => member);
+    kept[slots[slot] - 1] = i;
+    kept[i] = -1;
+  }
+  return kept;
+}
+
+function hasName(buf: Buffer, earlier: number, start: number, end: number): boolean {
+  return equalBytes(buf, earlier, buf, start, end - start);
+}
+
+/** Rewrites the members at the end of `out` as `keptMembers` has said. */
+export function keepMembers(out: TextBuffer, starts: Int32Array, kept: Int32Array): void {
+  const members = new TextBuffer(out.end - starts[0]);
+  for (const member of kept) {
+    if (member < 0) continue;
+    if (members.end > 0) members.byte(COMMA);
+    members.raw(out.buf, starts[member], member + 1 < starts.length ? starts[member + 1] - 1 : out.end);
+  }
+  out.end = starts[0];
+  out.add(members);
+}

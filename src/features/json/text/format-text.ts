@@ -1,0 +1,43 @@
+/** Lays out compact text for people, as the options of JSON.GET say. */
+import { CLOSE_OBJECT, COLON, COMMA, OPEN_OBJECT, QUOTE, skipString, type Text } from './compact-text.ts';
+import { TextBuffer } from './text-buffer.ts';
+
+export interface Layout {
+  indent: Buffer;
+  newline: Buffer;
+  space: Buffer;
+}
+
+/** `allow` gets the length of the result before that is allocated, and may throw. */
+export function formatText(text: Text, { indent, newline, space }: Layout, allow: (bytes: number) => void): Text {
+  let bytes = text.end - text.start;
+  eachGap(text, (_, depth) => {
+    bytes += depth < 0 ? space.length : newline.length + depth * indent.length;
+  });
+  allow(bytes);
+  const out = new TextBuffer(bytes);
+  let copied = text.start;
+  eachGap(text, (at, depth) => {
+    out.raw(text.buf, copied, at);
+    copied = at;
+    const gap = depth < 0 ? space : newline;
+    out.raw(gap, 0, gap.length);
+    for (let i = 0; i < depth && indent.length > 0; i++) out.raw(indent, 0, indent.length);
+  });
+  out.raw(text.buf, copied, text.end);
+  return out;
+}
+
+/** Visits each offset at which a line begins, with its depth, and the offset behind each colon, with -1. */
+function eachGap({ buf, start, end }: Text, visit: (at: number, depth: number) => void): void {
+  for (let at = start, depth = 0; at < end; ) {
+    const byte = buf[at];
+    at = byte === QUOTE ? skipString(buf, at, end) : at + 1;
+    if (byte === COMMA) visit(at, depth);
+    else if (byte === COLON) visit(at, -1);
+    else if ((byte | 32) === CLOSE_OBJECT) visit(at - 1, --depth);
+    else if ((byte | 32) !== OPEN_OBJECT) continue;
+    else if (buf[at] === byte + 2) at++;
+    else visit(at, ++depth);
+  }
+}

@@ -1,0 +1,48 @@
+import { copyInto } from '../../../../native-free-shm/bytes.ts';
+import type { Text } from './compact-text.ts';
+
+const FIRST_BYTES = 256;
+
+/** Takes the bytes of a text in order. */
+export interface TextSink {
+  raw(buf: Buffer, start: number, end: number): void;
+  byte(value: number): void;
+}
+
+/** A growing buffer outside the JavaScript heap. Its bytes are buf[0, end). */
+export class TextBuffer implements TextSink, Text {
+  buf: Buffer;
+  readonly start = 0;
+  end = 0;
+
+  constructor(capacity: number = FIRST_BYTES) {
+    this.buf = Buffer.allocUnsafe(capacity);
+  }
+
+  raw(buf: Buffer, start: number, end: number): void {
+    this.reserve(end - start);
+    copyInto(this.buf, this.end, buf, start, end - start);
+    this.end += end - start;
+  }
+
+  add({ buf, start, end }: Text): void {
+    this.raw(buf, start, end);
+  }
+
+  byte(value: number): void {
+    this.reserve(1);
+    this.buf[this.end++] = value;
+  }
+
+  /** The last byte, or undefined if there is none. */
+  get last(): number | undefined {
+    return this.end === 0 ? undefined : this.buf[this.end - 1];
+  }
+
+  private reserve(bytes: number): void {
+    if (this.end + bytes <= this.buf.length) return;
+    const next = Buffer.allocUnsafe(Math.max(this.buf.length * 2, this.end + bytes));
+    this.buf.copy(next, 0, 0, this.end);
+    this.buf = next;
+  }
+}

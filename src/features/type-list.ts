@@ -1,0 +1,5 @@
+/** The types of values of the features in list.ts, for threads that need no commands. */
+import type { DataType } from '../storage/keyspace/data-type.ts';
+import { JSON_TYPE } from './json/json-type.ts';
+
+export const FEATURE_TYPES: readonly DataType[] = [JSON_TYPE];

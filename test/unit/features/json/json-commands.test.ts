@@ -1,0 +1,181 @@
+/** The replies and records of the JSON commands, as RedisJSON's documentation and the tests of its clients give them. */
+import { expect, test } from 'vitest';
+import { JsonServer } from './json-server.ts';
+
+const DOCUMENT = '{"a":[1,2.0,"x"],"o":{"a":true,"s":"é\\n"},"n":9007199254740993,"2":null}';
+const NO_KEY = "-ERR could not perform this operation on a key that doesn't exist";
+
+/** A command on DOCUMENT in key `k`, its reply in RESP2, and its reply in RESP3 if that differs. */
+const REPLIES: [string, unknown, unknown?][] = [
+  ['GET k', DOCUMENT],
+  ['GET k $', `[${DOCUMENT}]`],
+  ['GET k a[1]', '2.0'],
+  ['GET k $..a', '[[1,2.0,"x"],true]'],
+  ['GET k .n o.a', '{".n":9007199254740993,"o.a":true}'],
+  ['GET k .n $.none', '{".n":[9007199254740993],"$.none":[]}'],
+  ['GET k INDENT _ NEWLINE | SPACE + NOESCAPE $.o', '[|_{|__"a":+true,|__"s":+"é\\n"|_}|]'],
+  ['GET k $.a[?(@=~"(?i)^X$")]', '["x"]'],
+  ['GET k $[?(@>9007199254740992)]', '[9007199254740993]'],
+  ['GET k $.a[?(@=~"(")]', expect.stringMatching(/^-ERR error parsing regexp/)],
+  ['GET k .none', "-ERR Path '$.none' does not exist"],
+  ['GET k $[', '-ERR JSON Path error: expected a selector at position 3'],
+  ['GET none', null],
+  ['GET string', expect.stringMatching(/^-WRONGTYPE/)],
+  ['MGET k none string $.n', ['[9007199254740993]', null, null]],
+  ['MGET k .none', [null]],
+  ['SET k $ 1 NX', null],
+  ['SET none $ 1 XX', null],
+  ['SET k .n 1 NX', null],
+  ['SET k .none 1 XX', null],
+  ['SET k $.x.y 1', null],
+  ['SET k $ 1 NX XX', '-ERR syntax error'],
+  ['SET k $ 1 FPHA FP16', '-ERR FPHA is not supported: numbers keep their digits'],
+  ['SET k $ [1,]', '-ERR expected value at line 1 column 4'],
+  ['SET k $.*.x 1', '-ERR wrong static path'],
+  ['SET k $.a[3] 1', '-ERR array index out of range'],
+  ['SET none $.a 1', '-ERR new objects must be created at the root'],
+  ['DEL k $..a', 2],
+  ['DEL k $..*', 4],
+  ['FORGET k', 1],
+  ['DEL none', 0],
+  ['CLEAR k $.*', 3],
+  ['CLEAR none', NO_KEY],
+  ['TYPE k', 'object', ['object']],
+  ['TYPE k $.a[*]', ['integer', 'number', 'string'], [['integer', 'number', 'string']]],
+  ['TYPE none', null, [null]],
+  ['NUMINCRBY k $.a[*] 2', '[3,4.0,null]', [3, 4, null]],
+  ['NUMMULTBY k .a[0] 1.5', '1.5', [1.5]],
+  ['NUMMULTBY k .n 1e308', '-ERR result is not a number'],
+  ['NUMINCRBY k .o 1', "-ERR Path '$.o' does not exist or does not contains a number"],
+  ['TOGGLE k $..a', [null, 0]],
+  ['TOGGLE k .o.a', 'false'],
+  ['STRLEN k $.o.*', [null, 3]],
+  ['STRLEN k .n', '-WRONGTYPE wrong type of path value - expected string but found integer'],
+  ['STRLEN none', null],
+  ['STRLEN none $', NO_KEY],
+  ['STRAPPEND k .o.s "ab"', 5],
+  ['STRAPPEND k "ab"', "-ERR Path '.' does not exist or not a string"],
+  ['ARRLEN k $..a', [3, null]],
+  ['ARRAPPEND k ..a 1 2', 5],
+  ['ARRINSERT k $.a -1 1', [4]],
+  ['ARRINSERT k $.a 4 1', '-ERR index out of bounds'],
+  ['ARRINDEX k $..a "x"', [2, null]],
+  ['ARRINDEX k .a "x" 0 -1', -1],
+  ['ARRINDEX k .a 2', -1],
+  ['ARRPOP k $..a', ['"x"', null]],
+  ['ARRPOP k .a -99', '1'],
+  ['ARRTRIM k .a 1 99', 2],
+  ['ARRTRIM k .a x 1', '-ERR value is not an integer or out of range'],
+  ['OBJKEYS k', ['a', 'o', 'n', '2']],
+  ['OBJLEN k $.*', [null, 2, null, null]],
+  ['OBJLEN k .none', null],
+  ['RESP k $.a', [['[', 1, '2.0', 'x']], [['[', 1, 2, 'x']]],
+  ['DEBUG MEMORY k $.n', [16]],
+  ['DEBUG MEMORY none', 0],
+];
+
+test.each([
+  [2, undefined],
+  [3, 8],
+])('replies in RESP%i, with pieces of %s bytes', (resp, pieceBytes) => {
+  const server = new JsonServer(pieceBytes);
+  server.call('HELLO', resp);
+  server.call('SET', 'string', 1);
+  for (const [line, resp2, resp3 = resp2] of REPLIES) {
+    server.call('JSON.SET', 'k', '$', DOCUMENT);
+    expect(server.call(...`JSON.${line}`.split(' ')), line).toEqual(resp === 2 ? resp2 : resp3);
+  }
+});
+
+test('text becomes compact, integers stay exact, and the key keeps its expiry time', () => {
+  const server = new JsonServer();
+  server.call('JSON.SET', 'k', '$', '0');
+  server.call('EXPIRE', 'k', 100);
+  server.call(
+    'JSON.SET',
+    'k',
+    '.',
+    ' { "a" : 1, "b": "\\u00e9\\/\\u000A", "\\u0061" : 9223372036854775806, "c": 1.50 } ',
+  );
+  expect(server.call('JSON.GET', 'k')).toBe('{"a":9223372036854775806,"b":"é/\\n","c":1.50}');
+  expect(server.call('JSON.NUMINCRBY', 'k', 'a', 1)).toBe('9223372036854775807');
+  expect(server.call('JSON.NUMINCRBY', 'k', 'a', 1)).toBe('9.223372036854776e18');
+  expect(server.call('TTL', 'k')).toBe(100);
+});
+
+test('the commands for all keys know the type', () => {
+  const server = new JsonServer();
+  server.call('JSON.SET', 'k', '$', '[1]');
+  server.call('SET', 'string', 1);
+  expect(server.call('SCAN', 0, 'TYPE', 'rejson-rl')).toEqual(['0', ['k']]);
+  expect(server.call('OBJECT', 'ENCODING', 'k')).toBe('raw');
+  expect(server.call('MODULE', 'LIST')).toEqual([['name', 'ReJSON', 'ver', 20800, 'path', '', 'args', []]]);
+  expect(server.call('ACL', 'CAT', 'json')).toContain('json.set');
+  expect(server.call('COMMAND', 'LIST', 'FILTERBY', 'MODULE', 'ReJSON')).toContain('json.debug|memory');
+  // These are the type, the id of ReJSON-RL in version 3, a string part, and the end mark.
+  const value = Buffer.from('078145e25238df912c0305035b315d00', 'hex').toString('latin1');
+  expect(server.run('DUMP', 'k')).toContain(`\r\n${value}`);
+});
+
+test('JSON.MSET makes all changes or none, and each record concerns one shard', () => {
+  const server = new JsonServer(8, { shards: 2 });
+  expect(server.call('JSON.MSET', '{a}', '$', '{"x":1}', '{b}', '$', '[1,2,3,4,5]', '{a}', '$.y', '2')).toBe('OK');
+  expect(
+    server
+      .effects()
+      .map((record) => record.slice(4))
+      .sort(),
+  ).toEqual(['JSON.MSET {a} $ {"x":1} {a} $.y 2', 'JSON.MSET {b} $ [1,2,3,4,5]']);
+  const before = [server.digest(), server.liveBytes()];
+  expect(server.call('JSON.MSET', '{b}', '$[0]', '0', '{a}', '$', '[1,2,3,4,5]', '{a}', '$[7]', '1')).toMatch(/^-ERR/);
+  expect([server.digest(), server.liveBytes(), server.effects()]).toEqual([...before, []]);
+});
+
+test('a long value is built before its command runs, and freed if that is refused', () => {
+  const server = new JsonServer();
+  const long = JSON.stringify(Array.from({ length: 20_000 }, (_, id) => ({ id })));
+  expect(server.call('JSON.SET', 'k', '$', long)).toBe('OK');
+  const bytes = server.liveBytes();
+  expect(bytes).toBeLessThan(1.2 * long.length);
+  expect(server.call('JSON.SET', 'k', '$', long, 'NX')).toBe(null);
+  expect(server.call('JSON.SET', 'k', '$', `${long}]`)).toMatch(/^-ERR trailing characters/);
+  expect(server.liveBytes()).toBe(bytes);
+  expect(server.call('JSON.SET', 'k', '$[5]', long)).toBe('OK');
+  expect(server.call('JSON.GET', 'k', '[5]')).toBe(long);
+});
+
+test('a change that finds no memory changes nothing', () => {
+  const server = new JsonServer(undefined, { arenaBytes: 2 ** 25 });
+  server.call('JSON.SET', 'k', '$', JSON.stringify(new Array(5000).fill(0)));
+  const digest = server.digest();
+  expect(server.call('JSON.SET', 'k', '$[*]', `"${'x'.repeat(6500)}"`)).toMatch(/^-OOM/);
+  expect(server.digest()).toBe(digest);
+});
+
+test('hostile documents and paths get errors', () => {
+  const server = new JsonServer();
+  const nested = (levels: number): string => `${'['.repeat(levels)}1${']'.repeat(levels)}`;
+  expect(server.call('JSON.SET', 'k', '$', nested(100_000))).toMatch(/^-ERR recursion limit/);
+  expect(server.call('JSON.SET', 'k', '$', nested(128))).toBe('OK');
+  expect(server.call('JSON.ARRAPPEND', 'k', '$', nested(128))).toMatch(/^-ERR recursion limit/);
+  expect(server.call('JSON.SET', 'k', '$[0][0]', nested(127))).toMatch(/^-ERR recursion limit/);
+  for (const command of ['JSON.GET', 'JSON.DEL', 'JSON.RESP'])
+    expect(server.call(command, 'k', '$..*..*..*..*..*')).toMatch(/^-ERR the path needs too much work/);
+  expect(server.call('JSON.GET', 'k', '$..[?$..[?$..[?$..x]]]')).toMatch(/^-ERR the path needs too much work/);
+  expect(server.call('JSON.GET', 'k', 'INDENT', ' '.repeat(1e6))).toMatch(/^-ERR the reply would be longer/);
+  expect(server.call('JSON.GET', 'k', `$[?${'('.repeat(30_000)}`)).toMatch(/more than 32 levels/);
+  expect(server.call('JSON.GET', 'k', `$${'.a'.repeat(30_000)}`)).toMatch(/more than 256 segments/);
+  server.call('JSON.SET', 'k', '$', `["${'a'.repeat(5000)}!"]`);
+  expect(server.call('JSON.GET', 'k', '$[?@=~"^(a+)+$"]')).toBe('[]');
+});
+
+test('an object with a million members', () => {
+  const server = new JsonServer();
+  const members = Array.from({ length: 1_000_000 }, (_, i) => `"k${i}":${i}`);
+  expect(server.call('JSON.SET', 'k', '$', `{${members.join()},"k5":true}`)).toBe('OK');
+  expect(server.call('JSON.OBJLEN', 'k')).toBe(1_000_000);
+  expect(server.call('JSON.GET', 'k', 'k5', 'k999999')).toBe('{"k5":true,"k999999":999999}');
+  expect(server.call('JSON.GET', 'k', '$..*..*..*')).toBe('[]');
+  server.call('FLUSHALL');
+  expect(server.liveBytes()).toBe(0);
+});

@@ -1,0 +1,27 @@
+import { documentsOf } from '../../../../src/features/json/store/documents.ts';
+import { decodeReply, type Reply, ReplyError } from '../../../support/reply-reader.ts';
+import { InProcess, type InProcessOptions } from '../../commands/in-process.ts';
+
+export type Word = string | number | Buffer;
+
+/** A server in this process whose words and replies are UTF-8. With a small `pieceBytes`, short documents have nodes and pieces, too. */
+export class JsonServer extends InProcess {
+  constructor(pieceBytes?: number, options: InProcessOptions = {}) {
+    super({ ...options, settings: { 'enable-debug-command': 'yes', ...options.settings } });
+    for (const ks of this.access.spaces) documentsOf(ks).pieceBytes = pieceBytes ?? documentsOf(ks).pieceBytes;
+  }
+
+  /** Returns the reply. An error becomes a text that begins with `-`. */
+  call(...words: Word[]): Reply {
+    const bytes = words.map((word) => (Buffer.isBuffer(word) ? word : Buffer.from(String(word))));
+    const reply = decodeReply(Buffer.from(this.run(...bytes), 'latin1'));
+    if (reply instanceof ReplyError) return `-${reply.message}`;
+    return typeof reply === 'string' ? Buffer.from(reply, 'latin1').toString() : reply;
+  }
+
+  /** Frees what waits to be freed in steps, and returns the bytes that are still allocated. */
+  liveBytes(): number {
+    for (const ks of this.access.spaces) while (ks.freeDropped(3));
+    return this.access.spaces.reduce((sum, ks) => sum + ks.arena.liveBytes(), 0);
+  }
+}
