@@ -1,5 +1,7 @@
 /** All cases of commands on large values, and the commands that need none. test/unit/commands/large-data.test.ts finds missing ones. */
+
 import { each, type LargeGroup, one, words } from './large-case.ts';
+import { LARGE_JSON } from './large-json.ts';
 import { LARGE_HASHES, LARGE_LISTS, LARGE_SETS } from './large-lists.ts';
 import { LARGE_GEO, LARGE_SORTED_SETS, LARGE_STREAMS } from './large-sorted-sets.ts';
 import { LARGE_HYPER_LOG_LOGS, LARGE_STRINGS, MANY_KEYS } from './large-strings.ts';
@@ -84,6 +86,7 @@ const SCRIPTS: LargeGroup = {
 export const LARGE_GROUPS: readonly LargeGroup[] = [
   LARGE_STRINGS,
   LARGE_HYPER_LOG_LOGS,
+  LARGE_JSON,
   LARGE_LISTS,
   LARGE_SETS,
   LARGE_HASHES,

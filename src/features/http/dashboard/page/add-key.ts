@@ -23,6 +23,7 @@ const NEW_VALUES: Readonly<Record<string, NewValue>> = {
     write: (key, [member, score]) => ['ZADD', key, 'NX', score, member],
   },
   stream: { fields: [FIELD, VALUE], write: (key, [field, value]) => ['XADD', key, '*', field, value] },
+  JSON: { fields: [VALUE], write: (key, [value]) => ['JSON.SET', key, '$', value, 'NX'] },
 };
 
 const EXISTS = 'A key with this name exists already.';

@@ -4,6 +4,7 @@ import { type Action, ActionDialog } from './action-dialog.tsx';
 import { type Bytes, shownBytes } from './byte-string.ts';
 import { ConsumerGroups } from './consumer-groups.tsx';
 import { ElementTable } from './element-table.tsx';
+import { JsonDocument } from './json-document.tsx';
 import { Refusal } from './refusal.tsx';
 import type { Answer, ServerApi } from './server-api.ts';
 import type { ShownKey } from './shown-key.ts';
@@ -70,6 +71,7 @@ export function KeyDetails({ api, db, name, onDeleted }: KeyDetailsProps) {
             </button>
           </div>
           {facts.type === 'string' ? <StringValue {...shown} /> : null}
+          {facts.type === 'ReJSON-RL' ? <JsonDocument {...shown} /> : null}
           {facts.type === 'stream' ? <ConsumerGroups {...shown} /> : null}
           {facts.type in VALUE_KINDS ? <ElementTable {...shown} kind={VALUE_KINDS[facts.type]} /> : null}
         </>
