@@ -5,6 +5,7 @@
  *   index.cjs, index.mjs   src/embedded/package-entry.ts, for `require` and `import`
  *   <name>.cjs, .mjs       src/embedded/exports/<name>.ts, as `skein-server/<name>`; its types are <name>.d.ts beside it
  *   other .cjs files       the code, of which all exports share one copy. What only `import()` reaches is not read before it is needed
+ *   re2.cjs                regular expressions for JSON paths, which `require` reads when the first one is used
  *   thread-code.cjs        the code of the threads, as text (src/embedded/packed-thread.ts)
  */
 import { globSync, readFileSync } from 'node:fs';
@@ -22,6 +23,9 @@ const THREADS = ['embedded', 'journal', 'sync-lane', 'background'];
 
 /** Modules that every embedded server loads. With all that they import they are one file, because each file costs the start time. */
 const ALWAYS_LOADED = /\/(embedded-server|key-moves|replication-main|replication-worker)\.ts$/;
+
+/** Files that the code names in a call of `require`. */
+const REQUIRED_FILES = ['./thread-code.cjs', './re2.cjs'];
 
 /** The end of the names of the files behind `<name>.cjs` and `<name>.mjs`. */
 const INNER = '-exports';
@@ -42,16 +46,18 @@ export async function bundleForPrograms(): Promise<BuiltFile[]> {
     .sort();
   const entries = Object.fromEntries(subpaths.map((name) => [name + INNER, join(EXPORTS, `${name}.ts`)]));
   const withoutFiles = withoutPaths(await buildPage());
-  const [library, threads] = await Promise.all([
+  const [library, threads, [re2]] = await Promise.all([
     chunksOf({ [`index${INNER}`]: join(PROJECT, 'src/embedded/package-entry.ts'), ...entries }, withoutFiles, true),
     chunksOf(Object.fromEntries(THREADS.map((name) => [name, join(PROJECT, `workers/${name}.ts`)])), withoutFiles),
+    chunksOf({ re2: 're2js' }, withoutFiles),
   ]);
-  const threadCode = Object.fromEntries(threads.map(({ fileName, code }) => [`./${fileName}`, code]));
+  const threadCode = Object.fromEntries([...threads, re2].map(({ fileName, code }) => [`./${fileName}`, code]));
   const files = [
     ...library.map(({ fileName, code, isEntry }) => ({ name: fileName, text: isEntry ? VERSION_CHECK + code : code })),
     ...library.filter(({ isEntry }) => !isEntry).map((chunk) => sourceMapOf(chunk, '')),
     ...library.filter(({ isEntry }) => isEntry).flatMap(outerFiles),
     ...subpaths.map((name) => ({ name: `${name}.d.ts`, text: readFileSync(join(EXPORTS, `${name}.d.ts`), 'utf8') })),
+    { name: re2.fileName, text: re2.code },
     { name: 'thread-code.cjs', text: `module.exports = ${JSON.stringify(threadCode)};\n` },
     ...threads.map((chunk) => sourceMapOf(chunk, 'threads/')),
   ];
@@ -70,7 +76,7 @@ async function chunksOf(input: Record<string, string>, plugin: Plugin, isForProg
     input,
     platform: 'node',
     transform: { target: 'node22.12', define: { 'import.meta.filename': '""' } },
-    external: (id) => id.startsWith('node:') || id === './thread-code.cjs' || peers.includes(id.split('/')[0]),
+    external: (id) => id.startsWith('node:') || REQUIRED_FILES.includes(id) || peers.includes(id.split('/')[0]),
     makeAbsoluteExternalsRelative: false,
     plugins: isForProgram ? [plugin, BUILTINS_WITHOUT_REQUIRE] : [plugin],
   });
@@ -88,13 +94,15 @@ async function chunksOf(input: Record<string, string>, plugin: Plugin, isForProg
   return chunks;
 }
 
-/** Replaces the two modules that find files by their paths. */
+/** Replaces the modules that find files by their paths. */
 function withoutPaths(page: readonly BuiltFile[]): Plugin {
   return {
     name: 'without paths',
     resolveId: (id) => (id.endsWith('/new-thread.ts') ? join(PROJECT, 'src/embedded/packed-thread.ts') : null),
-    load: (id) =>
-      id.endsWith('page-source.ts') ? `export const pageSource = async () => ${JSON.stringify(page)};` : null,
+    load(id) {
+      if (id.endsWith('load-re2.ts')) return "export const loadRe2 = () => require('./re2.cjs');";
+      return id.endsWith('page-source.ts') ? `export const pageSource = async () => ${JSON.stringify(page)};` : null;
+    },
   };
 }
 

@@ -17,7 +17,7 @@ beforeAll(async () => {
 afterAll(() => servers.removeAll());
 
 async function connect<Version extends 2 | 3>(RESP: Version) {
-  const client = createClient({ RESP, socket: { port: server.port, reconnectStrategy: false } });
+  const client = createClient({ RESP, socket: { port: server.process.port, reconnectStrategy: false } });
   client.on('error', (error) => expect.soft(error).toBeUndefined());
   await client.connect();
   return client;
@@ -58,7 +58,7 @@ test.each([2, 3] as const)('node-redis 6 in RESP%i', async (resp) => {
 
 test.skipIf(python === null).each(['2', '3'])('redis-py in RESP%s', async (resp) => {
   const script = fileURLToPath(new URL('./redis-py-json.py', import.meta.url));
-  const { stdout, stderr } = await run(python!, [script, String(server.port), resp]);
+  const { stdout, stderr } = await run(python!, [script, String(server.process.port), resp]);
   expect(stderr).toBe('');
   expect(JSON.parse(stdout)).toEqual([
     ...[true, [[3], null], [2], [3], [2], [2], [2], [3], [3], [1], [['a']], [1], ['[', 0, 1], true, true, 1, 1, 1],

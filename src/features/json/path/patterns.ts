@@ -1,8 +1,8 @@
 /** The regular expressions of `=~`. They run in RE2's linear time; a RegExp of JavaScript could take years for a client's pattern. */
-import { createRequire } from 'node:module';
 import type { RE2JS } from 're2js';
 import { JsonError } from '../json-error.ts';
 import type { Work } from '../store/json-value.ts';
+import { loadRe2 } from './load-re2.ts';
 
 const MAX_PATTERN_BYTES = 1024;
 /** Counted repetitions multiply the size of a program, and the time to compile it. */
@@ -29,8 +29,7 @@ function compile(source: string, work: Work): RE2JS {
   let copies = 1;
   for (const [, count] of source.matchAll(/(\d+),?\}/g)) copies = Math.min(copies * Math.max(Number(count), 1), 1000);
   if (source.length * copies > MAX_EXPANDED_BYTES) throw new JsonError('ERR the regular expression is too large');
-  // The library is loaded here, and not with `import()`, because a command cannot wait.
-  library ??= (createRequire(import.meta.url)('re2js') as typeof import('re2js')).RE2JS;
+  library ??= loadRe2().RE2JS;
   let program: RE2JS;
   try {
     program = library.compile(source);
