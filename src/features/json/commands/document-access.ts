@@ -12,8 +12,9 @@ import { LEGACY_ROOT, parsePath } from '../path/parse-path.ts';
 import type { Path } from '../path/path-syntax.ts';
 import { allMatches } from '../path/select-values.ts';
 import { ChangePlan } from '../store/change-plan.ts';
-import { documentsOf, ENCODING, TYPE_JSON } from '../store/documents.ts';
-import { JsonValue, Work } from '../store/json-value.ts';
+import { ENCODING, TYPE_JSON } from '../store/documents.ts';
+import { type JsonValue, Work } from '../store/json-value.ts';
+import { FREE_WORK, openRoot, WORK_PER_BYTE } from '../stored-documents.ts';
 import { type CheckedText, checkText } from '../text/check-text.ts';
 
 export const JSON_EVENT = keyEvents(EVENT_CLASS.module, [
@@ -22,9 +23,6 @@ export const JSON_EVENT = keyEvents(EVENT_CLASS.module, [
 ]);
 
 export const NO_KEY_ERROR = "ERR could not perform this operation on a key that doesn't exist";
-/** Every command may do this much work, and more for each byte of its documents and arguments. */
-const FREE_WORK = 2 ** 25;
-const WORK_PER_BYTE = 32;
 /** The memory for an entry and for the growth of the keyspace's table. */
 export const SLACK_BYTES = 1 << 20;
 
@@ -83,13 +81,6 @@ export function commandWork(ctx: CommandContext): Work {
 export function documentEntry(ctx: CommandContext, entry: number): number {
   if (entry !== 0 && ctx.ks.typeOf(entry) !== TYPE_JSON) throw new JsonError(ERR.WRONGTYPE);
   return entry;
-}
-
-/** Returns the document with this root block, and allows more work for its size. */
-export function openRoot(ks: Keyspace, root: number, work: Work): JsonValue {
-  const docs = documentsOf(ks);
-  work.left += docs.documentBytes(root) * WORK_PER_BYTE;
-  return JsonValue.ofDocument(docs, root, work);
 }
 
 /** Returns the document of key argument `arg`, or null if the key does not exist. */

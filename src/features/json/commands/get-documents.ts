@@ -8,8 +8,9 @@ import { LEGACY_ROOT } from '../path/parse-path.ts';
 import type { Path } from '../path/path-syntax.ts';
 import { firstMatch, visitMatches } from '../path/select-values.ts';
 import { TEXT, textStart } from '../store/blocks.ts';
-import { documentsOf, TYPE_JSON } from '../store/documents.ts';
+import { documentsOf } from '../store/documents.ts';
 import type { JsonValue } from '../store/json-value.ts';
+import { isDocument, openRoot } from '../stored-documents.ts';
 import {
   CLOSE_ARRAY,
   CLOSE_OBJECT,
@@ -23,7 +24,7 @@ import {
 } from '../text/compact-text.ts';
 import { formatText, type Layout } from '../text/format-text.ts';
 import { TextBuffer } from '../text/text-buffer.ts';
-import { commandWork, documentEntry, missingPath, openRoot, pathArgument } from './document-access.ts';
+import { commandWork, documentEntry, missingPath, pathArgument } from './document-access.ts';
 
 const MAX_PATHS = 4096;
 const MAX_TEXT_BYTES = 2 ** 30;
@@ -118,9 +119,8 @@ export function jsonMget(ctx: CommandContext, args: Args, reply: ReplyWriter): v
     const entry = ctx.findRead(arg);
     const { ks } = ctx;
     out.end = 0;
-    const isDocument = entry !== 0 && ks.typeOf(entry) === TYPE_JSON;
-    if (isDocument && writeMatches(openRoot(ks, ks.structure(entry), work), path, path.isLegacy, out))
-      reply.bulk(out.buf, 0, out.end);
+    const root = entry !== 0 && isDocument(ks, entry) ? openRoot(ks, ks.structure(entry), work) : null;
+    if (root !== null && writeMatches(root, path, path.isLegacy, out)) reply.bulk(out.buf, 0, out.end);
     else reply.null();
   }
 }

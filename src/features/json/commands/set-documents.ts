@@ -144,8 +144,8 @@ export function setDocument(ctx: CommandContext, arg: number, entry: number, tex
   const old = entry === 0 ? 0 : ks.structure(entry);
   if (old === 0 || docs.word(old, TEXT.references) !== 0 || text.end - text.start > docs.pieceBytes)
     return linkDocument(ctx, arg, entry, createDocument(ks, text));
-  const root = docs.storeText(old, text, 0);
-  if (root !== old) ks.setStructure(ctx.db, entry, root, ENCODING.document);
+  // Indexes learn of the change from this call, so it is also made if the block stays the same.
+  ks.setStructure(ctx.db, entry, docs.storeText(old, text, 0), ENCODING.document);
 }
 
 /** Gives key argument `arg` the document with this root, and frees its old one. The key keeps its expiry time. */

@@ -9,13 +9,13 @@ import { JsonError } from '../json-error.ts';
 import { ChangePlan } from '../store/change-plan.ts';
 import { ENCODING, TYPE_JSON } from '../store/documents.ts';
 import type { Work } from '../store/json-value.ts';
+import { openRoot } from '../stored-documents.ts';
 import type { CheckedText } from '../text/check-text.ts';
 import { MAX_DEPTH } from '../text/compact-text.ts';
 import {
   commandWork,
   documentEntry,
   JSON_EVENT,
-  openRoot,
   pathArgument,
   reserveMemory,
   valueArgument,

@@ -1,5 +1,8 @@
 /** The replies and records of the JSON commands, as RedisJSON's documentation and the tests of its clients give them. */
 import { expect, test } from 'vitest';
+import { parsePath } from '../../../../src/features/json/path/parse-path.ts';
+import { documentBytes, selectValues } from '../../../../src/features/json/stored-documents.ts';
+import { bytesOf } from '../../../../src/features/json/text/compact-text.ts';
 import { JsonServer } from './json-server.ts';
 
 const DOCUMENT = '{"a":[1,2.0,"x"],"o":{"a":true,"s":"é\\n"},"n":9007199254740993,"2":null}';
@@ -178,4 +181,18 @@ test('an object with a million members', () => {
   expect(server.call('JSON.GET', 'k', '$..*..*..*')).toBe('[]');
   server.call('FLUSHALL');
   expect(server.liveBytes()).toBe(0);
+});
+
+test('other features select values from a stored document, also where they lie in pieces', () => {
+  const server = new JsonServer(8);
+  server.call('JSON.SET', 'k', '$', DOCUMENT);
+  const [ks] = server.access.spaces;
+  const texts: string[] = [];
+  const path = Buffer.from('$["o","n"]');
+  ks.forEach(0, (entry) => {
+    expect(documentBytes(ks, entry)).toBe(Buffer.byteLength(DOCUMENT));
+    for (const value of selectValues(ks, entry, parsePath(path, 0, path.length)))
+      texts.push(String(bytesOf(value.copy())));
+  });
+  expect(texts).toEqual(['{"a":true,"s":"é\\n"}', '9007199254740993']);
 });
