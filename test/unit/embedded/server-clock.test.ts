@@ -1,0 +1,143 @@
+import { mock } from 'node:test';
+import { Redis } from 'ioredis';
+import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
+import { ioredisOptions } from '../../../src/embedded/adapters/ioredis-connector.ts';
+import { createServer } from '../../../src/embedded/embedded-server.ts';
+import type { SkeinServer } from '../../../src/embedded/program-api.ts';
+import { SharedClock } from '../../../src/embedded/shared-clock.ts';
+import { realNow } from '../../../src/env/real-time.ts';
+
+const YEAR_2001 = Date.UTC(2001, 0, 1);
+const DAY_MS = 86_400_000;
+
+describe.each([{ ownThread: false }, { ownThread: true }])('the clock with %o', (options) => {
+  let server: SkeinServer;
+  let client: Redis;
+  let waiter: Redis;
+
+  async function blockedClients(): Promise<number> {
+    return Number(/blocked_clients:(\d+)/.exec(await client.info('clients'))![1]);
+  }
+
+  /** Resolves when the command waits in the server. */
+  async function block(seconds: number): Promise<{ reply: Promise<unknown> }> {
+    const reply = waiter.blpop('jobs', seconds).catch((error) => error);
+    while ((await blockedClients()) === 0);
+    return { reply };
+  }
+
+  beforeAll(async () => {
+    server = await createServer({ ...options, clock: 'fake-timers' });
+    client = new Redis(ioredisOptions(server));
+    waiter = client.duplicate();
+  });
+  afterEach(async () => {
+    vi.useRealTimers();
+    mock.timers.reset();
+    await server.clock.reset();
+    await client.flushall();
+  });
+  afterAll(async () => {
+    await Promise.all([client.quit(), waiter.quit()]);
+    await server.close();
+  });
+
+  test('stands still when it is frozen, and moves by exactly what is added', async () => {
+    await server.clock.freeze(new Date(YEAR_2001));
+    await client.set('k', 'v', 'PX', 2);
+    const { reply } = await block(0.002);
+    // Real time passes, and housekeeping goes on.
+    for (const end = realNow() + 10; realNow() < end; ) await client.ping();
+    expect(await client.time()).toEqual([String(YEAR_2001 / 1000), '0']);
+    await server.clock.advance(1);
+    expect([await client.pttl('k'), await blockedClients()]).toEqual([1, 1]);
+    await server.clock.advance(2);
+    expect([await client.dbsize(), await reply, server.clock.now()]).toEqual([0, null, YEAR_2001 + 3]);
+  });
+
+  test('runs on from the time that was set, until it is reset', async () => {
+    await server.clock.freeze();
+    await server.clock.set(YEAR_2001);
+    await server.clock.unfreeze();
+    while (server.clock.now() === YEAR_2001) await client.ping();
+    expect(server.clock.now() - YEAR_2001).toBeLessThan(DAY_MS);
+    const { reply } = await block(3600);
+    await server.clock.reset();
+    expect(Math.abs(server.clock.now() - Date.now())).toBeLessThan(60_000);
+    await client.rpush('jobs', 'a');
+    expect(await reply).toEqual(['jobs', 'a']);
+  });
+
+  test('a timeout that a step has brought near comes after the rest of its time', async () => {
+    const { reply } = await block(3600.05);
+    await server.clock.advance(3_600_000);
+    expect(await reply).toBe(null);
+  });
+
+  test.each([5, DAY_MS])('a step back by %i ms revives nothing, and new lifetimes are exact', async (ms) => {
+    vi.useFakeTimers();
+    await client.set('old', 'v', 'PX', 1);
+    vi.advanceTimersByTime(ms);
+    await client.ping();
+    await server.clock.advance(0);
+    vi.setSystemTime(Date.now() - ms);
+    await client.set('new', 'v', 'PX', 100);
+    expect([await client.get('old'), await client.pexpiretime('new')]).toEqual([null, Date.now() + 100]);
+  });
+
+  test('follows fake timers that come after the start, and the system after them', async () => {
+    await client.set('k', 'v', 'EX', 3600);
+    const { reply } = await block(3600);
+    vi.useFakeTimers();
+    vi.advanceTimersByTime(3_601_000);
+    // No command tells the server of the step.
+    expect(await reply).toBe(null);
+    expect(await client.get('k')).toBe(null);
+    expect(vi.getTimerCount()).toBe(0);
+    vi.useRealTimers();
+    expect(Math.abs(Number((await client.time())[0]) * 1000 - Date.now())).toBeLessThan(60_000);
+  });
+
+  test('deletes expired keys by itself under fake timers', async () => {
+    vi.useFakeTimers({ now: YEAR_2001 });
+    await client.set('k', 'v', 'EX', 60);
+    vi.advanceTimersByTime(61_000);
+    while ((await client.dbsize()) > 0);
+  });
+
+  test('follows the timers of node:test, which begin in 1970', async () => {
+    mock.timers.enable({ apis: ['Date'] });
+    await client.set('k', 'v', 'EX', 60);
+    const id = await client.xadd('events', '*', 'a', '1');
+    mock.timers.tick(59_999);
+    expect([id, await client.pttl('k')]).toEqual(['0-1', 1]);
+    mock.timers.tick(2);
+    expect(await client.get('k')).toBe(null);
+  });
+
+  test('refuses what is no time', async () => {
+    const refusal = { code: 'SKEIN_OUT_OF_RANGE' };
+    await expect(server.clock.advance(Number.POSITIVE_INFINITY)).rejects.toMatchObject(refusal);
+    await expect(server.clock.set(new Date('never'))).rejects.toMatchObject(refusal);
+    await expect(server.clock.freeze(-1)).rejects.toMatchObject(refusal);
+    await expect(createServer({ ...options, clock: 'fake' as never })).rejects.toThrow("'fake-timers'");
+  });
+});
+
+test('without the option, fake timers do not move the clock', async () => {
+  await using server = await createServer();
+  vi.useFakeTimers({ now: YEAR_2001 });
+  const nowMs = server.clock.now();
+  vi.useRealTimers();
+  expect(nowMs).toBeGreaterThan(YEAR_2001 + DAY_MS);
+});
+
+test('a second reader has the time of the writer, and keeps the old one during a write', () => {
+  const writer = new SharedClock();
+  const reader = new SharedClock(writer.memory);
+  writer.write(YEAR_2001, true, true);
+  expect([reader.wallMs(), reader.monotonicMs()]).toEqual([YEAR_2001, writer.monotonicMs()]);
+  writer.write(YEAR_2001 + 1, true, true);
+  new Int32Array(writer.memory)[0]--;
+  expect(reader.wallMs()).toBe(YEAR_2001);
+});
