@@ -41,8 +41,8 @@ const VERSION_CHECK = `{
 
 /** Returns the files of the library, with names from dist/. */
 export async function bundleForPrograms(): Promise<BuiltFile[]> {
-  const subpaths = globSync('*.ts', { cwd: EXPORTS, exclude: (name) => name.endsWith('.d.ts') })
-    .map((file) => basename(file, '.ts'))
+  const subpaths = globSync('*.d.ts', { cwd: EXPORTS })
+    .map((file) => basename(file, '.d.ts'))
     .sort();
   const entries = Object.fromEntries(subpaths.map((name) => [name + INNER, join(EXPORTS, `${name}.ts`)]));
   const withoutFiles = withoutPaths(await buildPage());
@@ -114,11 +114,12 @@ const BUILTINS_WITHOUT_REQUIRE: Plugin = {
 
 /**
  * Returns the two files that package.json names for an export. Runtimes and bundlers disagree about what `import` makes of a CommonJS module
- * with a default export, so it is spelled out. If there is only a default export, `require` returns that, as it does for a class in CommonJS.
+ * with a default export, so it is spelled out. If a subpath has a default export, `require` returns that with the others as its properties.
  */
 function outerFiles({ fileName, exports }: OutputChunk): BuiltFile[] {
   const name = fileName.slice(0, -`${INNER}.cjs`.length);
-  const required = exports.join() === 'default' ? 'all.default' : '{ __esModule: true, ...all }';
+  const isClass = name !== 'index' && exports.includes('default');
+  const required = isClass ? 'Object.assign(all.default, all)' : '{ __esModule: true, ...all }';
   const imported = exports.map((one) => `export ${one === 'default' ? one : `const ${one} =`} all.${one};\n`);
   return [
     { name: `${name}.cjs`, text: `const all = require('./${fileName}');\nmodule.exports = ${required};\n` },

@@ -14,6 +14,14 @@ export declare function createServer(options?: ServerOptions): Promise<SkeinServ
  */
 export declare function attach(shared: SharedServer): Db;
 
+/** Returns options for \`new Redis(…)\` of ioredis, or for the \`connection\` of BullMQ. The client then uses no socket. */
+export declare function ioredisOptions(server: SkeinServer): IoredisOptions;
+
+/** Returns options for \`createClient(…)\` of node-redis. The client then uses a private Unix socket, which ends with the server. */
+export declare function nodeRedisOptions(server: SkeinServer): Promise<NodeRedisOptions>;
+
+export default RedisMemoryServer;
+
 /** The API of the package redis-memory-server. */
 export declare class RedisMemoryServer {
   constructor(options?: RedisMemoryServerOptions);

@@ -80,6 +80,19 @@ export interface ServerSnapshot {
   readonly keys: number;
 }
 
+/** Options that connect ioredis to a server without a socket. */
+export interface IoredisOptions {
+  /** ioredis asks for a class with private members, which no other type than `never` can stand for. */
+  Connector: new (
+    options: unknown,
+  ) => never;
+}
+
+/** Options that connect node-redis to a server without TCP. */
+export interface NodeRedisOptions {
+  socket: { path: string; tls: false };
+}
+
 /** Options of redis-memory-server that have a meaning here. There is no program, so `binary` and `spawn` are ignored. */
 export interface RedisMemoryServerOptions {
   instance?: { port?: number | null; ip?: string; args?: string[] };

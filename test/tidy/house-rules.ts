@@ -83,7 +83,7 @@ export function misshapen(source: Source): string[] {
   if (lines > MAX_LINES) complaints.push(`${source.path}: ${lines} lines`);
   if (/\b(TO[D]O|FIX[M]E)\b/.test(source.text)) complaints.push(`${source.path}: unfinished work`);
   if (/^(utils?|helpers?|common|misc|index)\.|[-.]utils?\./.test(name)) complaints.push(`${source.path}: says nothing`);
-  if (!/^[a-z0-9-]+(\.test|\.bench)?\.tsx?$/.test(name)) complaints.push(`${source.path}: not kebab-case`);
+  if (!/^[a-z0-9-]+(\.test|\.bench|\.d)?\.tsx?$/.test(name)) complaints.push(`${source.path}: not kebab-case`);
   return complaints;
 }
 

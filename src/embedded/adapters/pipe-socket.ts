@@ -58,6 +58,8 @@ export class PipeSocket extends LocalSocket {
     if (message.kind === 'bytes') {
       this.takenBytes += message.bytes.length;
       if (connection.onBytes(asBuffer(message.bytes), 0, message.bytes.length)) this.resume();
+      // Messages leave together with the reply. Tests that were written for a mock expect them as soon as PUBLISH has returned.
+      this.worker.pushes.catchUp();
     } else if (message.kind === 'credit') this.addCredit(message.bytes);
     else if (message.kind === 'end') connection.onEnd();
     else connection.close();

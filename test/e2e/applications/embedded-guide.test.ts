@@ -15,7 +15,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { bundle, writeBundle } from '../../../build.ts';
 import { bundleForPrograms } from '../../../build-library.ts';
@@ -36,6 +36,9 @@ const OUTPUT: Record<string, string> = {
   'promises.mjs': 'news hello\n',
   'options.mjs': 'redis://:secret@127.0.0.1:17001\n',
   'memory-server.mjs': 'string number\n',
+  'no-socket.mjs': 'hello hello\n+PONG',
+  'cache.mjs': "{ name: 'Ada' } 1\n",
+  'memory-server.cjs': 'true\n',
   'mails.mjs': 'sent to ada@example.org\n',
 };
 
@@ -65,9 +68,9 @@ function run(...args: string[]) {
 
 /** Maps each example directory to the arguments that start its test runner. */
 const RUNNERS: Record<string, (directory: string, name: string) => string[]> = {
-  vitest: (directory) => [join(modules, 'vitest/vitest.mjs'), 'run', '--root', directory],
+  vitest: (directory, name) => [join(modules, 'vitest/vitest.mjs'), 'run', '--root', directory, basename(name)],
   node: (_, name) => ['--test', name],
-  jest: (directory) => [join(modules, 'jest/bin/jest.js'), '--rootDir', directory, '--watchman=false'],
+  jest: (directory, name) => [join(modules, 'jest/bin/jest.js'), '--rootDir', directory, '--watchman=false', name],
 };
 
 test.each(examples)('$name', ({ name }) => {
@@ -91,7 +94,15 @@ test('the types of the package are complete', () => {
      server.db.blpop('list', 0);
      // @ts-expect-error
      server.db.set('k', 'v', { ttl: 1 });
-     console.log(port, count, text);`,
+     console.log(count, text);
+     const { default: MemoryServer, ioredisOptions, nodeRedisOptions } = await import('skein-server');
+     new (await import('ioredis')).Redis(ioredisOptions(server));
+     (await import('redis')).createClient(await nodeRedisOptions(server));
+     const { KeyvSkein } = await import('skein-server/keyv');
+     new (await import('keyv')).Keyv({ store: new KeyvSkein(server.db) });
+     const { default: RedisMock } = await import('skein-server/ioredis-mock');
+     const value: string | null = await new RedisMock({ data: { k: 'v' } }).duplicate().get('k');
+     console.log(port, value, new MemoryServer());`,
   );
   const options = [
     '--noEmit',

@@ -113,12 +113,14 @@ describe.each([{ ownThread: false }, { ownThread: true }])('server.connect() wit
   });
 
   test('works while all timers and nextTick are replaced', async () => {
-    vi.useFakeTimers({ toFake: ['queueMicrotask', 'setImmediate', 'setTimeout', 'Date'] });
+    vi.useFakeTimers();
+    const microtask = vi.spyOn(globalThis, 'queueMicrotask').mockImplementation(() => {});
     const nextTick = vi.spyOn(process, 'nextTick').mockImplementation(() => {});
     const stream = open();
     const replies = [await ask(stream, 'ECHO', 'a'), await ask(stream, 'ECHO', 'b')];
     const ticks = [...nextTick.mock.calls];
     nextTick.mockRestore();
+    microtask.mockRestore();
     for (const tick of ticks) process.nextTick(...tick);
     expect(replies).toEqual(['$1\r\na\r\n', '$1\r\nb\r\n']);
   });

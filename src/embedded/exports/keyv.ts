@@ -1,0 +1,2 @@
+/** `skein-server/keyv` */
+export { KeyvSkein, KeyvSkein as default } from '../adapters/keyv-store.ts';

@@ -1,0 +1,221 @@
+/** The same scenarios against the drop-in and against ioredis-mock. The second list is the table of differences in the guide. */
+import { once } from 'node:events';
+import { createRequire } from 'node:module';
+import { afterEach, describe, expect, test, vi } from 'vitest';
+import SkeinMock, { Cluster, ReplyError } from '../../../../src/embedded/exports/ioredis-mock.ts';
+
+type Mock = typeof SkeinMock;
+type Scenario = (create: (options?: object) => SkeinMock, Redis: Mock) => Promise<unknown>;
+
+const IoredisMock: Mock = createRequire(import.meta.url)('ioredis-mock');
+
+async function outcomeOf(Redis: Mock, scenario: Scenario): Promise<unknown> {
+  const clients: SkeinMock[] = [];
+  const create = (options = {}): SkeinMock => clients[clients.push(new Redis(options)) - 1];
+  await create().flushall();
+  try {
+    return await scenario(create, Redis);
+  } catch (error) {
+    return `throws ${(error as Error).message}`;
+  } finally {
+    vi.useRealTimers();
+    for (const client of clients) client.disconnect();
+  }
+}
+
+afterEach(() => void vi.useRealTimers());
+
+const SAME: Record<string, [Scenario, unknown]> = {
+  'the option data': [
+    (create) => {
+      const ranks = new Map([['a', { score: 2, value: 'a' }]]);
+      const data = { text: 'a', hash: { f: '1' }, list: ['x', 'y'], set: new Set(['m']), ranks };
+      const redis = create({ data, keyPrefix: 'p:' });
+      const others = [redis.lrange('list', 0, -1), redis.smembers('set'), redis.zscore('ranks', 'a')];
+      return Promise.all([create().get('p:text'), redis.hgetall('hash'), ...others]);
+    },
+    ['a', { f: '1' }, ['x', 'y'], ['m'], '2'],
+  ],
+  'data is shared by host, port and database': [
+    async (create, Redis) => {
+      create({ host: 'cache', port: 7000, data: { k: 'v' } });
+      const clients = [new Redis('redis://cache:7000'), new Redis(7000, 'cache'), create()];
+      clients.push(create({ host: 'cache', port: 7000, db: 1 }));
+      return Promise.all(clients.map((client) => client.get('k')));
+    },
+    ['v', 'v', null, null],
+  ],
+  'pipelines and transactions': [
+    async (create) => [await create().pipeline().set('k', 1).incr('k').exec(), await create().multi().get('k').exec()],
+    [
+      [
+        [null, 'OK'],
+        [null, 2],
+      ],
+      [[null, '2']],
+    ],
+  ],
+  defineCommand: [
+    (create) => {
+      const redis = create({ data: { k: '4' } }) as SkeinMock & { times(key: string, by: number): Promise<number> };
+      redis.defineCommand('times', { numberOfKeys: 1, lua: "return redis.call('GET', KEYS[1]) * ARGV[1]" });
+      return redis.times('k', 3);
+    },
+    12,
+  ],
+  'pub/sub': [
+    async (create) => {
+      const publisher = create();
+      const subscriber = publisher.duplicate();
+      await subscriber.psubscribe('new*');
+      const [message] = await Promise.all([once(subscriber, 'pmessage'), publisher.publish('news', 'hello')]);
+      subscriber.disconnect();
+      return message;
+    },
+    ['new*', 'news', 'hello'],
+  ],
+  'fake timers expire keys': [
+    async (create) => {
+      vi.useFakeTimers();
+      const redis = create();
+      await redis.set('k', 'v', 'EX', 60);
+      vi.advanceTimersByTime(59_000);
+      const ttl = await redis.ttl('k');
+      vi.advanceTimersByTime(1000);
+      vi.runAllTimers();
+      return [ttl, await redis.get('k')];
+    },
+    [1, null],
+  ],
+  'options of a real deployment': [
+    (create) => create({ username: 'app', password: 'secret', tls: {}, enableOfflineQueue: false }).ping(),
+    'PONG',
+  ],
+  'events and lazyConnect': [
+    async (create) => {
+      const redis = create({ lazyConnect: true });
+      const before = redis.connected;
+      await Promise.all([once(redis, 'ready'), redis.connect()]);
+      return [before, redis.connected];
+    },
+    [false, true],
+  ],
+  'keyspace events': [
+    async (create) => {
+      const redis = create({ port: 7001, notifyKeyspaceEvents: 'gK', data: { k: 'v' } });
+      const subscriber = create({ port: 7001 });
+      await subscriber.subscribe('__keyspace@0__:k');
+      return (await Promise.all([once(subscriber, 'message'), redis.del('k')]))[0];
+    },
+    ['__keyspace@0__:k', 'del'],
+  ],
+  scanStream: [
+    async (create) =>
+      (
+        await create({ data: { k: 'v' } })
+          .scanStream()
+          .toArray()
+      ).flat(),
+    ['k'],
+  ],
+};
+
+const DIFFERENT: Record<string, [Scenario, skein: unknown, ioredisMock: unknown]> = {
+  'blocking commands': [
+    (create) => create({ data: { jobs: ['a'] } }).blpop('jobs', 1),
+    ['jobs', 'a'],
+    expect.stringContaining('Unsupported command'),
+  ],
+  'a key of another type': [
+    (create) => create({ data: { k: ['a'] } }).get('k'),
+    expect.stringContaining('throws WRONGTYPE'),
+    expect.not.stringContaining('WRONGTYPE'),
+  ],
+  'cjson in scripts': [
+    (create) => create().eval('return cjson.encode({1})', 0),
+    '[1]',
+    expect.stringMatching(/^throws/),
+  ],
+  'a command after disconnect()': [
+    async (create) => {
+      const redis = create();
+      redis.disconnect();
+      await once(redis, 'end');
+      return redis.get('k');
+    },
+    'throws Connection is closed.',
+    null,
+  ],
+  'duplicate() of a client with data': [
+    async (create) => {
+      const redis = create({ data: { k: 'first' } });
+      await redis.set('k', 'second');
+      redis.duplicate().disconnect();
+      return redis.get('k');
+    },
+    'second',
+    'first',
+  ],
+  'a command that is not awaited, on a new client': [
+    async (create) => {
+      vi.useFakeTimers();
+      const redis = create();
+      const written = redis.set('k', 'v', 'EX', 60);
+      vi.advanceTimersByTime(61_000);
+      await written;
+      return redis.get('k');
+    },
+    'v',
+    null,
+  ],
+  'the property data': [async (create) => 'data' in create(), false, true],
+};
+
+describe('like ioredis-mock', () => {
+  test.each(Object.keys(SAME))('%s', async (name) => {
+    const [scenario, expected] = SAME[name];
+    expect([await outcomeOf(SkeinMock, scenario), await outcomeOf(IoredisMock, scenario)]).toEqual([
+      expected,
+      expected,
+    ]);
+  });
+});
+
+describe('unlike ioredis-mock', () => {
+  test.each(Object.keys(DIFFERENT))('%s', async (name) => {
+    const [scenario, ...expected] = DIFFERENT[name];
+    expect([await outcomeOf(SkeinMock, scenario), await outcomeOf(IoredisMock, scenario)]).toEqual(expected);
+  });
+});
+
+test('every way to a client leads to the mock', async () => {
+  const { Redis, default: Default } = SkeinMock as unknown as Record<string, Mock>;
+  const first = new SkeinMock({ data: { k: 'v' } });
+  const clients = [
+    new Redis(),
+    new Default(),
+    Redis.createClient(),
+    first.createConnectedClient(),
+    new Cluster([7000]),
+  ];
+  for (const client of clients) expect(await client.get('k')).toBe('v');
+  await expect(first.lpop('k')).rejects.toBeInstanceOf(ReplyError);
+  for (const client of [first, ...clients]) client.disconnect();
+});
+
+test('a message has arrived when its PUBLISH is answered', async () => {
+  const messages: string[] = [];
+  const publisher = new SkeinMock();
+  const subscriber = publisher.duplicate().on('message', (_, text) => messages.push(text));
+  await subscriber.subscribe('news');
+  await publisher.publish('news', 'hello');
+  expect(messages).toEqual(['hello']);
+  for (const client of [publisher, subscriber]) client.disconnect();
+});
+
+test('data of any size is loaded, and data that Redis cannot store is refused at once', async () => {
+  const redis = new SkeinMock({ data: { list: Array.from({ length: 2500 }, (_, i) => i) } });
+  expect([await redis.llen('list'), await redis.lindex('list', -1)]).toEqual([2500, '2499']);
+  expect(() => new SkeinMock({ data: { user: { address: {} } } })).toThrow('in the key user');
+  redis.disconnect();
+});
