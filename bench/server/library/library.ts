@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { conditions, Printout, tableHead, tableLine } from '../../support/run-options.ts';
 import { alternate, type Stats } from '../../support/taking-turns.ts';
+import { attachedRows } from './attached-threads.ts';
 import { heapRows } from './heap-growth.ts';
 import { builtPackage, STORES, type Store } from './stores.ts';
 
@@ -81,7 +82,10 @@ try {
   out.add(tableHead(['store', 'GET, µs', 'SET, µs']));
   for (const [name, { get, set }] of results) out.add(tableLine([name, get.toFixed(2), set.toFixed(2)]));
   out.add('', ...goalLines(new Map(results)));
-  if (options.only === undefined) out.add('', '## A million keys and the heap', '', ...heapRows(path));
+  if (options.only === undefined) {
+    out.add('', '## Attached threads', '', ...(await attachedRows(path, count, rounds)));
+    out.add('', '## A million keys and the heap', '', ...heapRows(path));
+  }
   out.keepAs('library');
 } finally {
   for (const store of stores) await store.close();
