@@ -20,11 +20,21 @@ const LETTER_T = 116;
 const EXACT_DIGITS = 15;
 /** The `txt:` at the start of a verbatim string. */
 const FORMAT_BYTES = 4;
+/** Up to this length it is faster to check for ASCII here and make a latin1 string, than to call the UTF-8 decoder. */
+const CHECKED_BYTES = 256;
+/** A larger buffer gets no view, which would keep it alive. */
+const VIEWED_BYTES = 2 ** 20;
+const HIGH_BITS = 0x80808080 | 0;
 
 /** What `toString` calls after it has checked its arguments, which takes half as long again. Bun and Deno have it, too. */
-interface Utf8Slices {
+interface Slices {
   utf8Slice(start: number, end: number): string;
+  latin1Slice(start: number, end: number): string;
 }
+
+/** A view of the buffer that was read last. */
+let viewed: Buffer = Buffer.alloc(0);
+let view = new DataView(viewed.buffer);
 
 /** The position of the next element. No code of the program runs while a reply is read, so one is enough for the thread. */
 let pos = 0;
@@ -98,7 +108,25 @@ function readString(buf: Buffer, skipped: number, wantsBuffers: boolean): string
   const start = pos + skipped;
   const end = pos + length;
   pos = end + 2;
-  return wantsBuffers ? Buffer.from(buf.subarray(start, end)) : (buf as Buffer & Utf8Slices).utf8Slice(start, end);
+  return wantsBuffers ? Buffer.from(buf.subarray(start, end)) : textOf(buf as Buffer & Slices, start, end);
+}
+
+function textOf(buf: Buffer & Slices, start: number, end: number): string {
+  const isPlain = end - start <= CHECKED_BYTES && buf.length <= VIEWED_BYTES && isAscii(buf, start, end);
+  return isPlain ? buf.latin1Slice(start, end) : buf.utf8Slice(start, end);
+}
+
+function isAscii(buf: Buffer, start: number, end: number): boolean {
+  if (buf !== viewed) {
+    viewed = buf;
+    view = new DataView(buf.buffer as ArrayBuffer, buf.byteOffset, buf.length);
+  }
+  const words = view;
+  let all = 0;
+  let at = start;
+  for (; at + 4 <= end; at += 4) all |= words.getInt32(at, true);
+  for (; at < end; at++) all |= buf[at];
+  return (all & HIGH_BITS) === 0;
 }
 
 function readLine(buf: Buffer): string {

@@ -25,6 +25,11 @@ const ZERO = 48;
 const DOLLAR = 36;
 const STAR = 42;
 
+/** What `write` calls after it has checked its arguments. Bun and Deno have it, too. */
+interface Utf8Writes {
+  utf8Write(text: string, start: number, maxBytes: number): number;
+}
+
 /** One command, or a transaction: MULTI, its commands, and EXEC. Its bytes are buf[0, end). */
 export class Request {
   buf: Buffer = Buffer.allocUnsafeSlow(FIRST_BYTES);
@@ -124,9 +129,10 @@ export class Request {
     const expected = isShort ? text.length : Buffer.byteLength(text);
     this.reserve((isShort ? expected * MAX_BYTES_PER_CHARACTER : expected) + HEADER_BYTES);
     let start = this.header(DOLLAR, expected);
-    const bytes = this.buf.write(text, start);
+    const buf = this.buf as Buffer & Utf8Writes;
+    const bytes = buf.utf8Write(text, start, buf.length - start);
     // The text is not ASCII, and its header may need another digit.
-    if (bytes !== expected) this.buf.write(text, (start = this.header(DOLLAR, bytes)));
+    if (bytes !== expected) buf.write(text, (start = this.header(DOLLAR, bytes)));
     this.endWord(start, start + bytes);
   }
 
