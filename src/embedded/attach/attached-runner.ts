@@ -4,6 +4,7 @@ import type { CommandRunner, LeasedConnection } from '../db/command-runner.ts';
 import { ConnectionPool } from '../db/connection-pool.ts';
 import { replyValue } from '../db/reply-values.ts';
 import type { Request } from '../db/request.ts';
+import { checkStack } from '../db/stack-check.ts';
 import type { SharedClock } from '../shared-clock.ts';
 import { BlockingConnection } from './blocking-connection.ts';
 import type { Admission } from './link-memory.ts';
@@ -50,6 +51,7 @@ export class AttachedRunner implements CommandRunner {
   }
 
   run(request: Request): unknown {
+    checkStack(request);
     const attachment = this.attached;
     const reads = (attachment.reads ??= this.readsOf(attachment));
     const { command } = request;

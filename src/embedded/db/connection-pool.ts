@@ -6,6 +6,7 @@ import { blocks } from './command-forms.ts';
 import type { CommandRunner, LeasedConnection } from './command-runner.ts';
 import { type ByteStream, DbConnection } from './db-connection.ts';
 import type { Request } from './request.ts';
+import { checkStack } from './stack-check.ts';
 
 /** The max number of connections per database that are kept for the next blocking command. */
 const MAX_IDLE = 4;
@@ -24,6 +25,7 @@ export class ConnectionPool implements Pick<CommandRunner, 'runAsync' | 'lease'>
 
   async runAsync(request: Request, signal?: AbortSignal): Promise<unknown> {
     const { command, db } = request;
+    checkStack(request);
     // WAIT and WAITAOF count all changes so far, so they need not share a connection with the writes.
     if (signal === undefined && (command === null || !blocks(command, request.args))) {
       if (this.shared.get(db)?.isClosed !== false) this.shared.set(db, this.connect(db));

@@ -36,6 +36,7 @@ import { LoopUpkeep } from './loop-upkeep.ts';
 import { makeOwnClient } from './own-client.ts';
 import { replyValue } from './reply-values.ts';
 import type { Request } from './request.ts';
+import { checkStack } from './stack-check.ts';
 
 /** A call gives up if it could not begin within this time. */
 const MAX_WAIT_MS = 5000;
@@ -62,6 +63,8 @@ export class LocalRunner implements CommandRunner {
   /** True if a connection with watched keys has been closed, so that its transaction must not run. */
   private hasLostWatch = false;
   private isWatching = false;
+  /** The max size of a reply, as for any other client. */
+  private maxReplyBytes = 0;
 
   constructor(worker: WorkerThread, acceptor: Acceptor, host: EmbeddedHost) {
     this.worker = worker;
@@ -86,13 +89,14 @@ export class LocalRunner implements CommandRunner {
 
   run(request: Request): unknown {
     const { worker } = this;
+    checkStack(request);
     if (this.isRunning || this.host.hasEnded || worker.executor.ctx.inScript) throw this.unusableError();
     if (request.end > SMALL_BYTES) this.checkSize(request);
     if (request.db >= this.databases) throw replyError('ERR DB index is out of range');
     this.isRunning = true;
     try {
       const session = this.begin(request);
-      if (request.command?.spec.group === 'transactions') this.noteWatch(request.command);
+      if (request.command?.spec.group === 'transactions') return this.runWatch(session, request);
       return request.frames === 1 ? this.runOne(session, request) : this.runTransaction(session, request);
     } finally {
       this.isRunning = false;
@@ -108,15 +112,19 @@ export class LocalRunner implements CommandRunner {
     return session;
   }
 
-  private noteWatch({ fullName }: Command): void {
-    this.isWatching = fullName === 'watch';
-    this.hasLostWatch = false;
+  /** Runs WATCH or UNWATCH. No UNWATCH follows a WATCH that fails, so that must leave nothing behind. */
+  private runWatch(session: Session, request: Request): unknown {
+    this.isWatching = this.hasLostWatch = false;
+    const result = this.runOne(session, request);
+    this.isWatching = request.command!.fullName === 'watch';
+    return result;
   }
 
   private refresh(): void {
     const { worker } = this;
     this.guarded(() => this.upkeep.run());
     const { session } = (this.connection ??= this.connect());
+    this.maxReplyBytes = this.connection.outputCapacity;
     session.nowMs = this.upkeep.monotonicMs;
     worker.clientRecords.touch(session.record, session.nowMs, session.lastCommand, session.db);
     worker.clientRecords.countCommands(session.record, session.takeNewCommands());
@@ -185,8 +193,12 @@ export class LocalRunner implements CommandRunner {
     try {
       args.located = 0;
       reply.resp = 3;
-      if (dispatcher.dispatch(session, args) !== ANSWERED) return false;
-      if (this.isStored()) {
+      reply.max = start + this.maxReplyBytes;
+      const verdict = dispatcher.dispatch(session, args);
+      const fits = !reply.isCut && reply.pos <= reply.max;
+      reply.max = Number.POSITIVE_INFINITY;
+      if (verdict !== ANSWERED) return false;
+      if (fits && this.isStored()) {
         executor.batch.clear();
         return true;
       }
@@ -235,8 +247,9 @@ export class LocalRunner implements CommandRunner {
       const { answer } = this;
       this.answer = null;
       if (answer !== null) return answer;
-      if (session.peer === null)
+      if (session.peer === null && worker.durability.syncFailed())
         throw replyError('UNKNOWN The disk has failed, so the outcome of the call is not known');
+      if (session.peer === null) throw this.closedError();
       // These states end only when the event loop turns.
       const bits = session.parked ? worker.access.stateBits() : 0;
       if ((bits & PAUSE_BITS) !== 0) throw this.giveUp(mustWait('clients are paused'));
@@ -317,7 +330,7 @@ export class LocalRunner implements CommandRunner {
     if (this.host.hasEnded) return skeinError('SKEIN_SERVER_CLOSED', 'The server has ended');
     return skeinError(
       'SKEIN_CONNECTION_CLOSED',
-      'The connection has been closed; a command without a reply may have run',
+      'CLIENT KILL or a limit has closed the connection. A command that was under way may have run',
     );
   }
 }

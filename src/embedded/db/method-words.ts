@@ -113,7 +113,7 @@ function addElement(words: unknown[], argument: CommandDocArgument, value: unkno
   else words.push(value);
 }
 
-function isWord(value: unknown): boolean {
+export function isWord(value: unknown): boolean {
   return typeof value === 'object' ? isUint8Array(value) : value !== undefined;
 }
 

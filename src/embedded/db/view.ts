@@ -4,6 +4,7 @@ import { COMMANDS } from '../../features/list.ts';
 import { skeinError } from '../errors.ts';
 import { mayWrite } from './command-forms.ts';
 import type { CommandRunner } from './command-runner.ts';
+import { isWord } from './method-words.ts';
 import { type Request, takeRequest } from './request.ts';
 import { checkCallable } from './typed-methods.ts';
 
@@ -38,5 +39,6 @@ export function requestOf(view: View, words: readonly unknown[], known?: Command
 
 /** Encodes WATCH or another command that only the database itself may send. `names` is one word or a list. */
 export function ownRequest(view: View, name: string, names: unknown = []): Request {
-  return requestOf(view, [name].concat(names as never), COMMANDS.byName(name)!);
+  const isList = !isWord(names) && Symbol.iterator in Object(names);
+  return requestOf(view, isList ? [name, ...(names as Iterable<unknown>)] : [name, names], COMMANDS.byName(name)!);
 }

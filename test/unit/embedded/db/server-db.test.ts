@@ -108,7 +108,61 @@ describe('values', () => {
   });
 });
 
+describe('limits', () => {
+  test('one character that is not ASCII is found at each position', async () => {
+    const { db } = await start({ port: false });
+    for (let before = 0; before < 9; before++)
+      for (let after = 0; after < 9; after++) {
+        const [head, tail] = ['a'.repeat(before), 'b'.repeat(after)];
+        db.set('k', Buffer.from(`${head}\x80${tail}`, 'latin1'));
+        expect(db.get('k')).toBe(`${head}\ufffd${tail}`);
+      }
+  });
+
+  test('a reply has the bound of any client', async () => {
+    const { db } = await start({ port: false, 'client-output-buffer-limit': 'normal 1mb 0 0' });
+    db.set('long', 'x'.repeat(200_000));
+    const keys = new Array<string>(100).fill('long');
+    expect(() => db.mget(keys)).toThrow(withCode('SKEIN_CONNECTION_CLOSED'));
+    expect(() => db.multi().incr('n').mget(keys).exec()).toThrow(withCode('SKEIN_CONNECTION_CLOSED'));
+    expect(db.mget('n', 'long').map((value) => value!.length)).toEqual([1, 200_000]);
+  });
+
+  test('a program that overflows its stack harms no data, before and after its code is optimized', async () => {
+    const { db } = await start({ port: false });
+    let done = 0;
+    const recurse = (): number => {
+      db.hincrby('h', 'n', 1);
+      done++;
+      return recurse() + 1;
+    };
+    for (let round = 0; round < 4; round++) {
+      expect(recurse).toThrow(RangeError);
+      expect(db.hget('h', 'n')).toBe(String(done));
+    }
+  });
+});
+
 describe('transactions', () => {
+  test('a watch that was refused aborts no later transaction', async () => {
+    const server = await start({ port: false });
+    const { db } = server;
+    await server.clock.freeze();
+    await db.async.call('CLIENT', 'PAUSE', 1000, 'ALL');
+    expect(() => db.watch('k', (multi) => multi.exec())).toThrow(withCode('SKEIN_MUST_WAIT'));
+    await server.clock.advance(2000);
+    await db.async.call('PING');
+    expect(db.multi().incr('k').exec()).toEqual([1]);
+  });
+
+  test('watch and subscribe take any iterable, as their types say', async () => {
+    const { db } = await start({ port: false });
+    expect(db.watch(new Set(['a', 'b']), (multi) => db.incr('b') && multi.incr('a').exec())).toBe(null);
+    expect(db.watch(Buffer.from('ab'), (multi) => db.incr('ab') && multi.incr('a').exec())).toBe(null);
+    await db.async.subscribe(new Set(['a', 'b']));
+    expect(db.publish('b', 'hello')).toBe(1);
+  });
+
   test('a failed command is thrown with all results, and a refused one runs nothing', async () => {
     const { db } = await start({ port: false });
     const failing = db.multi().set('k', 'v').lpush('k', 'x').get('k');
