@@ -22,6 +22,7 @@ const GROUP_TITLES: Readonly<Record<CommandGroup, string>> = {
   hyperloglog: 'HyperLogLogs',
   geo: 'Places',
   json: 'JSON documents',
+  bf: 'Bloom filters',
   generic: 'Keys of any type',
   transactions: 'Transactions',
   scripting: 'Scripts and functions',

@@ -1,5 +1,6 @@
 /** The only list of features. A feature may import those that come before it. */
 import { declareFeatures } from '../server/main/feature.ts';
+import { BLOOM_FILTERS } from './bloom/bloom-feature.ts';
 import { CLUSTER, CLUSTER_PORTS } from './cluster/cluster-feature.ts';
 import { HTTP } from './http/http-feature.ts';
 import { JSON_DOCUMENTS } from './json/json-feature.ts';
@@ -15,6 +16,7 @@ export const FEATURES = declareFeatures([
   CLUSTER,
   CLUSTER_PORTS,
   JSON_DOCUMENTS,
+  BLOOM_FILTERS,
   HTTP,
   WARM_UP,
 ]);

@@ -1,5 +1,6 @@
 /** The types of values of the features in list.ts, for threads that need no commands. */
 import type { DataType } from '../storage/keyspace/data-type.ts';
+import { BLOOM_TYPE } from './bloom/bloom-type.ts';
 import { JSON_TYPE } from './json/json-type.ts';
 
-export const FEATURE_TYPES: readonly DataType[] = [JSON_TYPE];
+export const FEATURE_TYPES: readonly DataType[] = [JSON_TYPE, BLOOM_TYPE];

@@ -40,7 +40,7 @@ describeWith([STOCK.program], 'a single server', () => {
 
   test('native modules are rejected', () => {
     const skein = new InProcess({ settings: { 'enable-module-command': 'yes' } });
-    expect(skein.run('MODULE', 'LIST')).toMatch(/^\*1\r\n\*8\r\n\$4\r\nname\r\n\$6\r\nReJSON\r\n/);
+    expect(skein.run('MODULE', 'LIST')).toMatch(/^\*\d\r\n\*8\r\n\$4\r\nname\r\n\$6\r\nReJSON\r\n/);
     expect(skein.run('MODULE', 'LOAD', '/x.so')).toContain('native modules are not supported');
   });
 

@@ -16,5 +16,5 @@ export function withoutFeatures() {
 
 /** Returns the plant that appends the feature which the module at `url` exports as `name`. */
 export function withFeature(url: URL, name: string): Plant {
-  return { file: LIST, text: ']);', replacement: `, (await import('${url}')).${name}]);` };
+  return { file: LIST, text: ']);', replacement: `].concat((await import('${url}')).${name}));` };
 }

@@ -35,6 +35,7 @@ export const LAYERS = [
   'src/features/raft',
   'src/features/cluster',
   'src/features/json',
+  'src/features/bloom',
   'src/features/http',
   'src/features/warm-up',
   'src/features/type-list.ts',

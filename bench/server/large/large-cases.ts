@@ -1,5 +1,6 @@
 /** All cases of commands on large values, and the commands that need none. test/unit/commands/large-data.test.ts finds missing ones. */
 
+import { LARGE_BLOOM } from './large-bloom.ts';
 import { each, type LargeGroup, one, words } from './large-case.ts';
 import { LARGE_JSON } from './large-json.ts';
 import { LARGE_HASHES, LARGE_LISTS, LARGE_SETS } from './large-lists.ts';
@@ -87,6 +88,7 @@ export const LARGE_GROUPS: readonly LargeGroup[] = [
   LARGE_STRINGS,
   LARGE_HYPER_LOG_LOGS,
   LARGE_JSON,
+  LARGE_BLOOM,
   LARGE_LISTS,
   LARGE_SETS,
   LARGE_HASHES,

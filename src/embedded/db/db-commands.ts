@@ -91,6 +91,9 @@ export type FunctionLoadOptions = { replace?: boolean };
 export type FunctionFlushOptions = { async?: boolean; sync?: boolean };
 export type JsonGetOptions = { indent?: Value; newline?: Value; space?: Value };
 export type JsonSetOptions = { nx?: boolean; xx?: boolean };
+export type BfReserveOptions = { expansion?: Integer; nonscaling?: boolean };
+export type BfInsertOptions = { capacity?: Integer; error?: Double; expansion?: Integer; nocreate?: boolean; nonscaling?: boolean };
+export type BfInfoOptions = { capacity?: boolean; size?: boolean; filters?: boolean; items?: boolean; expansion?: boolean };
 
 export interface Commands<S, F extends Form> {
   /** GET: Returns the string at a key. Takes O(1). */ get(key: Value): Result<S, F, S | null>;
@@ -345,6 +348,14 @@ export interface Commands<S, F extends Form> {
   /** JSON.ARRINSERT: Inserts values into the arrays at a path. Takes O(N) for the N bytes of the values that the path visits. */ jsonArrinsert(key: Value, path: Value, index: Integer, ...value: Value[]): Result<S, F, number | null | (number | null)[]>; /** JSON.ARRINSERT: Inserts values into the arrays at a path. Takes O(N) for the N bytes of the values that the path visits. */ jsonArrinsert(key: Value, path: Value, index: Integer, value: List<Value>): Result<S, F, number | null | (number | null)[]>;
   /** JSON.ARRPOP: Removes and returns an element of the arrays at a path. Takes O(N) for the N bytes of the values that the path visits. */ jsonArrpop(key: Value, path?: Value, index?: Integer): Result<S, F, S | null | (S | null)[]>;
   /** JSON.ARRTRIM: Keeps only a range of the arrays at a path. Takes O(N) for the N bytes of the values that the path visits. */ jsonArrtrim(key: Value, path: Value, start: Integer, stop: Integer): Result<S, F, number | null | (number | null)[]>;
+  /** BF.RESERVE: Creates an empty Bloom filter. Takes O(1). */ bfReserve(key: Value, errorRate: Double, capacity: Integer, options?: BfReserveOptions): Result<S, F, 'OK'>;
+  /** BF.ADD: Adds an item to a Bloom filter, and tells whether it was new. Takes O(K) for K hashes in all layers. */ bfAdd(key: Value, item: Value): Result<S, F, boolean>;
+  /** BF.MADD: Adds items to a Bloom filter, and tells which were new. Takes O(N * K) for N items and K hashes in all layers. */ bfMadd(key: Value, ...item: Value[]): Result<S, F, (boolean | Error)[]>; /** BF.MADD: Adds items to a Bloom filter, and tells which were new. Takes O(N * K) for N items and K hashes in all layers. */ bfMadd(key: Value, item: List<Value>): Result<S, F, (boolean | Error)[]>;
+  /** BF.INSERT: Adds items to a Bloom filter, which it creates with the given sizes if it does not exist. Takes O(N * K) for N items and K hashes in all layers. */ bfInsert(key: Value, item: List<Value>, options?: BfInsertOptions): Result<S, F, (boolean | Error)[]>;
+  /** BF.EXISTS: Tells whether an item may have been added to a Bloom filter. Takes O(K) for K hashes in all layers. */ bfExists(key: Value, item: Value): Result<S, F, boolean>;
+  /** BF.MEXISTS: Tells which items may have been added to a Bloom filter. Takes O(N * K) for N items and K hashes in all layers. */ bfMexists(key: Value, ...item: Value[]): Result<S, F, boolean[]>; /** BF.MEXISTS: Tells which items may have been added to a Bloom filter. Takes O(N * K) for N items and K hashes in all layers. */ bfMexists(key: Value, item: List<Value>): Result<S, F, boolean[]>;
+  /** BF.CARD: Returns the number of items that were new to a Bloom filter. Takes O(1). */ bfCard(key: Value): Result<S, F, number>;
+  /** BF.INFO: Returns the sizes of a Bloom filter. Takes O(1). */ bfInfo(key: Value, options?: BfInfoOptions): Result<S, F, Record<string, number | null>>;
 }
 
 export interface BlockingCommands<S, F extends Form> {

@@ -85,6 +85,7 @@ export type CommandGroup =
   | 'hyperloglog'
   | 'geo'
   | 'json'
+  | 'bf'
   | 'pubsub'
   | 'scripting'
   | 'transactions'

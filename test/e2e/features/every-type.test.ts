@@ -1,5 +1,6 @@
 /** Runs every registered type, and the sample type, through every path that copies, saves, sends or frees a value. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import '../../../src/features/list.ts';
 import { DATA_TYPES } from '../../../src/storage/keyspace/data-type-table.ts';
 import { withFeature } from '../../support/feature-lists.ts';
 import { type Plant, planted } from '../../support/planted-server.ts';
@@ -32,6 +33,10 @@ const SAMPLES: Readonly<Record<string, Sample>> = {
   'ReJSON-RL': {
     add: (key, n) => ['JSON.MERGE', key, '$', JSON.stringify({ map: { [`name ${n}`]: [n, 'text'] }, last: n })],
     show: (key) => ['JSON.GET', key],
+  },
+  'MBbloom--': {
+    add: (key, n) => ['BF.INSERT', key, 'CAPACITY', 300, 'EXPANSION', 100, 'ITEMS', `item ${n}`],
+    show: (key) => ['BF.MEXISTS', key, ...range(1100).map((n) => `item ${n}`)],
   },
   tally: { add: (key, n) => ['TALLY.ADD', key, n], show: (key) => ['TALLY.GET', key] },
 };

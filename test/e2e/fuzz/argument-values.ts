@@ -75,6 +75,7 @@ const JSON_VALUES: ValuePool = {
 
 /** The first pattern that matches `<command> <argument>` decides. */
 const BY_NAME: readonly (readonly [RegExp, ValuePool])[] = [
+  [/^bf\.\S+ error-rate$/, { ordinary: words('0.01 0.5 0.001'), extreme: words('0 1 1e-19 5e-324 nan inf -1') }],
   [/^json\.\S+ path$/, JSON_PATHS],
   [/^json\.(?!num)\S+ value$/, JSON_VALUES],
   [/ (db|destination-db|index[12])$/, DATABASE_NUMBERS],

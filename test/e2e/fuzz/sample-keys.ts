@@ -34,6 +34,7 @@ const SAMPLES: Readonly<Record<string, readonly (readonly string[])[]>> = {
     ['JSON.SET $ {"a":[1,2,{"a":[]}],"b":"x","c":true,"n":5}'],
     [`JSON.SET $ {"a":[${MANY.map((n) => `"${n.repeat(30)}",${n}`)}],"b":"x","c":false,"n":1.5}`],
   ],
+  bf: [['BF.MADD a b'], ['BF.INSERT CAPACITY 2 NONSCALING ITEMS a'], [`BF.MADD ${MANY.join(' ')}`]],
   geo: [['GEOADD 1 1 a 1.5 2 b 13.4 50 c']],
   hyperloglog: [['PFADD a b c'], [`PFADD ${MANY.join(' ')}`]],
 };

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { CLIENT_FLAG } from '../../../src/engine/stats/client-records.ts';
+import { MODULES } from '../../../src/engine/stats/modules.ts';
 import { InProcess } from './in-process.ts';
 
 const bulk = (text: string): string => `$${text.length}\r\n${text}\r\n`;
@@ -59,8 +60,11 @@ describe('the connection', () => {
   it('HELLO chooses the protocol', () => {
     const server = new InProcess();
     const tail = (id: number, proto = 2) =>
-      `${bulk('id')}:${id}\r\n${bulk('mode')}${bulk('standalone')}${bulk('role')}${bulk('master')}${bulk('modules')}*1\r\n` +
-      `${proto === 2 ? '*8' : '%4'}\r\n${bulk('name')}${bulk('ReJSON')}${bulk('ver')}:20800\r\n${bulk('path')}${bulk('')}${bulk('args')}*0\r\n`;
+      `${bulk('id')}:${id}\r\n${bulk('mode')}${bulk('standalone')}${bulk('role')}${bulk('master')}${bulk('modules')}*${MODULES.length}\r\n` +
+      MODULES.map(
+        ({ name, version }) =>
+          `${proto === 2 ? '*8' : '%4'}\r\n${bulk('name')}${bulk(name)}${bulk('ver')}:${version}\r\n${bulk('path')}${bulk('')}${bulk('args')}*0\r\n`,
+      ).join('');
     const head = `${bulk('server')}${bulk('redis')}${bulk('version')}${bulk('7.4.0')}${bulk('proto')}`;
     const { id } = server.session;
     expect(server.run('HELLO')).toBe(`*14\r\n${head}:2\r\n${tail(id)}`);

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import manifest from '../../../package.json' with { type: 'json' };
 import { SKEIN_VERSION } from '../../../src/config/version.ts';
+import { MODULES } from '../../../src/engine/stats/modules.ts';
 import { COMMANDS } from '../../../src/features/list.ts';
 import { InProcess } from './in-process.ts';
 import { put } from './seed-keys.ts';
@@ -30,7 +31,10 @@ describe('INFO', () => {
     expect(titles('everything')).toBe(titles('all'));
     expect(titles('keyspace', 'Server')).toBe('# Server # Keyspace');
     expect(server.run('INFO', 'nosuch')).toBe('$0\r\n\r\n');
-    const module = 'module:name=ReJSON,ver=20800,api=1,filters=0,usedby=[],using=[],options=[]';
+    const module = MODULES.map(
+      ({ name, version }) => `module:name=${name},ver=${version},api=1,filters=0,usedby=[],using=[],options=[]`,
+    ).join('\r\n');
+    expect(module).toContain('name=ReJSON,ver=20800,');
     expect(server.run('INFO', 'cluster', 'modules')).toBe(
       bulk(`# Modules\r\n${module}\r\n\r\n# Cluster\r\ncluster_enabled:0\r\n`),
     );

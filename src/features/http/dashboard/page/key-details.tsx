@@ -1,6 +1,7 @@
 /** Shows the type, TTL and value of one key. */
 import { useCallback, useEffect, useState } from 'preact/hooks';
 import { type Action, ActionDialog } from './action-dialog.tsx';
+import { BloomFilter } from './bloom-filter.tsx';
 import { type Bytes, shownBytes } from './byte-string.ts';
 import { ConsumerGroups } from './consumer-groups.tsx';
 import { ElementTable } from './element-table.tsx';
@@ -72,6 +73,7 @@ export function KeyDetails({ api, db, name, onDeleted }: KeyDetailsProps) {
           </div>
           {facts.type === 'string' ? <StringValue {...shown} /> : null}
           {facts.type === 'ReJSON-RL' ? <JsonDocument {...shown} /> : null}
+          {facts.type === 'MBbloom--' ? <BloomFilter {...shown} /> : null}
           {facts.type === 'stream' ? <ConsumerGroups {...shown} /> : null}
           {facts.type in VALUE_KINDS ? <ElementTable {...shown} kind={VALUE_KINDS[facts.type]} /> : null}
         </>

@@ -1,0 +1,105 @@
+/** The table of the BF commands. `since` is the version of RedisBloom, as in Redis. */
+import type { CommandDocArgument, CommandSpec, DataHandler } from '../../engine/api/spec.ts';
+import {
+  commandFamily,
+  double,
+  integer,
+  keyArgument,
+  oneKey,
+  oneOf,
+  option,
+  optional,
+  optionalToken,
+  several,
+  text,
+  token,
+} from '../../engine/api/spec-parts.ts';
+import { bfAdd, bfCard, bfExists, bfInfo, bfInsert, bfMadd, bfMexists, bfReserve } from './filter-handlers.ts';
+
+export const BLOOM_MODULE = { name: 'bf', version: 20600 };
+
+const family = commandFamily('bf', 'bloom');
+const KEY = keyArgument();
+const ITEM = text('item');
+const EXPANSION = option('EXPANSION', integer('expansion'));
+const NONSCALING = optionalToken('NONSCALING');
+const ONE_ITEM = 'O(K) for K hashes in all layers';
+const MANY_ITEMS = 'O(N * K) for N items and K hashes in all layers';
+
+type Details = Pick<CommandSpec, 'summary' | 'complexity'> & Partial<CommandSpec>;
+
+function read(
+  name: string,
+  arity: number,
+  run: DataHandler,
+  args: CommandDocArgument[],
+  details: Details,
+): CommandSpec {
+  const shared = { run, arguments: [KEY, ...args], module: BLOOM_MODULE.name };
+  return family(name, '1.0.0', arity, ['readonly', 'module', 'fast'], [oneKey(1, 'RO', 'access')], {
+    ...shared,
+    ...details,
+  });
+}
+
+const write: typeof read = (...description) => ({
+  ...read(...description),
+  flags: ['write', 'denyoom', 'module'],
+  keys: [oneKey(1, 'RW', 'access', 'update')],
+  isWrapped: true,
+});
+
+export const BLOOM_COMMANDS: CommandSpec[] = [
+  write('bf.reserve', -4, bfReserve, [double('error-rate'), integer('capacity'), EXPANSION, NONSCALING], {
+    summary: 'Creates an empty Bloom filter.',
+    complexity: 'O(1)',
+    result: "'OK'",
+  }),
+  write('bf.add', 3, bfAdd, [ITEM], {
+    summary: 'Adds an item to a Bloom filter, and tells whether it was new.',
+    complexity: ONE_ITEM,
+    result: 'boolean',
+  }),
+  write('bf.madd', -3, bfMadd, [several(ITEM)], {
+    summary: 'Adds items to a Bloom filter, and tells which were new.',
+    complexity: MANY_ITEMS,
+    result: '(boolean | Error)[]',
+  }),
+  write(
+    'bf.insert',
+    -4,
+    bfInsert,
+    [
+      ...[option('CAPACITY', integer('capacity')), option('ERROR', double('error-rate')), EXPANSION],
+      ...[optionalToken('NOCREATE'), NONSCALING, { ...several(ITEM), token: 'ITEMS' }],
+    ],
+    {
+      summary: 'Adds items to a Bloom filter, which it creates with the given sizes if it does not exist.',
+      complexity: MANY_ITEMS,
+      result: '(boolean | Error)[]',
+    },
+  ),
+  read('bf.exists', 3, bfExists, [ITEM], {
+    summary: 'Tells whether an item may have been added to a Bloom filter.',
+    complexity: ONE_ITEM,
+    result: 'boolean',
+  }),
+  read('bf.mexists', -3, bfMexists, [several(ITEM)], {
+    summary: 'Tells which items may have been added to a Bloom filter.',
+    complexity: MANY_ITEMS,
+    result: 'boolean[]',
+  }),
+  read('bf.card', 2, bfCard, [], {
+    summary: 'Returns the number of items that were new to a Bloom filter.',
+    complexity: 'O(1)',
+    since: '2.4.4',
+    result: 'number',
+  }),
+  read(
+    'bf.info',
+    -2,
+    bfInfo,
+    [optional(oneOf('fact', ...['CAPACITY', 'SIZE', 'FILTERS', 'ITEMS', 'EXPANSION'].map((word) => token(word))))],
+    { summary: 'Returns the sizes of a Bloom filter.', complexity: 'O(1)', result: 'Record<string, number | null>' },
+  ),
+];

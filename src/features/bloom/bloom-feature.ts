@@ -1,0 +1,20 @@
+/** The feature Bloom filters, with the BF commands of RedisBloom. */
+import type { Feature } from '../../server/main/feature.ts';
+import { BLOOM_COMMANDS, BLOOM_MODULE } from './bloom-commands.ts';
+import { BLOOM_TYPE } from './bloom-type.ts';
+
+export const BLOOM_FILTERS: Feature = {
+  isOn: () => true,
+  module: BLOOM_MODULE,
+  types: [BLOOM_TYPE],
+  aclCategories: ['bloom'],
+  commands: BLOOM_COMMANDS,
+  missingCommands: [
+    [/^bf\.(scandump|loadchunk)$/, "Skein's Bloom filters have a format of their own. Copy them with DUMP and RESTORE"],
+    [/^bf\.debug$/, 'BF.INFO shows the sizes of a filter'],
+    [
+      /^(cf|cms|topk|tdigest)\./,
+      'Skein has Bloom filters, but no Cuckoo filters, Count-min sketches, Top-K or t-digests',
+    ],
+  ],
+};

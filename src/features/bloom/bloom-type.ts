@@ -1,0 +1,123 @@
+/**
+ * Bloom filters as a DataType. In files and payloads a filter is the value of a module with a name of Skein's own, because its bits mean nothing
+ * with the hash of another server:
+ *
+ *   | module id | capacity | expansion | hashes | items | for each page that has a block, in order: its number, its bytes | end mark |
+ */
+import type { BlockView } from '../../../native-free-shm/block-view.ts';
+import type { DataType, StructureWriter, ValueSink } from '../../storage/keyspace/data-type.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import { MODULE_PART, skipModuleParts } from '../../storage/keyspace/rdb-foreign-values.ts';
+import { RDB_TYPE } from '../../storage/keyspace/rdb-types.ts';
+import { moduleId } from '../../storage/keyspace/rdb-unknown.ts';
+import { mixInto } from '../../storage/keyspace/value-digest.ts';
+import { DamagedRdbError, type RdbReader } from '../../storage/types/rdb-reader.ts';
+import type { RdbWriter } from '../../storage/types/rdb-writer.ts';
+import { extentFor, MAX_EXPANSION, MAX_HASHES } from './filter-shape.ts';
+import { emptyBytes, Filters, filtersOf, pageCount, pageLength, ROOT, TYPE_BLOOM } from './filters.ts';
+
+const MODULE_ID = moduleId('SkeinBlom', 1);
+const SAVED_WORDS = [ROOT.capacity, ROOT.expansion, ROOT.hashes, ROOT.items];
+/** A page is as long as this many elements of other types. */
+const ELEMENTS_PER_PAGE = 16;
+
+export const BLOOM_TYPE: DataType = {
+  id: TYPE_BLOOM,
+  name: 'MBbloom--',
+  rdbTypes: [],
+  moduleId: MODULE_ID,
+  open: (arena) => new Filters(arena),
+  writer: filterWriter,
+  read(_rdbType, from, sink) {
+    for (const _ of readFilter(from, sink));
+  },
+  readInSteps: (_rdbType, from, sink) => readFilter(from, sink),
+  skip(_rdbType, from) {
+    from.bigLength();
+    skipModuleParts(from);
+  },
+  copy: () => 'whole',
+  digest: (digest, ks, h) => digestFilter(digest, ks, ks.structure(h)),
+  defragment: (ks, root, _encoding, mover) => filtersOf(ks).defragment(root, mover),
+};
+
+function filterWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
+  const view = blocks.another();
+  let [directory, bytes, page] = [0, 0, 0];
+  const word = (block: number, index: number): number => {
+    view.open(block);
+    return view.i32[(view.byte >> 2) + index];
+  };
+  const writeNumber = (n: number): void => {
+    out.length(MODULE_PART.unsigned);
+    out.length(n);
+  };
+  return {
+    rdbType: () => RDB_TYPE.moduleValue,
+    begin(root) {
+      out.bigLength(MODULE_ID);
+      for (const index of SAVED_WORDS) writeNumber(word(root, index) >>> 0);
+      [directory, bytes, page] = [word(root, ROOT.directory), word(root, ROOT.bytes), 0];
+      return true;
+    },
+    step(budget) {
+      for (; page < pageCount(bytes); page++, budget--) {
+        if (budget <= 0) return true;
+        const block = word(directory, page);
+        if (block === 0) continue;
+        writeNumber(page);
+        out.length(MODULE_PART.string);
+        view.open(block);
+        out.string(view.buf, view.byte, view.byte + pageLength(bytes, page));
+        budget -= ELEMENTS_PER_PAGE;
+      }
+      out.length(MODULE_PART.end);
+      return false;
+    },
+  };
+}
+
+function check(isValid: boolean, what: string): void {
+  if (!isValid) throw new DamagedRdbError(`a Bloom filter has ${what}`);
+}
+
+/** Yields after each page. */
+function* readFilter(from: RdbReader, sink: ValueSink): Generator<void, void> {
+  from.bigLength();
+  const [capacity, expansion, hashes, items] = SAVED_WORDS.map(() => {
+    check(from.length() === MODULE_PART.unsigned, 'no sizes');
+    return from.length();
+  });
+  check(capacity > 0 && expansion <= MAX_EXPANSION && hashes > 0 && hashes <= MAX_HASHES, 'invalid sizes');
+  const shape = { capacity, expansion, hashes };
+  const extent = extentFor(shape, items);
+  check(extent.layers > 0 && items <= extent.capacity, 'sizes beyond the limits');
+  const filters = filtersOf(sink.ks);
+  sink.reserve(emptyBytes(extent));
+  sink.keep({ root: filters.create(shape, items), encoding: 0 });
+  for (let previous = -1, part = from.length(); part !== MODULE_PART.end; part = from.length()) {
+    check(part === MODULE_PART.unsigned, 'a page without a number');
+    const page = from.length();
+    check(page > previous && page < pageCount(extent.bytes), 'a page out of order');
+    check(from.length() === MODULE_PART.string, 'a page without bits');
+    from.string();
+    const bytes = pageLength(extent.bytes, page);
+    check(from.sEnd - from.sStart === bytes, 'a page of the wrong length');
+    sink.reserve(bytes);
+    from.sBuf.copy(sink.ks.arena.bytesOf(filters.addPage(sink.root, page), bytes), 0, from.sStart, from.sEnd);
+    previous = page;
+    yield;
+  }
+}
+
+function digestFilter(digest: Buffer, ks: Keyspace, root: number): void {
+  const filters = filtersOf(ks);
+  const bytes = filters.word(root, ROOT.bytes);
+  mixInto(digest, Buffer.from(SAVED_WORDS.map((index) => filters.word(root, index)).join(' ')));
+  for (let page = 0; page < pageCount(bytes); page++) {
+    const block = filters.page(root, page);
+    if (block === 0) continue;
+    mixInto(digest, Buffer.from(String(page)));
+    mixInto(digest, ks.arena.bytesOf(block, pageLength(bytes, page)));
+  }
+}

@@ -1,0 +1,156 @@
+/** The handlers of the BF commands. */
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import { typedRead, typedWrite } from '../../engine/api/typed-entry.ts';
+import type { Args } from '../../resp/args.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { NO_EXPIRY } from '../../storage/keyspace/entry.ts';
+import { EVENT_CLASS, keyEvents } from '../../storage/keyspace/key-events.ts';
+import { DEFAULT_SHAPE, type Insertion, parseInsert, parseReserve } from './filter-options.ts';
+import type { Shape } from './filter-shape.ts';
+import { ADD, filtersOf, ROOT, TYPE_BLOOM } from './filters.ts';
+
+const EVENT = keyEvents(EVENT_CLASS.module, ['bf.reserve', 'bf.add', 'bf.madd', 'bf.insert'] as const);
+const NOT_FOUND = 'ERR not found';
+/** The memory for an entry and for the growth of the keyspace's table. */
+const SLACK_BYTES = 1 << 20;
+/** The insertion of BF.ADD and BF.MADD. */
+const PLAIN: Insertion = { shape: DEFAULT_SHAPE, firstItem: 2 };
+
+/** Returns the root of the filter that the last look-up has found, or 0. */
+function foundRoot({ ks, entry }: CommandContext): number {
+  return entry === 0 ? 0 : ks.structure(entry);
+}
+
+/** Reserves memory for `count` more items in the filter that the last look-up has found, or creates it. Returns its root, or 0 after an error. */
+function prepare(ctx: CommandContext, newShape: Shape | null, count: number, reply: ReplyWriter): number {
+  const { ks, args } = ctx;
+  const filters = filtersOf(ks);
+  const found = foundRoot(ctx);
+  const shape = found === 0 ? newShape : filters.shape(found);
+  if (shape === null) {
+    reply.error(NOT_FOUND);
+    return 0;
+  }
+  const keyBytes = args.length(1) + SLACK_BYTES;
+  if (!ks.reserve(filters.growthBytes(found, shape, count) + keyBytes, keyBytes)) {
+    reply.error(ERR.OOM);
+    return 0;
+  }
+  if (found !== 0) return found;
+  const root = filters.create(shape, 0);
+  const { buf, starts, ends } = args;
+  ctx.entry = ks.createStructure(ctx.db, ctx.hashOf(1), buf, starts[1], ends[1], TYPE_BLOOM, root, 0, NO_EXPIRY, 0);
+  return root;
+}
+
+export function bfReserve(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  const shape = parseReserve(args);
+  if (typeof shape === 'string') return reply.error(shape);
+  if (!typedWrite(ctx, 1, TYPE_BLOOM, reply)) return;
+  if (ctx.entry !== 0) return reply.error('ERR item exists');
+  if (prepare(ctx, shape, 0, reply) === 0) return;
+  ctx.signalModified(1, EVENT['bf.reserve']);
+  reply.ok();
+}
+
+/** Adds the items up to the first one that a full filter refuses. That one gets an error, and those behind it get no reply. */
+function insert(
+  ctx: CommandContext,
+  { shape, firstItem }: Insertion,
+  name: keyof typeof EVENT,
+  reply: ReplyWriter,
+): void {
+  const { buf, starts, ends, count } = ctx.args;
+  if (!typedWrite(ctx, 1, TYPE_BLOOM, reply)) return;
+  const root = prepare(ctx, shape, count - firstItem, reply);
+  if (root === 0) return;
+  const filters = filtersOf(ctx.ks);
+  const mark = reply.mark();
+  let [end, added] = [firstItem, 0];
+  for (; end < count; end++) {
+    // A master with another hash may accept an item when this filter is already full. The filter must not deny it later.
+    const result = filters.add(root, buf, starts[end], ends[end], ctx.isRecord);
+    if (result === ADD.full) break;
+    if (result === ADD.added) added++;
+    reply.boolean(result === ADD.added);
+  }
+  if (end < count) {
+    const isFixed = filters.word(root, ROOT.expansion) === 0;
+    reply.error(isFixed ? 'ERR non scaling filter is full' : 'ERR filter is full: it has reached its max size');
+  }
+  if (name !== 'bf.add') reply.arrayBefore(mark, Math.min(end + 1, count) - firstItem);
+  if (added === 0) return;
+  ctx.ks.setStructure(ctx.db, ctx.entry, root, 0);
+  ctx.signalModified(1, EVENT[name], added);
+  if (end < count) recordUpTo(ctx, name, end);
+}
+
+/** Records the command without the arguments from `end` on, because a replay takes every item. */
+function recordUpTo(ctx: CommandContext, name: string, end: number): void {
+  const { buf, starts, ends } = ctx.args;
+  const effect = ctx.effect(1, end);
+  effect.argText(name.toUpperCase());
+  for (let arg = 1; arg < end; arg++) effect.arg(buf, starts[arg], ends[arg]);
+}
+
+export function bfAdd(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
+  insert(ctx, PLAIN, 'bf.add', reply);
+}
+
+export function bfMadd(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
+  insert(ctx, PLAIN, 'bf.madd', reply);
+}
+
+export function bfInsert(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  const insertion = parseInsert(args);
+  if (typeof insertion === 'string') reply.error(insertion);
+  else insert(ctx, insertion, 'bf.insert', reply);
+}
+
+function replyHas(ctx: CommandContext, arg: number, reply: ReplyWriter): void {
+  const { buf, starts, ends } = ctx.args;
+  const root = foundRoot(ctx);
+  reply.boolean(root !== 0 && filtersOf(ctx.ks).has(root, buf, starts[arg], ends[arg]));
+}
+
+export function bfExists(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
+  if (typedRead(ctx, 1, TYPE_BLOOM, reply)) replyHas(ctx, 2, reply);
+}
+
+export function bfMexists(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  if (!typedRead(ctx, 1, TYPE_BLOOM, reply)) return;
+  reply.array(args.count - 2);
+  for (let arg = 2; arg < args.count; arg++) replyHas(ctx, arg, reply);
+}
+
+export function bfCard(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
+  if (typedRead(ctx, 1, TYPE_BLOOM, reply))
+    reply.integer(ctx.entry === 0 ? 0 : filtersOf(ctx.ks).count(foundRoot(ctx)));
+}
+
+/** The option of BF.INFO that selects a fact, its name in the reply, and its word in the root. */
+const FACTS = [
+  ['capacity', 'Capacity', ROOT.totalCapacity],
+  ['size', 'Size', ROOT.bytes],
+  ['filters', 'Number of filters', ROOT.layers],
+  ['items', 'Number of items inserted', ROOT.items],
+  ['expansion', 'Expansion rate', ROOT.expansion],
+] as const;
+
+export function bfInfo(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  if (args.count > 3) return reply.error("ERR wrong number of arguments for 'bf.info' command");
+  if (!typedRead(ctx, 1, TYPE_BLOOM, reply)) return;
+  if (ctx.entry === 0) return reply.error(NOT_FOUND);
+  const facts = args.count === 2 ? FACTS : FACTS.filter(([option]) => args.equalsIgnoreCase(2, option));
+  if (facts.length === 0) return reply.error('ERR invalid information value');
+  const hasNames = args.count === 2 || reply.resp === 3;
+  if (hasNames) reply.map(facts.length);
+  else reply.array(1);
+  for (const [, name, index] of facts) {
+    const value = filtersOf(ctx.ks).word(foundRoot(ctx), index);
+    if (hasNames) reply.simple(name);
+    if (index === ROOT.expansion && value === 0) reply.null();
+    else reply.integer(value);
+  }
+}

@@ -1,0 +1,259 @@
+/** The BF commands, the error rates of filters, their memory, and their payloads. */
+import { describe, expect, test } from 'vitest';
+import { extentFor, MAX_LAYERS, shapeFor } from '../../../../src/features/bloom/filter-shape.ts';
+import { filtersOf } from '../../../../src/features/bloom/filters.ts';
+import { payloadVersionFor } from '../../../../src/storage/keyspace/rdb-types.ts';
+import { RdbWriter } from '../../../../src/storage/types/rdb-writer.ts';
+import { decodeReply, ReplyError } from '../../../support/reply-reader.ts';
+import { InProcess, type InProcessOptions, WITH_DEBUG } from '../../commands/in-process.ts';
+
+class BloomServer extends InProcess {
+  constructor(options: InProcessOptions = {}) {
+    super({ shards: 1, ...options, settings: { ...WITH_DEBUG, ...options.settings } });
+  }
+
+  /** Runs the words of `line` and further arguments. An error becomes a text that begins with `-`. */
+  call(line: string, ...more: (string | Buffer)[]): unknown {
+    const shown = (reply: unknown): unknown =>
+      reply instanceof ReplyError ? `-${reply.message}` : Array.isArray(reply) ? reply.map(shown) : reply;
+    return shown(decodeReply(Buffer.from(this.run(...line.split(' '), ...more), 'latin1')));
+  }
+
+  dump(key: string): Buffer {
+    return Buffer.from(this.call(`DUMP ${key}`) as string, 'latin1');
+  }
+
+  /** Frees what waits to be freed in steps, and returns the bytes that are still allocated. */
+  liveBytes(): number {
+    const [ks] = this.access.spaces;
+    while (ks.freeDropped(3));
+    return ks.arena.liveBytes();
+  }
+}
+
+const items = (count: number, prefix = 'item'): string[] => Array.from({ length: count }, (_, i) => `${prefix}:${i}`);
+const ones = (replies: unknown): number => (replies as number[]).filter((reply) => reply === 1).length;
+
+describe('the commands', () => {
+  test('add, find and count items', () => {
+    const server = new BloomServer();
+    expect([server.call('BF.EXISTS f a'), server.call('BF.MEXISTS f a b'), server.call('BF.CARD f')]).toEqual([
+      0,
+      [0, 0],
+      0,
+    ]);
+    expect([server.call('BF.ADD f a'), server.call('BF.ADD f a'), server.call('BF.MADD f a b b')]).toEqual([
+      1,
+      0,
+      [0, 1, 0],
+    ]);
+    expect(server.call('BF.INSERT f NOCREATE ITEMS items b')).toEqual([1, 0]);
+    expect(server.call('BF.MEXISTS f a c items')).toEqual([1, 0, 1]);
+    expect(server.call('TYPE f')).toBe('MBbloom--');
+    expect(server.call('BF.INFO f')).toEqual([
+      ...['Capacity', 100, 'Size', 160, 'Number of filters', 1, 'Number of items inserted', 3, 'Expansion rate', 2],
+    ]);
+    expect(server.call('BF.INFO f items')).toEqual([3]);
+    expect(server.effects()).toEqual([
+      '0 0 BF.ADD f a',
+      '0 0 BF.MADD f a b b',
+      '0 0 BF.INSERT f NOCREATE ITEMS items b',
+    ]);
+    server.run('HELLO', '3');
+    expect(server.run('BF.MADD', 'f', 'a', 'z')).toBe('*2\r\n#f\r\n#t\r\n');
+    expect(server.run('BF.INFO', 'f', 'CAPACITY')).toBe('%1\r\n+Capacity\r\n:100\r\n');
+  });
+
+  test('refuse bad input and change nothing', () => {
+    const server = new BloomServer();
+    server.call('BF.RESERVE f 0.1 5');
+    server.call('SET s 1');
+    const before = server.call('DEBUG DIGEST');
+    const errors = {
+      'BF.RESERVE f 0.1 5': 'ERR item exists',
+      'BF.RESERVE n x 5': 'ERR bad error rate',
+      'BF.RESERVE n 1 5': 'ERR error rate must be',
+      'BF.RESERVE n 0 5': 'ERR error rate must be',
+      'BF.RESERVE n 1e-30 5': 'ERR error rate is too small',
+      'BF.RESERVE n 0.1 1.5': 'ERR bad capacity',
+      'BF.RESERVE n 0.1 0': 'ERR capacity must be',
+      'BF.RESERVE n 0.1 9223372036854775807': 'ERR capacity is too large',
+      'BF.RESERVE n 0.1 5 EXPANSION': 'ERR bad expansion',
+      'BF.RESERVE n 0.1 5 EXPANSION 32769': 'ERR expansion must be',
+      'BF.RESERVE n 0.1 5 EXPANSION 2 NONSCALING': 'ERR nonscaling filters cannot expand',
+      'BF.RESERVE n 0.1 5 TIGHTENING 0.9': 'ERR unknown argument',
+      'BF.INSERT n NOCREATE ITEMS a': 'ERR not found',
+      'BF.INSERT n CAPACITY 5 ITEMS': 'ERR wrong number',
+      'BF.INFO n': 'ERR not found',
+      'BF.INFO f x': 'ERR invalid information value',
+      'BF.ADD s a': 'WRONGTYPE',
+      'BF.EXISTS s a': 'WRONGTYPE',
+      'GET f': 'WRONGTYPE',
+      'BF.SCANDUMP f 0': "ERR unknown command 'BF.SCANDUMP': Skein's Bloom filters have a format of their own",
+      'cf.add n a': "ERR unknown command 'cf.add': Skein has Bloom filters, but no Cuckoo",
+    };
+    for (const [line, error] of Object.entries(errors)) expect(server.call(line), line).toContain(`-${error}`);
+    expect(server.call('DEBUG DIGEST')).toBe(before);
+  });
+
+  test('a full filter refuses an item, and the record ends before it', () => {
+    const server = new BloomServer();
+    const full = '-ERR non scaling filter is full';
+    expect(server.call('BF.INSERT f CAPACITY 2 NONSCALING ITEMS a b a c d')).toEqual([1, 1, 0, full]);
+    expect([server.call('BF.ADD f c'), server.call('BF.ADD f a'), server.call('BF.EXISTS f c')]).toEqual([full, 0, 0]);
+    expect(server.call('BF.INFO f EXPANSION')).toEqual([null]);
+    expect(server.effects()).toEqual(['0 0 BF.INSERT f CAPACITY 2 NONSCALING ITEMS a b a']);
+  });
+
+  test('a full filter takes the items of a record, and can be saved then', () => {
+    const server = new BloomServer({ replays: true });
+    expect(server.call('BF.INSERT f CAPACITY 2 NONSCALING ITEMS a b c d')).toEqual([1, 1, 1, 1]);
+    expect(server.call('RESTORE g 0', server.dump('f'))).toBe('OK');
+    expect(server.call('BF.MEXISTS g a b c d')).toEqual([1, 1, 1, 1]);
+  });
+
+  test('a filter stops growing at its max layers and at its max bytes', () => {
+    const server = new BloomServer();
+    const full = '-ERR filter is full: it has reached its max size';
+    const replies = server.call('BF.INSERT f CAPACITY 1 EXPANSION 1 ITEMS', ...items(300)) as unknown[];
+    expect([ones(replies), replies.at(-1)]).toEqual([MAX_LAYERS, full]);
+    expect(
+      (server.call('BF.INSERT g CAPACITY 12000 EXPANSION 32768 ITEMS', ...items(12_500)) as unknown[]).at(-1),
+    ).toBe(full);
+  });
+
+  test('follow the ACL category bloom and maxmemory', () => {
+    const server = new BloomServer();
+    expect(server.call('ACL CAT bloom')).toHaveLength(8);
+    server.call('ACL SETUSER u on nopass ~* +@all -@bloom');
+    expect(server.call('ACL DRYRUN u BF.CARD f')).toContain('no permissions');
+    const small = new BloomServer({ settings: { maxmemory: '1' } });
+    small.call('BF.ADD f a');
+    expect(small.call('BF.ADD f b')).toContain('-OOM');
+  });
+});
+
+describe('the error rate', () => {
+  const PROBES = 30_000;
+  const BATCH = 5000;
+  /** Returns the number of items for which the command answers 1. */
+  function sendAll(server: BloomServer, command: string, all: string[]): number {
+    let count = 0;
+    for (let at = 0; at < all.length; at += BATCH) count += ones(server.call(command, ...all.slice(at, at + BATCH)));
+    return count;
+  }
+
+  test.each([
+    [0.1, 5000, 'NONSCALING', 5000],
+    [0.01, 5000, 'NONSCALING', 5000],
+    [0.000001, 10, 'NONSCALING', 10],
+    [0.01, 100, 'EXPANSION 2', 25_500],
+    [0.001, 500, 'EXPANSION 1', 5000],
+  ])('stays below %d with a capacity of %d, %s and %d items', (rate, capacity, option, count) => {
+    const server = new BloomServer({ journalled: false });
+    server.call(`BF.RESERVE f ${rate} ${capacity} ${option}`);
+    sendAll(server, 'BF.MADD f', items(count));
+    expect(sendAll(server, 'BF.MEXISTS f', items(count))).toBe(count);
+    const wrong = sendAll(server, 'BF.MEXISTS f', items(PROBES, 'other'));
+    // A count of random hits scatters by its square root.
+    expect(wrong).toBeLessThanOrEqual(rate * PROBES + 3 * Math.sqrt(rate * PROBES));
+    expect(wrong).toBeGreaterThanOrEqual(Math.floor((rate * PROBES) / 4));
+  });
+});
+
+describe('memory', () => {
+  test('a large filter takes pages as it needs them, and gives all back', () => {
+    const server = new BloomServer();
+    server.call('SET other 1');
+    const before = server.liveBytes();
+    server.call('BF.INSERT f CAPACITY 300000000 ITEMS', ...items(10));
+    const used = server.liveBytes() - before;
+    expect(used).toBeLessThan(2 ** 21);
+    expect(server.call('MEMORY USAGE f')).toBeCloseTo(used, -3);
+    server.call('UNLINK f');
+    expect(server.liveBytes()).toBe(before);
+  });
+
+  test('a command that could need more than is left is refused as a whole', () => {
+    const server = new BloomServer({ arenaBytes: 32 * 2 ** 20 });
+    expect(server.call('BF.INSERT f CAPACITY 300000000 ITEMS', ...items(5000))).toContain('-OOM');
+    expect(server.call('EXISTS f')).toBe(0);
+  });
+
+  test.each([
+    [1, 1, 200],
+    [7, 3, 3000],
+    [9000, 2, 30_000],
+    [1_000_000, 2, 3],
+  ])('no more is allocated than was reserved: capacity %d, expansion %d, %d items', (capacity, expansion, count) => {
+    const [ks] = new BloomServer().access.spaces;
+    const [filters, shape] = [filtersOf(ks), shapeFor(0.01, capacity, expansion)];
+    const allocate = ks.arena.allocate.bind(ks.arena);
+    let left = filters.growthBytes(0, shape, count);
+    ks.arena.allocate = (bytes) => {
+      left -= bytes;
+      return allocate(bytes);
+    };
+    const root = filters.create(shape, 0);
+    for (const prefix of ['first', 'second']) {
+      for (const item of items(count, prefix)) filters.add(root, Buffer.from(item), 0, item.length, false);
+      expect(left).toBeGreaterThanOrEqual(0);
+      left = filters.growthBytes(root, shape, count);
+    }
+    expect(filters.count(root)).toBeLessThanOrEqual(extentFor(shape, 2 * count).capacity);
+  });
+});
+
+describe('payloads', () => {
+  test('a filter that an earlier version has saved still has its items', () => {
+    const server = new BloomServer();
+    expect(
+      server.call(
+        'RESTORE f 0',
+        Buffer.from(
+          '07814a47a29c196898010202020202080205020005200408400102840000022020088000a00002100921024100080010119224005008000a00c9e4820d11525fd7',
+          'hex',
+        ),
+      ),
+    ).toBe('OK');
+    expect(server.call('BF.MEXISTS f one two three four five six')).toEqual([1, 1, 1, 1, 1, 0]);
+  });
+
+  test('a restored filter grows as the original does', () => {
+    const server = new BloomServer();
+    server.call('BF.INSERT f CAPACITY 12000 ITEMS', ...items(11_000));
+    server.call('RESTORE g 0', server.dump('f'));
+    for (const key of ['f', 'g']) server.call(`BF.MADD ${key}`, ...items(13_000));
+    expect(server.dump('g').equals(server.dump('f'))).toBe(true);
+    expect(server.call('BF.INFO g FILTERS')).toEqual([2]);
+  });
+
+  test('each damaged byte is refused, or gives a filter that works, and no memory is lost', () => {
+    const server = new BloomServer({ journalled: false });
+    server.call('BF.INSERT f CAPACITY 2 ITEMS a b c');
+    const body = server.dump('f').subarray(0, -10);
+    const before = server.liveBytes();
+    const outcomes = new Set<unknown>();
+    const damaged = [...body.keys()]
+      .slice(1)
+      .flatMap((at) => [
+        body.subarray(0, at),
+        ...[0, 1, 5, 63, 0x7f, 0x80, 0x81, 0xc3].map((byte) => Buffer.from(body).fill(byte, at, at + 1)),
+      ]);
+    for (const bytes of damaged) {
+      const out = new RdbWriter();
+      out.raw(bytes, 0, bytes.length);
+      out.sealPayload(0, payloadVersionFor(body[0]));
+      const reply = server.call('RESTORE g 0', Buffer.from(out.buf.subarray(0, out.pos))) as string;
+      outcomes.add(reply.slice(0, 4));
+      if (reply === 'OK') {
+        const taken = (server.call('BF.MADD g', ...items(20)) as unknown[]).filter((one) => typeof one === 'number');
+        expect(ones(server.call('BF.MEXISTS g a', ...items(taken.length)))).toBeGreaterThanOrEqual(taken.length);
+        expect(server.call('RESTORE g 0', server.dump('g'), 'REPLACE')).toBe('OK');
+      }
+      server.call('DEL g');
+      expect(server.liveBytes()).toBe(before);
+    }
+    expect(outcomes).toEqual(new Set(['OK', '-ERR']));
+  });
+});
