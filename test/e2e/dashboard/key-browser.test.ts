@@ -140,6 +140,18 @@ describeWith([CHROMIUM], 'the key browser', () => {
     await waitUntil('eleven keys', async () => (await rows.count()) === 11);
   });
 
+  test('looks for an item in a Bloom filter, and adds it', async () => {
+    await client.must('BF.ADD', 'seen', 'other');
+    const page = await openKey('seen');
+    await details(page).getByText('Number of items inserted').waitFor();
+    await page.getByRole('textbox', { name: 'Item' }).fill('ada');
+    await page.getByRole('textbox', { name: 'Item' }).blur();
+    await details(page).getByText('"ada" was never added.').waitFor();
+    await details(page).getByRole('button', { name: 'Add', exact: true }).click();
+    await answer(page, 'Add');
+    await details(page).getByText('"ada" was probably added.').waitFor();
+  });
+
   test('pages through a long list', async () => {
     await client.must('RPUSH', 'long', ...Array.from({ length: 250 }, (_, i) => `element ${i}`));
     const page = await openKey('long');
