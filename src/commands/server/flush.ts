@@ -28,6 +28,8 @@ function flushModeFits(args: Args): boolean {
 
 function flushDatabase(ctx: CommandContext, ks: Keyspace, db: number): void {
   ctx.dirty += ctx.flush(ks, db);
+  // A replay takes the definitions from the journal of shard 0 only.
+  if (db === 0 && ks.shard === 0) ctx.scripting?.store.flushDefinitions();
 }
 
 /** Frees a small data set before the reply, as Redis does, so that INFO shows the effect at once. A batch may still be undone. */

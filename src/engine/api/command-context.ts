@@ -110,6 +110,8 @@ export class CommandContext {
   large = new LargeValues();
   /** The value of the running command's payload, if it was built beforehand (CommandSpec.payloadArg). */
   build: PayloadBuild | null = null;
+  /** What the running command's steps have returned, if they ran beforehand (CommandSpec.steps). */
+  stepsResult: unknown = undefined;
   /** The shared words of the process, indexed by PROCESS. It is null only in tests. */
   process: Int32Array | null = null;
   /** It is null on a server that has all its data alone, and in a context that applies records. */

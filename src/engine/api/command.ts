@@ -78,6 +78,7 @@ export class Command {
   readonly firstValue: number;
   /** The spec's `payloadArg`, or 0 if it has none. */
   readonly payloadArg: number;
+  readonly hasSteps: boolean;
   subcommands: NameTable | null = null;
   /** Clients use another name (rename-command). */
   isRenamed = false;
@@ -112,6 +113,7 @@ export class Command {
     this.isPlain = !this.isContainer && !this.runsOnClientThread && (this.flagBits & FLAG.protected) === 0;
     this.firstValue = spec.storedValues?.first ?? 0;
     this.payloadArg = spec.payloadArg ?? 0;
+    this.hasSteps = spec.steps !== undefined;
     this.oneKey = this.reach === REACH.keys && !keys.movable && keys.first > 0 && keys.first === keys.last;
     this.namesNoKeys = spec.keys.some(({ flags }) => flags.includes('not_key'));
     const isOnlyKey = this.oneKey && spec.keyUse === undefined && !this.namesNoKeys;

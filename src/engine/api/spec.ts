@@ -8,6 +8,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import type { ValueSource } from '../../storage/keyspace/payload-build.ts';
 import type { CommandContext } from './command-context.ts';
+import type { LazyCode, Steps } from './command-steps.ts';
 import type { Session } from './session.ts';
 
 /** Command flags, with Redis's names. Command.flagBits is a set of them. */
@@ -86,6 +87,7 @@ export type CommandGroup =
   | 'geo'
   | 'json'
   | 'bf'
+  | 'search'
   | 'pubsub'
   | 'scripting'
   | 'transactions'
@@ -226,6 +228,13 @@ export interface CommandSpec {
   argumentsPerKey?: 1 | 2 | 3;
   /** Key argument `key` is changed in another database (MOVE, COPY). `number` returns that database, or -1 for the client's own. */
   otherDatabase?: { key: number; number: (args: Args) => number };
+  /**
+   * Long work that is done before `run`, which gets its result with `resultOfSteps`. `args` stay valid. The command must have the reach 'all' and
+   * `runsOnClientThread`.
+   */
+  steps?: (ctx: CommandContext, args: Args) => Steps<unknown>;
+  /** Code that a client's command with `steps` waits for. A record does not wait. */
+  code?: LazyCode<unknown>;
   run?: DataHandler;
   /** Replaces `run` after CLIENT SNAPSHOT, for a read that does more than look up keys (CommandContext.past). */
   runInPast?: DataHandler;

@@ -25,6 +25,7 @@ export class BatchUndo {
   begin(): void {
     this.expiredKeys = this.ctx.counters[COUNTER.expiredKeys];
     this.expiredFields = this.ctx.counters[COUNTER.expiredFields];
+    this.ctx.scripting?.store.beginUndoable();
     for (let i = 0; i < this.batch.latchedCount; i++) this.capture(this.batch.latched[i]);
   }
 
@@ -33,10 +34,13 @@ export class BatchUndo {
     this.logs[shard].begin();
     this.ctx.spaces[shard].sizes.beginUndoable();
     this.oldRoots[shard].set(this.ctx.spaces[shard].roots);
+    const { index } = this.ctx.spaces[shard];
+    if (index !== null) index.hasReadKeys = false;
   }
 
   /** Makes the changes permanent. */
   keep(): void {
+    this.ctx.scripting?.store.keepDefinitions();
     for (let i = 0; i < this.batch.latchedCount; i++) {
       const shard = this.batch.latched[i];
       this.logs[shard].keep();
@@ -52,7 +56,10 @@ export class BatchUndo {
       this.logs[shard].undo();
       ctx.spaces[shard].roots.set(this.oldRoots[shard]);
       ctx.spaces[shard].sizes.undo();
+      const { index } = ctx.spaces[shard];
+      if (index?.hasReadKeys === true) index.reset();
     }
+    ctx.scripting?.store.undoDefinitions();
     ctx.counters[COUNTER.expiredKeys] = this.expiredKeys;
     ctx.counters[COUNTER.expiredFields] = this.expiredFields;
     ctx.discardEffects();

@@ -265,6 +265,7 @@ export class Dispatcher {
     if (shard < SEVERAL_SHARDS) return this.replies.refuse(session, command, routeError(shard), start);
     if (shard >= 0) this.countUse(session, shard, 1);
     if (command.payloadArg !== 0 && hasLongPayload(command, args)) return this.wait(session, command, args);
+    if (command.hasSteps) return this.wait(session, command, args);
     if (shard >= 0 && this.isForwarded(shard) && !command.runsOnClientThread)
       return this.forward(session, command, args, shard);
     this.executor.gateBits = bits & PROCESS_BITS;
@@ -420,6 +421,7 @@ export class Dispatcher {
   ): Verdict {
     if (!session.heap.reserve(QUEUED_HEAP_BYTES)) return this.replies.refuse(session, command, QUEUE_FULL, start);
     multi.reservedBytes += QUEUED_HEAP_BYTES;
+    if (command.spec.code !== undefined) this.executor.code.has(command.spec.code);
     session.lastCommand = command.id;
     this.transactions.queue(session, multi, command, args, flags);
     if (session.replyMode !== REPLY_MODE.on) this.replies.applyReplyMode(session, start);

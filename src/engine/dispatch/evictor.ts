@@ -262,7 +262,10 @@ export class Evictor {
     record.arg(ks.kBuf, ks.kStart, ks.kEnd);
     ks.key(h);
     ctx.signalKeyEvent(ks, db, ks.kBuf, ks.kStart, ks.kEnd, LIFE_EVENT.evicted);
+    const isIndexed = db === 0 && ks.index?.followsType(ks.typeOf(h)) === true;
+    const indexedKey = isIndexed ? Buffer.from(ks.kBuf.subarray(ks.kStart, ks.kEnd)) : null;
     ks.remove(db, h);
+    if (indexedKey !== null) ks.index!.dropKey?.(indexedKey);
     ctx.counters[COUNTER.evictedKeys]++;
   }
 

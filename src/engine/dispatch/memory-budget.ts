@@ -51,11 +51,13 @@ export class MemoryBudget implements MemoryLimit {
     this.clientBytes = clientBytes;
   }
 
-  /** Returns the bytes of data and tables. Blocks that only a running snapshot needs do not count, because eviction cannot free them. */
+  /** Returns the bytes of data, tables and secondary indexes. Blocks that only a running snapshot needs do not count, because eviction cannot free them. */
   dataBytes(): number {
     let bytes = 0;
-    for (let shard = 0; shard < this.spaces.length; shard++)
-      bytes += this.spaces[shard].arena.liveBytes() - this.snapshots[shard].heldBytes();
+    for (let shard = 0; shard < this.spaces.length; shard++) {
+      const { arena, index } = this.spaces[shard];
+      bytes += arena.liveBytes() + (index?.arena.liveBytes() ?? 0) - this.snapshots[shard].heldBytes();
+    }
     return bytes;
   }
 

@@ -11,6 +11,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { PayloadBuild } from '../../storage/keyspace/payload-build.ts';
 import { PROCESS_BITS, STATE } from '../../storage/shard/shared-memory.ts';
 import type { Command } from '../api/command.ts';
+import { exceptionError } from '../api/errors.ts';
 import type { PrivateBlocks } from '../api/large-values.ts';
 import type { Placement } from '../api/placement.ts';
 import type { ServerContext, Session } from '../api/session.ts';
@@ -34,6 +35,7 @@ import type { RingTransport } from './ring-transport.ts';
 import { flagsWithScript } from './script-flags.ts';
 import type { Scripts } from './scripts.ts';
 import { routeError, SEVERAL_SHARDS } from './shard-router.ts';
+import { StepRun } from './stepped-commands.ts';
 import { execRefused, type Transactions } from './transactions.ts';
 
 /** A command requests priority after this number of failed attempts. */
@@ -63,6 +65,8 @@ interface WaitingCommand {
   privates: PrivateBlocks | null;
   /** The value of a long payload, as far as it is built. */
   build: PayloadBuild | null;
+  /** The steps of the command, once they have begun. */
+  steps: StepRun | null;
 }
 
 export interface WaitingCommandsParts {
@@ -126,6 +130,7 @@ export class WaitingCommands {
       throttled: false,
       privates: this.parts.executor.ctx.large.leave(),
       build: null,
+      steps: null,
     });
     // The first retry registers this thread at the latches.
     this.parts.transport.pollAgain();
@@ -147,6 +152,7 @@ export class WaitingCommands {
       throttled: false,
       privates: null,
       build: null,
+      steps: null,
     });
   }
 
@@ -210,12 +216,14 @@ export class WaitingCommands {
     }
     this.leavePriority(item);
     endBuild(executor, item.build, server.cleanup);
+    item.steps?.abandon();
     this.answer(item, start);
     return true;
   }
 
   private abandon(item: WaitingCommand): void {
     endBuild(this.parts.executor, item.build, this.parts.server.cleanup);
+    item.steps?.abandon();
     this.parts.executor.ctx.large.dropPrivates();
     this.setThrottled(item, false);
     this.leavePriority(item);
@@ -297,6 +305,7 @@ export class WaitingCommands {
     if (command.isScript) return scripts.run(item.session!, command, args, reply, true, priority);
     if (item.session?.hasMode && usesKeys(command))
       return this.parts.transactions.modes.run(item.session, command, args, reply, true, priority);
+    if (command.hasSteps) return this.runWithSteps(item, priority);
     const shard = executor.router.route(command, args, db);
     if (shard >= 0 && hasLongPayload(command, args)) return this.runWithBuild(item, priority);
     if (shard >= SEVERAL_SHARDS) return executor.executeWaiting(command, args, reply, db, item.noTouch, priority);
@@ -315,6 +324,31 @@ export class WaitingCommands {
       : continueBuild(executor, item.build, priority);
     executor.ctx.build = null;
     if (outcome === GATE) item.attempts = 0;
+    return outcome;
+  }
+
+  private runWithSteps(item: WaitingCommand, priority: boolean): Verdict {
+    const { executor, reply, server } = this.parts;
+    const { command, args, db } = item;
+    const { code } = command.spec;
+    if (code !== undefined && !executor.code.has(code)) {
+      item.attempts = 0;
+      return BUSY;
+    }
+    let outcome: Verdict;
+    try {
+      item.steps ??= new StepRun(executor, command, args);
+      outcome = item.steps.advance(db, priority, () => server.uptimeMs());
+    } catch (error) {
+      reply.error(exceptionError(command.fullName, error));
+      return DONE;
+    }
+    if (outcome === GATE) item.attempts = 0;
+    if (outcome !== DONE) return outcome;
+    executor.router.route(command, args, db);
+    executor.ctx.stepsResult = item.steps.result;
+    outcome = executor.executeWaiting(command, args, reply, db, item.noTouch, priority);
+    executor.ctx.stepsResult = undefined;
     return outcome;
   }
 

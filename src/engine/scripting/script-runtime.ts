@@ -3,6 +3,7 @@
  *
  * Invariant 1: EVALSHA runs only scripts that are in the store.
  */
+import { definitionOf } from '../../storage/keyspace/definitions.ts';
 import { type CachedCode, CodeCache } from './code-cache.ts';
 import type { ScriptEngine } from './engine.ts';
 import { LoadedLibraries } from './loaded-libraries.ts';
@@ -146,6 +147,14 @@ export class ScriptRuntime {
     const named = libraryName(code);
     const name = typeof named === 'string' ? scriptSha(code) : named.name;
     if (!this.store.putLibrary(name, code)) throw new Error(`There is no room for the function library '${name}'`);
+  }
+
+  /** Stores one of ScriptStore.globalPayloads. Throws if the store is full. */
+  storeGlobal(payload: Buffer): void {
+    const definition = definitionOf(payload.toString('latin1'));
+    if (definition === null) this.storeLibrary(payload);
+    else if (!this.store.putDefinition(definition.name, definition))
+      throw new Error(`There is no room for the definition '${definition.name}'`);
   }
 
   /** Returns the statistics for INFO. */

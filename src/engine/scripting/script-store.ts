@@ -1,19 +1,21 @@
 /**
- * Shared by all threads (rule "no handler waits for a thread"): the sources of scripts by SHA1, function libraries, and which thread runs
+ * Shared by all threads (rule "no handler waits for a thread"): the sources of scripts by SHA1, function libraries, definitions, and which thread runs
  * which script.
  *
- *   control   Int32:  | lock, generation and end of the log | scripts may run all commands | slow scripts | bytes of libraries | the log is in use | – … |
+ *   control   Int32:  | lock, generation and end of the log | scripts may run all commands | slow scripts | bytes of libraries | the log is in use |
+ *                     | bytes of definitions | – … |
  *                     per thread, a cache line:  | kind | wrote, or killed | – | number of scripts begun | bytes of the description | – |
  *                                                | Float64: start of its script, uptime in ms | – … |
  *             then 4 KiB per thread: description of a slow script, name and command as JSON
  *   sources   see script-sources.ts
- *   log       the libraries, see native-free-shm/shared-record-log.ts
+ *   log       the libraries and the definitions (src/storage/keyspace/definitions.ts), see native-free-shm/shared-record-log.ts
  *
  * Invariant 1: when a client gets the reply to FUNCTION LOAD, all threads know the library: they call `sync` before they report that a
  *              function does not exist.
  */
 import { bufferOf, sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
 import { type LogRecord, SharedRecordLog } from '../../../native-free-shm/shared-record-log.ts';
+import { type Definition, definitionOf, definitionText } from '../../storage/keyspace/definitions.ts';
 import { createScriptSources, ScriptSources } from './script-sources.ts';
 
 /** The default capacity for libraries, and for the sources of scripts. */
@@ -25,6 +27,7 @@ const SLOW = 4;
 const LIBRARY_BYTES = 5;
 /** 1 once the first library has been stored. */
 const IS_LOG_USED = 6;
+const DEFINITION_BYTES = 7;
 const RUNNING = 64;
 const RUNNING_WORDS = 16;
 const CONTROL_WORDS = RUNNING + MAX_THREADS * RUNNING_WORDS;
@@ -46,7 +49,7 @@ const MIN_DEAD_BYTES = 1024 * 1024;
 /** The first page of the log stays when all libraries are deleted. So a tiny maxmemory is exceeded also without keys, as in Redis. */
 const LOG_BASE_BYTES = 4096;
 
-const RECORD = { library: 1, noLibrary: 2, noLibraries: 3 } as const;
+const RECORD = { library: 1, noLibrary: 2, noLibraries: 3, definition: 4, noDefinition: 5 } as const;
 /** Kinds of what a thread runs. */
 export const RUNS = { nothing: 0, script: 1, function: 2 } as const;
 
@@ -70,6 +73,10 @@ function bytesOfLibrary(name: string, code: Buffer | undefined): number {
   return code === undefined ? 0 : 2 * (name.length + 16) + code.length;
 }
 
+function bodyOf(definition: Definition): Buffer {
+  return Buffer.from(definitionText(definition), 'latin1');
+}
+
 /** A thread's view of the shared scripts, libraries and running scripts. `libraries` is a local copy, which `sync` updates. */
 export class ScriptStore {
   readonly scripts: ScriptSources;
@@ -77,6 +84,13 @@ export class ScriptStore {
   readonly libraries = new Map<string, Buffer>();
   /** Incremented with each added or removed library. */
   libraryChanges = 0;
+  /** Definitions by name, as of the last `sync`. An object stays the same as long as its definition does, except when the log is rewritten. */
+  readonly definitions = new Map<string, Definition>();
+  /** Incremented with each change of `definitions`. */
+  definitionChanges = 0;
+  /** What this thread has replaced since `beginUndoable`: the first definition of each name, or null for none. */
+  private readonly replaced = new Map<string, Definition | null>();
+  private isUndoable = false;
   private readonly words: Int32Array;
   private readonly doubles: Float64Array;
   private readonly texts: Buffer;
@@ -104,9 +118,17 @@ export class ScriptStore {
   private clear(): void {
     this.libraries.clear();
     this.libraryChanges++;
+    this.definitions.clear();
+    this.definitionChanges++;
   }
 
   private apply(kind: number, name: string, body: Buffer): void {
+    if (kind === RECORD.definition || kind === RECORD.noDefinition) {
+      this.definitionChanges++;
+      if (kind === RECORD.noDefinition) this.definitions.delete(name);
+      else this.definitions.set(name, definitionOf(body.toString('latin1'))!);
+      return;
+    }
     this.libraryChanges++;
     if (kind === RECORD.library) this.libraries.set(name, Buffer.from(body));
     else if (kind === RECORD.noLibrary) this.libraries.delete(name);
@@ -115,6 +137,7 @@ export class ScriptStore {
 
   private *lasting(): Generator<LogRecord> {
     for (const [name, body] of this.libraries) yield { kind: RECORD.library, name, body };
+    for (const [name, one] of this.definitions) yield { kind: RECORD.definition, name, body: bodyOf(one) };
   }
 
   /** Appends a record that sets or deletes libraries. Returns false, and changes nothing, if they would need more than `maxBytes`. */
@@ -132,8 +155,12 @@ export class ScriptStore {
       if (fits && body !== null) words[IS_LOG_USED] = 1;
       return fits ? [record] : [];
     });
-    if (log.bytes > 2 * this.libraryBytes + MIN_DEAD_BYTES) log.compact();
+    this.compactIfSparse();
     return fits;
+  }
+
+  private compactIfSparse(): void {
+    if (this.log.bytes > 2 * (this.libraryBytes + this.definitionBytes) + MIN_DEAD_BYTES) this.log.compact();
   }
 
   /** Stores a library and replaces one with the same name. Returns false if the log is full or all libraries would exceed `maxBytes`. */
@@ -155,9 +182,61 @@ export class ScriptStore {
     return [...this.libraries.values()];
   }
 
+  /** Returns all that is data but no key: the code of each library, and the text of each definition. */
+  globalPayloads(): Buffer[] {
+    return [...this.libraryPayloads(), ...[...this.definitions.values()].map(bodyOf)];
+  }
+
+  /** Removes what `globalPayloads` returns. */
+  flushGlobals(): void {
+    this.flushLibraries();
+    this.flushDefinitions();
+  }
+
+  /** Stores a definition, or with null removes it. Returns false, and changes nothing, if the log is full. */
+  putDefinition(name: string, definition: Definition | null): boolean {
+    this.sync();
+    const old = this.definitions.get(name) ?? null;
+    const body = definition === null ? null : bodyOf(definition);
+    if (!this.log.change(() => [{ kind: body === null ? RECORD.noDefinition : RECORD.definition, name, body }]))
+      return false;
+    const oldBytes = old === null ? 0 : bytesOfLibrary(name, bodyOf(old));
+    Atomics.add(this.words, DEFINITION_BYTES, bytesOfLibrary(name, body ?? undefined) - oldBytes);
+    if (this.isUndoable && !this.replaced.has(name)) this.replaced.set(name, old);
+    this.compactIfSparse();
+    return true;
+  }
+
+  flushDefinitions(): void {
+    if (this.definitionBytes === 0) return;
+    this.sync();
+    for (const name of [...this.definitions.keys()]) this.putDefinition(name, null);
+  }
+
+  /** Marks the point to which `undoDefinitions` goes back. That or `keepDefinitions` must follow. */
+  beginUndoable(): void {
+    this.isUndoable = true;
+  }
+
+  keepDefinitions(): void {
+    this.isUndoable = false;
+    if (this.replaced.size !== 0) this.replaced.clear();
+  }
+
+  undoDefinitions(): void {
+    this.isUndoable = false;
+    for (const [name, old] of this.replaced) this.putDefinition(name, old);
+    this.keepDefinitions();
+  }
+
+  /** It is 0 if there is no definition. It needs no `sync`. */
+  get definitionBytes(): number {
+    return this.words[DEFINITION_BYTES];
+  }
+
   /** Shared memory that scripts and libraries use now. It is the same for all threads, also without `sync`. */
   get storedBytes(): number {
-    return this.scripts.bytes + this.libraryBytes + this.words[IS_LOG_USED] * LOG_BASE_BYTES;
+    return this.scripts.bytes + this.libraryBytes + this.definitionBytes + this.words[IS_LOG_USED] * LOG_BASE_BYTES;
   }
 
   get libraryBytes(): number {

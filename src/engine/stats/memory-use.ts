@@ -47,7 +47,7 @@ export class MemoryUse {
   readonly usedBytes: number;
 
   constructor(source: Pick<InfoSource, 'spaces' | 'journals' | 'replication' | 'usedBytes'>) {
-    for (const { arena } of source.spaces) {
+    for (const arena of source.spaces.flatMap(({ arena, index }) => (index ? [arena, index.arena] : [arena]))) {
       this.dataBytes += arena.liveBytes();
       this.slabFreeBytes += arena.usedPageBytes();
     }

@@ -1,6 +1,7 @@
 /** Writes the keys of a shard as journal records. */
 import type { DurabilityRules } from '../../engine/api/durability-rules.ts';
 import type { BaseWriter } from '../../storage/files/journal-file.ts';
+import { definitionOf } from '../../storage/keyspace/definitions.ts';
 import { TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { payloadOf } from '../../storage/keyspace/rdb-payload.ts';
@@ -20,12 +21,14 @@ export function dumpKeyspace(ks: Keyspace, writer: RecordSink, rules: Durability
     });
 }
 
-/** Records function libraries (latin1). They belong into the journal of shard 0: a replay takes them from there only. */
+/** Records function libraries and definitions (latin1). They belong into the journal of shard 0: a replay takes them from there only. */
 export function dumpLibraries(codes: readonly string[], writer: RecordSink): void {
   for (const code of codes) {
-    writer.journal.command(0, 4);
-    for (const word of ['FUNCTION', 'LOAD', 'REPLACE', code]) writer.journal.argText(word);
-    writer.next();
+    for (const words of definitionOf(code)?.records ?? [['FUNCTION', 'LOAD', 'REPLACE', code]]) {
+      writer.journal.command(0, words.length);
+      for (const word of words) writer.journal.argText(word);
+      writer.next();
+    }
   }
 }
 

@@ -22,7 +22,7 @@ export function workerLoader(worker: WorkerThread, engineParts: Omit<EngineParts
     fail: (error) => control.die(error),
     makeExecutor: () => replayExecutor(worker),
     makeScripts: (executor) => new RecordedScripts({ server, executor, engineParts, timing, nowMs }),
-    library: (code) => scripting.storeLibrary(Buffer.from(code, 'latin1')),
+    library: (code) => scripting.storeGlobal(Buffer.from(code, 'latin1')),
     delayMicros: () => settings.number('key-load-delay'),
     unknownTypes: new UnknownTypes(settings, (text) => control.logAt('warning', text)),
   });

@@ -4,6 +4,7 @@
  *   signature | aux fields | (select db | resize | entries …) … | eof | CRC-64
  */
 
+import { DEFINITION_AUX, isDefinitionText } from '../keyspace/definitions.ts';
 import { type Dialect, OWN_DIALECT } from '../keyspace/dialects.ts';
 import { RDB_OPCODE } from '../keyspace/rdb-types.ts';
 import { Crc64 } from '../types/crc64.ts';
@@ -46,8 +47,9 @@ export class RdbOutput {
     this.out.stringText(value);
   }
 
-  /** Writes a function library. Its code has one byte per character. */
+  /** Writes a function library, or a definition. Its text has one byte per character. */
   library(code: string): void {
+    if (isDefinitionText(code)) return this.aux(DEFINITION_AUX, code);
     this.out.byte(RDB_OPCODE.function2);
     this.out.stringText(code);
   }

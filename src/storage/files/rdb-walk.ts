@@ -1,5 +1,6 @@
 /** Reads the structure of an RDB file. Subclasses handle the entries. */
 
+import { DEFINITION_AUX } from '../keyspace/definitions.ts';
 import { isKnownRdbType } from '../keyspace/data-type-table.ts';
 import { MAX_KEY_BYTES, NO_EXPIRY } from '../keyspace/entry.ts';
 import { isForeignRdbType, skipForeignValue, skipModuleParts } from '../keyspace/rdb-foreign-values.ts';
@@ -54,7 +55,7 @@ export abstract class RdbWalk {
   /** Called with the number of keys of the database, as the file has it. It may be wrong. */
   protected expect(_keys: number): void {}
 
-  /** Called with a function library: its code, one byte per character. */
+  /** Called with a function library or a definition: its text, one byte per character. */
   protected library(_code: string): void {}
 
   private aux(): void {
@@ -62,6 +63,7 @@ export abstract class RdbWalk {
     reader.string();
     const name = reader.sBuf.toString('latin1', reader.sStart, reader.sEnd);
     reader.string();
+    if (name === DEFINITION_AUX) this.library(reader.sBuf.toString('latin1', reader.sStart, reader.sEnd));
     if (name === 'repl-stream-db')
       this.streamDb = Math.max(Number(reader.sBuf.toString('latin1', reader.sStart, reader.sEnd)) | 0, 0);
   }

@@ -46,6 +46,7 @@ import {
 import { EntryBlocks } from './entry-blocks.ts';
 import { FieldExpiries } from './field-expiries.ts';
 import { ACCOUNTS_BYTES, KeyAccounts, NO_KEY } from './key-accounts.ts';
+import type { KeyIndex } from './key-index.ts';
 import { createKeySizes, KeySizes, SIZE_CLASSES, SIZED_TYPES, sizeClass } from './key-sizes.ts';
 import type { KeyUsage } from './key-usage.ts';
 import { SLOT_INDEX_WORDS, SlotIndex } from './slot-index.ts';
@@ -79,6 +80,8 @@ export class Keyspace extends EntryBlocks {
   readonly sizes: KeySizes;
   /** The index of keys by hash slot, or null if cluster mode is off. */
   readonly slots: SlotIndex | null;
+  /** What a secondary index needs. It is null in a keyspace that is no shard. */
+  index: KeyIndex | null = null;
   private readonly dropped: DroppedTables;
 
   /** `hasher` hashes keys and the members of structures. Without `sizes`, the counts of key sizes are those of this object alone. */
@@ -140,6 +143,10 @@ export class Keyspace extends EntryBlocks {
 
   /** Links a new entry in place of `old` (0: none) and frees what `old` held. */
   private link(db: number, hash: number, h: number, expiry: number, old: number): void {
+    if (this.index?.isFollowing === true) {
+      this.noteChange(db, h);
+      if (old !== 0) this.noteChange(db, old);
+    }
     if (old === 0) {
       const { account } = this.arena;
       this.arena.account = NO_KEY;
@@ -157,6 +164,17 @@ export class Keyspace extends EntryBlocks {
     }
     this.countSize(db, h, 1);
     if (expiry >= 0) this.expiries.add(db, expiry, h);
+  }
+
+  /** Notes for the secondary index that an entry changes. It keeps the registers. */
+  private noteChange(db: number, h: number): void {
+    if (db !== 0 || this.index?.followsType(this.typeOf(h)) !== true) return;
+    const { kBuf, kStart, kEnd } = this;
+    this.key(h);
+    this.index.note(this.hashOf(h), this.kBuf, this.kStart, this.kEnd, this.count(0));
+    this.kBuf = kBuf;
+    this.kStart = kStart;
+    this.kEnd = kEnd;
   }
 
   private countSize(db: number, h: number, keys: number): void {
@@ -193,6 +211,7 @@ export class Keyspace extends EntryBlocks {
 
   /** Removes an entry from the table, the slot index and the expiry heaps. */
   private unlink(db: number, h: number): void {
+    if (this.index?.isFollowing === true) this.noteChange(db, h);
     this.arena.account = NO_KEY;
     this.table.remove(this.roots[db], this.hashOf(h), h);
     if (this.slots !== null) this.slots.remove(db, this.hashOf(h), h);
@@ -322,6 +341,7 @@ export class Keyspace extends EntryBlocks {
 
   /** Stores the root and encoding that the structure of an entry has now, and counts its new size. Call it after each change of a structure. */
   setStructure(db: number, h: number, root: number, encoding: number): void {
+    if (this.index?.isFollowing === true) this.noteChange(db, h);
     const type = this.typeOf(h);
     const now = this.classOf(type, root, encoding);
     this.sizes.move(db, type, this.writeStructure(h, root, encoding, now), now);
@@ -360,6 +380,7 @@ export class Keyspace extends EntryBlocks {
 
   /** Sets (unix ms) or removes (NO_EXPIRY) the expiry time. Returns the entry, which moves when its header grows or shrinks. */
   setExpiry(db: number, h: number, expiry: number): number {
+    if (this.index?.isFollowing === true) this.noteChange(db, h);
     const i32 = this.arena.i32[h >>> 26];
     const w = (h & OFFSET_MASK) << 2;
     const meta = i32[w + WORD_META];
@@ -439,6 +460,7 @@ export class Keyspace extends EntryBlocks {
 
   /** Exchanges two databases. */
   swap(a: number, b: number): void {
+    if (a !== b && (a === 0 || b === 0)) this.index?.reset();
     const isCounted = this.accounts.rules?.hasDatabases === true;
     if (isCounted) for (const db of [a, b]) this.countKeys(db, -1);
     const root = this.roots[a];
@@ -453,6 +475,7 @@ export class Keyspace extends EntryBlocks {
 
   /** Empties a database at once; `freeDropped` frees its table in steps. Returns the number of keys that were in it. */
   flush(db: number): number {
+    if (db === 0) this.index?.reset();
     const table = this.roots[db];
     if (table === 0) return 0;
     this.arena.account = NO_KEY;

@@ -11,6 +11,7 @@ import { heldByMe } from '../../../native-free-shm/latch-watch.ts';
 import type { PagePool } from '../../../native-free-shm/page-pool.ts';
 import { ReaderFlags } from '../../../native-free-shm/reader-flags.ts';
 import { SnapshotMemoryGauge } from '../../../native-free-shm/snapshot-memory-gauge.ts';
+import { KeyIndex } from '../keyspace/key-index.ts';
 import { KeyUsage } from '../keyspace/key-usage.ts';
 import { Keyspace } from '../keyspace/keyspace.ts';
 import { SizeLimits } from '../types/size-limits.ts';
@@ -88,6 +89,7 @@ export class ShardAccess {
           shard.sizes,
         ),
     );
+    for (const ks of this.spaces) ks.index = new KeyIndex(shared.shards[ks.shard].index);
     this.shardOfSlot = new Uint8Array(shared.slots);
     this.owners = new ShardOwners(shared.owners);
     this.snapshotMemory = new SnapshotMemoryGauge(this.process, PROCESS.snapshotMemory, () => {
@@ -102,10 +104,10 @@ export class ShardAccess {
     this.latchPriority = new LatchPriority(this.process, PROCESS.latchPriority, thread, this.doorbells);
   }
 
-  /** Returns the live bytes of all shards: data and their tables. */
+  /** Returns the live bytes of all shards: data, their tables and secondary indexes. */
   liveBytes(): number {
     let sum = 0;
-    for (const space of this.spaces) sum += space.arena.liveBytes();
+    for (const space of this.spaces) sum += space.arena.liveBytes() + space.index!.arena.liveBytes();
     return sum;
   }
 

@@ -8,6 +8,7 @@
  *   shard roots              table and heap roots per database, dropped tables                      one per shard
  *   shard arena              data                                                                   one per shard
  *   shard interest           watches and blocked clients, with their own arena                      one per shard
+ *   shard index              a secondary index and the keys that it must read, with their own arena one per shard
  *   shard snapshot           old bytes that a snapshot needs                                        one per shard
  *
  * This memory describes a shard completely, so any thread can serve any key. Sockets, timers and files are not here.
@@ -21,6 +22,7 @@ import { LATCH_PRIORITY_WORDS } from '../../../native-free-shm/latch-priority.ts
 import { createPoolMemory } from '../../../native-free-shm/page-pool.ts';
 import { READER_FLAGS_WORDS } from '../../../native-free-shm/reader-flags.ts';
 import { SNAPSHOT_GAUGE_WORDS } from '../../../native-free-shm/snapshot-memory-gauge.ts';
+import { createKeyIndexMemory, type KeyIndexMemory } from '../keyspace/key-index.ts';
 import { createKeySizes } from '../keyspace/key-sizes.ts';
 import { rootsBytes } from '../keyspace/keyspace.ts';
 import { createSlotMap } from '../keyspace/slot.ts';
@@ -213,6 +215,8 @@ export interface ShardMemory {
   /** The number of keys by size (key-sizes.ts). */
   sizes: SharedArrayBuffer;
   arena: ArenaMemory;
+  /** The memory of a secondary index. */
+  index: KeyIndexMemory;
   /** Watches and blocked clients. */
   interest: InterestMemory;
   /** Old bytes that a snapshot needs. */
@@ -271,6 +275,7 @@ export function createSharedMemory(options: SharedMemoryOptions): SharedMemory {
       roots: new SharedArrayBuffer(rootsBytes(options.rootCount ?? options.databases, options.hasSlotIndex)),
       sizes: createKeySizes(options.rootCount ?? options.databases),
       arena: createArenaIn(pool),
+      index: createKeyIndexMemory(pool),
       interest: createInterestMemory(options.databases),
       snapshot: createCopyOnWriteMemory(pool),
     });

@@ -99,7 +99,7 @@ export class OfflineData {
       nowMs: 0,
       clockMs: systemClock.monotonicMs(),
       progress() {},
-      library: (code) => this.scripting.storeLibrary(Buffer.from(code, 'latin1')),
+      library: (code) => this.scripting.storeGlobal(Buffer.from(code, 'latin1')),
     });
     while (!steps.next().done);
   }
@@ -114,7 +114,7 @@ export class OfflineData {
     try {
       const output = new RdbOutput(file, true, true, dialect);
       if (first === 0)
-        for (const code of this.scripting.store.libraryPayloads()) output.library(code.toString('latin1'));
+        for (const code of this.scripting.store.globalPayloads()) output.library(code.toString('latin1'));
       const writer = new SnapshotWriter(output, FULL_SPEED, () => false);
       for (const keyspace of spaces.slice(first, end)) {
         const { shard, databases: length } = keyspace;

@@ -46,7 +46,7 @@ async function removeKeys(worker: WorkerThread, { first, end }: ShardRange): Pro
     ctx.begin(args, reply, 0, executor.enterShards(), true);
     for (const { shard } of spaces) access.versions[shard].reset();
     for (const ks of spaces) for (let db = 0; db < ks.databases; db++) ctx.flush(ks, db);
-    if (first === 0) scripting.store.flushLibraries();
+    if (first === 0) scripting.store.flushGlobals();
     executor.publish();
   });
   worker.dispatcher.publish();

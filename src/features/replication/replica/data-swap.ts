@@ -16,8 +16,8 @@ export async function swapData(worker: WorkerThread, { position, libraries, jour
     adoptHistory(access, replication, position);
     // FAILOVER ABORT can promote the server at any moment.
     if (!replication.follows) replication.promote(newHistoryId());
-    scripting.store.flushLibraries();
-    for (const code of libraries) scripting.storeLibrary(Buffer.from(code, 'latin1'));
+    scripting.store.flushGlobals();
+    for (const code of libraries) scripting.storeGlobal(Buffer.from(code, 'latin1'));
     for (const versions of access.versions) versions.reset();
     swapDatabases(worker);
   });

@@ -41,7 +41,7 @@ export class SnapshotTargets {
   private isEmpty(): boolean {
     const { access, scripting } = this.worker;
     for (const ks of access.spaces) for (let db = 0; db < ks.databases; db++) if (ks.count(db) > 0) return false;
-    return scripting.store.libraryPayloads().length === 0;
+    return scripting.store.globalPayloads().length === 0;
   }
 
   private openPipe(load: Load): SnapshotTarget {

@@ -1,0 +1,37 @@
+/** Long work of a command on all shards, in steps between which other commands run (CommandSpec.steps), and code that is loaded on demand. */
+import type { CommandContext } from './command-context.ts';
+
+/**
+ * Yields the shard whose latch the next step needs, or NO_LATCH. A step should take well under a millisecond, and no handle stays valid
+ * across a `yield`. A latched step of a write command is an operation of its own, with its own records.
+ */
+export type Steps<Result = void> = Generator<number, Result, void>;
+export const NO_LATCH = -1;
+
+/** Returns the result of the running command's steps. In EXEC and scripts, which hold all latches, it runs them now, in one piece. */
+export function resultOfSteps<Result>(ctx: CommandContext, begin: () => Steps<Result>): Result {
+  if (ctx.stepsResult !== undefined) return ctx.stepsResult as Result;
+  const steps = begin();
+  for (;;) {
+    const step = steps.next();
+    if (step.done === true) return step.value;
+  }
+}
+
+/** A module that a thread imports when it first needs it. */
+export class LazyCode<Module> {
+  /** It is null until the module has loaded. */
+  module: Module | null = null;
+  private loading: Promise<void> | null = null;
+  private readonly importModule: () => Promise<Module>;
+
+  constructor(importModule: () => Promise<Module>) {
+    this.importModule = importModule;
+  }
+
+  load(): Promise<void> {
+    return (this.loading ??= this.importModule().then((module) => {
+      this.module = module;
+    }));
+  }
+}

@@ -1,0 +1,137 @@
+/** Runs the steps of a waiting command (CommandSpec.steps), each under the latch of one shard, and loads the code that commands need. */
+import type { Args } from '../../resp/args.ts';
+import { INTEREST } from '../../storage/shard/shared-memory.ts';
+import type { Command } from '../api/command.ts';
+import { type LazyCode, NO_LATCH, type Steps } from '../api/command-steps.ts';
+import { BUSY, DONE, GATE, type Verdict } from '../api/verdict.ts';
+import type { Executor } from './executor.ts';
+
+/** The steps of one command return to the event loop after this time. */
+const SLICE_MS = 1;
+
+/** The code that this thread is loading. */
+export class CodeLoads {
+  /** A feature sets this. It is called before each EXEC and script, and may call `has` for the code that their commands could need. */
+  beforeBatch: (() => void) | null = null;
+  private readonly loading = new Set<LazyCode<unknown>>();
+  private readonly wake: () => void;
+  private readonly fail: (error: unknown) => never;
+
+  constructor(wake: () => void, fail: (error: unknown) => never) {
+    this.wake = wake;
+    this.fail = fail;
+  }
+
+  /** Returns true if the code is there. Otherwise it begins to load it, and this thread will be woken. */
+  has(code: LazyCode<unknown>): boolean {
+    if (code.module !== null) return true;
+    if (this.loading.has(code)) return false;
+    this.loading.add(code);
+    code.load().then(() => {
+      this.loading.delete(code);
+      this.wake();
+    }, this.fail);
+    return false;
+  }
+
+  /** Returns true if an EXEC or a script must wait, because it could not wait for code once it has begun. */
+  delaysBatch(): boolean {
+    this.beforeBatch?.();
+    return this.loading.size !== 0;
+  }
+}
+
+/** The steps of one command. */
+export class StepRun {
+  /** The result of the steps, once `advance` has returned DONE. */
+  result: unknown;
+  private readonly executor: Executor;
+  private readonly command: Command;
+  private readonly args: Args;
+  private readonly steps: Steps<unknown>;
+  private shard = NO_LATCH;
+  private isDone = false;
+
+  constructor(executor: Executor, command: Command, args: Args) {
+    this.executor = executor;
+    this.command = command;
+    this.args = args;
+    this.steps = command.spec.steps!(executor.ctx, args);
+  }
+
+  /**
+   * Runs steps for one slice. Returns DONE, BUSY (this thread will be woken), or GATE: the command is tried again in the next event loop
+   * iteration. Throws what a step has thrown before its first change.
+   */
+  advance(db: number, priority: boolean, uptimeMs: () => number): Verdict {
+    const endMs = uptimeMs() + SLICE_MS;
+    this.executor.ctx.db = db;
+    for (; !this.isDone; priority = false) {
+      if (this.shard === NO_LATCH) this.next();
+      else {
+        const outcome = this.latchedStep(db, priority);
+        if (outcome !== DONE) return outcome;
+      }
+      if (!this.isDone && uptimeMs() >= endMs) return GATE;
+    }
+    return DONE;
+  }
+
+  /** Lets unfinished steps release what they have reserved. */
+  abandon(): void {
+    this.steps.return(undefined);
+  }
+
+  private next(): void {
+    const step = this.steps.next();
+    this.isDone = step.done === true;
+    if (step.done === true) this.result = step.value;
+    else this.shard = step.value;
+  }
+
+  private latchedStep(db: number, priority: boolean): Verdict {
+    const { executor, shard } = this;
+    const { ctx, latching } = executor;
+    ctx.held[0] = shard;
+    ctx.heldCount = 1;
+    if (this.command.isWrite && executor.journalLags()) {
+      if (priority) latching.leavePriority();
+      executor.awaitSinks();
+      return BUSY;
+    }
+    if (!latching.acquireWaiting(priority)) return BUSY;
+    if (!executor.checkState()) return GATE;
+    const verdict = this.beginOperation(db);
+    if (verdict === DONE) this.runOperation();
+    latching.release();
+    return verdict;
+  }
+
+  private beginOperation(db: number): Verdict {
+    const { executor, command, args } = this;
+    const { ctx } = executor;
+    const now = executor.enterShards();
+    if (executor.isAhead && executor.waitsForTime(command.isWrite, now)) return BUSY;
+    ctx.begin(args, ctx.reply, db, now, true);
+    ctx.writes = command.isWrite;
+    if ((ctx.listening & INTEREST.settling) !== 0) return GATE;
+    return (ctx.listening & INTEREST.locks) !== 0 && executor.locks.stopCommand(command, args) ? BUSY : DONE;
+  }
+
+  private runOperation(): void {
+    const { executor } = this;
+    const { arena, index } = executor.ctx.spaces[this.shard];
+    const changes = (): number => arena.mutations + (index?.arena.mutations ?? 0);
+    const before = changes();
+    try {
+      this.next();
+    } catch (error) {
+      if (changes() !== before) executor.poison(error);
+      executor.latching.release();
+      throw error;
+    }
+    if (!this.command.isWrite) return;
+    executor.ctx.stageEffects(null);
+    executor.publish();
+  }
+}

@@ -1,0 +1,183 @@
+/**
+ * What a secondary index needs of a shard: memory of its own, and the names of the keys of database 0 that have changed since it read them.
+ * The keyspace only notes names, so a write never runs code of the index. The index takes them when it likes, and reads the present values.
+ *
+ *   words    | followed types | prefixes | table | first | last | added | taken | resets | root of the index |
+ *   entry    | hash | key bytes | next entry | key … |           in the table, and in a queue from `first` to `last`
+ *
+ * The arena is not that of the data, so snapshots and the undo of scripts copy none of it. All methods need the shard's latch.
+ *
+ * Invariant 1: while `isFollowing`, each followed key that has changed since `follow` is in the queue, or was taken after its last change.
+ * Invariant 2: whatever would break invariant 1 (a flush, a swap, lack of memory) calls `reset`. The index must then read all keys again.
+ */
+import { Arena, type ArenaMemory, createArenaIn } from '../../../native-free-shm/arena.ts';
+import { copyInto, equalBytes } from '../../../native-free-shm/bytes.ts';
+import { HashTable } from '../../../native-free-shm/hash-table.ts';
+import type { PoolMemory } from '../../../native-free-shm/page-pool.ts';
+
+const OFFSET_MASK = 0x3ffffff;
+const TYPES = 0;
+const PREFIXES = 1;
+const TABLE = 2;
+const FIRST = 3;
+const LAST = 4;
+const ADDED = 5;
+const TAKEN = 6;
+const RESETS = 7;
+const ROOT = 8;
+const WORDS = 9;
+const ENTRY = { hash: 0, keyBytes: 1, next: 2 } as const;
+const KEY_AT = 12;
+/** The queue may have this many names more than twice the keys. Beyond that, reading all keys again is less work. */
+const SPARE_NAMES = 100_000;
+
+export interface KeyIndexMemory {
+  words: SharedArrayBuffer;
+  arena: ArenaMemory;
+}
+
+export function createKeyIndexMemory(pool: PoolMemory): KeyIndexMemory {
+  return { words: new SharedArrayBuffer(WORDS * 4), arena: createArenaIn(pool) };
+}
+
+export class KeyIndex {
+  /** It counts for maxmemory. */
+  readonly arena: Arena;
+  /** The index sets this when it reads keys. An operation that is undone afterwards resets it, because it may have seen the undone changes. */
+  hasReadKeys = false;
+  /** Lets the index drop a key that has just been removed, so that eviction sees the memory that it has freed. The index sets it in each thread. */
+  dropKey: ((key: Buffer) => void) | null = null;
+  private readonly words: Int32Array;
+  private readonly table: HashTable;
+
+  constructor(memory: KeyIndexMemory) {
+    this.words = new Int32Array(memory.words);
+    this.arena = new Arena(memory.arena);
+    this.table = new HashTable(this.arena, KEY_AT, KEY_AT);
+  }
+
+  /** A handle in `arena` that belongs to the index, or 0. */
+  get root(): number {
+    return this.words[ROOT];
+  }
+
+  set root(handle: number) {
+    this.words[ROOT] = handle;
+  }
+
+  get isFollowing(): boolean {
+    return this.words[TYPES] !== 0;
+  }
+
+  /** A number that changes with each `reset` that ends following. It may be read without the latch. */
+  get resets(): number {
+    return this.words[RESETS];
+  }
+
+  /** The number of names in the queue. */
+  get pending(): number {
+    return (this.words[ADDED] - this.words[TAKEN]) | 0;
+  }
+
+  /** The present end of the queue, for `hasTaken`. */
+  get end(): number {
+    return this.words[ADDED];
+  }
+
+  hasTaken(end: number): boolean {
+    return ((this.words[TAKEN] - end) | 0) >= 0;
+  }
+
+  /**
+   * From now on notes the keys that have one of the prefixes and one of the types. `types` has bit n for type id n. Returns false, and
+   * changes nothing, if there is no memory.
+   */
+  follow(types: number, prefixes: readonly Buffer[]): boolean {
+    const { arena, words } = this;
+    const bytes = prefixes.reduce((sum, prefix) => sum + 4 + prefix.length, 4);
+    if (!arena.reserve(bytes)) return false;
+    if (words[PREFIXES] !== 0) arena.release(words[PREFIXES]);
+    words[PREFIXES] = arena.allocate(bytes);
+    words[TYPES] = types;
+    const block = arena.bytesOf(words[PREFIXES], bytes);
+    let at = block.writeInt32LE(prefixes.length, 0);
+    for (const prefix of prefixes) at += 4 + prefix.copy(block, block.writeInt32LE(prefix.length, at));
+    return true;
+  }
+
+  /** Ends following. The names in the queue stay until they are taken. */
+  reset(): void {
+    const { words } = this;
+    if (words[TYPES] === 0) return;
+    this.arena.release(words[PREFIXES]);
+    words[TYPES] = words[PREFIXES] = 0;
+    words[RESETS]++;
+  }
+
+  followsType(type: number): boolean {
+    return ((this.words[TYPES] >>> type) & 1) !== 0;
+  }
+
+  /** Notes a change of the key buf[start, end), whose type is followed. `keys` is the number of keys in the database. */
+  note(hash: number, buf: Buffer, start: number, end: number, keys: number): void {
+    const { arena, table, words } = this;
+    if (!this.hasPrefix(buf, start, end) || this.isPending(hash, buf, start, end)) return;
+    const bytes = KEY_AT + end - start;
+    if (this.pending > 2 * keys + SPARE_NAMES || !arena.reserve(bytes + table.growthBytes(words[TABLE], 1)))
+      return this.reset();
+    const entry = arena.allocate(bytes);
+    const i32 = arena.i32[entry >>> 26];
+    const at = (entry & OFFSET_MASK) << 2;
+    i32[at + ENTRY.hash] = hash;
+    i32[at + ENTRY.keyBytes] = end - start;
+    i32[at + ENTRY.next] = 0;
+    copyInto(arena.buf[entry >>> 26], (at << 2) + KEY_AT, buf, start, end - start);
+    table.insert((words[TABLE] ||= table.create()), hash, entry);
+    const last = words[LAST];
+    if (last === 0) words[FIRST] = entry;
+    else arena.i32[last >>> 26][((last & OFFSET_MASK) << 2) + ENTRY.next] = entry;
+    words[LAST] = entry;
+    words[ADDED]++;
+  }
+
+  isPending(hash: number, buf: Buffer, start: number, end: number): boolean {
+    const { words } = this;
+    return words[FIRST] !== 0 && this.table.find(words[TABLE], hash, buf, start, end) !== 0;
+  }
+
+  /** Removes the oldest name from the queue, which must not be empty. `visit` gets it, and must not keep the bytes. */
+  take(visit: (hash: number, buf: Buffer, start: number, end: number) => void): void {
+    const { arena, words } = this;
+    const entry = words[FIRST];
+    const i32 = arena.i32[entry >>> 26];
+    const at = (entry & OFFSET_MASK) << 2;
+    const start = (at << 2) + KEY_AT;
+    this.table.remove(words[TABLE], i32[at + ENTRY.hash], entry);
+    words[FIRST] = i32[at + ENTRY.next];
+    if (words[FIRST] === 0) words[LAST] = 0;
+    words[TAKEN]++;
+    visit(i32[at + ENTRY.hash], arena.buf[entry >>> 26], start, start + i32[at + ENTRY.keyBytes]);
+    arena.release(entry);
+  }
+
+  /** Frees the table of an empty queue. Taking the names has shrunk it. */
+  freeQueue(): void {
+    const { words } = this;
+    if (words[FIRST] !== 0 || words[TABLE] === 0) return;
+    this.table.releaseStep(words[TABLE], Number.POSITIVE_INFINITY, () => {});
+    words[TABLE] = 0;
+  }
+
+  private hasPrefix(buf: Buffer, start: number, end: number): boolean {
+    const block = this.words[PREFIXES];
+    const view = this.arena.view[block >>> 26];
+    let at = (block & OFFSET_MASK) << 4;
+    let count = view.getInt32(at, true);
+    for (at += 4; count > 0; count--) {
+      const bytes = view.getInt32(at, true);
+      if (bytes <= end - start && equalBytes(this.arena.buf[block >>> 26], at + 4, buf, start, bytes)) return true;
+      at += 4 + bytes;
+    }
+    return false;
+  }
+}
