@@ -22,6 +22,7 @@ const GROUP_TITLES: Readonly<Record<CommandGroup, string>> = {
   hyperloglog: 'HyperLogLogs',
   geo: 'Places',
   json: 'JSON documents',
+  search: 'Search',
   bf: 'Bloom filters',
   generic: 'Keys of any type',
   transactions: 'Transactions',

@@ -7,6 +7,7 @@ import { JSON_DOCUMENTS } from './json/json-feature.ts';
 import { MIGRATE } from './migrate/migrate-feature.ts';
 import { RAFT } from './raft/raft-feature.ts';
 import { REPLICATION } from './replication/replication-feature.ts';
+import { SEARCH } from './search/search-feature.ts';
 import { WARM_UP } from './warm-up/warm-up-feature.ts';
 
 export const FEATURES = declareFeatures([
@@ -17,6 +18,7 @@ export const FEATURES = declareFeatures([
   CLUSTER_PORTS,
   JSON_DOCUMENTS,
   BLOOM_FILTERS,
+  SEARCH,
   HTTP,
   WARM_UP,
 ]);

@@ -36,6 +36,7 @@ export const LAYERS = [
   'src/features/cluster',
   'src/features/json',
   'src/features/bloom',
+  'src/features/search',
   'src/features/http',
   'src/features/warm-up',
   'src/features/type-list.ts',

@@ -94,6 +94,9 @@ export type JsonSetOptions = { nx?: boolean; xx?: boolean };
 export type BfReserveOptions = { expansion?: Integer; nonscaling?: boolean };
 export type BfInsertOptions = { capacity?: Integer; error?: Double; expansion?: Integer; nocreate?: boolean; nonscaling?: boolean };
 export type BfInfoOptions = { capacity?: boolean; size?: boolean; filters?: boolean; items?: boolean; expansion?: boolean };
+export type FtCreateOptions = { on?: 'HASH' | 'JSON'; prefix?: readonly [count: Integer, prefix: Value]; stopwords?: readonly [count: Integer, word: Value]; temporary?: Integer; skipinitialscan?: boolean };
+export type FtDropindexOptions = { dd?: boolean };
+export type FtSearchOptions = { nocontent?: boolean; verbatim?: boolean; withscores?: boolean; withsortkeys?: boolean; inkeys?: readonly [count: Integer, name: Value]; infields?: readonly [count: Integer, field: Value]; return?: readonly [count: Integer, field: Value]; sortby?: readonly [field: Value, order: 'ASC' | 'DESC']; limit?: readonly [offset: Integer, num: Integer]; timeout?: Integer; params?: readonly [count: Integer, nameOrValue: Value]; dialect?: Integer };
 
 export interface Commands<S, F extends Form> {
   /** GET: Returns the string at a key. Takes O(1). */ get(key: Value): Result<S, F, S | null>;
@@ -356,6 +359,16 @@ export interface Commands<S, F extends Form> {
   /** BF.MEXISTS: Tells which items may have been added to a Bloom filter. Takes O(N * K) for N items and K hashes in all layers. */ bfMexists(key: Value, ...item: Value[]): Result<S, F, boolean[]>; /** BF.MEXISTS: Tells which items may have been added to a Bloom filter. Takes O(N * K) for N items and K hashes in all layers. */ bfMexists(key: Value, item: List<Value>): Result<S, F, boolean[]>;
   /** BF.CARD: Returns the number of items that were new to a Bloom filter. Takes O(1). */ bfCard(key: Value): Result<S, F, number>;
   /** BF.INFO: Returns the sizes of a Bloom filter. Takes O(1). */ bfInfo(key: Value, options?: BfInfoOptions): Result<S, F, Record<string, number | null>>;
+  /** FT.CREATE: Creates an index of hashes or JSON documents. Takes O(1); the keys are read in steps. */ ftCreate(index: Value, field: Iterable<readonly [identifier: Value, attribute: Value, type: 'TEXT' | 'TAG' | 'NUMERIC' | 'GEO' | 'VECTOR', option: Value]>, options?: FtCreateOptions): Result<S, F, 'OK'>; /** FT.CREATE: Creates an index of hashes or JSON documents. Takes O(1); the keys are read in steps. */ ftCreate(index: Value, identifier: Value, attribute: Value, type: 'TEXT' | 'TAG' | 'NUMERIC' | 'GEO' | 'VECTOR', option: Value, options?: FtCreateOptions): Result<S, F, 'OK'>;
+  /** FT.ALTER: Adds fields to an index. Takes O(1); the keys are read in steps. */ ftAlter(index: Value, field: Iterable<readonly [identifier: Value, attribute: Value, type: 'TEXT' | 'TAG' | 'NUMERIC' | 'GEO' | 'VECTOR', option: Value]>): Result<S, F, 'OK'>; /** FT.ALTER: Adds fields to an index. Takes O(1); the keys are read in steps. */ ftAlter(index: Value, identifier: Value, attribute: Value, type: 'TEXT' | 'TAG' | 'NUMERIC' | 'GEO' | 'VECTOR', option: Value): Result<S, F, 'OK'>;
+  /** FT.DROPINDEX: Deletes an index, and with DD its keys. Takes O(1); with DD O(N) for N documents, in steps. */ ftDropindex(index: Value, options?: FtDropindexOptions): Result<S, F, 'OK'>;
+  /** FT.ALIASADD: Gives an index another name. Takes O(1); the keys are read in steps. */ ftAliasadd(alias: Value, index: Value): Result<S, F, 'OK'>;
+  /** FT.ALIASUPDATE: Adds an alias, or moves it to an index. Takes O(1); the keys are read in steps. */ ftAliasupdate(alias: Value, index: Value): Result<S, F, 'OK'>;
+  /** FT.ALIASDEL: Deletes an alias. Takes O(1); the keys are read in steps. */ ftAliasdel(alias: Value): Result<S, F, 'OK'>;
+  /** FT._LIST: Returns the names of all indexes. Takes O(N) for N indexes. */ ftList(): Result<S, F, S[]>;
+  /** FT.SEARCH: Returns the documents that match a query. Takes O(N) for N documents, in steps. */ ftSearch(index: Value, query: Value, options?: FtSearchOptions): Result<S, F, Reply<S>>;
+  /** FT.INFO: Describes an index. Takes O(N) for N documents, in steps. */ ftInfo(index: Value): Result<S, F, Reply<S>>;
+  /** FT.TAGVALS: Returns all tags of a field. Takes O(N) for N documents, in steps. */ ftTagvals(index: Value, field: Value): Result<S, F, Reply<S>>;
 }
 
 export interface BlockingCommands<S, F extends Form> {

@@ -48,7 +48,10 @@ function reusableBytes({ pools }: ShardAccess): number {
 export function measureMemory(access: ShardAccess): ProcessUse {
   return {
     neededBytes: residentBytes() - reusableBytes(access),
-    pageBytes: access.spaces.reduce((sum, { arena, index }) => sum + arena.usedPageBytes() + index!.arena.usedPageBytes(), 0),
+    pageBytes: access.spaces.reduce(
+      (sum, { arena, index }) => sum + arena.usedPageBytes() + index!.arena.usedPageBytes(),
+      0,
+    ),
     dataBytes: access.snapshots.reduce((sum, snapshot) => sum - snapshot.heldBytes(), access.liveBytes()),
   };
 }

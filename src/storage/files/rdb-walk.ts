@@ -1,7 +1,7 @@
 /** Reads the structure of an RDB file. Subclasses handle the entries. */
 
-import { DEFINITION_AUX } from '../keyspace/definitions.ts';
 import { isKnownRdbType } from '../keyspace/data-type-table.ts';
+import { DEFINITION_AUX } from '../keyspace/definitions.ts';
 import { MAX_KEY_BYTES, NO_EXPIRY } from '../keyspace/entry.ts';
 import { isForeignRdbType, skipForeignValue, skipModuleParts } from '../keyspace/rdb-foreign-values.ts';
 import { readRdbLibrary } from '../keyspace/rdb-library.ts';

@@ -46,6 +46,7 @@ import { createSlotLoads, SlotLoads } from '../../../src/engine/stats/slot-loads
 import { createSlowLog, SlowLog } from '../../../src/engine/stats/slow-log.ts';
 import { systemClock } from '../../../src/env/clock.ts';
 import { COMMANDS, FEATURES } from '../../../src/features/list.ts';
+import { SEARCH_CODE } from '../../../src/features/search/search-call.ts';
 import { Args } from '../../../src/resp/args.ts';
 import { ReplyWriter } from '../../../src/resp/reply-writer.ts';
 import { RequestReader } from '../../../src/resp/request-reader.ts';
@@ -65,6 +66,9 @@ import {
   type SharedMemory,
 } from '../../../src/storage/shard/shared-memory.ts';
 import { UnsaidChanges } from './unsaid-changes.ts';
+
+// Commands run synchronously here, so they cannot wait for code.
+await SEARCH_CODE.load();
 
 export interface InProcessOptions {
   shards?: number;
@@ -468,7 +472,8 @@ export class InProcess {
     // An earlier command that sent a request to the acceptor leaves the session parked.
     const wasParked = session.parked;
     this.dispatcher.dispatch(session, this.args);
-    if (session.parked && !wasParked && COMMANDS.byId[session.lastCommand]?.payloadArg > 0) this.finishSteps(session);
+    const last = COMMANDS.byId[session.lastCommand];
+    if (session.parked && !wasParked && (last?.payloadArg > 0 || last?.hasSteps)) this.finishSteps(session);
     if (session.lastCommand >= 0) this.unsaid.afterCommand(COMMANDS.byId[session.lastCommand], this.args);
     this.executor.batch.clear();
     const out = this.reply.buf.subarray(start, this.reply.pos);
@@ -476,7 +481,7 @@ export class InProcess {
     return out;
   }
 
-  /** RESTORE reads a long payload over several iterations of the event loop. */
+  /** A command with steps or a long payload runs over several iterations of the event loop. */
   private finishSteps(session: Session): void {
     const { peer } = session;
     const complete = (bytes: Buffer): void => {

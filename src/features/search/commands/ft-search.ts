@@ -1,0 +1,133 @@
+/** FT.SEARCH. */
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { type IndexDefinition, MAX_FIELDS } from '../definitions/schema.ts';
+import { bestHits, type HitContents, type HitOrder, type RankedHit } from '../query/find-hits.ts';
+import { fieldToLoad, type LoadedField, numberText } from '../query/load-fields.ts';
+import { parseQuery } from '../query/parse-query.ts';
+import { QueryOptions } from '../query/query-options.ts';
+import type { Query } from '../query/syntax.ts';
+import { MAX_RESULTS, NO_LATCH, type SearchCall, type Steps } from '../search-call.ts';
+import { notSupported, SearchError, shown } from '../search-error.ts';
+import { Words } from '../words.ts';
+
+const MISSING_OPTIONS = [
+  ...['FILTER', 'GEOFILTER', 'SLOP', 'INORDER', 'HIGHLIGHT', 'SUMMARIZE', 'EXPANDER', 'EXPLAINSCORE'],
+  ...['PAYLOAD', 'WITHPAYLOADS', 'NOSTOPWORDS'],
+];
+const HITS_PER_STEP = 256;
+
+class SearchRequest extends QueryOptions {
+  hasContent = true;
+  withScores = false;
+  withSortKeys = false;
+  /** It is null for all fields. */
+  returned: LoadedField[] | null = null;
+  sortBy: string | null = null;
+  isDescending = false;
+  offset = 0;
+  limit = 10;
+
+  constructor(words: Words, index: IndexDefinition) {
+    super();
+    while (!words.isDone) if (!this.take(words)) this.takeOwn(words, index);
+    if (this.returned?.length === 0) this.hasContent = false;
+    if (this.offset + this.limit > MAX_RESULTS) throw new SearchError(`LIMIT exceeds maximum of ${MAX_RESULTS}`);
+  }
+
+  private takeOwn(words: Words, index: IndexDefinition): void {
+    if (words.takes('NOCONTENT')) this.hasContent = false;
+    else if (words.takes('WITHSCORES')) this.withScores = true;
+    else if (words.takes('WITHSORTKEYS')) this.withSortKeys = true;
+    else if (words.takes('INKEYS')) this.inKeys = words.list('INKEYS');
+    else if (words.takes('INFIELDS')) this.inFields = words.list('INFIELDS');
+    else if (words.takes('RETURN')) this.returned = returnedFields(new Words(words.list('RETURN')), index);
+    else if (words.takes('LIMIT')) [this.offset, this.limit] = [words.count('LIMIT'), words.count('LIMIT')];
+    else if (words.takes('SORTBY')) {
+      this.sortBy = words.next('SORTBY').replace(/^@/, '');
+      this.isDescending = !words.takes('ASC') && words.takes('DESC');
+      // The count is always exact.
+      words.takes('WITHCOUNT');
+    } else throw MISSING_OPTIONS.includes(words.keyword) ? notSupported(words.keyword) : words.unknown();
+  }
+
+  order(index: IndexDefinition, query: Query): HitOrder | null {
+    const { sortBy, isDescending } = this;
+    if (sortBy === null) return null;
+    const by = query.distances[query.distanceNames.indexOf(sortBy)] ?? index.field(sortBy);
+    if (by === undefined) throw new SearchError(`Property \`${shown(sortBy)}\` not loaded nor in schema`);
+    return { by, isDescending };
+  }
+
+  contents(index: IndexDefinition): HitContents {
+    const { hasContent, returned, sortBy, withScores } = this;
+    const loadsAll = hasContent && returned === null;
+    const sorted = loadsAll && sortBy !== null ? [fieldToLoad(index, sortBy)] : [];
+    return { fields: hasContent ? (returned ?? sorted) : [], loadsAll, withScores, omitsDistances: !loadsAll };
+  }
+}
+
+function returnedFields(words: Words, index: IndexDefinition): LoadedField[] {
+  const fields: LoadedField[] = [];
+  while (!words.isDone) {
+    if (fields.length === MAX_FIELDS) throw new SearchError(`ERR RETURN can have at most ${MAX_FIELDS} fields`);
+    const source = words.next('RETURN');
+    fields.push(fieldToLoad(index, source, words.takes('AS') ? words.next('RETURN') : source));
+  }
+  return fields;
+}
+
+export function* ftSearch(call: SearchCall): Steps {
+  const { words, index, reply } = call;
+  const text = words.next('the query');
+  const request = new SearchRequest(words, index);
+  const query = parseQuery(text, index, request);
+  const count = request.limit === 0 ? 0 : request.offset + request.limit;
+  const best = yield* bestHits(call, query, request.contents(index), request.order(index, query), count);
+  const hits = best.hits.slice(request.offset);
+  if (reply.resp === 3) {
+    reply.map(5);
+    reply.simple('attributes');
+    reply.emptyArray();
+    for (const word of ['format', 'STRING', 'results']) reply.simple(word);
+    reply.array(hits.length);
+  } else {
+    reply.array(1 + hits.length * (1 + +request.withScores + +request.withSortKeys + +request.hasContent));
+    reply.integer(best.total);
+  }
+  for (const [i, hit] of hits.entries()) {
+    if (i % HITS_PER_STEP === 0) yield NO_LATCH;
+    replyHit(reply, hit, request);
+  }
+  if (reply.resp === 2) return;
+  reply.simple('total_results');
+  reply.integer(best.total);
+  reply.simple('warning');
+  reply.emptyArray();
+}
+
+function replyHit(reply: ReplyWriter, hit: RankedHit, { withScores, withSortKeys, hasContent }: SearchRequest): void {
+  const isMap = reply.resp === 3;
+  const label = (name: string): void => (isMap ? reply.simple(name) : undefined);
+  if (isMap) reply.map(2 + +withScores + +withSortKeys + +hasContent);
+  label('id');
+  reply.bulkText(hit.key);
+  if (withScores) {
+    label('score');
+    reply.double(hit.score);
+  }
+  if (withSortKeys) {
+    label('sortkey');
+    if (hit.sortKey === null) reply.null();
+    else reply.bulkText(typeof hit.sortKey === 'number' ? `#${numberText(hit.sortKey, 17)}` : `$${hit.sortKey}`);
+  }
+  if (hasContent) {
+    label('extra_attributes');
+    reply.map(hit.fields.size);
+    for (const [name, value] of hit.fields) {
+      reply.bulkText(name);
+      reply.bulkText(value);
+    }
+  }
+  label('values');
+  if (isMap) reply.emptyArray();
+}

@@ -1,0 +1,84 @@
+/** What FT.CREATE and FT.DROPINDEX do with the parts of an index. */
+import { KEY_USE } from '../../../engine/acl/selector.ts';
+import type { CommandContext } from '../../../engine/api/command-context.ts';
+import { ERR } from '../../../engine/api/errors.ts';
+import { COUNTER } from '../../../engine/stats/server-counters.ts';
+import { GENERIC_EVENT } from '../../../storage/keyspace/key-events.ts';
+import { catalogOf } from '../definitions/catalog.ts';
+import { type IndexPart, PART, PART_STATE } from '../index/index-part.ts';
+import { typeOfKeys } from '../index/key-reader.ts';
+import { indexesOf } from '../index/shard-indexes.ts';
+import { currentPart, nextStep } from '../query/open-part.ts';
+import { checkAllShards, IndexReplaced, SearchCall, type Steps } from '../search-call.ts';
+import { SearchError } from '../search-error.ts';
+import { Words } from '../words.ts';
+
+const KEYS_PER_STEP = 8;
+const DELETED_PER_STEP = 128;
+const RECORD_BYTES = 64;
+
+/** Reads the keys that have changed so far, in all shards. */
+export function* takeChangedKeys(ctx: CommandContext): Steps {
+  for (const ks of ctx.spaces) {
+    const indexes = indexesOf(ks, ctx.scripting!.store);
+    for (const { end } = indexes.keys; !indexes.keys.hasTaken(end); ) {
+      yield ks.shard;
+      indexes.follow();
+      for (let i = 0; i < KEYS_PER_STEP && indexes.keys.pending > 0; i++) indexes.takeChangedKey(ctx.nowMs);
+    }
+  }
+}
+
+/** Lets `create` store the definition of an index, whose parts then begin empty and complete (SKIPINITIALSCAN). All latches must be held. */
+export function createEmpty(ctx: CommandContext, name: string, create: () => void): void {
+  const { store } = ctx.scripting!;
+  const all = ctx.spaces.map((ks) => indexesOf(ks, store));
+  for (const indexes of all) {
+    indexes.follow();
+    while (indexes.keys.pending > 0) indexes.takeChangedKey(ctx.nowMs);
+  }
+  create();
+  for (const indexes of all) {
+    indexes.follow();
+    indexes.part(catalogOf(store).entries.get(name)!.id)?.set(PART.state, PART_STATE.ready);
+  }
+}
+
+/** Deletes the keys of the documents of an index, if it exists, each with a record of its own. Throws SearchError. */
+export function* deleteDocuments(ctx: CommandContext, name: string): Steps {
+  const { user, server } = ctx.session!;
+  checkAllShards(ctx);
+  if (!user.isUnrestricted && !user.selectors.some((one) => one.allowsEveryKey(KEY_USE.write)))
+    throw new SearchError('NOPERM DD needs the right to write all keys');
+  const entry = catalogOf(ctx.scripting!.store).find(name);
+  if (entry === undefined) return;
+  if (ctx.db !== 0) throw new SearchError('ERR DD works only in database 0');
+  const call = new SearchCall(ctx, new Words([]), entry.index, entry.id, () => server.uptimeMs());
+  try {
+    for (let shard = 0; shard < ctx.shards; shard++) {
+      let part = yield* currentPart(call, shard);
+      for (let number = 0, end = part.get(PART.end); number < end; number++) {
+        if (number % DELETED_PER_STEP === 0) part = yield* nextStep(call, shard);
+        if (part.documentAt(number) !== 0) deleteKey(ctx, part, part.documentAt(number));
+      }
+    }
+  } catch (error) {
+    throw error instanceof IndexReplaced
+      ? new SearchError('TRYAGAIN The index was changed while it was dropped')
+      : error;
+  }
+}
+
+function deleteKey(ctx: CommandContext, part: IndexPart, doc: number): void {
+  const { ks, docs } = part.tools;
+  const entry = part.entryOf(doc);
+  if (entry === 0 || ks.typeOf(entry) !== typeOfKeys(part.index)) return;
+  const { buf, start, end } = docs.keyOf(doc);
+  if (!ctx.records.hasCapacity(ks.shard, end - start + RECORD_BYTES, true)) throw new SearchError(ERR.JOURNAL_FULL);
+  const record = ctx.recordOnEntry(ks, 0, entry, 2);
+  record.argText('DEL');
+  record.arg(buf, start, end);
+  ctx.signalKeyEvent(ks, 0, buf, start, end, GENERIC_EVENT.del);
+  ks.remove(0, entry);
+  ctx.counters[COUNTER.changes]++;
+}

@@ -1,0 +1,105 @@
+/**
+ * The indexes and their aliases, as one thread sees them. Each index is one definition of the shared store (src/storage/keyspace/definitions.ts),
+ * whose records are its FT.CREATE and an FT.ALIASADD for each alias.
+ */
+import { createHash } from 'node:crypto';
+import type { ScriptStore } from '../../../engine/scripting/script-store.ts';
+import type { Definition } from '../../../storage/keyspace/definitions.ts';
+import { SearchError } from '../search-error.ts';
+import { IndexDefinition } from './schema.ts';
+
+const NAME_PREFIX = 'search:';
+
+export interface CatalogEntry {
+  readonly index: IndexDefinition;
+  /** It follows from the words of the index, so all threads agree on it, and FT.ALTER changes it. */
+  readonly id: number;
+  readonly aliases: readonly string[];
+}
+
+const catalogs = new WeakMap<ScriptStore, Catalog>();
+
+/** Returns the present catalog. Only under a latch does it stay that of the server. */
+export function catalogOf(store: ScriptStore): Catalog {
+  let catalog = catalogs.get(store);
+  if (catalog === undefined) catalogs.set(store, (catalog = new Catalog(store)));
+  catalog.refresh();
+  return catalog;
+}
+
+export class Catalog {
+  /** The indexes by name. The map is replaced with each change. */
+  entries: ReadonlyMap<string, CatalogEntry> = new Map();
+  /** The sum of all ids, by which a shard knows quickly whether it has the right parts. */
+  signature = 0;
+  /** Why definitions of a file cannot be used, by the name of the index. A later version may have written them. */
+  readonly errors = new Map<string, string>();
+  private readonly store: ScriptStore;
+  private readonly parsed = new WeakMap<Definition, CatalogEntry>();
+  private readonly byAlias = new Map<string, CatalogEntry>();
+  private changes = -1;
+
+  constructor(store: ScriptStore) {
+    this.store = store;
+  }
+
+  refresh(): void {
+    const { store } = this;
+    store.sync();
+    if (store.definitionChanges === this.changes) return;
+    this.changes = store.definitionChanges;
+    const entries = new Map<string, CatalogEntry>();
+    this.byAlias.clear();
+    this.errors.clear();
+    this.signature = 0;
+    for (const [name, definition] of store.definitions) {
+      const entry = name.startsWith(NAME_PREFIX) ? this.entryOf(definition) : null;
+      if (entry === null) continue;
+      entries.set(entry.index.name, entry);
+      for (const alias of entry.aliases) this.byAlias.set(alias, entry);
+      this.signature = (this.signature + entry.id) % 2 ** 52;
+    }
+    this.entries = entries;
+  }
+
+  private entryOf(definition: Definition): CatalogEntry | null {
+    const known = this.parsed.get(definition);
+    if (known !== undefined) return known;
+    const [words, ...aliasRecords] = definition.records;
+    try {
+      const id = createHash('sha1').update(JSON.stringify(words)).digest().readUIntLE(0, 6) + 1;
+      const entry = { index: new IndexDefinition(words), id, aliases: aliasRecords.map((record) => record[1]) };
+      this.parsed.set(definition, entry);
+      return entry;
+    } catch (error) {
+      if (!(error instanceof SearchError)) throw error;
+      this.errors.set(definition.name.slice(NAME_PREFIX.length), error.message);
+      return null;
+    }
+  }
+
+  /** Finds an index by its name or an alias. Throws SearchError if its definition cannot be used. */
+  find(name: string): CatalogEntry | undefined {
+    const error = this.errors.get(name);
+    if (error !== undefined) throw new SearchError(`ERR this version cannot use the definition of the index: ${error}`);
+    return this.entries.get(name) ?? this.byAlias.get(name);
+  }
+
+  withAlias(alias: string): CatalogEntry | undefined {
+    return this.byAlias.get(alias);
+  }
+
+  /** Stores an index with the words of its FT.CREATE. Throws SearchError if there is no room. */
+  put(words: readonly string[], aliases: readonly string[]): void {
+    const name = NAME_PREFIX + words[1];
+    const records = [words, ...aliases.map((alias) => ['FT.ALIASADD', alias, words[1]])];
+    if (!this.store.putDefinition(name, { name, records }))
+      throw new SearchError('OOM there is no room for the definition of the index');
+    this.refresh();
+  }
+
+  remove(name: string): void {
+    this.store.putDefinition(NAME_PREFIX + name, null);
+    this.refresh();
+  }
+}

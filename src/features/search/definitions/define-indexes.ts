@@ -1,0 +1,163 @@
+/**
+ * The commands that change definitions. They run under all latches and are recorded in all journals as one transaction; a replay uses the
+ * records of shard 0 only. A replay may meet what it is about to create (DEBUG RELOAD), so it replaces and never refuses.
+ */
+import type { CommandContext } from '../../../engine/api/command-context.ts';
+import { resultOfSteps, type Steps } from '../../../engine/api/command-steps.ts';
+import type { DataHandler } from '../../../engine/api/spec.ts';
+import type { Args } from '../../../resp/args.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { checkAllShards, loadedCode, replyingErrors } from '../search-call.ts';
+import { SearchError } from '../search-error.ts';
+import { textsOf, Words } from '../words.ts';
+import { type Catalog, type CatalogEntry, catalogOf } from './catalog.ts';
+import { IndexDefinition } from './schema.ts';
+
+/** Each thread keeps all definitions in its heap. */
+const MAX_INDEXES = 1000;
+const MAX_ALIASES = 64;
+const MAX_NAME_BYTES = 1024;
+const MAX_DEFINITION_BYTES = 128 * 1024;
+const MAX_CATALOG_BYTES = 8 * 2 ** 20;
+const UNKNOWN_INDEX = 'Unknown index name';
+
+/** Changes the catalog, and returns the record of that, or null if nothing has changed. */
+type Change = (ctx: CommandContext, catalog: Catalog, texts: string[]) => readonly string[] | null;
+
+function changing(change: Change): DataHandler {
+  return replyingErrors((ctx, args, reply) => {
+    if (ctx.replaysRecords && ctx.held[0] !== 0) return reply.ok();
+    if (!ctx.isRecord) checkAllShards(ctx);
+    const record = change(ctx, catalogOf(ctx.scripting!.store), textsOf(args));
+    if (record !== null) {
+      const effect = ctx.effectInAll(0, record.length);
+      for (const word of record) effect.argText(word);
+      ctx.dirty++;
+    }
+    reply.ok();
+  });
+}
+
+function existing(catalog: Catalog, name: string): CatalogEntry {
+  const entry = catalog.find(name);
+  if (entry === undefined) throw new SearchError(UNKNOWN_INDEX);
+  return entry;
+}
+
+/** Checks the limits for a client's new name and words. */
+function checkSize(ctx: CommandContext, name: string, words: readonly string[]): void {
+  if (ctx.isRecord) return;
+  if (name.length > MAX_NAME_BYTES) throw new SearchError(`ERR a name can have at most ${MAX_NAME_BYTES} bytes`);
+  if (words.reduce((bytes, word) => bytes + word.length + 4, 0) > MAX_DEFINITION_BYTES)
+    throw new SearchError(`ERR the definition of an index can have at most ${MAX_DEFINITION_BYTES} bytes`);
+  if (ctx.scripting!.store.definitionBytes > MAX_CATALOG_BYTES)
+    throw new SearchError('OOM there is no room for the definition of the index');
+}
+
+export const ftCreate = changing((ctx, catalog, [, ...rest]) => {
+  if (ctx.db !== 0) throw new SearchError('Cannot create index on db != 0');
+  const words = ['FT.CREATE', ...rest];
+  checkSize(ctx, words[1], words);
+  if (!ctx.replaysRecords && catalog.find(words[1]) !== undefined) throw new SearchError('Index already exists');
+  if (!ctx.isRecord && catalog.entries.size >= MAX_INDEXES)
+    throw new SearchError(`ERR there can be at most ${MAX_INDEXES} indexes`);
+  const { skipsInitialScan } = new IndexDefinition(words);
+  const create = (): void => catalog.put(words, []);
+  if (skipsInitialScan && !ctx.isRecord) loadedCode().createEmpty(ctx, words[1], create);
+  else create();
+  return words;
+});
+
+/** An index that skips the keys so far must not get those whose changes still wait. Most of them are read here, outside of the last step. */
+export function* createSteps(ctx: CommandContext): Steps<true> {
+  yield* loadedCode().takeChangedKeys(ctx);
+  return true;
+}
+
+export const ftAlter = changing((ctx, catalog, texts) => {
+  const { index, aliases } = existing(catalog, texts[1]);
+  const rest = new Words(texts, 2);
+  if (rest.takes('SKIPINITIALSCAN')) throw new SearchError('ERR SKIPINITIALSCAN is not supported in FT.ALTER');
+  if (!rest.takes('SCHEMA') || !rest.takes('ADD')) throw new SearchError('ALTER must be followed by SCHEMA ADD');
+  const words = [...index.words, ...texts.slice(4)];
+  checkSize(ctx, index.name, words);
+  // The new words must be fields by themselves, and not further options of the last field.
+  const added = new IndexDefinition(['FT.CREATE', '', 'SCHEMA', ...texts.slice(4)]).fields.length;
+  if (new IndexDefinition(words).fields.length !== index.fields.length + added)
+    throw new SearchError('ERR the name of a field cannot be that of an option');
+  catalog.put(words, aliases);
+  return ['FT.ALTER', index.name, ...texts.slice(2)];
+});
+
+function deletesDocuments(args: Args): boolean {
+  return args.count === 3 && args.equalsIgnoreCase(2, 'dd');
+}
+
+/** Deletes the documents for DD. Returns the error, or null. */
+export function* dropSteps(ctx: CommandContext, args: Args): Steps<string | null> {
+  try {
+    if (deletesDocuments(args)) yield* loadedCode().deleteDocuments(ctx, args.textPrefix(1));
+    return null;
+  } catch (error) {
+    if (error instanceof SearchError) return error.message;
+    throw error;
+  }
+}
+
+export const ftDropindex = changing((ctx, catalog, texts) => {
+  if (texts.length > 2 && !deletesDocuments(ctx.args)) throw new Words(texts, texts.length - 1).unknown();
+  const name = catalog.errors.has(texts[1]) ? texts[1] : catalog.find(texts[1])?.index.name;
+  if (name === undefined && ctx.replaysRecords) return null;
+  if (name === undefined) throw new SearchError(UNKNOWN_INDEX);
+  // The deletions have records of their own.
+  const error = ctx.isRecord ? null : resultOfSteps(ctx, () => dropSteps(ctx, ctx.args));
+  if (error !== null) {
+    // In a batch, some keys may be deleted. Their records stand for the command.
+    ctx.hasExplicitEffects = true;
+    throw new SearchError(error);
+  }
+  catalog.remove(name);
+  return ['FT.DROPINDEX', name];
+});
+
+function removeAlias(catalog: Catalog, alias: string): boolean {
+  const entry = catalog.withAlias(alias);
+  if (entry === undefined) return false;
+  catalog.put(
+    entry.index.words,
+    entry.aliases.filter((one) => one !== alias),
+  );
+  return true;
+}
+
+function setAlias(ctx: CommandContext, catalog: Catalog, [, alias, name]: string[]): string[] {
+  const entry = catalog.entries.get(name);
+  if (entry === undefined) throw new SearchError(`${UNKNOWN_INDEX} (or name is an alias itself)`);
+  checkSize(ctx, alias, []);
+  const others = entry.aliases.filter((one) => one !== alias);
+  if (!ctx.isRecord && catalog.entries.has(alias)) throw new SearchError('Alias conflicts with an existing index name');
+  if (!ctx.isRecord && others.length >= MAX_ALIASES)
+    throw new SearchError(`ERR an index can have at most ${MAX_ALIASES} aliases`);
+  removeAlias(catalog, alias);
+  catalog.put(entry.index.words, [...others, alias]);
+  return ['FT.ALIASUPDATE', alias, name];
+}
+
+export const ftAliasupdate = changing(setAlias);
+
+export const ftAliasadd = changing((ctx, catalog, texts) => {
+  if (!ctx.replaysRecords && catalog.withAlias(texts[1]) !== undefined) throw new SearchError('Alias already exists');
+  return setAlias(ctx, catalog, texts);
+});
+
+export const ftAliasdel = changing((ctx, catalog, [, alias]) => {
+  if (!removeAlias(catalog, alias) && !ctx.replaysRecords) throw new SearchError('Alias does not exist');
+  return ['FT.ALIASDEL', alias];
+});
+
+export function ftList(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
+  const catalog = catalogOf(ctx.scripting!.store);
+  const names = [...catalog.entries.keys(), ...catalog.errors.keys()].sort();
+  reply.set(names.length);
+  for (const name of names) reply.bulkText(name);
+}

@@ -1,0 +1,204 @@
+/** The definition of an index, and how it is read from the arguments of FT.CREATE. All texts are latin1. */
+import { JsonError } from '../../json/json-error.ts';
+import { parsePath } from '../../json/path/parse-path.ts';
+import type { Path } from '../../json/path/path-syntax.ts';
+import { MAX_DIMENSIONS, METRICS, type Metric, type NumberType } from '../../vectors/distances.ts';
+import { notSupported, SearchError, shown } from '../search-error.ts';
+import { numberOf, Words } from '../words.ts';
+
+export const MAX_FIELDS = 1024;
+/** Each write of a hash or a document is compared with the prefixes of all indexes. */
+const MAX_PREFIXES = 128;
+const FIELD_TYPES = ['TEXT', 'TAG', 'NUMERIC', 'GEO', 'VECTOR'] as const;
+export type FieldType = (typeof FIELD_TYPES)[number];
+
+const DEFAULT_STOP_WORDS: ReadonlySet<string> = new Set(
+  'a an and are as at be but by for if in into is it no not of on or such that the their then there these they this to was will with'.split(
+    ' ',
+  ),
+);
+/** These options of FT.CREATE would change results. */
+const MISSING_OPTIONS = [
+  'FILTER',
+  'LANGUAGE_FIELD',
+  'SCORE_FIELD',
+  'PAYLOAD_FIELD',
+  'NOFIELDS',
+  'NOFREQS',
+  'NOOFFSETS',
+];
+/** These attributes tune a graph or an allocation. An exact search has nothing to tune. */
+const VECTOR_HINTS = ['INITIAL_CAP', 'BLOCK_SIZE', 'M', 'EF_CONSTRUCTION', 'EF_RUNTIME', 'EPSILON'];
+
+export interface VectorOptions {
+  readonly algorithm: 'FLAT' | 'HNSW';
+  readonly numberType: NumberType;
+  readonly dimensions: number;
+  readonly metric: Metric;
+}
+
+export class Field {
+  /** Its position in the schema. */
+  readonly number: number;
+  /** The field of the hash, or the JSON path. */
+  readonly path: string;
+  /** The name in queries. */
+  readonly name: string;
+  readonly type: FieldType;
+  jsonPath: Path | null = null;
+  weight = 1;
+  /** The character between tags. It is empty if a string is one tag. */
+  separator = '';
+  vector: VectorOptions | null = null;
+  /** The options without a value, in capitals, such as NOSTEM and SORTABLE. */
+  readonly flags = new Set<string>();
+
+  constructor(number: number, path: string, name: string, type: FieldType) {
+    this.number = number;
+    this.path = path;
+    this.name = name;
+    this.type = type;
+  }
+
+  get isSortable(): boolean {
+    return this.flags.has('SORTABLE');
+  }
+}
+
+export class IndexDefinition {
+  readonly name: string;
+  /** The words of the FT.CREATE that makes this index, with the fields of FT.ALTER. */
+  readonly words: readonly string[];
+  readonly fields: Field[] = [];
+  isJson = false;
+  prefixes: readonly string[] = [''];
+  stopWords = DEFAULT_STOP_WORDS;
+  /** The score of each document, by which that of a hit is multiplied. */
+  score = 1;
+  /** The index is dropped when it was not used for this long. It is 0 for an index that stays. */
+  temporarySeconds = 0;
+  skipsInitialScan = false;
+  private readonly byName = new Map<string, Field>();
+
+  /** Throws SearchError if the words are wrong. */
+  constructor(words: readonly string[]) {
+    this.name = words[1];
+    this.words = words;
+    const rest = new Words(words, 2);
+    while (!rest.takes('SCHEMA')) this.readOption(rest);
+    if (rest.isDone) throw new SearchError('Fields arguments are missing');
+    while (!rest.isDone) this.readField(rest);
+  }
+
+  field(name: string): Field | undefined {
+    return this.byName.get(name);
+  }
+
+  get hasOwnStopWords(): boolean {
+    return this.stopWords !== DEFAULT_STOP_WORDS;
+  }
+
+  private readOption(words: Words): void {
+    if (words.isDone) throw new SearchError('No schema found');
+    if (MISSING_OPTIONS.includes(words.keyword)) throw notSupported(words.keyword);
+    if (words.takes('ON')) this.isJson = words.choice('ON', ['HASH', 'JSON']) === 'JSON';
+    else if (words.takes('PREFIX')) this.readPrefixes(words.list('PREFIX'));
+    else if (words.takes('STOPWORDS')) this.stopWords = new Set(words.list('STOPWORDS').map(lowerCase));
+    else if (words.takes('TEMPORARY')) this.temporarySeconds = words.count('TEMPORARY');
+    else if (words.takes('SKIPINITIALSCAN')) this.skipsInitialScan = true;
+    else if (words.takes('LANGUAGE')) takeLanguage(words);
+    else if (words.takes('SCORE')) this.score = words.number('SCORE');
+    else if (!words.takes('MAXTEXTFIELDS') && !words.takes('NOHL')) throw words.unknown();
+    if (!(this.score >= 0 && this.score <= 1)) throw new SearchError('Invalid score');
+  }
+
+  private readPrefixes(prefixes: string[]): void {
+    if (prefixes.length > MAX_PREFIXES) throw new SearchError(`ERR an index can have at most ${MAX_PREFIXES} prefixes`);
+    if (prefixes.length > 0) this.prefixes = prefixes;
+  }
+
+  private readField(words: Words): void {
+    if (this.fields.length === MAX_FIELDS) throw new SearchError(`Schema is limited to ${MAX_FIELDS} fields`);
+    const path = words.next('SCHEMA');
+    const name = words.takes('AS') ? words.next('AS') : path;
+    if (this.byName.has(name)) throw new SearchError(`Duplicate field in schema - ${shown(name)}`);
+    if (words.keyword === 'GEOSHAPE') throw notSupported('GEOSHAPE');
+    const type = FIELD_TYPES.find((one) => words.takes(one));
+    if (type === undefined) throw new SearchError(`Invalid field type for field \`${shown(name)}\``);
+    const field = new Field(this.fields.length, path, name, type);
+    if (this.isJson) field.jsonPath = jsonPathOf(path);
+    if (type === 'TAG' && !this.isJson) field.separator = ',';
+    if (type === 'VECTOR') field.vector = readVectorOptions(words);
+    while (readFieldOption(field, words));
+    this.fields.push(field);
+    this.byName.set(name, field);
+  }
+}
+
+const FLAGS: Readonly<Record<FieldType, readonly string[]>> = {
+  TEXT: ['NOSTEM', 'WITHSUFFIXTRIE', 'INDEXEMPTY', 'INDEXMISSING', 'SORTABLE', 'UNF', 'NOINDEX'],
+  TAG: ['CASESENSITIVE', 'WITHSUFFIXTRIE', 'INDEXEMPTY', 'INDEXMISSING', 'SORTABLE', 'UNF', 'NOINDEX'],
+  NUMERIC: ['INDEXMISSING', 'SORTABLE', 'UNF', 'NOINDEX'],
+  GEO: ['INDEXMISSING', 'SORTABLE', 'UNF', 'NOINDEX'],
+  VECTOR: ['INDEXMISSING'],
+};
+
+/** Returns false if the next word is no option of this field. */
+function readFieldOption(field: Field, words: Words): boolean {
+  const flag = FLAGS[field.type].find((one) => words.takes(one));
+  if (flag !== undefined) field.flags.add(flag);
+  else if (field.type === 'TEXT' && words.takes('PHONETIC')) throw notSupported('PHONETIC');
+  else if (field.type === 'TEXT' && words.takes('WEIGHT')) {
+    field.weight = words.number('WEIGHT');
+    if (!(field.weight >= 0 && field.weight <= 1e9)) throw new SearchError('Bad arguments for WEIGHT: Out of range');
+  } else if (field.type === 'TAG' && words.takes('SEPARATOR')) {
+    field.separator = words.next('SEPARATOR');
+    if (field.separator.length !== 1)
+      throw new SearchError(`Tag separator must be a single character. Got \`${shown(field.separator)}\``);
+  } else return false;
+  return true;
+}
+
+function readVectorOptions(words: Words): VectorOptions {
+  const algorithm = words.choice('vector similarity algorithm', ['FLAT', 'HNSW']);
+  const attributes = new Words(words.list('vector similarity number of parameters'));
+  let numberType: NumberType | null = null;
+  let metric: Metric | null = null;
+  let dimensions = -1;
+  while (!attributes.isDone) {
+    if (attributes.takes('TYPE'))
+      numberType = attributes.choice<NumberType>('vector similarity TYPE', ['FLOAT32', 'FLOAT64']);
+    else if (attributes.takes('DIM')) dimensions = attributes.count('vector similarity DIM');
+    else if (attributes.takes('DISTANCE_METRIC')) metric = attributes.choice('vector similarity metric', METRICS);
+    else if (!VECTOR_HINTS.some((hint) => attributes.takes(hint))) throw attributes.unknown();
+    else if (!(numberOf(attributes.next('vector similarity')) >= 0))
+      throw new SearchError('Bad arguments for vector similarity: Could not convert argument to expected type');
+  }
+  if (numberType === null || metric === null || dimensions < 0)
+    throw new SearchError('Missing mandatory parameter: a vector field needs TYPE, DIM and DISTANCE_METRIC');
+  if (dimensions < 1 || dimensions > MAX_DIMENSIONS)
+    throw new SearchError(`Bad arguments for vector similarity DIM: It must be from 1 to ${MAX_DIMENSIONS}`);
+  return { algorithm, numberType, dimensions, metric };
+}
+
+/** Takes the name of a language, which must be English. */
+export function takeLanguage(words: Words): void {
+  if (!words.takes('ENGLISH')) throw notSupported(`the language '${words.next('LANGUAGE')}'`);
+}
+
+/** Throws SearchError if the path is wrong. */
+export function jsonPathOf(path: string): Path {
+  try {
+    return parsePath(Buffer.from(path, 'latin1'), 0, path.length);
+  } catch (error) {
+    throw error instanceof JsonError ? new SearchError(`Invalid JSONPath '${shown(path)}'`) : error;
+  }
+}
+
+/** Returns UTF-8 bytes in lower case. Of bytes that are not UTF-8 only the ASCII letters change. */
+export function lowerCase(text: string): string {
+  if (!/[\x80-\xff]/.test(text)) return text.toLowerCase();
+  const decoded = Buffer.from(text, 'latin1').toString();
+  if (decoded.includes('\ufffd')) return text.replace(/[A-Z]+/g, (letters) => letters.toLowerCase());
+  return Buffer.from(decoded.toLowerCase()).toString('latin1');
+}

@@ -1,0 +1,197 @@
+/**
+ * The terms of one part: words, tags, and marks for missing fields. A term is a handle that stays the same while a document has the term.
+ *
+ *   root   | hash table | tree in the order of the bytes | tree of the words by the hash of their stem |
+ *   term   | hash | key bytes | postings | hash of the stem | key: space in two bytes, then the text |
+ */
+import type { Arena } from '../../../../native-free-shm/arena.ts';
+import { copyInto } from '../../../../native-free-shm/bytes.ts';
+import type { HalfSipHash } from '../../../../native-free-shm/half-siphash.ts';
+import { HashTable } from '../../../../native-free-shm/hash-table.ts';
+import { OrderedTree } from '../../../../native-free-shm/ordered-tree.ts';
+import { Blocks } from './blocks.ts';
+import { TEXT_SPACE } from './contents.ts';
+import { bytesOfText } from './key-reader.ts';
+import { Postings } from './postings.ts';
+import { stemOf } from './tokens.ts';
+
+const ROOT = { table: 0, ordered: 1, stems: 2 } as const;
+const TERM = { hash: 0, keyBytes: 1, postings: 2, stemHash: 3 } as const;
+const KEY_AT = 16;
+const SPACE_BYTES = 2;
+/** The number by which the tree is ordered has this many bytes of the key. */
+const ORDER_BYTES = 6;
+
+export class Dictionary extends Blocks {
+  readonly postings: Postings;
+  private readonly hasher: HalfSipHash;
+  private readonly table: HashTable;
+  private readonly ordered: OrderedTree;
+  private readonly stems: OrderedTree;
+  /** The key that is looked for is key[0, keyBytes). */
+  private key = Buffer.allocUnsafeSlow(256);
+  private keyBytes = 0;
+  private probedTerm = 0;
+
+  constructor(arena: Arena, hasher: HalfSipHash) {
+    super(arena);
+    this.hasher = hasher;
+    this.postings = new Postings(arena);
+    this.table = new HashTable(arena, KEY_AT, KEY_AT);
+    this.ordered = new OrderedTree(arena, {
+      compare: (term) => this.compareWithKey(term, this.word(term, TERM.keyBytes)),
+    });
+    this.stems = new OrderedTree(arena, { compare: (term) => (term >>> 0) - (this.probedTerm >>> 0) });
+  }
+
+  create(): number {
+    const root = this.arena.allocate(12);
+    this.setWord(root, ROOT.table, this.table.create());
+    this.setWord(root, ROOT.ordered, this.ordered.create());
+    this.setWord(root, ROOT.stems, this.stems.create());
+    return root;
+  }
+
+  count(root: number): number {
+    return this.table.count(this.word(root, ROOT.table));
+  }
+
+  /** Returns the term, or 0. */
+  find(root: number, space: number, text: string): number {
+    this.setKey(space, text);
+    const { key, keyBytes } = this;
+    return this.table.find(this.word(root, ROOT.table), this.hasher.hash(key, 0, keyBytes), key, 0, keyBytes);
+  }
+
+  /** Adds a term that is absent. Returns 0 if there is no memory. It must get a document, or be passed to `dropIfUnused`. */
+  add(root: number, space: number, text: string): number {
+    const { arena, ordered, stems, table } = this;
+    const [tableRoot, orderedRoot, stemsRoot] = [ROOT.table, ROOT.ordered, ROOT.stems].map((at) => this.word(root, at));
+    const bytes = KEY_AT + SPACE_BYTES + text.length;
+    const growth =
+      table.growthBytes(tableRoot, 1) + ordered.growthBytes(1, orderedRoot) + stems.growthBytes(1, stemsRoot);
+    if (!arena.reserve(bytes + growth)) return 0;
+    this.setKey(space, text);
+    const term = arena.allocate(bytes);
+    const hash = this.hasher.hash(this.key, 0, this.keyBytes);
+    this.setWord(term, TERM.hash, hash);
+    this.setWord(term, TERM.keyBytes, this.keyBytes);
+    this.setWord(term, TERM.postings, 0);
+    copyInto(this.bufferOf(term), this.startOf(term) + KEY_AT, this.key, 0, this.keyBytes);
+    table.insert(tableRoot, hash, term);
+    ordered.insert(orderedRoot, this.orderOfKey(), term);
+    if (space !== TEXT_SPACE) return term;
+    this.setWord(term, TERM.stemHash, this.hashOfText(stemOf(text)));
+    this.probedTerm = term;
+    stems.insert(stemsRoot, this.word(term, TERM.stemHash), term);
+    return term;
+  }
+
+  dropIfUnused(root: number, term: number): void {
+    if (this.postingsOf(term) !== 0) return;
+    this.setKey(this.spaceOf(term), this.textOf(term));
+    this.table.remove(this.word(root, ROOT.table), this.word(term, TERM.hash), term);
+    this.ordered.remove(this.word(root, ROOT.ordered), this.orderOfKey());
+    this.probedTerm = term;
+    if (this.spaceOf(term) === TEXT_SPACE)
+      this.stems.remove(this.word(root, ROOT.stems), this.word(term, TERM.stemHash));
+    this.arena.release(term);
+  }
+
+  postingsOf(term: number): number {
+    return this.word(term, TERM.postings);
+  }
+
+  setPostings(term: number, set: number): void {
+    this.setWord(term, TERM.postings, set);
+  }
+
+  /** Returns the number of documents that have the term. */
+  documentsOf(term: number): number {
+    return this.postings.count(this.postingsOf(term));
+  }
+
+  spaceOf(term: number): number {
+    return this.bufferOf(term).readUInt16BE(this.startOf(term) + KEY_AT);
+  }
+
+  textOf(term: number): string {
+    const start = this.startOf(term) + KEY_AT;
+    return this.bufferOf(term).toString('latin1', start + SPACE_BYTES, start + this.word(term, TERM.keyBytes));
+  }
+
+  /** Returns the words that have this stem. */
+  withStem(root: number, stem: string): number[] {
+    const { stems } = this;
+    const hash = this.hashOfText(stem);
+    const terms: number[] = [];
+    this.probedTerm = 0;
+    for (
+      let has = stems.seek(this.word(root, ROOT.stems), hash, false);
+      has && stems.key() === hash;
+      has = stems.next()
+    )
+      if (stemOf(this.textOf(stems.entry())) === stem) terms.push(stems.entry());
+    return terms;
+  }
+
+  /** Returns up to `max` terms of a space that begin with `prefix`, in the order of their bytes, from the text `first` on. */
+  withPrefix(root: number, space: number, prefix: string, max: number, first = prefix): number[] {
+    const { ordered } = this;
+    const terms: number[] = [];
+    this.setKey(space, first);
+    let has = ordered.seek(this.word(root, ROOT.ordered), this.orderOfKey(), false);
+    this.setKey(space, prefix);
+    for (; has && terms.length < max; has = ordered.next()) {
+      const term = ordered.entry();
+      if (this.compareWithKey(term, Math.min(this.keyBytes, this.word(term, TERM.keyBytes))) !== 0) break;
+      terms.push(term);
+    }
+    return terms;
+  }
+
+  /** Frees a dictionary that is no longer used, about `budget` buckets or leaves at a time. Returns false when the root is freed, too. */
+  releaseStep(root: number, budget: number): boolean {
+    const releaseTerm = (term: number): void => {
+      this.postings.release(this.postingsOf(term));
+      this.arena.release(term);
+    };
+    for (const at of [ROOT.table, ROOT.ordered, ROOT.stems]) {
+      const part = this.word(root, at);
+      if (part === 0) continue;
+      if (at === ROOT.table ? this.table.releaseStep(part, budget, releaseTerm) : this.stems.releaseStep(part, budget))
+        return true;
+      this.setWord(root, at, 0);
+    }
+    this.arena.release(root);
+    return false;
+  }
+
+  private hashOfText(text: string): number {
+    return this.hasher.hash(bytesOfText(text), 0, text.length) | 0;
+  }
+
+  private setKey(space: number, text: string): void {
+    this.keyBytes = SPACE_BYTES + text.length;
+    if (this.keyBytes > this.key.length) this.key = Buffer.allocUnsafeSlow(2 * this.keyBytes);
+    const { key } = this;
+    key[0] = space >> 8;
+    key[1] = space;
+    for (let i = 0; i < text.length; i++) key[SPACE_BYTES + i] = text.charCodeAt(i);
+  }
+
+  private orderOfKey(): number {
+    let order = 0;
+    for (let i = 0; i < ORDER_BYTES; i++) order = order * 256 + (i < this.keyBytes ? this.key[i] : 0);
+    return order;
+  }
+
+  /** Compares the first `bytes` bytes of a term's key with the key that is looked for. */
+  private compareWithKey(term: number, bytes: number): number {
+    const buf = this.bufferOf(term);
+    const start = this.startOf(term) + KEY_AT;
+    const common = Math.min(bytes, this.keyBytes);
+    for (let i = 0; i < common; i++) if (buf[start + i] !== this.key[i]) return buf[start + i] - this.key[i];
+    return bytes - this.keyBytes;
+  }
+}

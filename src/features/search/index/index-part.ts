@@ -1,0 +1,410 @@
+/**
+ * What one index has in one shard. Its state is a block (PART, PART_F64) in the shard's index arena; each thread has an object of its own over it.
+ * A key keeps its document number while it can be indexed, and numbers are used again. All methods need the shard's latch.
+ *
+ * Invariant 1: the postings of a term have exactly the numbers of the documents whose blocks have the term. The same holds for the trees of
+ *              numbers and of expiry times.
+ * Invariant 2: `reindex` makes the part agree with the present value of a key, and may be repeated. Without memory it removes the document and
+ *              marks the part as incomplete.
+ */
+import { HashTable } from '../../../../native-free-shm/hash-table.ts';
+import { OrderedTree } from '../../../../native-free-shm/ordered-tree.ts';
+import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import { NUMBER_BYTES } from '../../vectors/distances.ts';
+import { VectorRows } from '../../vectors/vector-rows.ts';
+import type { Field, IndexDefinition } from '../definitions/schema.ts';
+import { Blocks } from './blocks.ts';
+import { Contents, LONGITUDE } from './contents.ts';
+import { Dictionary } from './dictionary.ts';
+import { Documents, documentBytes, FAILED, KEY_AT, type Key } from './documents.ts';
+import { BadValue, KeyReader, typeOfKeys } from './key-reader.ts';
+
+export const PART = {
+  next: 0,
+  /** A number that no other part of the shard has had. */
+  serial: 1,
+  /** The hash table of the documents, by key. */
+  keys: 2,
+  /** Two words for each number: the block of its document or 0, and for an unused number the next one plus 1. */
+  slots: 3,
+  /** All numbers are below this one. */
+  end: 4,
+  /** The first unused number plus 1, or 0. */
+  firstFree: 5,
+  documents: 6,
+  dictionary: 7,
+  expiries: 8,
+  /** The cursor of the scan that builds the part. */
+  cursor: 9,
+  state: 10,
+  /** It changes with each change of a document. */
+  changes: 11,
+  /** It changes when a term comes or goes. */
+  termChanges: 12,
+  fieldCount: 13,
+  /** Two words for each field: the root of its tree of numbers, and that of its rows of vectors. Each is 0 until it is needed. */
+  fields: 22,
+} as const;
+export const PART_F64 = { id: 7, totalLength: 8, lastUseMs: 9, postings: 10 } as const;
+export const PART_STATE = { building: 0, ready: 1, incomplete: 2 } as const;
+
+/** `slots` is one block, which limits the documents of a part to 8 million. */
+const MAX_SLOT_WORDS = 2 ** 24 - 2 ** 16;
+const NOTHING = { number: FAILED, length: 0, expiry: 0, numbers: [], terms: [], vectors: [] };
+
+/** The structures that all parts of a shard share in one thread. */
+export class PartTools extends Blocks {
+  readonly ks: Keyspace;
+  readonly docs: Documents;
+  readonly dictionary: Dictionary;
+  readonly table: HashTable;
+  /** Its entries are document numbers plus 1, and `probe` is the one that is looked for. */
+  readonly tree: OrderedTree;
+  readonly rows: VectorRows;
+  probe = 0;
+
+  constructor(ks: Keyspace) {
+    const { arena } = ks.index!;
+    super(arena);
+    this.ks = ks;
+    this.docs = new Documents(arena);
+    this.dictionary = new Dictionary(arena, ks.hasher);
+    this.table = new HashTable(arena, KEY_AT, KEY_AT);
+    this.tree = new OrderedTree(arena, { compare: (entry) => entry - this.probe });
+    this.rows = new VectorRows(arena);
+  }
+
+  /** Returns the block of an empty part, or 0 if there is no memory. */
+  createPart(index: IndexDefinition, id: number, serial: number): number {
+    const bytes = (PART.fields + 2 * index.fields.length) * 4;
+    if (!this.arena.reserve(bytes + 4096)) return 0;
+    const part = this.arena.allocateZeroed(bytes);
+    this.setWord(part, PART.serial, serial);
+    this.setWord(part, PART.keys, this.table.create());
+    this.setWord(part, PART.dictionary, this.dictionary.create());
+    this.setWord(part, PART.expiries, this.tree.create());
+    this.setWord(part, PART.fieldCount, index.fields.length);
+    this.setDouble(part, PART_F64.id, id);
+    return part;
+  }
+
+  /** Frees some of a part that is no longer used. Returns false when all of it is freed. */
+  releaseStep(part: number, budget: number): boolean {
+    const isLeft = (at: number, step: (root: number) => boolean): boolean => {
+      if (this.word(part, at) !== 0 && step(this.word(part, at))) return true;
+      this.setWord(part, at, 0);
+      return false;
+    };
+    const treeStep = (root: number): boolean => this.tree.releaseStep(root, budget);
+    if (isLeft(PART.keys, (root) => this.table.releaseStep(root, budget, (doc) => this.docs.release(doc)))) return true;
+    if (isLeft(PART.dictionary, (root) => this.dictionary.releaseStep(root, budget))) return true;
+    if (isLeft(PART.expiries, treeStep)) return true;
+    for (let at = PART.fields; at < PART.fields + 2 * this.word(part, PART.fieldCount); at += 2)
+      if (isLeft(at, treeStep) || isLeft(at + 1, (root) => this.rows.releaseStep(root, budget))) return true;
+    if (this.word(part, PART.slots) !== 0) this.arena.release(this.word(part, PART.slots));
+    this.arena.release(part);
+    return false;
+  }
+}
+
+export class IndexPart {
+  readonly tools: PartTools;
+  readonly block: number;
+  readonly serial: number;
+  readonly index: IndexDefinition;
+  private readonly prefixes: readonly Buffer[];
+
+  constructor(tools: PartTools, block: number, index: IndexDefinition) {
+    this.tools = tools;
+    this.block = block;
+    this.serial = tools.word(block, PART.serial);
+    this.index = index;
+    this.prefixes = index.prefixes.map((prefix) => Buffer.from(prefix, 'latin1'));
+  }
+
+  /** Returns one of the words of PART. */
+  get(word: number): number {
+    return this.tools.word(this.block, word);
+  }
+
+  set(word: number, value: number): void {
+    this.tools.setWord(this.block, word, value);
+  }
+
+  getDouble(index: number): number {
+    return this.tools.double(this.block, index);
+  }
+
+  /** The number of keys that cannot be indexed. */
+  get failures(): number {
+    return this.tools.table.count(this.get(PART.keys)) - this.get(PART.documents);
+  }
+
+  treeOf(field: number): number {
+    return this.get(PART.fields + 2 * field);
+  }
+
+  rowsOf(field: number): number {
+    return this.get(PART.fields + 2 * field + 1);
+  }
+
+  /** Returns the block of the document with this number, or 0. */
+  documentAt(number: number): number {
+    return number < this.get(PART.end) ? this.tools.word(this.get(PART.slots), 2 * number) : 0;
+  }
+
+  /** Returns the block of a key, which may be a FAILED one, or 0. */
+  find({ hash, buf, start, end }: Key): number {
+    return this.tools.table.find(this.get(PART.keys), hash, buf, start, end);
+  }
+
+  /** Returns the entry of a document's key, or 0. */
+  entryOf(doc: number): number {
+    const { hash, buf, start, end } = this.tools.docs.keyOf(doc);
+    return this.tools.ks.find(0, hash, buf, start, end);
+  }
+
+  covers({ buf, start, end }: Key): boolean {
+    for (const prefix of this.prefixes) {
+      let same = 0;
+      while (same < prefix.length && start + same < end && prefix[same] === buf[start + same]) same++;
+      if (same === prefix.length) return true;
+    }
+    return false;
+  }
+
+  /** Returns a document whose key or field has expired at unix time `nowMs`, or 0. */
+  firstExpired(nowMs: number): number {
+    const { tree } = this.tools;
+    return tree.first(this.get(PART.expiries)) && tree.key() <= nowMs ? this.documentAt(tree.entry() - 1) : 0;
+  }
+
+  /** Reindexes the key of a document. */
+  refresh(doc: number, nowMs: number): void {
+    const { hash, buf, start, end } = this.tools.docs.keyOf(doc);
+    this.reindex({ hash, buf: Buffer.from(buf.subarray(start, end)), start: 0, end: end - start }, nowMs);
+  }
+
+  /** The key must be covered, and its bytes must not be those of a document's block. */
+  reindex(key: Key, nowMs: number): void {
+    const { ks } = this.tools;
+    const entry = ks.find(0, key.hash, key.buf, key.start, key.end);
+    const reader = entry !== 0 && ks.typeOf(entry) === typeOfKeys(this.index) ? new KeyReader(ks, entry, nowMs) : null;
+    const expiry = reader?.nextExpiry() ?? 0;
+    if (reader === null || expiry === 0) return this.remove(this.find(key));
+    let contents: Contents | null = null;
+    try {
+      contents = new Contents(this.index, reader);
+    } catch (error) {
+      if (!(error instanceof BadValue)) throw error;
+    }
+    if (contents === null ? this.putFailed(key) : this.put(key, contents, expiry)) return;
+    this.remove(this.find(key));
+    this.set(PART.state, PART_STATE.incomplete);
+  }
+
+  /** Removes a document, or does nothing for 0. */
+  remove(doc: number): void {
+    if (doc === 0) return;
+    const { tools } = this;
+    const { docs, table, rows } = tools;
+    const number = docs.numberOf(doc);
+    table.remove(this.get(PART.keys), docs.keyOf(doc).hash, doc);
+    if (number !== FAILED) {
+      this.unlink(doc, 0);
+      for (const field of this.index.fields)
+        if (this.rowsOf(field.number) !== 0) rows.delete(this.rowsOf(field.number), number);
+      tools.setWord(this.get(PART.slots), 2 * number, 0);
+      tools.setWord(this.get(PART.slots), 2 * number + 1, this.get(PART.firstFree));
+      this.set(PART.firstFree, number + 1);
+      this.set(PART.documents, this.get(PART.documents) - 1);
+    }
+    docs.release(doc);
+  }
+
+  private putFailed(key: Key): boolean {
+    const { arena, docs, table } = this.tools;
+    this.remove(this.find(key));
+    if (!arena.reserve(documentBytes(key, 0, 0, 0) + table.growthBytes(this.get(PART.keys), 1))) return false;
+    table.insert(this.get(PART.keys), key.hash, docs.create(key, NOTHING));
+    return true;
+  }
+
+  /** Returns false, and changes no document, if there is no memory. */
+  private put(key: Key, contents: Contents, expiry: number): boolean {
+    const { arena, docs, table } = this.tools;
+    let old = this.find(key);
+    if (old !== 0 && docs.numberOf(old) === FAILED) {
+      this.remove(old);
+      old = 0;
+    }
+    const terms: number[] = [];
+    if (!this.addTerms(contents, terms) || !arena.reserve(...this.growthBytes(key, contents, terms))) {
+      for (const term of new Set(terms.filter((_, i) => i % 3 === 0))) this.dropIfUnused(term);
+      return false;
+    }
+    const number = old === 0 ? this.takeNumber() : docs.numberOf(old);
+    const vectors = this.putVectors(number, contents);
+    const doc = docs.create(key, {
+      number,
+      length: contents.length,
+      expiry,
+      numbers: contents.numbers,
+      terms,
+      vectors,
+    });
+    if (old === 0) table.insert(this.get(PART.keys), key.hash, doc);
+    else {
+      table.replace(this.get(PART.keys), key.hash, old, doc);
+      this.unlink(old, doc);
+    }
+    this.link(doc, old);
+    this.tools.setWord(this.get(PART.slots), 2 * number, doc);
+    if (old !== 0) docs.release(old);
+    return true;
+  }
+
+  /** Finds or creates the terms, and appends them to `out` as DocumentParts has them. Returns false if there is no memory. */
+  private addTerms(contents: Contents, out: number[]): boolean {
+    const { dictionary } = this.tools;
+    const root = this.get(PART.dictionary);
+    for (const { space, field, counts } of contents.terms) {
+      for (const [text, count] of counts) {
+        let term = dictionary.find(root, space, text);
+        if (term === 0) {
+          term = dictionary.add(root, space, text);
+          if (term === 0) return false;
+          this.set(PART.termChanges, this.get(PART.termChanges) + 1);
+        }
+        out.push(term, field, count);
+      }
+    }
+    return true;
+  }
+
+  /** Returns what `put` may allocate: the sum, and the largest block. */
+  private growthBytes(key: Key, contents: Contents, terms: readonly number[]): [number, number] {
+    const { dictionary, table, tree } = this.tools;
+    const end = this.get(PART.end) + 1;
+    if (2 * end > MAX_SLOT_WORDS) return [2 ** 40, 2 ** 40];
+    const { numbers, vectors } = contents;
+    const slotsBytes =
+      2 * end > this.tools.capacity(this.get(PART.slots)) ? Math.min(12 * end + 4, 4 * MAX_SLOT_WORDS) : 0;
+    const ownBytes = documentBytes(key, numbers.length / 2, terms.length / 3, vectors.size);
+    let bytes = slotsBytes + ownBytes + table.growthBytes(this.get(PART.keys), 1);
+    bytes += tree.growthBytes(1) + this.numberTreesBytes(numbers);
+    for (let i = 0; i < terms.length; i += 3)
+      bytes += dictionary.postings.growthBytes(dictionary.postingsOf(terms[i]), end);
+    for (const { length } of vectors.values())
+      bytes += VectorRows.createBytes(length) + VectorRows.maxGrowthBytes(length, end) + length * 8;
+    return [bytes, Math.min(bytes, Math.max(slotsBytes, ownBytes, end, 2 ** 20))];
+  }
+
+  private numberTreesBytes(numbers: readonly number[]): number {
+    let bytes = 0;
+    for (let first = 0, end = 0; first < numbers.length; first = end) {
+      const field = numbers[first];
+      while (end < numbers.length && (numbers[end] === field || numbers[end] === LONGITUDE)) end += 2;
+      // The old numbers of the document leave the tree first, so its present shape says nothing.
+      bytes += this.tools.tree.growthBytes((end - first) / 2) + 64;
+    }
+    return bytes;
+  }
+
+  private takeNumber(): number {
+    const { tools } = this;
+    this.set(PART.documents, this.get(PART.documents) + 1);
+    const free = this.get(PART.firstFree) - 1;
+    if (free >= 0) {
+      this.set(PART.firstFree, tools.word(this.get(PART.slots), 2 * free + 1));
+      return free;
+    }
+    const end = this.get(PART.end) + 1;
+    if (2 * end > tools.capacity(this.get(PART.slots)))
+      this.set(PART.slots, tools.resized(this.get(PART.slots), Math.min(3 * end + 1, MAX_SLOT_WORDS)));
+    this.set(PART.end, end);
+    return end - 1;
+  }
+
+  /** Stores the rounded vectors. For JSON it also copies their numbers, because parsing them again would be slow, and returns those blocks. */
+  private putVectors(number: number, contents: Contents): number[] {
+    const { rows } = this.tools;
+    const copies: number[] = [];
+    for (const field of this.index.fields) {
+      if (field.vector === null) continue;
+      const vector = contents.vectors.get(field.number);
+      const at = PART.fields + 2 * field.number + 1;
+      if (vector === undefined) {
+        if (this.get(at) !== 0) rows.delete(this.get(at), number);
+        continue;
+      }
+      if (this.get(at) === 0) this.set(at, rows.create(vector.length, field.vector.metric));
+      rows.set(this.get(at), number, vector);
+      if (this.index.isJson) copies.push(field.number, this.copyOf(field, vector));
+    }
+    return copies;
+  }
+
+  private copyOf(field: Field, vector: Float64Array): number {
+    const { tools } = this;
+    const { numberType } = field.vector!;
+    const block = tools.arena.allocate(vector.length * NUMBER_BYTES[numberType]);
+    const { buffer, byteOffset } = tools.bufferOf(block);
+    const Numbers = numberType === 'FLOAT32' ? Float32Array : Float64Array;
+    new Numbers(buffer as ArrayBuffer, byteOffset + tools.startOf(block), vector.length).set(vector);
+    return block;
+  }
+
+  /** Adds a document to the postings and trees, but not to the postings that its `old` block is in. */
+  private link(doc: number, old: number): void {
+    const { docs, dictionary, tree } = this.tools;
+    const number = docs.numberOf(doc);
+    docs.eachTerm(doc, (term) => {
+      if (old === 0 || !docs.hasTerm(old, term))
+        dictionary.setPostings(term, dictionary.postings.add(dictionary.postingsOf(term), number));
+    });
+    this.eachTreeKey(doc, (at, key) => {
+      if (this.get(at) === 0) this.set(at, tree.create());
+      // An array may have a number twice.
+      const isThere = tree.seek(this.get(at), key, false) && tree.key() === key && tree.entry() === number + 1;
+      if (!isThere) tree.insert(this.get(at), key, number + 1);
+    });
+    this.addToTotals(doc, 1);
+  }
+
+  /** Reverses `link`, but leaves the document in the postings that its `next` block needs. */
+  private unlink(doc: number, next: number): void {
+    const { docs, dictionary, tree } = this.tools;
+    docs.eachTerm(doc, (term) => {
+      if (next !== 0 && docs.hasTerm(next, term)) return;
+      dictionary.setPostings(term, dictionary.postings.remove(dictionary.postingsOf(term), docs.numberOf(doc)));
+      this.dropIfUnused(term);
+    });
+    this.eachTreeKey(doc, (at, key) => void tree.remove(this.get(at), key));
+    this.addToTotals(doc, -1);
+  }
+
+  private dropIfUnused(term: number): void {
+    if (this.tools.dictionary.postingsOf(term) !== 0) return;
+    this.tools.dictionary.dropIfUnused(this.get(PART.dictionary), term);
+    this.set(PART.termChanges, this.get(PART.termChanges) + 1);
+  }
+
+  /** Visits what a document has in trees: the word of PART with the tree, and the key. It sets the probe. */
+  private eachTreeKey(doc: number, visit: (at: number, key: number) => void): void {
+    const { docs } = this.tools;
+    this.tools.probe = docs.numberOf(doc) + 1;
+    if (docs.expiryOf(doc) !== Number.POSITIVE_INFINITY) visit(PART.expiries, docs.expiryOf(doc));
+    for (let at = docs.numbersAt(doc), end = docs.numbersEnd(doc); at < end; at += 2)
+      if (docs.double(doc, at) >= 0) visit(PART.fields + 2 * docs.double(doc, at), docs.double(doc, at + 1));
+  }
+
+  private addToTotals(doc: number, sign: number): void {
+    const { tools, block } = this;
+    const { docs } = tools;
+    const terms = (docs.termsEnd(doc) - docs.termsAt(doc)) / 2;
+    tools.setDouble(block, PART_F64.totalLength, this.getDouble(PART_F64.totalLength) + sign * docs.lengthOf(doc));
+    tools.setDouble(block, PART_F64.postings, this.getDouble(PART_F64.postings) + sign * terms);
+    this.set(PART.changes, this.get(PART.changes) + 1);
+  }
+}

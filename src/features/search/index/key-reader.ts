@@ -1,0 +1,188 @@
+/** Reads the fields of one hash or JSON document, under its shard's latch. All texts are latin1. */
+import { TYPE_HASH } from '../../../storage/keyspace/entry.ts';
+import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import { JsonError } from '../../json/json-error.ts';
+import type { Path } from '../../json/path/path-syntax.ts';
+import { TYPE_JSON } from '../../json/store/documents.ts';
+import type { JsonValue } from '../../json/store/json-value.ts';
+import { selectValues } from '../../json/stored-documents.ts';
+import { NUMBER_BYTES, readVector } from '../../vectors/distances.ts';
+import type { Field, IndexDefinition } from '../definitions/schema.ts';
+import { SearchError } from '../search-error.ts';
+
+/** The values that are indexed become strings, and are worked on under the latch. */
+export const MAX_INDEXED_BYTES = 4 * 2 ** 20;
+/** A longer value cannot be part of a reply. */
+const MAX_LOADED_BYTES = 256 * 2 ** 20;
+/** Each value of an array counts as this many bytes more. */
+const VALUE_BYTES = 16;
+
+/** A value that keeps its document out of the index. */
+export class BadValue extends Error {}
+
+export function typeOfKeys(index: IndexDefinition): number {
+  return index.isJson ? TYPE_JSON : TYPE_HASH;
+}
+
+export class KeyReader {
+  private readonly ks: Keyspace;
+  private readonly entry: number;
+  private readonly nowMs: number;
+  private indexedBytes = 0;
+
+  /** Fields that have expired at unix time `nowMs` are absent. */
+  constructor(ks: Keyspace, entry: number, nowMs: number) {
+    this.ks = ks;
+    this.entry = entry;
+    this.nowMs = nowMs;
+  }
+
+  /** Returns the unix ms at which the key or one of its live fields expires next, or Infinity. Returns 0 if the key is gone by then. */
+  nextExpiry(): number {
+    const { ks, entry, nowMs } = this;
+    const own = ks.expiryOf(entry) < 0 ? Number.POSITIVE_INFINITY : ks.expiryOf(entry);
+    if (own <= nowMs) return 0;
+    if (ks.typeOf(entry) !== TYPE_HASH) return own;
+    const hashes = this.openHash();
+    if (hashes.firstExpiry() > nowMs) return Math.min(own, hashes.firstExpiry());
+    let next = 0;
+    for (hashes.rewind(); hashes.next(); ) {
+      const expiry = hashes.expiryAt(hashes.at);
+      next = Math.min(next || own, expiry < 0 ? own : expiry);
+    }
+    return next;
+  }
+
+  /** Returns the values of a field that is no vector, or null if it is missing. Throws BadValue. */
+  values(field: Field): string[] | null {
+    if (field.jsonPath === null) {
+      const hashes = this.loadHashValue(field.path);
+      if (hashes === null) return null;
+      this.spend(hashes.vEnd - hashes.vStart);
+      return [hashes.vBuf.toString('latin1', hashes.vStart, hashes.vEnd)];
+    }
+    const matches = this.select(field.jsonPath, BadValue);
+    if (matches.length === 0) return null;
+    const texts: string[] = [];
+    const add = (value: JsonValue): void => {
+      if (value.isNull) return;
+      const fits =
+        field.type === 'NUMERIC'
+          ? value.isNumber
+          : value.isString || (field.type === 'TAG' && value.kind === 'boolean');
+      if (!fits) throw new BadValue(`Invalid JSON type: ${value.kind} in the ${field.type} field ${field.name}`);
+      this.spend(value.end - value.start + VALUE_BYTES);
+      texts.push(scalarText(value));
+    };
+    for (const match of matches) {
+      if (match.isArray) eachElement(match, add);
+      else add(match);
+    }
+    return texts;
+  }
+
+  /** Fills `out` with the vector of a field. Returns false if it is missing. Throws BadValue. */
+  vector(field: Field, out: Float64Array): boolean {
+    const { numberType } = field.vector!;
+    const wrong = (): BadValue => new BadValue(`The field ${field.name} is no vector of ${out.length} finite numbers`);
+    if (field.jsonPath === null) {
+      const hashes = this.loadHashValue(field.path);
+      if (hashes === null) return false;
+      const fits = hashes.vEnd - hashes.vStart === out.length * NUMBER_BYTES[numberType];
+      if (!fits || !readVector(hashes.vBuf, hashes.vStart, numberType, out)) throw wrong();
+      return true;
+    }
+    const matches = this.select(field.jsonPath, BadValue);
+    if (matches.length === 0 || (matches.length === 1 && matches[0].isNull)) return false;
+    let count = 0;
+    const add = (value: JsonValue): void => {
+      const number = value.isNumber && count < out.length ? Number(scalarText(value)) : Number.NaN;
+      out[count] = numberType === 'FLOAT32' ? Math.fround(number) : number;
+      if (!Number.isFinite(out[count++])) throw wrong();
+    };
+    if (matches.length === 1 && matches[0].isArray) eachElement(matches[0], add);
+    else matches.forEach(add);
+    if (count !== out.length) throw wrong();
+    return true;
+  }
+
+  /** Returns a field of the hash, or the first match of the JSON path, as a reply shows it. Throws SearchError if it is too long. */
+  text(name: string, jsonPath: Path | null): string | null {
+    if (jsonPath === null) {
+      const hashes = this.loadHashValue(name);
+      return hashes === null ? null : loadedText(hashes.vBuf, hashes.vStart, hashes.vEnd);
+    }
+    const [match] = this.select(jsonPath, SearchError);
+    if (match === undefined) return null;
+    if (match.isString) return scalarText(match);
+    const { buf, start, end } = match.node === 0 && !match.isArray && !match.isObject ? match : match.copy();
+    return loadedText(buf, start, end);
+  }
+
+  eachHashField(visit: (name: string, value: string) => void): void {
+    const hashes = this.openHash();
+    for (hashes.rewind(); hashes.next(); ) {
+      hashes.loadField(hashes.at);
+      const name = loadedText(hashes.fBuf, hashes.fStart, hashes.fEnd);
+      hashes.loadValue(hashes.at);
+      visit(name, loadedText(hashes.vBuf, hashes.vStart, hashes.vEnd));
+    }
+  }
+
+  private spend(bytes: number): void {
+    this.indexedBytes += bytes;
+    if (this.indexedBytes > MAX_INDEXED_BYTES)
+      throw new BadValue(`The indexed fields have more than ${MAX_INDEXED_BYTES} bytes`);
+  }
+
+  private openHash(): Keyspace['values']['hashes'] {
+    const { ks, entry } = this;
+    ks.values.hashes.open(ks.structure(entry), ks.encodingOf(entry), this.nowMs);
+    return ks.values.hashes;
+  }
+
+  /** Returns the hashes with the value in their registers, or null. */
+  private loadHashValue(name: string): Keyspace['values']['hashes'] | null {
+    const hashes = this.openHash();
+    const location = hashes.find(bytesOfText(name), 0, name.length);
+    if (location === 0) return null;
+    hashes.loadValue(location);
+    return hashes;
+  }
+
+  private select(path: Path, Failure: new (message: string) => Error): JsonValue[] {
+    try {
+      return selectValues(this.ks, this.entry, path);
+    } catch (error) {
+      throw error instanceof JsonError ? new Failure(error.message) : error;
+    }
+  }
+}
+
+function eachElement(array: JsonValue, visit: (value: JsonValue) => void): void {
+  try {
+    array.each(visit);
+  } catch (error) {
+    throw error instanceof JsonError ? new BadValue(error.message) : error;
+  }
+}
+
+function scalarText(value: JsonValue): string {
+  if (!value.isString) return loadedText(value.buf, value.start, value.end);
+  const bytes = value.string();
+  return loadedText(bytes, 0, bytes.length);
+}
+
+function loadedText(buf: Buffer, start: number, end: number): string {
+  if (end - start > MAX_LOADED_BYTES) throw new SearchError('ERR a value is too long for the reply to a query');
+  return buf.toString('latin1', start, end);
+}
+
+const scratch = Buffer.allocUnsafeSlow(1024);
+
+/** Returns a buffer that begins with the bytes of a text. It is valid until the next call. */
+export function bytesOfText(text: string): Buffer {
+  if (text.length > scratch.length) return Buffer.from(text, 'latin1');
+  for (let i = 0; i < text.length; i++) scratch[i] = text.charCodeAt(i);
+  return scratch;
+}

@@ -1,0 +1,63 @@
+/** Splits texts into words and tags. All texts are latin1, so a letter beyond ASCII is several characters, all of which belong to words. */
+import { stem } from 'porter2';
+import { type Field, lowerCase } from '../definitions/schema.ts';
+
+const BACKSLASH = 92;
+/** Longer words are no English, and are their own stems. */
+const MAX_STEMMED_BYTES = 64;
+
+/** Has 1 for each byte that belongs to words. */
+export const IS_WORD_BYTE = Uint8Array.from(
+  { length: 256 },
+  (_, byte) => +/[\w\x80-\xff]/.test(String.fromCharCode(byte)),
+);
+
+/** Visits the words of a text in lower case, with the stop words. A backslash makes the next character part of the word. */
+export function eachWord(original: string, visit: (word: string) => void): void {
+  const text = lowerCase(original);
+  for (let at = 0; at < text.length; at++) {
+    const start = at;
+    let hasEscape = false;
+    for (; at < text.length; at++) {
+      const byte = text.charCodeAt(at);
+      if (IS_WORD_BYTE[byte] !== 0) continue;
+      if (byte !== BACKSLASH || at + 1 === text.length) break;
+      hasEscape = true;
+      at++;
+    }
+    if (at > start) visit(hasEscape ? unescaped(text.slice(start, at)) : text.slice(start, at));
+  }
+}
+
+export function unescaped(text: string): string {
+  return text.replace(/\\(.)/gs, '$1');
+}
+
+/** Returns the stem of a word in lower case. */
+export function stemOf(word: string): string {
+  return word.length > MAX_STEMMED_BYTES ? word : stem(word);
+}
+
+/** Returns a text without the white space of ASCII at its ends. `trim` would also cut the byte 0xa0 off a letter. */
+export function trimmed(text: string): string {
+  const isSpace = (at: number): boolean => ' \t\r\n'.includes(text[at]);
+  let [start, end] = [0, text.length];
+  while (start < end && isSpace(start)) start++;
+  while (start < end && isSpace(end - 1)) end--;
+  return text.slice(start, end);
+}
+
+/** Returns a tag as the index has it. */
+export function normalTag(field: Field, tag: string): string {
+  return field.flags.has('CASESENSITIVE') ? tag : lowerCase(tag);
+}
+
+export function eachTag(field: Field, text: string, visit: (tag: string) => void): void {
+  for (let start = 0; start <= text.length; ) {
+    const found = field.separator === '' ? -1 : text.indexOf(field.separator, start);
+    const end = found < 0 ? text.length : found;
+    const tag = trimmed(text.slice(start, end));
+    if (tag !== '' || field.flags.has('INDEXEMPTY')) visit(normalTag(field, tag));
+    start = end + 1;
+  }
+}

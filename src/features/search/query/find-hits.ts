@@ -1,0 +1,240 @@
+/** Turns the matches of a query into hits with their fields: all of them, or the best by some order. */
+import { Nearest } from '../../vectors/nearest.ts';
+import { type Field, jsonPathOf, lowerCase } from '../definitions/schema.ts';
+import { KeyReader } from '../index/key-reader.ts';
+import { NO_LATCH, type SearchCall, type Steps } from '../search-call.ts';
+import { type LoadedField, loadField, numberText } from './load-fields.ts';
+import { type MatchSink, ShardWalk } from './shard-walk.ts';
+import type { Query, VectorQuery } from './syntax.ts';
+
+/** What a hit and each of its fields take in the heap, besides their texts. */
+const HIT_BYTES = 320;
+const FIELD_BYTES = 96;
+/** A step copies the fields of at most about this many hits. */
+const LOADS_PER_STEP = 64;
+const SORTED_PER_STEP = 1024;
+const WHOLE_DOCUMENT = jsonPathOf('$');
+
+export interface HitContents {
+  readonly fields: readonly LoadedField[];
+  /** True for all fields of a hash, or the whole document as `$`. */
+  readonly loadsAll: boolean;
+  readonly withScores: boolean;
+  /** True if the hits have only the distances that `fields` names. */
+  readonly omitsDistances?: boolean;
+}
+
+export interface Hit {
+  readonly key: string;
+  readonly score: number;
+  /** Absent fields are left out. */
+  readonly fields: Map<string, string>;
+}
+
+/** A field of the schema or a distance, with a direction. Hits without the value come last, and ties go by key. */
+export interface HitOrder {
+  readonly by: Field | VectorQuery;
+  readonly isDescending: boolean;
+}
+
+export interface RankedHit extends Hit {
+  /** It is null without an order, or if the document lacks the value. */
+  readonly sortKey: number | string | null;
+}
+
+interface Candidate extends RankedHit {
+  /** What the heap orders by first. */
+  distance: number;
+  /** Its block, until the fields are loaded. */
+  doc: number;
+  reservedBytes: number;
+}
+
+function readerOf({ part, call }: ShardWalk, doc: number): KeyReader {
+  return new KeyReader(part.tools.ks, part.entryOf(doc), call.ctx.nowMs);
+}
+
+/** Copies the fields of a document. `reserve` gets the bytes of each. */
+function load(
+  walk: ShardWalk,
+  doc: number,
+  query: Query,
+  wanted: HitContents,
+  hit: Hit,
+  reserve: (bytes: number) => void,
+): void {
+  const { index } = walk.call;
+  const set = (name: string, value: string | null): void => {
+    if (value === null) return;
+    reserve(FIELD_BYTES + name.length + value.length);
+    hit.fields.set(name, value);
+  };
+  const distanceText = (vector: VectorQuery): string | null => {
+    const distance = walk.binder.distanceOf(doc, vector);
+    return Number.isNaN(distance) ? null : numberText(distance);
+  };
+  if (wanted.omitsDistances !== true)
+    for (const vector of query.distances) set(vector.distanceName!, distanceText(vector));
+  if (wanted.fields.length === 0 && !wanted.loadsAll) return;
+  const reader = readerOf(walk, doc);
+  for (const field of wanted.fields) {
+    const vector = query.distances[query.distanceNames.indexOf(field.source)];
+    set(field.name, vector === undefined ? loadField(index, reader, field) : distanceText(vector));
+  }
+  if (wanted.loadsAll && index.isJson) set('$', reader.text('$', WHOLE_DOCUMENT));
+  else if (wanted.loadsAll) reader.eachHashField((name, value) => hit.fields.has(name) || set(name, value));
+}
+
+/**
+ * Gives `take` each hit, in no certain order, except that those of KNN come nearest first. It may run under a latch, so it must be quick, and it
+ * reserves what it keeps.
+ */
+export function* eachHit(call: SearchCall, query: Query, wanted: HitContents, take: (hit: Hit) => void): Steps {
+  if (query.nearest !== null) {
+    for (const [i, hit] of (yield* bestHits(call, query, wanted, null, query.nearest.count)).hits.entries()) {
+      take(hit);
+      if (i % SORTED_PER_STEP === SORTED_PER_STEP - 1) yield NO_LATCH;
+    }
+    return;
+  }
+  const sink: MatchSink = {
+    limit: Number.POSITIVE_INFINITY,
+    isFull: false,
+    add(walk, doc) {
+      const hit = { key: walk.part.tools.docs.keyText(doc), score: walk.scoreOf(doc), fields: new Map() };
+      let reserved = 0;
+      load(walk, doc, query, wanted, hit, (bytes) => {
+        call.reserve(bytes);
+        reserved += bytes;
+      });
+      call.release(reserved);
+      take(hit);
+    },
+    endStep() {},
+  };
+  yield* new ShardWalk(call, query, sink, wanted.withScores).run();
+}
+
+/** Returns the number of matches, and the first `count` of them. Without an order, the nearest or those with the highest scores come first. */
+export function* bestHits(
+  call: SearchCall,
+  query: Query,
+  wanted: HitContents,
+  order: HitOrder | null,
+  count: number,
+): Steps<{ total: number; hits: RankedHit[] }> {
+  const { nearest } = query;
+  const best = new BestHits(call, query, wanted, order, nearest?.count ?? count);
+  yield* new ShardWalk(call, query, best, wanted.withScores || (order === null && nearest === null && count > 0)).run();
+  let hits = yield* drain(best.heap);
+  if (nearest === null) return { total: best.total, hits };
+  const total = hits.length;
+  if (order !== null && (order.by !== nearest || order.isDescending)) {
+    const heap = new Nearest<Candidate>(count, tieBreak(order));
+    for (const [i, hit] of hits.entries()) {
+      hit.distance = rankOf(hit.sortKey, order);
+      heap.add(hit);
+      if (i % SORTED_PER_STEP === SORTED_PER_STEP - 1) yield NO_LATCH;
+    }
+    hits = yield* drain(heap);
+  }
+  return { total, hits: hits.slice(0, count) };
+}
+
+/** Returns the hits in their order. A key that was deleted and created again during the query may have come twice, and stays once. */
+function* drain(heap: Nearest<Candidate>): Steps<Candidate[]> {
+  const hits: Candidate[] = [];
+  const keys = new Set<string>();
+  while (heap.size > 0) {
+    if (hits.length % SORTED_PER_STEP === 0) yield NO_LATCH;
+    const hit = heap.takeFarthest()!;
+    if (keys.size < keys.add(hit.key).size) hits.push(hit);
+  }
+  return hits.reverse();
+}
+
+function rankOf(sortKey: RankedHit['sortKey'], { isDescending }: HitOrder): number {
+  if (typeof sortKey === 'number') return isDescending ? -sortKey : sortKey;
+  return sortKey === null ? Number.POSITIVE_INFINITY : 0;
+}
+
+function tieBreak(order: HitOrder | null): (a: RankedHit, b: RankedHit) => number {
+  return (a, b) => {
+    if (order === null || a.sortKey === b.sortKey) return a.key < b.key ? -1 : +(a.key > b.key);
+    if (a.sortKey === null || b.sortKey === null) return a.sortKey === null ? 1 : -1;
+    return a.sortKey < b.sortKey === order.isDescending ? 1 : -1;
+  };
+}
+
+const NO_FIELDS = new Map<string, string>();
+
+/** Keeps the best matches. It copies the fields of those that are still among them when their step ends. */
+class BestHits implements MatchSink {
+  readonly heap: Nearest<Candidate>;
+  total = 0;
+  private readonly call: SearchCall;
+  private readonly query: Query;
+  private readonly wanted: HitContents;
+  private readonly order: HitOrder | null;
+  private readonly count: number;
+  private readonly unloaded = new Set<Candidate>();
+
+  constructor(call: SearchCall, query: Query, wanted: HitContents, order: HitOrder | null, count: number) {
+    this.call = call;
+    this.query = query;
+    this.wanted = wanted;
+    this.order = order;
+    this.count = count;
+    this.heap = new Nearest<Candidate>(count, tieBreak(query.nearest === null ? order : null));
+  }
+
+  get limit(): number {
+    return this.heap.limit;
+  }
+
+  get isFull(): boolean {
+    return this.unloaded.size >= LOADS_PER_STEP;
+  }
+
+  add(walk: ShardWalk, doc: number): void {
+    const { order, heap } = this;
+    const { nearest } = this.query;
+    this.total++;
+    if (this.count === 0) return;
+    let distance = nearest === null ? 0 : walk.binder.distanceOf(doc, nearest);
+    if (nearest !== null && !(distance <= heap.limit)) return;
+    const sortKey = order === null ? null : order.by === nearest ? distance : sortKeyOf(walk, doc, order.by);
+    const score = walk.scoreOf(doc);
+    if (nearest === null) distance = order === null ? -score : rankOf(sortKey, order);
+    if (distance > heap.limit) return;
+    const key = walk.part.tools.docs.keyText(doc);
+    const hit: Candidate = { key, score, sortKey, distance, doc, fields: NO_FIELDS, reservedBytes: 0 };
+    const dropped = heap.add(hit);
+    if (dropped === hit) return;
+    this.unloaded.add(hit);
+    if (dropped !== null && !this.unloaded.delete(dropped)) this.call.release(dropped.reservedBytes);
+  }
+
+  endStep(walk: ShardWalk): void {
+    for (const hit of this.unloaded) {
+      const reserve = (bytes: number): void => {
+        this.call.reserve(bytes);
+        hit.reservedBytes += bytes;
+      };
+      reserve(HIT_BYTES + hit.key.length + (typeof hit.sortKey === 'string' ? hit.sortKey.length : 0));
+      load(walk, hit.doc, this.query, this.wanted, Object.assign(hit, { fields: new Map() }), reserve);
+    }
+    this.unloaded.clear();
+  }
+}
+
+function sortKeyOf(walk: ShardWalk, doc: number, by: HitOrder['by']): RankedHit['sortKey'] {
+  if ('distanceName' in by || by.type === 'NUMERIC') {
+    const value =
+      'distanceName' in by ? walk.binder.distanceOf(doc, by) : walk.part.tools.docs.firstNumber(doc, by.number);
+    return Number.isNaN(value) ? null : value;
+  }
+  const text = readerOf(walk, doc).text(by.path, by.jsonPath);
+  const isNormalized = by.isSortable && !by.flags.has('UNF') && !by.flags.has('CASESENSITIVE');
+  return text !== null && isNormalized ? lowerCase(text) : text;
+}

@@ -1,0 +1,301 @@
+/**
+ * The nodes of a query, bound to the terms of one part. A matcher is valid until the part changes. Its `test` decides, from the block of a
+ * document; `collect` only says which documents are worth a test.
+ */
+import { degreesOf, distanceMeters } from '../../../storage/types/geo-hash.ts';
+import { distance, readVector } from '../../vectors/distances.ts';
+import { TEXT_SPACE } from '../index/contents.ts';
+import { FAILED } from '../index/documents.ts';
+import { type IndexPart, PART } from '../index/index-part.ts';
+import { BadValue, bytesOfText, KeyReader, typeOfKeys } from '../index/key-reader.ts';
+import { eachWord } from '../index/tokens.ts';
+import type { CircleNode, Node, PatternNode, RangeNode, Scope, VectorQuery, WordNode } from './syntax.ts';
+
+export interface Matcher {
+  /** The most documents that `collect` gives in all. If it is Infinity, each document must be tested, and `collect` must not be called. */
+  readonly size: number;
+  /** Appends numbers in [from, to), among which are those of all matches, in any order and perhaps repeated. */
+  collect(from: number, to: number, out: number[]): void;
+  test(doc: number): boolean;
+}
+
+/** A matcher of terms. */
+export interface TermMatcher extends Matcher {
+  /** Returns how often the document has them, each time with the weight of its field. */
+  frequency(doc: number): number;
+}
+
+const UNKNOWN = Number.POSITIVE_INFINITY;
+/** Beyond these sizes a prefix or a range does not say where to look, because each step would read all of it. */
+const MAX_EXPANSIONS = 512;
+const MAX_RANGE_SIZE = 8192;
+/** Fewer terms are looked for one by one in a document. */
+const FEW_TERMS = 8;
+const MAX_REMEMBERED_TERMS = 2 ** 16;
+
+const testing = (test: (doc: number) => boolean): Matcher => ({ size: UNKNOWN, collect() {}, test });
+
+export class Binder {
+  /** The matchers of words and patterns. */
+  readonly bound = new Map<Node, TermMatcher>();
+  private readonly part: IndexPart;
+  private readonly nowMs: number;
+
+  constructor(part: IndexPart, nowMs: number) {
+    this.part = part;
+    this.nowMs = nowMs;
+  }
+
+  bind(node: Node): Matcher {
+    const { dictionary } = this.part.tools;
+    switch (node.kind) {
+      case 'all':
+        return testing(() => true);
+      case 'none':
+        return this.listed([]);
+      case 'and':
+        return intersection(node.children.map((child) => this.bind(child)));
+      case 'or':
+        return union(node.children.map((child) => this.bind(child)));
+      case 'not': {
+        const child = this.bind(node.child);
+        return testing((doc) => !child.test(doc));
+      }
+      case 'optional':
+        this.bind(node.child);
+        return testing(() => true);
+      case 'weighted':
+        return this.bind(node.child);
+      case 'phrase':
+        return intersection([
+          ...node.words.map((word) => this.bind(word)),
+          testing((doc) => this.hasPhrase(doc, node)),
+        ]);
+      case 'terms': {
+        const terms = node.texts.map((text) => dictionary.find(this.part.get(PART.dictionary), node.space, text));
+        return this.ofTerms(terms, () => true);
+      }
+      case 'keys':
+        return this.listed(node.keys.map((key) => this.numberOfKey(key)));
+      case 'word':
+      case 'pattern':
+        this.bound.set(node, node.kind === 'word' ? this.word(node) : this.pattern(node));
+        return this.bound.get(node)!;
+      case 'range':
+        return this.range(node);
+      case 'circle':
+        return this.circle(node);
+      case 'vectorRange':
+        return testing((doc) => this.distanceOf(doc, node) <= node.radius);
+    }
+  }
+
+  word({ text, stem, scope }: WordNode): TermMatcher {
+    const { dictionary } = this.part.tools;
+    const { fields } = this.part.index;
+    const root = this.part.get(PART.dictionary);
+    const exact = dictionary.find(root, TEXT_SPACE, text);
+    const counts = (term: number, field: number): boolean =>
+      isIn(scope, field) && (term === exact || !fields[field].flags.has('NOSTEM'));
+    return this.ofTerms(stem === null ? [exact] : dictionary.withStem(root, stem), counts);
+  }
+
+  /** Returns the distance of a document's vector, with the precision of its field, or NaN if it has none. */
+  distanceOf(doc: number, { field, vector }: VectorQuery): number {
+    const { tools, index } = this.part;
+    const { numberType, metric } = field.vector!;
+    if (scratch.length !== vector.length) scratch = new Float64Array(vector.length);
+    const copy = index.isJson ? tools.docs.vectorOf(doc, field.number) : 0;
+    const isThere = index.isJson
+      ? copy !== 0 && readVector(tools.bufferOf(copy), tools.startOf(copy), numberType, scratch)
+      : this.reading(doc, (reader) => reader.vector(field, scratch));
+    if (!isThere) return Number.NaN;
+    const exact = distance(metric, vector, scratch);
+    return numberType === 'FLOAT32' ? Math.fround(exact) : exact;
+  }
+
+  /** Asks the present value of a document's key, which may have changed since it was indexed. */
+  private reading(doc: number, ask: (reader: KeyReader) => boolean): boolean {
+    const { ks } = this.part.tools;
+    const entry = this.part.entryOf(doc);
+    try {
+      return (
+        entry !== 0 && ks.typeOf(entry) === typeOfKeys(this.part.index) && ask(new KeyReader(ks, entry, this.nowMs))
+      );
+    } catch (error) {
+      if (error instanceof BadValue) return false;
+      throw error;
+    }
+  }
+
+  private hasPhrase(doc: number, { words, scope }: Extract<Node, { kind: 'phrase' }>): boolean {
+    const { fields, stopWords } = this.part.index;
+    // No byte is this character, so it cannot be part of a word.
+    const gap = '\u0100';
+    const wanted = gap + words.map(({ text }) => text + gap).join('');
+    const isInText = (text: string): boolean => {
+      let all = gap;
+      eachWord(text, (word) => {
+        if (!stopWords.has(word)) all += word + gap;
+      });
+      return all.includes(wanted);
+    };
+    const searched = fields.filter(
+      (one) => one.type === 'TEXT' && !one.flags.has('NOINDEX') && isIn(scope, one.number),
+    );
+    return this.reading(doc, (reader) => searched.some((field) => reader.values(field)?.some(isInText)));
+  }
+
+  private numberOfKey(key: string): number {
+    const { ks, docs } = this.part.tools;
+    const buf = bytesOfText(key);
+    const doc = this.part.find({ hash: ks.hasher.hash(buf, 0, key.length), buf, start: 0, end: key.length });
+    return doc === 0 ? FAILED : docs.numberOf(doc);
+  }
+
+  private listed(all: readonly number[]): Matcher {
+    const numbers = new Set(all);
+    return {
+      size: numbers.size,
+      collect(from, to, out) {
+        for (const number of numbers) if (number >= from && number < to) out.push(number);
+      },
+      test: (doc) => numbers.has(this.part.tools.docs.numberOf(doc)),
+    };
+  }
+
+  /** `counts` says whether an occurrence of one of the terms in a field is a match. Terms that are 0 are left out. */
+  private ofTerms(found: readonly number[], counts: (term: number, field: number) => boolean): TermMatcher {
+    const { docs, dictionary } = this.part.tools;
+    const terms = new Set(found);
+    terms.delete(0);
+    const list = [...terms];
+    const matcher = this.byTerms((term, field) => terms.has(term) && counts(term, field));
+    const hasOne = (doc: number): boolean => {
+      const end = docs.termsEnd(doc);
+      for (const term of list)
+        for (let at = docs.seekTerm(doc, term); at < end && docs.word(doc, at) === term; at += 2)
+          if (counts(term, docs.word(doc, at + 1) >>> 16)) return true;
+      return false;
+    };
+    const weigh = (doc: number): number => {
+      let sum = 0;
+      for (const term of list) sum += this.weighed(doc, docs.seekTerm(doc, term), term, counts);
+      return sum;
+    };
+    return {
+      size: list.reduce((sum, term) => sum + dictionary.documentsOf(term), 0),
+      collect(from, to, out) {
+        for (const term of list) dictionary.postings.collect(dictionary.postingsOf(term), from, to, out);
+      },
+      test: list.length <= FEW_TERMS ? hasOne : matcher.test,
+      frequency: list.length <= FEW_TERMS ? weigh : matcher.frequency,
+    };
+  }
+
+  /** Sums the occurrences that count from word `at` on: those of one term, or with 0 all. */
+  private weighed(doc: number, at: number, only: number, counts: (term: number, field: number) => boolean): number {
+    const { docs } = this.part.tools;
+    let sum = 0;
+    for (const end = docs.termsEnd(doc); at < end && (only === 0 || docs.word(doc, at) === only); at += 2) {
+      const packed = docs.word(doc, at + 1);
+      if (counts(docs.word(doc, at), packed >>> 16))
+        sum += (packed & 0xffff) * this.part.index.fields[packed >>> 16].weight;
+    }
+    return sum;
+  }
+
+  /** Returns a matcher that looks at all terms of a document. */
+  private byTerms(counts: (term: number, field: number) => boolean): TermMatcher {
+    const { docs } = this.part.tools;
+    const test = (doc: number): boolean => {
+      for (let at = docs.termsAt(doc), end = docs.termsEnd(doc); at < end; at += 2)
+        if (counts(docs.word(doc, at), docs.word(doc, at + 1) >>> 16)) return true;
+      return false;
+    };
+    return { ...testing(test), frequency: (doc) => this.weighed(doc, docs.termsAt(doc), 0, counts) };
+  }
+
+  private pattern({ space, scope, prefix, fits }: PatternNode): TermMatcher {
+    const { dictionary } = this.part.tools;
+    const terms = dictionary.withPrefix(this.part.get(PART.dictionary), space, prefix, MAX_EXPANSIONS);
+    if (terms.length < MAX_EXPANSIONS) {
+      const fitting = terms.filter((term) => fits(dictionary.textOf(term)));
+      return this.ofTerms(fitting, (_term, field) => isIn(scope, field));
+    }
+    const known = new Map<number, boolean>();
+    return this.byTerms((term, field) => {
+      let isMatch = known.get(term);
+      if (isMatch === undefined) {
+        if (known.size * this.bound.size >= MAX_REMEMBERED_TERMS) known.clear();
+        isMatch = dictionary.spaceOf(term) === space && fits(dictionary.textOf(term));
+        known.set(term, isMatch);
+      }
+      return isMatch && isIn(scope, field);
+    });
+  }
+
+  private range({ field, min, max, excludesMin, excludesMax }: RangeNode): Matcher {
+    const fits = (value: number): boolean =>
+      (excludesMin ? value > min : value >= min) && (excludesMax ? value < max : value <= max);
+    return this.ofNumbers(field.number, min, max, fits);
+  }
+
+  private circle({ field, longitude, latitude, meters }: CircleNode): Matcher {
+    const degrees = degreesOf(meters) * 1.001 + 1e-9;
+    const fits = (value: number, next: number): boolean => distanceMeters(longitude, latitude, next, value) <= meters;
+    return this.ofNumbers(field.number, latitude - degrees, latitude + degrees, fits);
+  }
+
+  /** `fits` gets each value of the field, and the number behind it. It accepts none outside [min, max]. */
+  private ofNumbers(field: number, min: number, max: number, fits: (value: number, next: number) => boolean): Matcher {
+    const { tools } = this.part;
+    const { docs, tree } = tools;
+    const root = this.part.treeOf(field);
+    if (root === 0) return this.listed([]);
+    const rank = (key: number, probe: number): number => {
+      tools.probe = probe;
+      return tree.seek(root, key, false) ? tree.rank(root) : tree.count(root);
+    };
+    const size = Math.max(rank(max, 2 ** 31 - 1) - rank(min, 0), 0);
+    return {
+      size: size > MAX_RANGE_SIZE ? UNKNOWN : size,
+      collect(from, to, out) {
+        tools.probe = 0;
+        for (let has = tree.seek(root, min, false); has && tree.key() <= max; has = tree.next())
+          if (tree.entry() > from && tree.entry() <= to) out.push(tree.entry() - 1);
+      },
+      test(doc) {
+        for (let at = docs.numbersAt(doc), end = docs.numbersEnd(doc); at < end; at += 2)
+          if (
+            docs.double(doc, at) === field &&
+            fits(docs.double(doc, at + 1), at + 2 < end ? docs.double(doc, at + 3) : 0)
+          )
+            return true;
+        return false;
+      },
+    };
+  }
+}
+
+let scratch = new Float64Array(0);
+
+function isIn(scope: Scope, field: number): boolean {
+  return scope === null || scope.has(field);
+}
+
+function intersection(children: readonly Matcher[]): Matcher {
+  // The sort is stable, so a test that reads the key stays behind the others.
+  const sorted = children.toSorted((a, b) => (a.size === b.size ? 0 : a.size - b.size));
+  return { size: sorted[0].size, collect: sorted[0].collect, test: (doc) => sorted.every((child) => child.test(doc)) };
+}
+
+function union(children: readonly Matcher[]): Matcher {
+  return {
+    size: children.reduce((sum, { size }) => sum + size, 0),
+    collect(from, to, out) {
+      for (const child of children) child.collect(from, to, out);
+    },
+    test: (doc) => children.some((child) => child.test(doc)),
+  };
+}

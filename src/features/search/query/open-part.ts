@@ -1,0 +1,66 @@
+/** How a call gets the part of its index in a shard. */
+
+import { catalogOf } from '../definitions/catalog.ts';
+import { type IndexPart, PART, PART_STATE } from '../index/index-part.ts';
+import { indexesOf, type ShardIndexes, STEP_MS } from '../index/shard-indexes.ts';
+import { IndexReplaced, type SearchCall, type Steps } from '../search-call.ts';
+import { SearchError } from '../search-error.ts';
+
+const NO_MEMORY = 'OOM there is not enough memory for the index';
+
+function indexesIn({ ctx }: SearchCall, shard: number): ShardIndexes {
+  return indexesOf(ctx.spaces[shard], ctx.scripting!.store);
+}
+
+/** Returns the part, under the shard's latch. Throws IndexReplaced unless it is the one of the call's earlier steps. */
+export function partOf(call: SearchCall, shard: number): IndexPart {
+  const indexes = indexesIn(call, shard);
+  indexes.follow();
+  const part = indexes.part(call.id);
+  if (part === undefined) {
+    const isDefined = catalogOf(call.ctx.scripting!.store).entries.get(call.index.name)?.id === call.id;
+    throw isDefined ? new SearchError(NO_MEMORY) : new IndexReplaced();
+  }
+  call.serials[shard] ??= part.serial;
+  call.resets[shard] ??= indexes.keys.resets;
+  if (call.serials[shard] !== part.serial || call.resets[shard] !== indexes.keys.resets) throw new IndexReplaced();
+  return part;
+}
+
+/**
+ * Takes the shard's latch, and returns the part once it has all writes so far: it is built, the keys that have changed until now are read, and
+ * what has expired is removed. The latch is held until the caller's next `yield`.
+ */
+export function* currentPart(call: SearchCall, shard: number): Steps<IndexPart> {
+  yield shard;
+  const indexes = indexesIn(call, shard);
+  const { keys } = indexes;
+  const { end } = keys;
+  let part = partOf(call, shard);
+  indexes.noteUse(part, call.uptimeMs());
+  if (part.get(PART.state) === PART_STATE.incomplete) {
+    // There may be memory again.
+    part.set(PART.state, PART_STATE.building);
+    part.set(PART.cursor, 0);
+  }
+  for (let endMs = call.uptimeMs() + STEP_MS; ; ) {
+    const { nowMs } = call.ctx;
+    if (part.get(PART.state) === PART_STATE.incomplete) throw new SearchError(NO_MEMORY);
+    if (!keys.hasTaken(end)) indexes.takeChangedKey(nowMs);
+    else if (part.get(PART.state) === PART_STATE.building) indexes.buildSome(part, nowMs);
+    else if (part.firstExpired(nowMs) !== 0) part.refresh(part.firstExpired(nowMs), nowMs);
+    else return part;
+    if (call.uptimeMs() < endMs) continue;
+    yield shard;
+    part = partOf(call, shard);
+    endMs = call.uptimeMs() + STEP_MS;
+  }
+}
+
+/** Works like `currentPart` for a later step of the same call. It does not wait for newer writes. */
+export function* nextStep(call: SearchCall, shard: number): Steps<IndexPart> {
+  yield shard;
+  const part = partOf(call, shard);
+  if (part.get(PART.state) !== PART_STATE.ready) throw new SearchError(NO_MEMORY);
+  return part;
+}

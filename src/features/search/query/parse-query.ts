@@ -1,0 +1,378 @@
+/**
+ * Parses the query of FT.SEARCH and FT.AGGREGATE. In dialect 2 a space binds more tightly than `|`, and `-`, `~` and `@field:` apply to one
+ * operand. In dialect 1 `|` binds more tightly, and those three also apply to the plain words behind their operand.
+ *
+ * A stop word has no node, so methods return null for what has only stop words.
+ */
+import { isValidPoint } from '../../../storage/types/geo-hash.ts';
+import { NUMBER_BYTES, readVector } from '../../vectors/distances.ts';
+import { type Field, type FieldType, type IndexDefinition, lowerCase } from '../definitions/schema.ts';
+import { MISSING_SPACE, TEXT_SPACE, tagSpace } from '../index/contents.ts';
+import { eachWord, normalTag, stemOf, unescaped } from '../index/tokens.ts';
+import { MAX_RESULTS } from '../search-call.ts';
+import { notSupported, SearchError, shown } from '../search-error.ts';
+import type { QueryOptions } from './query-options.ts';
+import { QueryText } from './query-text.ts';
+import type { Node, Query, Scope, VectorQuery, WordNode } from './syntax.ts';
+import { affixPattern, fuzzyPattern, type WordPattern } from './word-patterns.ts';
+
+/** A step looks up all terms of a query under the latch, and tests each document against all nodes. */
+const MAX_NODES = 4096;
+const MAX_TAGS = 32_768;
+const MAX_DEPTH = 128;
+const MAX_VECTORS = 16;
+const MIN_AFFIX_BYTES = 2;
+const METERS: Readonly<Record<string, number | undefined>> = { m: 1, km: 1000, mi: 1609.34, ft: 0.3048 };
+/** These attributes tune an approximate search. An exact one has nothing to tune. */
+const VECTOR_HINTS = ['ef_runtime', 'epsilon', 'hybrid_policy', 'batch_size'];
+const NONE: Node = { kind: 'none' };
+
+/** Throws SearchError. */
+export function parseQuery(text: string, index: IndexDefinition, options: QueryOptions): Query {
+  return new QueryParser(text, index, options).whole();
+}
+
+function joined(kind: 'and' | 'or', nodes: readonly (Node | null)[]): Node | null {
+  const children = nodes.filter((node) => node !== null);
+  return children.length > 1 ? { kind, children } : (children[0] ?? null);
+}
+
+class QueryParser {
+  private readonly in: QueryText;
+  private readonly index: IndexDefinition;
+  private readonly options: QueryOptions;
+  private readonly isOld: boolean;
+  private readonly vectors: VectorQuery[] = [];
+  private nodes = 0;
+  private tags = 0;
+  private depth = 0;
+
+  constructor(text: string, index: IndexDefinition, options: QueryOptions) {
+    this.in = new QueryText(text, options.params);
+    this.index = index;
+    this.options = options;
+    this.isOld = options.dialect === 1;
+  }
+
+  whole(): Query {
+    const { inKeys, inFields, timeoutMs } = this.options;
+    const scope = inFields?.length ? new Set(inFields.map((name) => this.index.field(name)?.number ?? -1)) : null;
+    let filter = (this.peek() === '' ? null : this.expression(scope)) ?? NONE;
+    const nearest = this.in.takes('=>') ? this.nearest() : null;
+    if (this.peek() !== '') throw this.in.error();
+    if (inKeys !== null) {
+      this.countTags(inKeys.length);
+      filter = { kind: 'and', children: [{ kind: 'keys', keys: inKeys }, filter] };
+    }
+    const distances = this.vectors.filter(({ distanceName }) => distanceName !== null);
+    const distanceNames = distances.map(({ distanceName }) => distanceName!);
+    const taken = distanceNames.find(
+      (name, i) => this.index.field(name) !== undefined || distanceNames.indexOf(name) < i,
+    );
+    if (taken !== undefined) throw new SearchError(`Property \`${shown(taken)}\` already exists in schema`);
+    return { filter, nearest, distances, distanceNames, timeoutMs };
+  }
+
+  private peek(): string {
+    this.in.skipSeparators(!this.isOld);
+    return this.in.char;
+  }
+
+  private expression(scope: Scope): Node | null {
+    if (this.isOld) return this.sequence(() => this.union(() => this.operand(scope)));
+    return this.union(() => this.sequence(() => this.operand(scope)));
+  }
+
+  private sequence(
+    next: () => Node | null,
+    goesOn = (): boolean => !['', ')', '|', '='].includes(this.peek()),
+  ): Node | null {
+    const nodes = [next()];
+    while (goesOn()) nodes.push(next());
+    return joined('and', nodes);
+  }
+
+  private union(next: () => Node | null): Node | null {
+    const nodes = [next()];
+    while (this.peek() === '|' && this.in.takes('|')) nodes.push(next());
+    return joined('or', nodes);
+  }
+
+  /** Reads what `-`, `~` or `@field:` applies to. */
+  private argument(scope: Scope): Node | null {
+    const isAtText = (): boolean => this.peek() === '"' || this.in.isAtWord;
+    if (!this.isOld || !isAtText()) return this.operand(scope);
+    return this.sequence(() => this.union(() => this.operand(scope)), isAtText);
+  }
+
+  private operand(scope: Scope): Node | null {
+    this.countNode();
+    if (++this.depth > MAX_DEPTH) throw this.in.error('the query is nested too deeply');
+    let node = this.atom(scope);
+    this.depth--;
+    const before = this.in.at;
+    if (this.in.takes('=>') && this.in.takes('{')) {
+      const weight = this.attributes(node?.kind === 'vectorRange' ? node : null);
+      if (node !== null && weight !== 1) node = { kind: 'weighted', child: node, weight };
+    } else this.in.at = before;
+    return node;
+  }
+
+  private countNode(): void {
+    if (++this.nodes > MAX_NODES) throw this.in.error(`a query can have at most ${MAX_NODES} parts`);
+  }
+
+  private countTags(count: number): void {
+    this.tags += count;
+    if (this.tags > MAX_TAGS) throw this.in.error(`a query can have at most ${MAX_TAGS} tags and keys`);
+  }
+
+  private atom(scope: Scope): Node | null {
+    const text = this.in;
+    const char = this.peek();
+    if (text.takesAtOnce('(')) {
+      const node = this.expression(scope);
+      this.peek();
+      text.expect(')');
+      return node;
+    }
+    if (text.takesAtOnce('-') || text.takesAtOnce('~')) {
+      const child = this.argument(scope);
+      return child && { kind: char === '-' ? 'not' : 'optional', child };
+    }
+    if (text.takesAtOnce('@')) return this.fieldQuery(scope);
+    if (char === '"' || char === "'") return this.phrase(scope);
+    if (char === '%') return this.fuzzy(scope);
+    if (text.takesAtOnce('ismissing(')) return this.missing();
+    if (!this.isOld && /^w'[^']*'/.test(text.text.slice(text.at, text.at + 1024))) throw notSupported("w'pattern'");
+    const isOpenBefore = text.takesAtOnce('*');
+    if (isOpenBefore && !text.isAtWord && text.char !== '$') return { kind: 'all' };
+    const word = lowerCase(text.wordOrParam());
+    const isOpenBehind = text.takesAtOnce('*');
+    if (isOpenBefore || isOpenBehind) return this.affix(TEXT_SPACE, scope, word, isOpenBefore, isOpenBehind);
+    return this.index.stopWords.has(word) ? null : this.word(word, scope, !this.options.isVerbatim);
+  }
+
+  private word(text: string, scope: Scope, isStemmed: boolean): WordNode {
+    return { kind: 'word', text, stem: isStemmed ? stemOf(text) : null, scope };
+  }
+
+  private affix(space: number, scope: Scope, part: string, isOpenBefore: boolean, isOpenBehind: boolean): Node {
+    return part.length < MIN_AFFIX_BYTES
+      ? NONE
+      : this.pattern(space, scope, affixPattern(part, isOpenBefore, isOpenBehind));
+  }
+
+  private pattern(space: number, scope: Scope, pattern: WordPattern): Node {
+    return { kind: 'pattern', space, scope, ...pattern };
+  }
+
+  private fuzzy(scope: Scope): Node {
+    let edits = 0;
+    while (edits < 3 && this.in.takes('%')) edits++;
+    const word = lowerCase(this.in.wordOrParam());
+    for (let i = 0; i < edits; i++) this.in.expect('%');
+    return this.pattern(TEXT_SPACE, scope, fuzzyPattern(word, edits));
+  }
+
+  private quoted(): string {
+    const quote = this.in.char;
+    this.in.at++;
+    const inside = this.in.until(quote);
+    this.in.at++;
+    return inside;
+  }
+
+  private phrase(scope: Scope): Node | null {
+    const inside = this.quoted();
+    if (inside === '') return this.word('', scope, false);
+    const words: WordNode[] = [];
+    eachWord(inside, (word) => {
+      this.countNode();
+      if (!this.index.stopWords.has(word)) words.push(this.word(word, scope, false));
+    });
+    return words.length > 1 ? { kind: 'phrase', words, scope } : (words[0] ?? null);
+  }
+
+  private missing(): Node {
+    this.in.expect('@');
+    const field = this.knownField(this.in.word());
+    this.in.expect(')');
+    if (!field.flags.has('INDEXMISSING'))
+      throw new SearchError(`'ismissing' requires field '${shown(field.name)}' to be defined with 'INDEXMISSING'`);
+    return { kind: 'terms', space: MISSING_SPACE, texts: [String(field.number)] };
+  }
+
+  private knownField(name: string): Field {
+    const field = this.index.field(name);
+    if (field === undefined) throw new SearchError(`Unknown field at offset ${this.in.at} near ${shown(name)}`);
+    return field;
+  }
+
+  /** Returns the field if it is indexed with this type. Otherwise dialect 1 returns null, for no hits, and dialect 2 throws. */
+  private fieldOfType(name: string, type: FieldType): Field | null {
+    const field = this.isOld ? this.index.field(name) : this.knownField(name);
+    if (field?.type === type && !field.flags.has('NOINDEX')) return field;
+    if (this.isOld) return null;
+    throw this.in.error(`expected ${shown(name)} to be an indexed ${type} field`);
+  }
+
+  private fieldQuery(outer: Scope): Node | null {
+    const names = [this.in.word()];
+    while (this.in.takesAtOnce('|')) {
+      this.countNode();
+      this.in.takesAtOnce('@');
+      names.push(this.in.word());
+    }
+    const comparison = this.isOld ? undefined : ['==', '!=', '<=', '>=', '<', '>'].find((one) => this.in.takes(one));
+    if (comparison !== undefined && names.length === 1) return this.comparison(names[0], comparison);
+    this.in.expect(':');
+    if (names.length === 1 && this.in.takes('{')) return this.tagList(this.fieldOfType(names[0], 'TAG'));
+    if (names.length === 1 && this.in.takes('[')) return this.brackets(names[0]);
+    const numbers = names.map((name) => this.fieldOfType(name, 'TEXT')?.number ?? -1);
+    const isNarrowed = outer !== null && (!this.isOld || this.options.inFields !== null);
+    return this.argument(new Set(isNarrowed ? numbers.filter((number) => outer.has(number)) : numbers));
+  }
+
+  private tagList(field: Field | null): Node {
+    const texts: string[] = [];
+    const patterns: Node[] = [];
+    do {
+      this.countTags(1);
+      const { tag, isOpenBefore, isOpenBehind } = this.tag();
+      if (field === null) continue;
+      if (!isOpenBefore && !isOpenBehind) texts.push(normalTag(field, tag));
+      else {
+        this.countNode();
+        patterns.push(this.affix(tagSpace(field), null, normalTag(field, tag), isOpenBefore, isOpenBehind));
+      }
+    } while (this.in.takes('|'));
+    this.in.expect('}');
+    return field === null ? NONE : joined('or', [{ kind: 'terms', space: tagSpace(field), texts }, ...patterns])!;
+  }
+
+  private tag(): { tag: string; isOpenBefore: boolean; isOpenBehind: boolean } {
+    const text = this.in;
+    const isOpenBefore = text.takes('*');
+    const isQuoted = text.char === '"' || (text.char === "'" && !this.isOld);
+    if (isQuoted || text.char === '$') {
+      const tag = isQuoted ? unescaped(this.quoted()) : text.wordOrParam();
+      return { tag, isOpenBefore, isOpenBehind: text.takes('*') };
+    }
+    const raw = text.until('|}');
+    // The end of the last character that is no plain space, and whether that is a plain star.
+    let end = 0;
+    let isOpenBehind = false;
+    for (let at = 0; at < raw.length; at++) {
+      if (raw.charCodeAt(at) <= 32) continue;
+      isOpenBehind = raw[at] === '*';
+      if (raw[at] === '\\') at++;
+      end = at + 1;
+    }
+    if (end === 0) throw text.error();
+    return { tag: unescaped(raw.slice(0, end - +isOpenBehind)), isOpenBefore, isOpenBehind };
+  }
+
+  private comparison(name: string, comparison: string): Node {
+    this.in.skipSpaces();
+    const item = /^[\w$.+-]*/.exec(this.in.text.slice(this.in.at, this.in.at + 400))![0];
+    this.in.at += item.length;
+    const bound = comparison.length === 1 ? `(${item}` : item;
+    const node = this.range(name, comparison[0] === '<' ? '-inf' : bound, comparison[0] === '>' ? 'inf' : bound);
+    return comparison === '!=' ? { kind: 'not', child: node } : node;
+  }
+
+  private brackets(name: string): Node {
+    const items: string[] = [];
+    while (!this.in.takes(']')) {
+      if (items.length === 4) throw this.in.error();
+      items.push(this.in.takes('(') ? `(${this.in.item()}` : this.in.item());
+    }
+    if (items.length === 3 && items[0].toUpperCase() === 'VECTOR_RANGE') {
+      const radius = this.in.numberOf(items[1]);
+      if (radius < 0) throw this.in.error('the radius is negative');
+      return this.addVector({ kind: 'vectorRange' as const, radius, ...this.vectorQuery(name, items[2]) });
+    }
+    if (items.length === 4) return this.circle(name, items);
+    if (items.length === 2 || (items.length === 1 && !this.isOld)) return this.range(name, items[0], items.at(-1)!);
+    throw this.in.error();
+  }
+
+  private range(name: string, ...bounds: [string, string]): Node {
+    const [excludesMin, excludesMax] = bounds.map((bound) => bound[0] === '(');
+    const [min, max] = bounds.map((bound) => this.in.numberOf(bound.replace(/^\(/, '')));
+    const field = this.fieldOfType(name, 'NUMERIC');
+    return field === null ? NONE : { kind: 'range', field, min, max, excludesMin, excludesMax };
+  }
+
+  private circle(name: string, items: readonly string[]): Node {
+    const [longitude, latitude, radius] = items.slice(0, 3).map((item) => this.in.numberOf(item));
+    const unit = METERS[this.in.valueOf(items[3]).toLowerCase()];
+    if (typeof unit !== 'number') throw this.in.error('the unit must be m, km, mi or ft');
+    if (!isValidPoint(longitude, latitude) || radius < 0) throw this.in.error('invalid position or radius');
+    const field = this.fieldOfType(name, 'GEO');
+    return field === null ? NONE : { kind: 'circle', field, longitude, latitude, meters: radius * unit };
+  }
+
+  private vectorQuery(name: string, item: string): VectorQuery {
+    const field = this.knownField(name);
+    if (field.vector === null) throw this.in.error(`expected ${shown(name)} to be a VECTOR field`);
+    if (item[0] !== '$') throw this.in.error('the vector must be a parameter');
+    const { dimensions, numberType } = field.vector;
+    const blob = this.in.valueOf(item);
+    const bytes = dimensions * NUMBER_BYTES[numberType];
+    const start = 'Error parsing vector similarity query: query vector';
+    if (blob.length !== bytes)
+      throw new SearchError(`${start} blob size (${blob.length}) does not match index's expected size (${bytes}).`);
+    const vector = new Float64Array(dimensions);
+    if (!readVector(Buffer.from(blob, 'latin1'), 0, numberType, vector))
+      throw new SearchError(`${start} is not finite`);
+    return { field, vector, distanceName: null };
+  }
+
+  private addVector<One extends VectorQuery>(one: One): One {
+    if (this.vectors.push(one) > MAX_VECTORS) throw this.in.error(`a query can have at most ${MAX_VECTORS} vectors`);
+    return one;
+  }
+
+  private nearest(): Query['nearest'] {
+    const text = this.in;
+    text.expect('[');
+    if (text.item().toUpperCase() !== 'KNN') throw text.error();
+    const count = text.numberOf(text.item());
+    if (!Number.isInteger(count) || count < 0 || count > MAX_RESULTS)
+      throw text.error(`k must be from 0 to ${MAX_RESULTS}`);
+    text.expect('@');
+    const name = unescaped(text.item());
+    const nearest = this.addVector({ ...this.vectorQuery(name, text.item()), count });
+    nearest.distanceName = `__${name}_score`;
+    while (!text.takes(']')) {
+      const [option, value] = [text.item().toLowerCase(), text.valueOf(text.item())];
+      if (option === 'as') nearest.distanceName = unescaped(value);
+      else if (!VECTOR_HINTS.includes(option)) throw text.error(`unknown option ${shown(option)}`);
+    }
+    if (text.takes('=>')) {
+      text.expect('{');
+      this.attributes(nearest);
+    }
+    return nearest;
+  }
+
+  /** Reads the attributes behind an opening brace, and returns the weight. */
+  private attributes(vector: VectorQuery | null): number {
+    const text = this.in;
+    let weight = 1;
+    while (!text.takes('}')) {
+      text.expect('$');
+      const name = text.word().toLowerCase();
+      text.expect(':');
+      const item = text.item();
+      text.takes(';');
+      if (name === 'weight') weight = text.numberOf(item);
+      else if (vector !== null && name === 'yield_distance_as') vector.distanceName = text.valueOf(item);
+      else if (vector === null || !VECTOR_HINTS.includes(name)) throw notSupported(`the attribute $${name}`);
+      if (!(weight >= 0 && weight <= 1e9)) throw text.error('invalid weight');
+    }
+    return weight;
+  }
+}

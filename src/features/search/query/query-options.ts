@@ -1,0 +1,38 @@
+/** The options that decide how a query is read and run. FT.SEARCH and FT.AGGREGATE share them. */
+import { takeLanguage } from '../definitions/schema.ts';
+import { DEFAULT_TIMEOUT_MS } from '../search-call.ts';
+import { notSupported, SearchError, shown } from '../search-error.ts';
+import type { Words } from '../words.ts';
+
+export class QueryOptions {
+  dialect = 1;
+  isVerbatim = false;
+  /** It is 0 for none. */
+  timeoutMs = DEFAULT_TIMEOUT_MS;
+  readonly params = new Map<string, string>();
+  inKeys: readonly string[] | null = null;
+  inFields: readonly string[] | null = null;
+
+  /** Returns true if it has taken an option from `words`. */
+  take(words: Words): boolean {
+    if (words.takes('VERBATIM')) this.isVerbatim = true;
+    else if (words.takes('TIMEOUT')) this.timeoutMs = words.count('TIMEOUT');
+    else if (words.takes('PARAMS')) this.addParams(words.list('PARAMS'));
+    else if (words.takes('LANGUAGE')) takeLanguage(words);
+    else if (words.takes('SCORER')) {
+      if (!words.takes('BM25STD')) throw notSupported(`the scorer ${words.next('SCORER')}`);
+    } else if (words.takes('DIALECT')) {
+      this.dialect = words.count('DIALECT');
+      if (this.dialect !== 1 && this.dialect !== 2) throw notSupported(`DIALECT ${this.dialect}`);
+    } else return false;
+    return true;
+  }
+
+  private addParams(list: readonly string[]): void {
+    if (list.length % 2 !== 0) throw new SearchError('Parameters must be specified in PARAM VALUE pairs');
+    for (let i = 0; i < list.length; i += 2) {
+      if (this.params.has(list[i])) throw new SearchError(`Duplicate parameter \`${shown(list[i])}\``);
+      this.params.set(list[i], list[i + 1]);
+    }
+  }
+}

@@ -1,0 +1,107 @@
+/** Reads the characters of a query: words, parameters and numbers. */
+import { IS_WORD_BYTE, unescaped } from '../index/tokens.ts';
+import { SearchError, shown } from '../search-error.ts';
+import { numberOf } from '../words.ts';
+
+/** All other characters that are not part of words are like spaces. */
+const SYNTAX = '()[]{}|-~*%"@$:;';
+
+export class QueryText {
+  readonly text: string;
+  at = 0;
+  private readonly params: ReadonlyMap<string, string>;
+
+  constructor(text: string, params: ReadonlyMap<string, string>) {
+    this.text = text;
+    this.params = params;
+  }
+
+  /** The next character. It is empty at the end. */
+  get char(): string {
+    return this.text[this.at] ?? '';
+  }
+
+  get isAtWord(): boolean {
+    return IS_WORD_BYTE[this.text.charCodeAt(this.at)] === 1 || (this.char === '\\' && this.at + 1 < this.text.length);
+  }
+
+  error(why = ''): SearchError {
+    const near = this.text.slice(this.at, this.at + 20);
+    return new SearchError(`Syntax error at offset ${this.at} near ${near}${why && `: ${why}`}`);
+  }
+
+  skipSpaces(): void {
+    while (this.text.charCodeAt(this.at) <= 32) this.at++;
+  }
+
+  /** Goes to the next character that means something. `quotes` says whether a pair of single quotes does. */
+  skipSeparators(quotes: boolean): void {
+    for (; this.char !== '' && !this.isAtWord && !SYNTAX.includes(this.char); this.at++) {
+      if (this.text.startsWith('=>', this.at)) return;
+      if (quotes && this.char === "'" && this.text.includes("'", this.at + 1)) return;
+    }
+  }
+
+  /** Takes these characters if they come next, without a space before them. */
+  takesAtOnce(chars: string): boolean {
+    if (!this.text.startsWith(chars, this.at)) return false;
+    this.at += chars.length;
+    return true;
+  }
+
+  takes(chars: string): boolean {
+    this.skipSpaces();
+    return this.takesAtOnce(chars);
+  }
+
+  expect(chars: string): void {
+    if (!this.takes(chars)) throw this.error();
+  }
+
+  /** Takes a word, and returns it without its backslashes. */
+  word(): string {
+    const start = this.at;
+    while (this.isAtWord) this.at += this.char === '\\' ? 2 : 1;
+    if (this.at === start) throw this.error();
+    return unescaped(this.text.slice(start, this.at));
+  }
+
+  /** Takes a word, or a parameter and returns its value. */
+  wordOrParam(): string {
+    return this.takesAtOnce('$') ? this.param(this.word()) : this.word();
+  }
+
+  param(name: string): string {
+    const value = this.params.get(name);
+    if (value === undefined) throw new SearchError(`No such parameter \`${shown(name)}\``);
+    return value;
+  }
+
+  /** Takes everything before the next of `ends` that has no backslash, and returns it with its backslashes. */
+  until(ends: string): string {
+    const start = this.at;
+    while (this.char !== '' && !ends.includes(this.char)) this.at += this.char === '\\' ? 2 : 1;
+    if (this.char === '') throw this.error();
+    return this.text.slice(start, this.at);
+  }
+
+  /** Takes an item between brackets or braces. */
+  item(): string {
+    this.skipSpaces();
+    const item = this.until(' \t\r\n,;]}');
+    if (item === '') throw this.error();
+    this.takes(',');
+    return item;
+  }
+
+  /** Returns an item, or the value of the parameter that it names. */
+  valueOf(item: string): string {
+    return item[0] === '$' ? this.param(item.slice(1)) : item;
+  }
+
+  numberOf(item: string): number {
+    const number = item.startsWith('-$') ? -numberOf(this.valueOf(item.slice(1))) : numberOf(this.valueOf(item));
+    if (Number.isNaN(number)) throw this.error('expected a number');
+    return number;
+  }
+}

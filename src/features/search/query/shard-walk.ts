@@ -1,0 +1,172 @@
+/**
+ * Finds the matches of a query in one shard after the other, in steps. Its place in a shard is a document number.
+ *
+ * The index may lag behind writes that came after the query. A document that matches all the time also matches in the version that the index has.
+ * If its key has changed since, it is reindexed and tested again before it is reported, so each hit is one whole version that matched.
+ */
+import { SCAN_END, VectorScan } from '../../vectors/vector-scan.ts';
+import { type IndexPart, PART } from '../index/index-part.ts';
+import { STEP_MS } from '../index/shard-indexes.ts';
+import type { SearchCall, Steps } from '../search-call.ts';
+import { SearchError } from '../search-error.ts';
+import { Binder, type Matcher } from './matchers.ts';
+import { currentPart, nextStep } from './open-part.ts';
+import { Scorer } from './scores.ts';
+import type { Node, Query, VectorQuery, VectorRangeNode } from './syntax.ts';
+
+/** A step aims at this many candidates, from at most MAX_WINDOW numbers. */
+const CANDIDATES = 1024;
+const MAX_WINDOW = 2 ** 20;
+const MAX_CANDIDATES = 16_384;
+/** A step ends when it has this many documents to reindex. */
+const MAX_STALE = 8;
+/** A true distance takes as long as the scan of this many rounded vectors. */
+const ROWS_PER_DISTANCE = 16;
+/** Estimates for VectorScan, in nanoseconds. */
+const REINDEX_NANOS = 50_000;
+const HIT_NANOS = 2000;
+
+/** Gets the matches, under the latch of their shard. */
+export interface MatchSink {
+  /** No match of a KNN query with a greater distance is wanted. */
+  readonly limit: number;
+  /** `doc` agrees with its key, and is valid until `endStep` has returned. */
+  add(walk: ShardWalk, doc: number): void;
+  /** True if `endStep` has enough to do. */
+  readonly isFull: boolean;
+  endStep(walk: ShardWalk): void;
+}
+
+/** Returns a range of vectors in which all matches lie, or null. */
+function requiredRange(node: Node): VectorRangeNode | null {
+  if (node.kind === 'weighted') return requiredRange(node.child);
+  if (node.kind === 'and') return node.children.map(requiredRange).find((range) => range !== null) ?? null;
+  return node.kind === 'vectorRange' ? node : null;
+}
+
+export class ShardWalk {
+  readonly call: SearchCall;
+  part!: IndexPart;
+  binder!: Binder;
+  private readonly query: Query;
+  private readonly sink: MatchSink;
+  private readonly scorer: Scorer | null;
+  private readonly range: VectorRangeNode | null;
+  /** The vector query whose scan can say where to look. */
+  private readonly scanned: VectorQuery | null;
+  private scan: VectorScan | null = null;
+  private matcher!: Matcher;
+  /** PART.changes when `matcher` was bound. */
+  private boundChanges = Number.NaN;
+  /** The numbers of the matches of this step whose keys have changed. */
+  private readonly stale: number[] = [];
+  /** The time that the steps have taken. Waiting for latches and for the index to be built does not count. */
+  private spentMs = 0;
+
+  constructor(call: SearchCall, query: Query, sink: MatchSink, withScores: boolean) {
+    this.call = call;
+    this.query = query;
+    this.sink = sink;
+    this.scorer = withScores ? new Scorer(query.filter) : null;
+    this.range = query.nearest === null ? requiredRange(query.filter) : null;
+    this.scanned = query.nearest ?? this.range;
+  }
+
+  scoreOf(doc: number): number {
+    return this.scorer?.score(this.part, this.binder, doc) ?? 0;
+  }
+
+  *run(): Steps {
+    const { call, scorer } = this;
+    const { shards } = call.ctx;
+    if (scorer?.needsCounts) for (let shard = 0; shard < shards; shard++) scorer.count(yield* currentPart(call, shard));
+    for (let shard = 0; shard < shards; shard++) {
+      this.part = yield* currentPart(call, shard);
+      this.boundChanges = Number.NaN;
+      // Later numbers belong to documents that came after the query.
+      const end = this.part.get(PART.end);
+      for (let from = end === 0 ? 0 : this.step(0, end); from < end; from = this.step(from, end))
+        this.part = yield* nextStep(call, shard);
+    }
+  }
+
+  /** Returns the number with which the next step begins. */
+  private step(from: number, end: number): number {
+    const { call, query, part, scanned } = this;
+    const beganMs = call.uptimeMs();
+    if (query.timeoutMs !== 0 && this.spentMs > query.timeoutMs) throw new SearchError('Timeout limit was reached');
+    this.bind();
+    const scans = scanned !== null && this.matcher.size * ROWS_PER_DISTANCE > part.get(PART.documents);
+    const next = scans ? this.scanVectors(scanned, from, end) : this.testCandidates(from, end);
+    for (const number of this.stale.splice(0)) {
+      part.refresh(part.documentAt(number), call.ctx.nowMs);
+      this.bind();
+      const doc = part.documentAt(number);
+      if (doc !== 0 && this.matcher.test(doc)) this.sink.add(this, doc);
+    }
+    this.sink.endStep(this);
+    this.spentMs += call.uptimeMs() - beganMs;
+    return next;
+  }
+
+  private bind(): void {
+    if (this.part.get(PART.changes) === this.boundChanges) return;
+    this.boundChanges = this.part.get(PART.changes);
+    this.binder = new Binder(this.part, this.call.ctx.nowMs);
+    this.matcher = this.binder.bind(this.query.filter);
+  }
+
+  private consider(number: number): void {
+    const { docs, ks } = this.part.tools;
+    const doc = this.part.documentAt(number);
+    if (doc === 0 || !this.matcher.test(doc)) return;
+    let isStale = docs.expiryOf(doc) <= this.call.ctx.nowMs;
+    if (!isStale && ks.index!.pending !== 0) {
+      const { hash, buf, start, end } = docs.keyOf(doc);
+      isStale = ks.index!.isPending(hash, buf, start, end);
+    }
+    if (isStale) this.stale.push(number);
+    else this.sink.add(this, doc);
+  }
+
+  private testCandidates(from: number, end: number): number {
+    const { call, matcher } = this;
+    const endMs = call.uptimeMs() + STEP_MS;
+    let to = end;
+    let candidates: Int32Array | null = null;
+    if (matcher.size * 2 < end) {
+      to = Math.min(end, from + Math.min(MAX_WINDOW, Math.ceil((end * CANDIDATES) / (matcher.size + 1))));
+      const found: number[] = [];
+      matcher.collect(from, to, found);
+      // Where candidates lie this densely, testing all documents is cheaper than sorting them.
+      if (found.length <= MAX_CANDIDATES) candidates = Int32Array.from(found).sort();
+    }
+    const count = candidates?.length ?? to - from;
+    for (let i = 0; i < count; i++) {
+      const number = candidates === null ? from + i : candidates[i];
+      if (candidates !== null && number === candidates[i + 1]) continue;
+      this.consider(number);
+      const isLate = (i & 15) === 0 && call.uptimeMs() >= endMs;
+      if (isLate || this.stale.length >= MAX_STALE || this.sink.isFull) return number + 1;
+    }
+    return to;
+  }
+
+  private scanVectors({ field, vector }: VectorQuery, from: number, end: number): number {
+    const { part, range, sink, stale } = this;
+    const root = part.rowsOf(field.number);
+    if (root === 0) return end;
+    this.scan ??= new VectorScan(field.vector!.metric, vector);
+    const next = this.scan.step(part.tools.rows, root, from, STEP_MS * 1000, {
+      get limit() {
+        return range === null ? sink.limit : range.radius;
+      },
+      visit: (row) => {
+        const before = stale.length;
+        this.consider(row);
+        return stale.length > before ? REINDEX_NANOS : HIT_NANOS;
+      },
+    });
+    return next === SCAN_END ? end : next;
+  }
+}

@@ -1,0 +1,153 @@
+/**
+ * How a command that reads an index runs. It is a generator that writes a private reply, in steps (CommandSpec.steps). The handler then copies
+ * that reply under all latches, so it leaves when that of DBSIZE would: after the journals, and with Raft after the proof of a read.
+ */
+import { HEAP_SHARE, HeapBudget } from '../../../native-free-shm/heap-budget.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { LazyCode, resultOfSteps, type Steps } from '../../engine/api/command-steps.ts';
+import type { CommandSpec, DataHandler } from '../../engine/api/spec.ts';
+import type { Args } from '../../resp/args.ts';
+import { ReplyWriter } from '../../resp/reply-writer.ts';
+import { catalogOf } from './definitions/catalog.ts';
+import type { IndexDefinition } from './definitions/schema.ts';
+import { SearchError, shown } from './search-error.ts';
+import { textsOf, Words } from './words.ts';
+
+export { NO_LATCH, type Steps } from '../../engine/api/command-steps.ts';
+
+export type SearchCode = typeof import('./search-code.ts');
+export const SEARCH_CODE = new LazyCode<SearchCode>(() => import('./search-code.ts'));
+
+/** What the running queries of this thread keep in its heap. */
+const heap = new HeapBudget(HEAP_SHARE.request);
+/** A query begins again at most this often because its index was replaced. */
+const MAX_ATTEMPTS = 8;
+const REPLACED = 'TRYAGAIN The data of the index was replaced during the query';
+/** The max of offset plus limit, and of the k of KNN. */
+export const MAX_RESULTS = 1_000_000;
+export const DEFAULT_TIMEOUT_MS = 30_000;
+
+/** Thrown by a step that finds another index than the steps before it. */
+export class IndexReplaced extends Error {}
+
+export class SearchCall {
+  readonly ctx: CommandContext;
+  /** The arguments behind the name of the index. */
+  readonly words: Words;
+  readonly index: IndexDefinition;
+  /** See CatalogEntry. */
+  readonly id: number;
+  readonly reply = new ReplyWriter(1024);
+  /** The serial number of the part that the call has seen in each shard. */
+  readonly serials: number[] = [];
+  /** KeyIndex.resets of each shard, from the moment when the call first used it. */
+  readonly resets: number[] = [];
+  readonly uptimeMs: () => number;
+  private reservedBytes = 0;
+
+  constructor(ctx: CommandContext, words: Words, index: IndexDefinition, id: number, uptimeMs: () => number) {
+    this.ctx = ctx;
+    this.words = words;
+    this.index = index;
+    this.id = id;
+    this.uptimeMs = uptimeMs;
+  }
+
+  /** Reserves bytes of the heap until the call ends. Throws SearchError if there are too few. */
+  reserve(bytes: number): void {
+    if (heap.usedBytes + bytes > heap.maxBytes)
+      throw new SearchError('OOM the query needs too much memory. Ask for fewer results or fields');
+    heap.usedBytes += bytes;
+    this.reservedBytes += bytes;
+  }
+
+  release(bytes: number = this.reservedBytes): void {
+    heap.usedBytes -= bytes;
+    this.reservedBytes -= bytes;
+  }
+
+  /** False if a flush, a swap or a load has replaced keys that the call has read. With Raft they may never have been committed. */
+  get isCurrent(): boolean {
+    return this.resets.every((resets, shard) => this.ctx.spaces[shard].index!.resets === resets);
+  }
+}
+
+export type QueryCommand = (call: SearchCall) => Steps;
+
+/** Returns the code of the indexes. Commands wait for it, so it is missing only in a batch that began before the first index existed. */
+export function loadedCode(): SearchCode {
+  if (SEARCH_CODE.module === null) throw new SearchError('TRYAGAIN The code for search is still loading');
+  return SEARCH_CODE.module;
+}
+
+/** Throws SearchError unless this node can answer for all keys. */
+export function checkAllShards(ctx: CommandContext): void {
+  if (ctx.splitsBySlot) throw new SearchError('ERR search is not supported in cluster mode');
+  if (!ctx.spaces.every(({ shard }) => ctx.mayUse(shard)))
+    throw new SearchError('ERR search needs one node that serves all regions');
+}
+
+/** Returns a handler that replies with the text of a SearchError. */
+export function replyingErrors(run: DataHandler): DataHandler {
+  return (ctx, args, reply) => {
+    try {
+      run(ctx, args, reply);
+    } catch (error) {
+      if (!(error instanceof SearchError)) throw error;
+      reply.error(error.message);
+    }
+  };
+}
+
+/** Returns the parts of a spec that run a query command. `unknown` returns its error for the name of an index that does not exist. */
+export function queryHandlers(
+  pick: (code: SearchCode) => QueryCommand,
+  unknown: (name: string) => string,
+): Pick<CommandSpec, 'steps' | 'run' | 'runInPast'> {
+  const steps = (ctx: CommandContext, args: Args): Steps<SearchCall | string> => querySteps(ctx, args, pick, unknown);
+  return {
+    steps,
+    run: replyingErrors((ctx, args, reply) => {
+      checkAllShards(ctx);
+      const call = resultOfSteps(ctx, () => steps(ctx, args));
+      if (typeof call === 'string') reply.error(call);
+      else if (!call.isCurrent) reply.error(REPLACED);
+      else if (call.reply.isCut) reply.error('ERR the reply is too long');
+      else reply.raw(call.reply.buf, 0, call.reply.pos);
+    }),
+    runInPast: (_ctx, _args, reply) => reply.error('SNAPSHOT A connection with a snapshot cannot read an index'),
+  };
+}
+
+/** Returns the call with its reply, or an error. */
+function* querySteps(
+  ctx: CommandContext,
+  args: Args,
+  pick: (code: SearchCode) => QueryCommand,
+  unknown: (name: string) => string,
+): Steps<SearchCall | string> {
+  // The context serves other clients between the steps.
+  const { db } = ctx;
+  const { server, resp: clientResp } = ctx.session!;
+  const resp = ctx.isBatch ? ctx.reply.resp : clientResp;
+  for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
+    let call: SearchCall | null = null;
+    try {
+      const texts = textsOf(args);
+      const entry = db === 0 ? catalogOf(ctx.scripting!.store).find(texts[1]) : undefined;
+      if (entry === undefined) return unknown(shown(texts[1]));
+      call = new SearchCall(ctx, new Words(texts, 2), entry.index, entry.id, () => server.uptimeMs());
+      call.reply.resp = resp;
+      call.reply.max = HEAP_SHARE.request;
+      call.reserve(2 * (args.ends[args.count - 1] - args.starts[0]));
+      yield* pick(loadedCode())(call);
+      if (call.isCurrent) return call;
+    } catch (error) {
+      if (error instanceof SearchError) return error.message;
+      if (!(error instanceof IndexReplaced)) throw error;
+    } finally {
+      call?.release();
+    }
+  }
+  return REPLACED;
+}

@@ -1,0 +1,186 @@
+/** The table of the search commands. `since` is the version of RediSearch, as in Redis. */
+import { helpCommand } from '../../commands/server/help-command.ts';
+import type { Session } from '../../engine/api/session.ts';
+import type { CommandDocArgument, CommandSpec, DataHandler, FlagName } from '../../engine/api/spec.ts';
+import {
+  block,
+  commandFamily,
+  container,
+  integer,
+  oneOf,
+  option,
+  optional,
+  optionalToken,
+  several,
+  text,
+  token,
+} from '../../engine/api/spec-parts.ts';
+import type { Args } from '../../resp/args.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { globMatch } from '../../storage/keyspace/glob.ts';
+import {
+  createSteps,
+  dropSteps,
+  ftAliasadd,
+  ftAliasdel,
+  ftAliasupdate,
+  ftAlter,
+  ftCreate,
+  ftDropindex,
+  ftList,
+} from './definitions/define-indexes.ts';
+import {
+  DEFAULT_TIMEOUT_MS,
+  MAX_RESULTS,
+  type QueryCommand,
+  queryHandlers,
+  SEARCH_CODE,
+  type SearchCode,
+} from './search-call.ts';
+
+export const SEARCH_MODULE = { name: 'search', version: 21000 };
+
+const family = commandFamily('search', 'search');
+const INDEX = text('index');
+const ALIAS = text('alias');
+const IN_STEPS = { code: SEARCH_CODE, runsOnClientThread: true } as const;
+const counted = (word: string, name: string): CommandDocArgument =>
+  option(word, block(word.toLowerCase(), integer('count'), several(text(name))));
+const FIELDS = several(
+  block(
+    'field',
+    text('identifier'),
+    option('AS', text('attribute')),
+    oneOf('type', token('TEXT'), token('TAG'), token('NUMERIC'), token('GEO'), token('VECTOR')),
+    optional(several(text('option'))),
+  ),
+);
+
+function definer(
+  name: string,
+  arity: number,
+  flags: FlagName[],
+  run: DataHandler,
+  summary: string,
+  args: CommandDocArgument[],
+  details: Partial<CommandSpec> = {},
+): CommandSpec {
+  return family(name, '1.0.0', arity, ['write', ...flags, 'module'], [], {
+    ...{ summary, arguments: args, run, reach: 'all', isWrapped: true, module: SEARCH_MODULE.name },
+    ...{ complexity: 'O(1); the keys are read in steps', result: "'OK'", ...details },
+  });
+}
+
+function query(
+  name: string,
+  arity: number,
+  pick: (code: SearchCode) => QueryCommand,
+  summary: string,
+  args: CommandDocArgument[],
+  unknown = (index: string): string => `${index}: no such index`,
+): CommandSpec {
+  return family(name, '1.0.0', arity, ['readonly', 'module'], [], {
+    ...{ summary, arguments: args, reach: 'all', module: SEARCH_MODULE.name, ...IN_STEPS },
+    complexity: 'O(N) for N documents, in steps',
+    readsUnnamedKeys: () => 'NOPERM A query needs the right to read all keys',
+    ...queryHandlers(pick, unknown),
+  });
+}
+
+/** What FT.CONFIG GET shows. None of it can be changed. */
+const CONFIG = {
+  DEFAULT_DIALECT: 1,
+  MAXSEARCHRESULTS: MAX_RESULTS,
+  MINPREFIX: 2,
+  ON_TIMEOUT: 'fail',
+  TIMEOUT: DEFAULT_TIMEOUT_MS,
+};
+
+function configGet(_session: Session, args: Args, reply: ReplyWriter): void {
+  const found = Object.entries(CONFIG).filter(([name]) =>
+    globMatch(args.buf, args.starts[2], args.ends[2], Buffer.from(name), 0, name.length, true),
+  );
+  if (reply.resp === 3) reply.map(found.length);
+  else reply.array(found.length);
+  for (const [name, value] of found) {
+    if (reply.resp === 2) reply.array(2);
+    reply.bulkText(name);
+    reply.bulkText(String(value));
+  }
+}
+
+export const SEARCH_COMMANDS: readonly CommandSpec[] = [
+  definer(
+    'ft.create',
+    -5,
+    ['denyoom'],
+    ftCreate,
+    'Creates an index of hashes or JSON documents.',
+    [
+      INDEX,
+      option('ON', oneOf('data-type', token('HASH'), token('JSON'))),
+      counted('PREFIX', 'prefix'),
+      counted('STOPWORDS', 'word'),
+      option('TEMPORARY', integer('seconds')),
+      optionalToken('SKIPINITIALSCAN'),
+      token('SCHEMA'),
+      FIELDS,
+    ],
+    { ...IN_STEPS, steps: createSteps },
+  ),
+  definer('ft.alter', -6, ['denyoom'], ftAlter, 'Adds fields to an index.', [
+    ...[INDEX, token('SCHEMA'), token('ADD'), FIELDS],
+  ]),
+  definer(
+    'ft.dropindex',
+    -2,
+    [],
+    ftDropindex,
+    'Deletes an index, and with DD its keys.',
+    [INDEX, optionalToken('DD')],
+    {
+      ...{ ...IN_STEPS, steps: dropSteps, freesOnly: true, complexity: 'O(1); with DD O(N) for N documents, in steps' },
+    },
+  ),
+  definer('ft.aliasadd', 3, ['denyoom'], ftAliasadd, 'Gives an index another name.', [ALIAS, INDEX]),
+  definer('ft.aliasupdate', 3, ['denyoom'], ftAliasupdate, 'Adds an alias, or moves it to an index.', [ALIAS, INDEX]),
+  definer('ft.aliasdel', 2, [], ftAliasdel, 'Deletes an alias.', [ALIAS]),
+  family('ft._list', '2.0.0', 1, ['readonly', 'module'], [], {
+    ...{ summary: 'Returns the names of all indexes.', complexity: 'O(N) for N indexes', result: 'S[]' },
+    ...{ reach: 'all', run: ftList, module: SEARCH_MODULE.name },
+  }),
+  query('ft.search', -3, (code) => code.ftSearch, 'Returns the documents that match a query.', [
+    INDEX,
+    text('query'),
+    ...['NOCONTENT', 'VERBATIM', 'WITHSCORES', 'WITHSORTKEYS'].map((word) => optionalToken(word)),
+    counted('INKEYS', 'name'),
+    counted('INFIELDS', 'field'),
+    counted('RETURN', 'field'),
+    option('SORTBY', block('sortby', text('field'), optional(oneOf('order', token('ASC'), token('DESC'))))),
+    option('LIMIT', block('limit', integer('offset'), integer('num'))),
+    option('TIMEOUT', integer('milliseconds')),
+    counted('PARAMS', 'name-or-value'),
+    option('DIALECT', integer('dialect')),
+  ]),
+  query(
+    'ft.info',
+    2,
+    (code) => code.ftInfo,
+    'Describes an index.',
+    [INDEX],
+    (index) => `Unknown index name: ${index} not found`,
+  ),
+  query('ft.tagvals', 3, (code) => code.ftTagvals, 'Returns all tags of a field.', [INDEX, text('field')]),
+  container('search', 'ft.config', '1.0.0', 'The fixed options of search.', [
+    family('get', '1.0.0', 3, ['module'], [], {
+      ...{ summary: 'Returns options of search.', complexity: 'O(1)', arguments: [text('option')], session: configGet },
+    }),
+    helpCommand(
+      'FT.CONFIG',
+      '1.0.0',
+      'search',
+      ['search'],
+      ['GET <option>', '    The options whose names fit a pattern.'],
+    ),
+  ]),
+];

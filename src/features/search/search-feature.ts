@@ -1,0 +1,42 @@
+/** The feature search: indexes of hashes and JSON documents, with the commands of RediSearch. */
+import type { Feature } from '../../server/main/feature.ts';
+import { SEARCH_COMMANDS, SEARCH_MODULE } from './search-commands.ts';
+import { searchPart } from './search-upkeep.ts';
+
+declare module '../../engine/stats/info-source.ts' {
+  interface FeatureContext {
+    search?: { indexCount(): number };
+  }
+}
+
+export const SEARCH: Feature = {
+  isOn: () => true,
+  module: SEARCH_MODULE,
+  aclCategories: ['search'],
+  commands: SEARCH_COMMANDS,
+  missingCommands: [
+    [
+      /^ft\.(hybrid|profile|explain(cli)?|spellcheck|dict(add|del|dump)|syn(add|update|dump)|sug(add|get|del|len))$/,
+      'Skein does not have this part of search',
+    ],
+  ],
+  info: [
+    {
+      ...{ name: 'search', title: 'Search', after: 'modules', isDefault: false },
+      write({ features, spaces }, fields) {
+        const sum = (of: (index: NonNullable<(typeof spaces)[number]['index']>) => number): number =>
+          spaces.reduce((total, { index }) => total + (index ? of(index) : 0), 0);
+        fields.add('search_number_of_indexes', features.search?.indexCount() ?? 0);
+        fields.bytes(
+          'search_used_memory_indexes',
+          sum((index) => index.arena.liveBytes()),
+        );
+        fields.add(
+          'search_pending_keys',
+          sum((index) => index.pending),
+        );
+      },
+    },
+  ],
+  worker: async (worker) => searchPart(worker),
+};

@@ -1,0 +1,118 @@
+/** A worker's part: loads the code when there is an index, keeps the indexes of its shards up to date, and drops unused temporary ones. */
+
+import { Args } from '../../resp/args.ts';
+import { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { WorkerPart } from '../../server/worker/worker-part.ts';
+import type { WorkerThread } from '../../server/worker/worker-thread.ts';
+import { PROCESS_BITS, STATE, WAIT_BITS } from '../../storage/shard/shared-memory.ts';
+import { catalogOf } from './definitions/catalog.ts';
+import { SEARCH_CODE, type SearchCode } from './search-call.ts';
+
+const CHECK_MS = 50;
+/** The work returns to the event loop after this time. */
+const SLICE_MS = 1;
+/** In these states this node does not decide about definitions, or cannot record a change. */
+const PASSIVE_BITS = WAIT_BITS | STATE.loading | STATE.replica | STATE.shuttingDown | STATE.diskBroken;
+
+export function searchPart(worker: WorkerThread): WorkerPart {
+  const upkeep = new Upkeep(worker);
+  worker.executor.code.beforeBatch = () => void upkeep.code();
+  worker.server.features.search = { indexCount: () => catalogOf(worker.scripting.store).entries.size };
+  return {
+    tasks: [
+      { name: 'index changed keys, and free dropped indexes', everyMs: CHECK_MS, run: () => upkeep.run() },
+      { name: 'drop temporary indexes that are not used', everyMs: 1000, run: () => upkeep.dropUnused() },
+    ],
+  };
+}
+
+class Upkeep {
+  private readonly worker: WorkerThread;
+  private isScheduled = false;
+  /** The shard with which the next slice begins. */
+  private first = 0;
+
+  constructor(worker: WorkerThread) {
+    this.worker = worker;
+  }
+
+  /** Returns the code, or null. If there is a definition, it begins to load. */
+  code(): SearchCode | null {
+    const { scripting, executor } = this.worker;
+    if (scripting.store.definitionBytes !== 0) executor.code.has(SEARCH_CODE);
+    return SEARCH_CODE.module;
+  }
+
+  run(): void {
+    const { access, executor, host, scripting } = this.worker;
+    // What a dropped index has left must be freed also by a worker that has never seen a definition.
+    const isUsed = access.spaces.some((ks) => ks.index!.root !== 0);
+    if (!(isUsed || scripting.store.definitionBytes !== 0) || !executor.code.has(SEARCH_CODE)) return;
+    if (this.isScheduled || (access.stateBits() & STATE.loading) !== 0 || !this.slice(SEARCH_CODE.module!)) return;
+    this.isScheduled = true;
+    host.soon(() => {
+      this.isScheduled = false;
+      this.worker.readClock();
+      this.run();
+    });
+  }
+
+  /** Returns true if there is more to do at once. */
+  private slice(code: SearchCode): boolean {
+    const { access, executor, host, scripting, start } = this.worker;
+    const { uptimeMs } = host.clock;
+    const endMs = uptimeMs() + SLICE_MS;
+    const { spaces, latches } = access;
+    let hasMore = false;
+    for (let i = 0; i < spaces.length; i++) {
+      const shard = (this.first + i) % spaces.length;
+      const indexes = code.indexesOf(spaces[shard], scripting.store);
+      if (access.owners.ofShard[shard] !== start.worker || executor.ctx.placement?.isLoading(shard) === true) continue;
+      if (uptimeMs() >= endMs) {
+        this.first = shard;
+        return true;
+      }
+      if (!latches[shard].tryAcquire()) {
+        hasMore ||= spaces[shard].index!.pending > 0;
+        continue;
+      }
+      executor.ctx.held[0] = shard;
+      executor.ctx.heldCount = 1;
+      if (indexes.maintain(executor.enterShards(), uptimeMs)) hasMore = true;
+      latches[shard].release();
+    }
+    return hasMore;
+  }
+
+  dropUnused(): void {
+    const { access, executor, host, scripting, start } = this.worker;
+    const code = SEARCH_CODE.module;
+    if (code === null || access.owners.ofShard[0] !== start.worker) return;
+    for (const { index, id } of catalogOf(scripting.store).entries.values()) {
+      if (index.temporarySeconds === 0) continue;
+      const usedBeforeMs = host.clock.uptimeMs() - index.temporarySeconds * 1000;
+      const isUnused = access.spaces.every((ks) => {
+        if (!executor.ctx.leads(ks.shard) || !access.latches[ks.shard].tryAcquire()) return false;
+        const lastMs = code.indexesOf(ks, scripting.store).lastUseMs(id);
+        access.latches[ks.shard].release();
+        return lastMs < usedBeforeMs;
+      });
+      if (isUnused) this.drop(index.name);
+    }
+  }
+
+  /** Runs FT.DROPINDEX, if it can run now. Otherwise a later call tries again. */
+  private drop(name: string): void {
+    const { executor, parts, dispatcher, durability } = this.worker;
+    const bits = parts.facts.stateBits();
+    if ((bits & PASSIVE_BITS) !== 0 || !executor.ctx.spaces.every(({ shard }) => executor.ctx.leads(shard))) return;
+    const args = Args.of('FT.DROPINDEX', name);
+    const command = executor.commands.lookupOwn(args)!;
+    executor.gateBits = bits & PROCESS_BITS;
+    executor.router.route(command, args, 0);
+    executor.execute(command, args, new ReplyWriter(64), 0, true);
+    executor.batch.clear();
+    dispatcher.publish();
+    durability.drainAll();
+  }
+}

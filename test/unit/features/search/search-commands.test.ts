@@ -1,0 +1,194 @@
+import { describe, expect, test } from 'vitest';
+import { blobOf, SearchServer } from './search-server.ts';
+
+function shop(shards = 4): SearchServer {
+  const server = new SearchServer({ shards });
+  server.call('HSET', 'p:1', 'name', 'Red running shoes', 'tags', 'Sport, a-b', 'price', 80, 'v', blobOf([2, 0]));
+  const schema = 'name TEXT SORTABLE note TEXT WEIGHT 5 tags TAG price NUMERIC';
+  const vector = 'v VECTOR HNSW 8 TYPE FLOAT32 DIM 2 DISTANCE_METRIC COSINE M 16';
+  expect(server.line(`FT.CREATE i PREFIX 1 p: SCHEMA ${schema} ${vector}`)).toBe('OK');
+  server.call('HSET', 'p:2', 'name', 'blue Shoe', 'note', 'red laces', 'price', 9.5, 'v', blobOf([0, 2]));
+  server.call('HSET', 'p:3', 'name', 'ÄPFEL snake_case e\\-mail', 'tags', 'food', 'v', blobOf([2, 2]));
+  server.call('HSET', 'q:1', 'name', 'red');
+  return server;
+}
+
+const infoOf = (server: SearchServer, name: string): unknown => {
+  const info = server.line('FT.INFO i') as unknown[];
+  return info[info.indexOf(name) + 1];
+};
+
+describe('queries', () => {
+  const server = shop();
+
+  test.each([
+    ['shoe', '1 2', '1 2'],
+    ['"shoe"', '2', '2'],
+    ['äpfel snake_case e\\-mail', '3', '3'],
+    ['the', '', ''],
+    ['the run', '1', '1'],
+    ['@name:blue red', '', '2'],
+    ['-red blue', '1 3', ''],
+    ['red blue|äpfel', '2', '2 3'],
+    ["@name:'shoes red'", '1', ''],
+    ['@name|note:red', '1 2', '1 2'],
+    ['-@tags:{food} @price:[-inf (80]', '2', '2'],
+    ['@tags:{SPORT} @tags:{ a\\-b | no }', '1', '1'],
+    ['*nak* | %%bleu%%', '2 3', '2 3'],
+    ['r*', '', ''],
+  ])('%s in dialect 1 and 2', (query, first, second) => {
+    const numbers = (dialect: number): string =>
+      (server.keys(query, 'DIALECT', dialect) as string[]).sort().join(' ').replaceAll('p:', '');
+    expect([numbers(1), numbers(2)]).toEqual([first, second]);
+  });
+
+  test('the options of FT.SEARCH', () => {
+    expect(server.line('FT.SEARCH i * LIMIT 0 0')).toEqual([3]);
+    expect(server.keys('*', 'SORTBY', 'name')).toEqual(['p:2', 'p:1', 'p:3']);
+    expect(server.keys('shoe', 'VERBATIM')).toEqual(['p:2']);
+    expect(server.keys('red', 'INFIELDS', 1, 'name')).toEqual(['p:1']);
+    expect(server.keys('*', 'INKEYS', 2, 'p:3', 'q:1')).toEqual(['p:3']);
+    expect(server.keys('@price>=$p', 'PARAMS', 2, 'p', 10, 'DIALECT', 2)).toEqual(['p:1']);
+    expect(server.line('FT.SEARCH i * SORTBY price DESC WITHSORTKEYS RETURN 3 price AS p LIMIT 1 5')).toEqual([
+      ...[3, 'p:2', '#9.5', ['p', '9.5'], 'p:3', null, []],
+    ]);
+    const nearest = ['PARAMS', 2, 'b', blobOf([3, 0]), 'DIALECT', 2];
+    expect(server.call('FT.SEARCH', 'i', '*=>[KNN 2 @v $b]', 'RETURN', 1, '__v_score', ...nearest)).toEqual([
+      ...[2, 'p:1', ['__v_score', '0'], 'p:3', ['__v_score', '0.292893230915']],
+    ]);
+    expect(server.keys('*=>[KNN 2 @v $b AS d]', 'SORTBY', 'd', 'DESC', ...nearest)).toEqual(['p:3', 'p:1']);
+    const range = '@v:[VECTOR_RANGE 0.5 $b]=>{$YIELD_DISTANCE_AS: d}';
+    expect(server.keys(range, 'SORTBY', 'd', 'DESC', ...nearest)).toEqual(['p:3', 'p:1']);
+  });
+
+  test('scores are BM25, whatever the number of shards', () => {
+    const reply = server.line('FT.SEARCH i red WITHSCORES NOCONTENT') as string[];
+    const bm25 = (frequency: number, length: number): number =>
+      (Math.log(1 + 1.5 / 2.5) * frequency * 2.2) / (frequency + 1.2 * (0.25 + (0.75 * length) / (10 / 3)));
+    expect([reply[1], reply[3]]).toEqual(['p:2', 'p:1']);
+    expect(Number(reply[2])).toBeCloseTo(bm25(5, 4), 12);
+    expect(Number(reply[4])).toBeCloseTo(bm25(1, 3), 12);
+    expect(shop(1).line('FT.SEARCH i red WITHSCORES NOCONTENT')).toEqual(reply);
+    expect(server.keys('(run=>{$weight: 9}) | blue', 'DIALECT', 2)).toEqual(['p:1', 'p:2']);
+  });
+
+  test.each([
+    ['FT.CREATE i SCHEMA a TEXT', /^-Index already exists$/],
+    ['FT.DROPINDEX x', /^-Unknown index name$/],
+    ['FT.SEARCH x *', /no such index/],
+    ['FT.INFO x', /Unknown index name.*not found/],
+    ['FT.SEARCH i (a', /^-Syntax error/],
+    ['FT.SEARCH i @x:a DIALECT 2', /^-Unknown field/],
+    ['FT.SEARCH i * DIALECT 3', /not supported/],
+    ['FT.SEARCH i * HIGHLIGHT', /not supported/],
+    ['FT.SEARCH i * LIMIT 0 99999999999', /exceeds maximum/],
+    ['FT.CREATE x FILTER a SCHEMA a TEXT', /not supported/],
+    ['FT.CREATE x SCHEMA v VECTOR FLAT 6 TYPE FLOAT32 DIM 4000000000 DISTANCE_METRIC L2', /DIM/],
+    ['FT.ALTER i SCHEMA ADD name TAG', /Duplicate field/],
+    ['FT.EXPLAIN i a', /does not have this part/],
+  ])('%s is refused', (line, error) => expect(server.line(line)).toMatch(error));
+
+  test('no query ends the process', () => {
+    for (const query of ['('.repeat(1e6), '-'.repeat(1e6), 'word '.repeat(1e5), `@tags:{${'a|'.repeat(1e5)}a}`])
+      expect(server.keys(query, 'DIALECT', 2)).toMatch(/^-Syntax error/);
+    expect(server.keys(`"${'word '.repeat(1e5)}"`)).toMatch(/^-Syntax error/);
+    expect(server.keys('@price:[nan 1]')).toMatch(/^-Syntax error/);
+    expect(server.keys(`%%%${'x'.repeat(1e6)}%%%`)).toEqual([]);
+    expect(server.keys('*=>[KNN 1 @v $b]', 'PARAMS', 2, 'b', blobOf([Number.NaN, 1]))).toMatch(/not finite/);
+  });
+});
+
+test('a value that cannot be indexed keeps its document out, and the write succeeds', () => {
+  const server = shop();
+  server.call('HSET', 'p:1', 'price', 'nan');
+  server.call('HSET', 'p:2', 'v', blobOf([Number.NaN, 1]));
+  server.call('HSET', 'p:4', 'name', 'x '.repeat(2 ** 21 + 1));
+  server.call('HSET', 'p:5', 'name', Array.from({ length: 100_000 }, (_, n) => `w${n}`).join(' '));
+  expect([server.keys('*'), infoOf(server, 'num_docs'), infoOf(server, 'hash_indexing_failures')]).toEqual([
+    ['p:3', 'p:5'],
+    2,
+    3,
+  ]);
+  server.call('HDEL', 'p:1', 'price');
+  expect(server.keys('red|w99999')).toEqual(['p:1', 'p:5']);
+});
+
+test('many documents, whose numbers are used again', () => {
+  const server = new SearchServer({ shards: 1, journalled: false });
+  server.line('FT.CREATE i SCHEMA t TAG n NUMERIC w TEXT');
+  const write = (n: number): unknown =>
+    server.call('HSET', `k${n}`, 't', `all,m${n % 3},own${n}`, 'n', n, 'w', `word${n}`);
+  const count = (query: string): unknown => (server.call('FT.SEARCH', 'i', query, 'LIMIT', 0, 0) as number[])[0];
+  const counts = (): unknown[] => ['@t:{all}', '@t:{m1}', '@n:[100 8999]', '@n:[10 19]', 'word1*', '*99'].map(count);
+  for (let n = 0; n < 9000; n++) write(n);
+  expect(counts()).toEqual([9000, 3000, 8900, 10, 1111, 90]);
+  expect(server.line('FT.TAGVALS i t')).toHaveLength(9004);
+  for (let n = 0; n < 9000; n += 2) server.call('DEL', `k${n}`);
+  expect(counts()).toEqual([4500, 1500, 4450, 5, 556, 90]);
+  for (let n = 0; n < 9000; n += 2) write(n);
+  expect(counts()).toEqual([9000, 3000, 8900, 10, 1111, 90]);
+  expect(server.line('FT.DROPINDEX i DD')).toBe('OK');
+  expect([server.call('DBSIZE'), server.indexBytes()]).toEqual([0, 0]);
+});
+
+test('aliases, FT.ALTER, SKIPINITIALSCAN and DD, with their records', () => {
+  const server = shop(1);
+  server.effects();
+  for (const line of [
+    'FT.ALIASADD a i',
+    'FT.ALTER a SCHEMA ADD more TAG',
+    'FT.CREATE new SKIPINITIALSCAN SCHEMA name TEXT',
+  ])
+    expect(server.line(line)).toBe('OK');
+  server.line('HSET p:2 more X');
+  expect(server.line('FT.SEARCH a @more:{x} NOCONTENT')).toEqual([1, 'p:2']);
+  expect(server.line('FT.SEARCH new * NOCONTENT')).toEqual([1, 'p:2']);
+  expect(server.line('FT.ALIASADD a new')).toBe('-Alias already exists');
+  expect(server.line('FT.ALIASUPDATE a new')).toBe('OK');
+  expect(server.line('FT.DROPINDEX a DD')).toBe('OK');
+  expect(server.line('FT.ALIASDEL a')).toBe('-Alias does not exist');
+  expect(server.effects().map((line) => line.slice(4))).toEqual([
+    ...['FT.ALIASUPDATE a i', 'FT.ALTER i SCHEMA ADD more TAG', 'FT.CREATE new SKIPINITIALSCAN SCHEMA name TEXT'],
+    ...['HSET p:2 more X', 'FT.ALIASUPDATE a new', 'DEL p:2', 'FT.DROPINDEX new'],
+  ]);
+  expect(server.line('FT._LIST')).toEqual(['i']);
+  server.line('FLUSHDB');
+  expect([server.line('FT._LIST'), server.indexBytes()]).toEqual([[], 0]);
+});
+
+test('a query in MULTI or a script sees the writes before it', () => {
+  const server = shop();
+  for (const line of ['MULTI', 'HSET p:9 name green', 'FT.SEARCH i green NOCONTENT', 'DEL p:9', 'FT.SEARCH i green'])
+    server.line(line);
+  expect(server.line('EXEC')).toEqual([1, [1, 'p:9'], 1, [0]]);
+  const script = "redis.call('hset', 'p:8', 'name', 'green') return redis.call('ft.search', 'i', 'green')";
+  expect(server.call('EVAL', script, 0)).toEqual([1, 'p:8', ['name', 'green']]);
+});
+
+test('a query needs the right to read all keys, and DD that to write them', () => {
+  const server = shop();
+  server.line('ACL SETUSER some on nopass ~q:* +@search');
+  server.line('ACL SETUSER reader on nopass %R~* +@search');
+  server.line('AUTH some x');
+  expect(server.keys('*')).toMatch(/^-NOPERM/);
+  server.line('AUTH reader x');
+  expect(server.line('FT.DROPINDEX i DD')).toMatch(/^-NOPERM/);
+  expect(server.keys('*')).toHaveLength(3);
+});
+
+test('an index counts for maxmemory, and eviction sees what it frees', () => {
+  const server = new SearchServer({ shards: 2, journalled: false });
+  const used = (): number => server.executor.memory.usedBytes();
+  for (let n = 0; n < 2000; n++) server.call('HSET', `k${n}`, 't', `a${n} b${n} c${n} d${n}`);
+  const before = used();
+  server.line('FT.CREATE i SCHEMA t TEXT');
+  const indexBytes = server.indexBytes();
+  expect(used() - before).toBeGreaterThanOrEqual(indexBytes);
+  expect(indexBytes).toBeGreaterThan(2 * before);
+  server.line(`CONFIG SET maxmemory-policy allkeys-random maxmemory ${Math.round(used() * 0.7)}`);
+  for (let n = 0; n < 50; n++) server.line('SET other x');
+  const keys = server.line('KEYS k*') as string[];
+  expect(keys.length).toBeGreaterThan(500);
+  expect(keys.length).toBeLessThan(1900);
+  expect(server.keys('*')).toEqual(keys.sort());
+});

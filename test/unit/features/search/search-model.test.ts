@@ -1,0 +1,39 @@
+/** After random changes, each query equals a plain scan of the data. */
+import { expect, test } from 'vitest';
+import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
+import { seedOf } from '../../../support/property-seed.ts';
+import { createIndex, randomChange, randomQuery, readDocuments } from './search-model.ts';
+import { SearchServer } from './search-server.ts';
+
+const SEED = seedOf('SEARCH_SEED');
+const ROUNDS = Number(process.env['SEARCH_ROUNDS'] ?? 150);
+
+test.each([
+  [1, false],
+  [8, false],
+  [1, true],
+  [8, true],
+])('with %i shards (JSON: %s)', async (shards, isJson) => {
+  const random = new SeededChoice(SEED + shards);
+  const server = new SearchServer({ shards, journalled: false });
+  const call = async (...words: (string | number | Buffer)[]) => server.call(...words);
+  expect(server.call(...createIndex(isJson))).toBe('OK');
+  let hits = 0;
+  for (let round = 0; round < ROUNDS; round++) {
+    for (let i = random.between(0, 11); i >= 0; i--) server.call(...randomChange(random, isJson));
+    server.nowMs += random.between(0, 39);
+    if (random.chance(1 / 4)) server.indexBytes();
+    const queries = Array.from({ length: 6 }, () => randomQuery(random));
+    // The scan comes last, because it removes what has expired.
+    const replies = queries.map(({ words }) => server.call(...words));
+    const documents = await readDocuments(call, isJson);
+    for (const [i, query] of queries.entries()) {
+      expect(replies[i], `seed ${SEED}, round ${round}: ${query.words.join(' ')}`).toEqual(query.answer(documents));
+      hits += (replies[i] as number[])[0];
+    }
+  }
+  expect(hits).toBeGreaterThan(ROUNDS * 6);
+  expect(server.indexBytes()).toBeGreaterThan(0);
+  expect(server.line('FT.DROPINDEX i')).toBe('OK');
+  expect(server.indexBytes()).toBe(0);
+});

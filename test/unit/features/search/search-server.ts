@@ -1,0 +1,36 @@
+import { indexesOf } from '../../../../src/features/search/index/shard-indexes.ts';
+import type { Reply } from '../../../support/reply-reader.ts';
+import type { InProcessOptions } from '../../commands/in-process.ts';
+import { JsonServer, type Word } from '../json/json-server.ts';
+
+export function blobOf(vector: readonly number[]): Buffer {
+  return Buffer.from(Float32Array.from(vector).buffer);
+}
+
+/** A server in this process with helpers for queries. */
+export class SearchServer extends JsonServer {
+  constructor(options: InProcessOptions = {}) {
+    super(undefined, options);
+  }
+
+  /** Runs a command whose words are separated by spaces, and then has the further ones. */
+  line(line: string, ...more: Word[]): Reply {
+    return this.call(...line.split(' '), ...more);
+  }
+
+  /** Returns the keys of all hits of index `i` in the order of the reply, or the error. */
+  keys(query: string, ...options: Word[]): Reply {
+    const reply = this.call('FT.SEARCH', 'i', query, 'NOCONTENT', 'LIMIT', 0, 100_000, ...options);
+    return Array.isArray(reply) ? reply.slice(1) : reply;
+  }
+
+  /** Does what the workers do between commands, and returns the bytes of all indexes. */
+  indexBytes(): number {
+    let bytes = 0;
+    for (const ks of this.access.spaces) {
+      while (indexesOf(ks, this.session.server.scripting.store).maintain(this.nowMs, () => performance.now()));
+      bytes += ks.index!.arena.liveBytes();
+    }
+    return bytes;
+  }
+}
