@@ -111,6 +111,11 @@ export const WITHOUT_CASE: Readonly<Record<string, string>> = {
   evalsha_ro: ITS_SCRIPT,
   fcall: ITS_SCRIPT,
   fcall_ro: ITS_SCRIPT,
+  ...Object.fromEntries(
+    'create alter dropindex aliasadd aliasupdate aliasdel _list search info tagvals'
+      .split(' ')
+      .map((name) => [`ft.${name}`, 'needs an index, and works in steps: bench/features/search.ts']),
+  ),
   migrate: 'needs a second server: bench/features/migrate-pauses.ts',
   'restore-asking': 'has the handler of RESTORE',
   trimslots: 'only a master or a file can send it',

@@ -76,6 +76,13 @@ const JSON_VALUES: ValuePool = {
 /** The first pattern that matches `<command> <argument>` decides. */
 const BY_NAME: readonly (readonly [RegExp, ValuePool])[] = [
   [/^bf\.\S+ error-rate$/, { ordinary: words('0.01 0.5 0.001'), extreme: words('0 1 1e-19 5e-324 nan inf -1') }],
+  [/^ft\.\S+ index$/, { ...TEXTS, ordinary: words('i i j alias') }],
+  [/^ft\.\S+ alias$/, { ...TEXTS, ordinary: words('alias alias other') }],
+  [/^ft\.\S+ (identifier|field)$/, { ...TEXTS, ordinary: words('a a b c $.a $.b $..*') }],
+  [/^ft\.(create|alter) option$/, only('SORTABLE', 'INDEXMISSING', 'NOINDEX')],
+  // A temporary index would be dropped at a moment that no record of the fuzzer explains.
+  [/^ft\.create seconds$/, only('0', '100000')],
+  [/^ft\.\S+ query$/, { ...TEXTS, ordinary: words('* * a -a "a,b" a* @a:{a|1} @a:[1,+inf] @b:x %a% ismissing(@a)') }],
   [/^json\.\S+ path$/, JSON_PATHS],
   [/^json\.(?!num)\S+ value$/, JSON_VALUES],
   [/ (db|destination-db|index[12])$/, DATABASE_NUMBERS],

@@ -5,7 +5,7 @@
  *   | for each number, two Float64: field, value |  for each term and field, ascending by handle: term, then field and count in 16 bits each |
  *   | only for JSON, for each vector: field, and the handle of a block with its numbers; then -1 |
  *
- * A key that cannot be indexed has a block with the number FAILED, and nothing else.
+ * A key that cannot be indexed has a block with the length FAILED, and no terms or numbers.
  */
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import { Blocks } from './blocks.ts';

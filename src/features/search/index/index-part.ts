@@ -1,6 +1,6 @@
 /**
  * What one index has in one shard. Its state is a block (PART, PART_F64) in the shard's index arena; each thread has an object of its own over it.
- * A key keeps its document number while it can be indexed, and numbers are used again. All methods need the shard's latch.
+ * A key keeps its document number while it exists, and numbers are used again. All methods need the shard's latch.
  *
  * Invariant 1: the postings of a term have exactly the numbers of the documents whose blocks have the term. The same holds for the trees of
  *              numbers and of expiry times.
@@ -50,7 +50,10 @@ export const PART_STATE = { building: 0, ready: 1, incomplete: 2 } as const;
 
 /** `slots` is one block, which limits the documents of a part to 8 million. */
 const MAX_SLOT_WORDS = 2 ** 24 - 2 ** 16;
-const NOTHING = { number: FAILED, length: 0, expiry: 0, numbers: [], terms: [], vectors: [] };
+/** What is kept of a key that cannot be indexed. It needs a number, because it may become valid when a field expires. */
+const NOTHING: Indexed = { terms: [], numbers: [], vectors: new Map(), length: FAILED };
+
+type Indexed = Pick<Contents, 'terms' | 'numbers' | 'vectors' | 'length'>;
 
 /** The structures that all parts of a shard share in one thread. */
 export class PartTools extends Blocks {
@@ -150,6 +153,11 @@ export class IndexPart {
 
   /** Returns the block of the document with this number, or 0. */
   documentAt(number: number): number {
+    const doc = this.slotAt(number);
+    return doc === 0 || this.tools.docs.lengthOf(doc) === FAILED ? 0 : doc;
+  }
+
+  private slotAt(number: number): number {
     return number < this.get(PART.end) ? this.tools.word(this.get(PART.slots), 2 * number) : 0;
   }
 
@@ -176,7 +184,7 @@ export class IndexPart {
   /** Returns a document whose key or field has expired at unix time `nowMs`, or 0. */
   firstExpired(nowMs: number): number {
     const { tree } = this.tools;
-    return tree.first(this.get(PART.expiries)) && tree.key() <= nowMs ? this.documentAt(tree.entry() - 1) : 0;
+    return tree.first(this.get(PART.expiries)) && tree.key() <= nowMs ? this.slotAt(tree.entry() - 1) : 0;
   }
 
   /** Reindexes the key of a document. */
@@ -192,13 +200,13 @@ export class IndexPart {
     const reader = entry !== 0 && ks.typeOf(entry) === typeOfKeys(this.index) ? new KeyReader(ks, entry, nowMs) : null;
     const expiry = reader?.nextExpiry() ?? 0;
     if (reader === null || expiry === 0) return this.remove(this.find(key));
-    let contents: Contents | null = null;
+    let contents = NOTHING;
     try {
       contents = new Contents(this.index, reader);
     } catch (error) {
       if (!(error instanceof BadValue)) throw error;
     }
-    if (contents === null ? this.putFailed(key) : this.put(key, contents, expiry)) return;
+    if (this.put(key, contents, expiry)) return;
     this.remove(this.find(key));
     this.set(PART.state, PART_STATE.incomplete);
   }
@@ -210,34 +218,19 @@ export class IndexPart {
     const { docs, table, rows } = tools;
     const number = docs.numberOf(doc);
     table.remove(this.get(PART.keys), docs.keyOf(doc).hash, doc);
-    if (number !== FAILED) {
-      this.unlink(doc, 0);
-      for (const field of this.index.fields)
-        if (this.rowsOf(field.number) !== 0) rows.delete(this.rowsOf(field.number), number);
-      tools.setWord(this.get(PART.slots), 2 * number, 0);
-      tools.setWord(this.get(PART.slots), 2 * number + 1, this.get(PART.firstFree));
-      this.set(PART.firstFree, number + 1);
-      this.set(PART.documents, this.get(PART.documents) - 1);
-    }
+    this.unlink(doc, 0);
+    for (const field of this.index.fields)
+      if (this.rowsOf(field.number) !== 0) rows.delete(this.rowsOf(field.number), number);
+    tools.setWord(this.get(PART.slots), 2 * number, 0);
+    tools.setWord(this.get(PART.slots), 2 * number + 1, this.get(PART.firstFree));
+    this.set(PART.firstFree, number + 1);
     docs.release(doc);
   }
 
-  private putFailed(key: Key): boolean {
-    const { arena, docs, table } = this.tools;
-    this.remove(this.find(key));
-    if (!arena.reserve(documentBytes(key, 0, 0, 0) + table.growthBytes(this.get(PART.keys), 1))) return false;
-    table.insert(this.get(PART.keys), key.hash, docs.create(key, NOTHING));
-    return true;
-  }
-
   /** Returns false, and changes no document, if there is no memory. */
-  private put(key: Key, contents: Contents, expiry: number): boolean {
+  private put(key: Key, contents: Indexed, expiry: number): boolean {
     const { arena, docs, table } = this.tools;
-    let old = this.find(key);
-    if (old !== 0 && docs.numberOf(old) === FAILED) {
-      this.remove(old);
-      old = 0;
-    }
+    const old = this.find(key);
     const terms: number[] = [];
     if (!this.addTerms(contents, terms) || !arena.reserve(...this.growthBytes(key, contents, terms))) {
       for (const term of new Set(terms.filter((_, i) => i % 3 === 0))) this.dropIfUnused(term);
@@ -265,7 +258,7 @@ export class IndexPart {
   }
 
   /** Finds or creates the terms, and appends them to `out` as DocumentParts has them. Returns false if there is no memory. */
-  private addTerms(contents: Contents, out: number[]): boolean {
+  private addTerms(contents: Indexed, out: number[]): boolean {
     const { dictionary } = this.tools;
     const root = this.get(PART.dictionary);
     for (const { space, field, counts } of contents.terms) {
@@ -283,7 +276,7 @@ export class IndexPart {
   }
 
   /** Returns what `put` may allocate: the sum, and the largest block. */
-  private growthBytes(key: Key, contents: Contents, terms: readonly number[]): [number, number] {
+  private growthBytes(key: Key, contents: Indexed, terms: readonly number[]): [number, number] {
     const { dictionary, table, tree } = this.tools;
     const end = this.get(PART.end) + 1;
     if (2 * end > MAX_SLOT_WORDS) return [2 ** 40, 2 ** 40];
@@ -313,7 +306,6 @@ export class IndexPart {
 
   private takeNumber(): number {
     const { tools } = this;
-    this.set(PART.documents, this.get(PART.documents) + 1);
     const free = this.get(PART.firstFree) - 1;
     if (free >= 0) {
       this.set(PART.firstFree, tools.word(this.get(PART.slots), 2 * free + 1));
@@ -327,7 +319,7 @@ export class IndexPart {
   }
 
   /** Stores the rounded vectors. For JSON it also copies their numbers, because parsing them again would be slow, and returns those blocks. */
-  private putVectors(number: number, contents: Contents): number[] {
+  private putVectors(number: number, contents: Indexed): number[] {
     const { rows } = this.tools;
     const copies: number[] = [];
     for (const field of this.index.fields) {
@@ -402,9 +394,11 @@ export class IndexPart {
   private addToTotals(doc: number, sign: number): void {
     const { tools, block } = this;
     const { docs } = tools;
+    this.set(PART.changes, this.get(PART.changes) + 1);
+    if (docs.lengthOf(doc) === FAILED) return;
+    this.set(PART.documents, this.get(PART.documents) + sign);
     const terms = (docs.termsEnd(doc) - docs.termsAt(doc)) / 2;
     tools.setDouble(block, PART_F64.totalLength, this.getDouble(PART_F64.totalLength) + sign * docs.lengthOf(doc));
     tools.setDouble(block, PART_F64.postings, this.getDouble(PART_F64.postings) + sign * terms);
-    this.set(PART.changes, this.get(PART.changes) + 1);
   }
 }

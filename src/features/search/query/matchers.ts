@@ -5,7 +5,6 @@
 import { degreesOf, distanceMeters } from '../../../storage/types/geo-hash.ts';
 import { distance, readVector } from '../../vectors/distances.ts';
 import { TEXT_SPACE } from '../index/contents.ts';
-import { FAILED } from '../index/documents.ts';
 import { type IndexPart, PART } from '../index/index-part.ts';
 import { BadValue, bytesOfText, KeyReader, typeOfKeys } from '../index/key-reader.ts';
 import { eachWord } from '../index/tokens.ts';
@@ -150,7 +149,7 @@ export class Binder {
     const { ks, docs } = this.part.tools;
     const buf = bytesOfText(key);
     const doc = this.part.find({ hash: ks.hasher.hash(buf, 0, key.length), buf, start: 0, end: key.length });
-    return doc === 0 ? FAILED : docs.numberOf(doc);
+    return doc === 0 ? -1 : docs.numberOf(doc);
   }
 
   private listed(all: readonly number[]): Matcher {
