@@ -1,4 +1,5 @@
 /** The definition of an index, and how it is read from the arguments of FT.CREATE. All texts are latin1. */
+import { isUtf8 } from 'node:buffer';
 import { JsonError } from '../../json/json-error.ts';
 import { parsePath } from '../../json/path/parse-path.ts';
 import type { Path } from '../../json/path/path-syntax.ts';
@@ -198,7 +199,7 @@ export function jsonPathOf(path: string): Path {
 /** Returns UTF-8 bytes in lower case. Of bytes that are not UTF-8 only the ASCII letters change. */
 export function lowerCase(text: string): string {
   if (!/[\x80-\xff]/.test(text)) return text.toLowerCase();
-  const decoded = Buffer.from(text, 'latin1').toString();
-  if (decoded.includes('\ufffd')) return text.replace(/[A-Z]+/g, (letters) => letters.toLowerCase());
-  return Buffer.from(decoded.toLowerCase()).toString('latin1');
+  const bytes = Buffer.from(text, 'latin1');
+  if (!isUtf8(bytes)) return text.replace(/[A-Z]+/g, (letters) => letters.toLowerCase());
+  return Buffer.from(bytes.toString().toLowerCase()).toString('latin1');
 }

@@ -130,7 +130,7 @@ export class Binder {
   private hasPhrase(doc: number, { words, scope }: Extract<Node, { kind: 'phrase' }>): boolean {
     const { fields, stopWords } = this.part.index;
     // No byte is this character, so it cannot be part of a word.
-    const gap = '\u0100';
+    const gap = String.fromCodePoint(256);
     const wanted = gap + words.map(({ text }) => text + gap).join('');
     const isInText = (text: string): boolean => {
       let all = gap;
