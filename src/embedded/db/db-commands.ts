@@ -97,6 +97,7 @@ export type BfInfoOptions = { capacity?: boolean; size?: boolean; filters?: bool
 export type FtCreateOptions = { on?: 'HASH' | 'JSON'; prefix?: readonly [count: Integer, prefix: Value]; stopwords?: readonly [count: Integer, word: Value]; temporary?: Integer; skipinitialscan?: boolean };
 export type FtDropindexOptions = { dd?: boolean };
 export type FtSearchOptions = { nocontent?: boolean; verbatim?: boolean; withscores?: boolean; withsortkeys?: boolean; inkeys?: readonly [count: Integer, name: Value]; infields?: readonly [count: Integer, field: Value]; return?: readonly [count: Integer, field: Value]; sortby?: readonly [field: Value, order: 'ASC' | 'DESC']; limit?: readonly [offset: Integer, num: Integer]; timeout?: Integer; params?: readonly [count: Integer, nameOrValue: Value]; dialect?: Integer };
+export type FtCursorReadOptions = { count?: Integer };
 
 export interface Commands<S, F extends Form> {
   /** GET: Returns the string at a key. Takes O(1). */ get(key: Value): Result<S, F, S | null>;
@@ -368,6 +369,9 @@ export interface Commands<S, F extends Form> {
   /** FT._LIST: Returns the names of all indexes. Takes O(N) for N indexes. */ ftList(): Result<S, F, S[]>;
   /** FT.SEARCH: Returns the documents that match a query. Takes O(N) for N documents, in steps. */ ftSearch(index: Value, query: Value, options?: FtSearchOptions): Result<S, F, Reply<S>>;
   /** FT.INFO: Describes an index. Takes O(N) for N documents, in steps. */ ftInfo(index: Value): Result<S, F, Reply<S>>;
+  /** FT.AGGREGATE: Filters, groups and sorts the documents that match a query. Takes O(N) for N documents, in steps. */ ftAggregate(index: Value, query: Value, ...stepOrOption: Value[]): Result<S, F, Reply<S>>; /** FT.AGGREGATE: Filters, groups and sorts the documents that match a query. Takes O(N) for N documents, in steps. */ ftAggregate(index: Value, query: Value, stepOrOption?: List<Value>): Result<S, F, Reply<S>>;
+  /** FT.CURSOR READ: Returns the next rows of a cursor. Takes O(N) for N rows. */ ftCursorRead(index: Value, cursorId: Integer, options?: FtCursorReadOptions): Result<S, F, Reply<S>>;
+  /** FT.CURSOR DEL: Deletes a cursor. Takes O(N) for N rows. */ ftCursorDel(index: Value, cursorId: Integer): Result<S, F, Reply<S>>;
   /** FT.TAGVALS: Returns all tags of a field. Takes O(N) for N documents, in steps. */ ftTagvals(index: Value, field: Value): Result<S, F, Reply<S>>;
 }
 

@@ -18,6 +18,8 @@ import {
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { globMatch } from '../../storage/keyspace/glob.ts';
+import { cursorDel, cursorRead } from './aggregate/cursor-commands.ts';
+import { CURSOR_SHARD } from './aggregate/cursors.ts';
 import {
   createSteps,
   dropSteps,
@@ -34,6 +36,7 @@ import {
   MAX_RESULTS,
   type QueryCommand,
   queryHandlers,
+  replyingErrors,
   SEARCH_CODE,
   type SearchCode,
 } from './search-call.ts';
@@ -71,6 +74,8 @@ function definer(
   });
 }
 
+const needsAllKeys = (): string => 'NOPERM A query needs the right to read all keys';
+
 function query(
   name: string,
   arity: number,
@@ -82,8 +87,23 @@ function query(
   return family(name, '1.0.0', arity, ['readonly', 'module'], [], {
     ...{ summary, arguments: args, reach: 'all', module: SEARCH_MODULE.name, ...IN_STEPS },
     complexity: 'O(N) for N documents, in steps',
-    readsUnnamedKeys: () => 'NOPERM A query needs the right to read all keys',
+    readsUnnamedKeys: needsAllKeys,
     ...queryHandlers(pick, unknown),
+  });
+}
+
+/** Scripts cannot use cursors, because a script that is undone and starts again would lose the rows that it had read. */
+function cursorCommand(
+  name: string,
+  arity: number,
+  run: DataHandler,
+  summary: string,
+  more: CommandDocArgument[],
+): CommandSpec {
+  return family(name, '1.1.0', arity, ['readonly', 'noscript', 'module'], [], {
+    ...{ summary, arguments: [INDEX, integer('cursor-id'), ...more], complexity: 'O(N) for N rows' },
+    ...{ reach: 'chosen', shardChoice: () => CURSOR_SHARD, runsOnClientThread: true, readsUnnamedKeys: needsAllKeys },
+    ...{ run: replyingErrors(run), module: SEARCH_MODULE.name },
   });
 }
 
@@ -170,6 +190,27 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
     [INDEX],
     (index) => `Unknown index name: ${index} not found`,
   ),
+  query('ft.aggregate', -3, (code) => code.ftAggregate, 'Filters, groups and sorts the documents that match a query.', [
+    ...[INDEX, text('query'), optional(several(text('step-or-option')))],
+  ]),
+  container('search', 'ft.cursor', '1.1.0', 'The cursors of FT.AGGREGATE.', [
+    cursorCommand('read', -4, cursorRead, 'Returns the next rows of a cursor.', [option('COUNT', integer('count'))]),
+    cursorCommand('del', 4, cursorDel, 'Deletes a cursor.', []),
+    helpCommand(
+      'FT.CURSOR',
+      '1.1.0',
+      'search',
+      ['search'],
+      [
+        ...[
+          'READ <index> <cursor> [COUNT <count>]',
+          '    The next rows.',
+          'DEL <index> <cursor>',
+          '    Ends a cursor.',
+        ],
+      ],
+    ),
+  ]),
   query('ft.tagvals', 3, (code) => code.ftTagvals, 'Returns all tags of a field.', [INDEX, text('field')]),
   container('search', 'ft.config', '1.0.0', 'The fixed options of search.', [
     family('get', '1.0.0', 3, ['module'], [], {

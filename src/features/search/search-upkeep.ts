@@ -5,6 +5,7 @@ import { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { WorkerPart } from '../../server/worker/worker-part.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { PROCESS_BITS, STATE, WAIT_BITS } from '../../storage/shard/shared-memory.ts';
+import { CURSOR_SHARD, Cursors } from './aggregate/cursors.ts';
 import { catalogOf } from './definitions/catalog.ts';
 import { SEARCH_CODE, type SearchCode } from './search-call.ts';
 
@@ -22,8 +23,17 @@ export function searchPart(worker: WorkerThread): WorkerPart {
     tasks: [
       { name: 'index changed keys, and free dropped indexes', everyMs: CHECK_MS, run: () => upkeep.run() },
       { name: 'drop temporary indexes that are not used', everyMs: 1000, run: () => upkeep.dropUnused() },
+      { name: 'free cursors that have ended', everyMs: 500, run: () => sweepCursors(worker) },
     ],
   };
+}
+
+function sweepCursors({ access, scripting, server, start }: WorkerThread): void {
+  const [memory, latch] = [access.spaces[CURSOR_SHARD].index!, access.latches[CURSOR_SHARD]];
+  if (memory.cursorRoot === 0 || access.owners.ofShard[CURSOR_SHARD] !== start.worker || !latch.tryAcquire()) return;
+  const ids = new Set(Array.from(catalogOf(scripting.store).entries.values(), ({ id }) => id));
+  new Cursors(memory, server.uptimeMs()).sweep((id) => ids.has(id));
+  latch.release();
 }
 
 class Upkeep {

@@ -2,7 +2,7 @@
  * What a secondary index needs of a shard: memory of its own, and the names of the keys of database 0 that have changed since it read them.
  * The keyspace only notes names, so a write never runs code of the index. The index takes them when it likes, and reads the present values.
  *
- *   words    | followed types | prefixes | table | first | last | added | taken | resets | root of the index |
+ *   words    | followed types | prefixes | table | first | last | added | taken | resets | root of the index | root of its cursors |
  *   entry    | hash | key bytes | next entry | key … |           in the table, and in a queue from `first` to `last`
  *
  * The arena is not that of the data, so snapshots and the undo of scripts copy none of it. All methods need the shard's latch.
@@ -25,7 +25,8 @@ const ADDED = 5;
 const TAKEN = 6;
 const RESETS = 7;
 const ROOT = 8;
-const WORDS = 9;
+const CURSOR_ROOT = 9;
+const WORDS = 10;
 const ENTRY = { hash: 0, keyBytes: 1, next: 2 } as const;
 const KEY_AT = 12;
 /** The queue may have this many names more than twice the keys. Beyond that, reading all keys again is less work. */
@@ -63,6 +64,15 @@ export class KeyIndex {
 
   set root(handle: number) {
     this.words[ROOT] = handle;
+  }
+
+  /** A handle in `arena` for results of queries that clients read in parts, or 0. */
+  get cursorRoot(): number {
+    return this.words[CURSOR_ROOT];
+  }
+
+  set cursorRoot(handle: number) {
+    this.words[CURSOR_ROOT] = handle;
   }
 
   get isFollowing(): boolean {

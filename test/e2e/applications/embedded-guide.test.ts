@@ -21,7 +21,7 @@ import { bundle, writeBundle } from '../../../build.ts';
 import { bundleForPrograms } from '../../../build-library.ts';
 import { PROJECT_DIRECTORY } from '../../support/server-command.ts';
 
-const PAGES = ['embedded', 'bloom-filters', 'library', 'threads'];
+const PAGES = ['embedded', 'bloom-filters', 'library', 'threads', 'aggregation'];
 const guide = PAGES.map((page) => readFileSync(join(PROJECT_DIRECTORY, `docs/guide/${page}.md`), 'utf8')).join('\n');
 const examples = [...guide.matchAll(/^```js (\S+)\n([\s\S]*?)^```$/gm)].map(([, name, code]) => ({ name, code }));
 const home = realpathSync(mkdtempSync(join(tmpdir(), 'skein-guide-')));
@@ -40,6 +40,7 @@ const OUTPUT: Record<string, string> = {
   'no-socket.mjs': 'hello hello\n+PONG',
   'cache.mjs': "{ name: 'Ada' } 1\n",
   'memory-server.cjs': 'true\n',
+  'aggregation.mjs': 'Rome 45\nOslo 20\n',
   'mails.mjs': 'sent to ada@example.org\n',
 };
 

@@ -1,0 +1,50 @@
+/** Keeps the first items of an order among those that it is offered. It is a heap, so no single call takes long, as sorting an array would. */
+export class BestItems<Item> {
+  /** No item comes before one of its two children. */
+  private readonly heap: Item[] = [];
+  private readonly capacity: number;
+  private readonly compare: (a: Item, b: Item) => number;
+
+  constructor(capacity: number, compare: (a: Item, b: Item) => number) {
+    this.capacity = capacity;
+    this.compare = compare;
+  }
+
+  get size(): number {
+    return this.heap.length;
+  }
+
+  /** Returns the item for which there is no room, which may be this one, or undefined. */
+  offer(item: Item): Item | undefined {
+    const { heap } = this;
+    if (heap.length >= this.capacity)
+      return heap.length > 0 && this.compare(item, heap[0]) < 0 ? this.replaceLast(item) : item;
+    let at = heap.length;
+    for (let parent = (at - 1) >> 1; at > 0 && this.compare(heap[parent], item) < 0; parent = (at - 1) >> 1) {
+      heap[at] = heap[parent];
+      at = parent;
+    }
+    heap[at] = item;
+    return undefined;
+  }
+
+  /** Removes the last item of the order. There must be one. */
+  takeLast(): Item {
+    const item = this.heap.pop()!;
+    return this.heap.length === 0 ? item : this.replaceLast(item);
+  }
+
+  private replaceLast(item: Item): Item {
+    const { heap } = this;
+    const last = heap[0];
+    let at = 0;
+    for (let child = 1; child < heap.length; child = 2 * at + 1) {
+      if (child + 1 < heap.length && this.compare(heap[child], heap[child + 1]) < 0) child++;
+      if (this.compare(item, heap[child]) >= 0) break;
+      heap[at] = heap[child];
+      at = child;
+    }
+    heap[at] = item;
+    return last;
+  }
+}

@@ -1,0 +1,41 @@
+/** FT.CURSOR READ and DEL. They run in one piece under the latch of CURSOR_SHARD, and need none of the code that is loaded on demand. */
+import type { CommandContext } from '../../../engine/api/command-context.ts';
+import type { Args } from '../../../resp/args.ts';
+import { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { catalogOf } from '../definitions/catalog.ts';
+import { SearchError, shown } from '../search-error.ts';
+import { textsOf, Words } from '../words.ts';
+import { CURSOR_SHARD, type Cursor, Cursors, factOf } from './cursors.ts';
+import { beginRows } from './row-pages.ts';
+
+/** Reads `index cursor-id`, and returns the cursor. Throws SearchError with `missing` if the index has no such cursor. */
+function findCursor(ctx: CommandContext, words: Words, missing: string): [Cursors, Cursor] {
+  const name = words.next('FT.CURSOR');
+  const entry = ctx.db === 0 ? catalogOf(ctx.scripting!.store).find(name) : undefined;
+  if (entry === undefined) throw new SearchError(`${shown(name)}: no such index`);
+  const cursors = new Cursors(ctx.spaces[CURSOR_SHARD].index!, ctx.session!.server.uptimeMs());
+  const cursor = cursors.find(words.count('FT.CURSOR'));
+  if (cursor === undefined || factOf(cursor, 'indexId') !== entry.id) throw new SearchError(missing);
+  return [cursors, cursor];
+}
+
+export function cursorRead(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  const words = new Words(textsOf(args), 2);
+  const [cursors, cursor] = findCursor(ctx, words, 'Cursor not found');
+  const count = (words.takes('COUNT') && words.count('COUNT')) || factOf(cursor, 'count');
+  if (!words.isDone) throw words.unknown();
+  const [resp, total] = [factOf(cursor, 'resp'), factOf(cursor, 'total')];
+  if (resp !== reply.resp)
+    throw new SearchError(`ERR the cursor was opened with RESP${resp}, and must be read with it`);
+  const rows = new ReplyWriter(1024);
+  reply.array(2);
+  beginRows(reply, total, cursors.read(cursor, count, rows));
+  reply.raw(rows.buf, 0, rows.pos);
+  reply.integer(factOf(cursor, 'id'));
+}
+
+export function cursorDel(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  const [cursors, cursor] = findCursor(ctx, new Words(textsOf(args), 2), 'Cursor does not exist');
+  cursors.clear(cursor);
+  reply.ok();
+}

@@ -1,0 +1,160 @@
+/**
+ * The cursors of all threads. A cursor has the rest of a finished result, so reading it needs neither the index nor the thread that made it.
+ * They lie in the arena of the indexes of one shard, whose latch all methods need, and count for maxmemory.
+ *
+ *   table   MAX_CURSORS slots of doubles (SLOT); a free slot has the id 0. The table exists only while there is a cursor
+ *   block   | next block | offset of the first unread row | end | rows of a page (row-pages.ts) … |
+ */
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import type { KeyIndex } from '../../../storage/keyspace/key-index.ts';
+import { SearchError } from '../search-error.ts';
+import { copyRows } from './row-pages.ts';
+
+export const CURSOR_SHARD = 0;
+export const MAX_CURSORS = 512;
+/** The rows of all cursors together take at most this much. */
+const MAX_CURSOR_BYTES = 256 * 2 ** 20;
+/** A read ends with the page that brings it to this size, because it copies under the latch. */
+const MAX_READ_BYTES = 4 * 2 ** 20;
+const SLOT = {
+  id: 0,
+  indexId: 1,
+  resp: 2,
+  count: 3,
+  total: 4,
+  idleMs: 5,
+  expiryMs: 6,
+  bytes: 7,
+  first: 8,
+  last: 9,
+} as const;
+const SLOT_DOUBLES = 10;
+const TABLE_BYTES = MAX_CURSORS * SLOT_DOUBLES * 8;
+const BLOCK = { next: 0, offset: 4, end: 8 } as const;
+const HEADER_BYTES = 12;
+
+/** What a cursor remembers of its query. `count` is the number of rows in a read, and `total` that of all rows without a LIMIT. */
+export type CursorFacts = Readonly<Record<'id' | 'indexId' | 'resp' | 'count' | 'total' | 'idleMs', number>>;
+
+/** A view of one slot. It is valid while the latch is held. */
+export type Cursor = Float64Array;
+
+export function factOf(cursor: Cursor, name: keyof CursorFacts): number {
+  return cursor[SLOT[name]];
+}
+
+/** Create one for each hold of the latch. `nowMs` is the monotonic time. */
+export class Cursors {
+  private readonly memory: KeyIndex;
+  private readonly nowMs: number;
+
+  constructor(memory: KeyIndex, nowMs: number) {
+    this.memory = memory;
+    this.nowMs = nowMs;
+  }
+
+  /** Returns the slots whose id passes the test. */
+  private slots(wants: (id: number) => boolean, max = MAX_CURSORS): Cursor[] {
+    const { arena, cursorRoot } = this.memory;
+    if (cursorRoot === 0) return [];
+    const { buffer, byteOffset } = arena.bytesOf(cursorRoot, TABLE_BYTES);
+    const table = new Float64Array(buffer, byteOffset, MAX_CURSORS * SLOT_DOUBLES);
+    const found: Cursor[] = [];
+    for (let at = 0; at < table.length && found.length < max; at += SLOT_DOUBLES)
+      if (wants(table[at + SLOT.id])) found.push(table.subarray(at, at + SLOT_DOUBLES));
+    return found;
+  }
+
+  private all(): Cursor[] {
+    return this.slots((id) => id !== 0);
+  }
+
+  /** Returns a cursor that has not expired, and renews its timeout. */
+  find(id: number): Cursor | undefined {
+    const [cursor] = this.slots((other) => other === id && id !== 0, 1);
+    if (cursor === undefined || cursor[SLOT.expiryMs] <= this.nowMs) return undefined;
+    cursor[SLOT.expiryMs] = this.nowMs + cursor[SLOT.idleMs];
+    return cursor;
+  }
+
+  /** Adds a cursor that will get `bytes` of pages. Throws SearchError if there is no room. */
+  open(facts: CursorFacts, bytes: number): void {
+    const { memory } = this;
+    this.sweep(() => true);
+    const all = this.all();
+    if (all.length === MAX_CURSORS) throw new SearchError(`Too many cursors: at most ${MAX_CURSORS} can be open`);
+    if (all.reduce((sum, cursor) => sum + cursor[SLOT.bytes], bytes) > MAX_CURSOR_BYTES)
+      throw new SearchError('OOM the open cursors need too much memory');
+    if (memory.cursorRoot === 0) {
+      this.reserve(TABLE_BYTES);
+      memory.cursorRoot = memory.arena.allocateZeroed(TABLE_BYTES);
+    }
+    const [cursor] = this.slots((id) => id === 0, 1);
+    for (const [name, value] of Object.entries(facts)) cursor[SLOT[name as keyof CursorFacts]] = value;
+    cursor[SLOT.bytes] = bytes;
+    cursor[SLOT.expiryMs] = this.nowMs + facts.idleMs;
+  }
+
+  private reserve(bytes: number): void {
+    if (!this.memory.arena.reserve(bytes)) throw new SearchError('OOM there is no room for the cursor');
+  }
+
+  private header(block: number): Buffer {
+    return this.memory.arena.bytesOf(block, HEADER_BYTES);
+  }
+
+  /** Throws SearchError if there is no memory. */
+  append(cursor: Cursor, page: Buffer): void {
+    const { arena } = this.memory;
+    const end = HEADER_BYTES + page.length;
+    this.reserve(end);
+    const block = arena.allocate(end);
+    const bytes = arena.bytesOf(block, end);
+    bytes.writeInt32LE(0, BLOCK.next);
+    bytes.writeInt32LE(HEADER_BYTES, BLOCK.offset);
+    bytes.writeInt32LE(end, BLOCK.end);
+    page.copy(bytes, HEADER_BYTES);
+    if (cursor[SLOT.first] === 0) cursor[SLOT.first] = block;
+    else this.header(cursor[SLOT.last]).writeInt32LE(block, BLOCK.next);
+    cursor[SLOT.last] = block;
+  }
+
+  /** Moves up to `count` rows to `out`, and returns their number. After the last row it closes the cursor, whose id is then 0. */
+  read(cursor: Cursor, count: number, out: ReplyWriter): number {
+    let rows = 0;
+    while (rows < count && cursor[SLOT.first] !== 0 && out.pos < MAX_READ_BYTES) {
+      const header = this.header(cursor[SLOT.first]);
+      const [offset, end] = [header.readInt32LE(BLOCK.offset), header.readInt32LE(BLOCK.end)];
+      const page = this.memory.arena.bytesOf(cursor[SLOT.first], end).subarray(offset);
+      const [copied, bytes] = copyRows(page, count - rows, out);
+      rows += copied;
+      cursor[SLOT.bytes] -= bytes;
+      header.writeInt32LE(offset + bytes, BLOCK.offset);
+      if (bytes === page.length) this.freeFirst(cursor);
+    }
+    if (cursor[SLOT.first] === 0) this.clear(cursor);
+    return rows;
+  }
+
+  private freeFirst(cursor: Cursor): void {
+    const block = cursor[SLOT.first];
+    cursor[SLOT.first] = this.header(block).readInt32LE(BLOCK.next);
+    this.memory.arena.release(block);
+  }
+
+  /** Frees the rows and the slot. The next sweep frees an empty table. */
+  clear(cursor: Cursor): void {
+    while (cursor[SLOT.first] !== 0) this.freeFirst(cursor);
+    cursor.fill(0);
+  }
+
+  /** Frees the cursors that have expired or whose index is gone. */
+  sweep(hasIndex: (id: number) => boolean): void {
+    const { memory } = this;
+    for (const cursor of this.all())
+      if (cursor[SLOT.expiryMs] <= this.nowMs || !hasIndex(cursor[SLOT.indexId])) this.clear(cursor);
+    if (memory.cursorRoot === 0 || this.slots((id) => id !== 0, 1).length > 0) return;
+    memory.arena.release(memory.cursorRoot);
+    memory.cursorRoot = 0;
+  }
+}

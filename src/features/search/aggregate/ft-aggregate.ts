@@ -1,0 +1,144 @@
+/** FT.AGGREGATE: feeds the hits of a query to a pipeline, and replies with its rows or keeps them in a cursor. */
+import { eachHit, type Hit } from '../query/find-hits.ts';
+import { fieldToLoad } from '../query/load-fields.ts';
+import { parseQuery } from '../query/parse-query.ts';
+import { QueryOptions } from '../query/query-options.ts';
+import { NO_LATCH, type SearchCall, type Steps } from '../search-call.ts';
+import { SearchError, shown } from '../search-error.ts';
+import { Allowance } from './allowance.ts';
+import { CURSOR_SHARD, Cursors } from './cursors.ts';
+import { AggregateRequest, type CursorOptions, KEY_PROPERTY, planStages, SCORE_PROPERTY } from './plan.ts';
+import { RowEncoder } from './row-encoder.ts';
+import { beginRows, copyRows } from './row-pages.ts';
+import { asNumber, numberText, type Row, rowBytes, type Value } from './row-values.ts';
+import { Pipeline } from './stages.ts';
+
+export function* ftAggregate(call: SearchCall): Steps {
+  const { index, words, reply } = call;
+  const text = words.next('the query');
+  const options = new QueryOptions();
+  const request = new AggregateRequest(words, options);
+  const query = parseQuery(text, index, options);
+  const allowance = new Allowance(call);
+  const parameter = (name: string): string => {
+    const value = options.params.get(name);
+    if (value === undefined) throw new SearchError(`No such parameter \`${shown(name)}\``);
+    return value;
+  };
+  const given = query.distanceNames;
+  const stages = planStages(request, { index, given, allowance, parameter, random32: call.ctx.random32 });
+  const encoder = new RowEncoder(reply.resp, allowance);
+  const pipeline = new Pipeline(stages, allowance, (row) => encoder.add(row));
+  const endMs = call.uptimeMs() + (options.timeoutMs || Number.POSITIVE_INFINITY);
+
+  const fields = [...request.loads]
+    .filter(([, source]) => source !== KEY_PROPERTY)
+    .map(([name, source]) => fieldToLoad(index, source, name));
+  const found = new FoundRows(allowance, rowMaker(call, request, given));
+  const wanted = { fields, loadsAll: request.loadsAll, withScores: request.addsScores };
+  const search = eachHit(call, query, wanted, (hit) => found.add(hit));
+  for (const shard of runPipeline(search, found, pipeline, request.countsAll)) {
+    if (call.uptimeMs() > endMs) throw new SearchError('Timeout limit was reached');
+    yield shard;
+  }
+  yield* replyRows(call, encoder, pipeline.total, request.cursor);
+}
+
+/** The hits that wait for the release of the latch under which they were found. */
+class FoundRows {
+  private readonly hits: Hit[] = [];
+  private bytes = 0;
+  private readonly allowance: Allowance;
+  private readonly toRow: (hit: Hit) => Row;
+
+  constructor(allowance: Allowance, toRow: (hit: Hit) => Row) {
+    this.allowance = allowance;
+    this.toRow = toRow;
+  }
+
+  add(hit: Hit): void {
+    const bytes = rowBytes({ id: hit.key, values: hit.fields });
+    this.allowance.keep(bytes);
+    this.bytes += bytes;
+    this.hits.push(hit);
+  }
+
+  *take(): Iterable<Row> {
+    for (const hit of this.hits.splice(0)) yield this.toRow(hit);
+    this.allowance.free(this.bytes);
+    this.bytes = 0;
+  }
+}
+
+/** Runs the steps of the search, and between them, without a latch, passes the rows that it has found through the pipeline. */
+function* runPipeline(search: Steps, found: FoundRows, pipeline: Pipeline, countsAll: boolean): Steps {
+  for (const shard of search) {
+    yield NO_LATCH;
+    yield* pipeline.feed(found.take());
+    if (pipeline.isSatisfied && !countsAll) break;
+    yield shard;
+  }
+  yield NO_LATCH;
+  yield* pipeline.feed(found.take());
+  yield* pipeline.finish();
+}
+
+/** Returns the function that makes the row of a hit. Distances and NUMERIC fields become numbers. */
+function rowMaker({ index }: SearchCall, request: AggregateRequest, distances: readonly string[]): (hit: Hit) => Row {
+  const types = new Map(index.fields.flatMap(({ name, path, type }) => [[path, type] as const, [name, type] as const]));
+  const typed = (source: string, text: string): Value => {
+    const type = distances.includes(source) ? 'NUMERIC' : types.get(source);
+    if (type === 'NUMERIC') return asNumber(text) ?? text;
+    // What a path outside the schema selects comes as text. It counts as a number if that changes none of its digits.
+    const n = type === undefined && index.isJson ? asNumber(text) : null;
+    return n !== null && numberText(n) === text ? n : text;
+  };
+  const keyNames = [...request.loads.keys()].filter((name) => request.loads.get(name) === KEY_PROPERTY);
+  return ({ key, score, fields }) => {
+    const values = new Map<string, Value>();
+    if (request.addsScores) values.set(SCORE_PROPERTY, score);
+    for (const [name, text] of fields) values.set(name, typed(request.loads.get(name) ?? name, text));
+    for (const name of keyNames) values.set(name, key);
+    return { id: key, values };
+  };
+}
+
+function* replyRows(call: SearchCall, encoder: RowEncoder, total: number, cursor: CursorOptions | null): Steps {
+  const { reply } = call;
+  const pages = encoder.finish();
+  let left = Math.min(encoder.rows, cursor?.count ?? encoder.rows);
+  if (cursor !== null) reply.array(2);
+  beginRows(reply, total, left);
+  for (let i = 0; left > 0; i++) {
+    const [rows, bytes] = copyRows(pages[i], left, reply);
+    left -= rows;
+    pages[i] = pages[i].subarray(bytes);
+    yield NO_LATCH;
+  }
+  if (cursor === null) return;
+  const rest = pages.filter((page) => page.length > 0);
+  reply.integer(rest.length === 0 ? 0 : yield* storeCursor(call, rest, total, cursor));
+}
+
+/** Returns the id of a new cursor with these pages. If the call ends before its reply, the cursor stays until it expires. */
+function* storeCursor(
+  call: SearchCall,
+  pages: Buffer[],
+  total: number,
+  { count, idleMs }: CursorOptions,
+): Steps<number> {
+  const { ctx } = call;
+  // The id is below 2^53 for clients that read integers as doubles, and random so that nobody finds the cursor of another client.
+  const id = 1 + (ctx.random32() >>> 12) * 2 ** 32 + ctx.random32();
+  const cursors = (): Cursors => new Cursors(ctx.spaces[CURSOR_SHARD].index!, call.uptimeMs());
+  const bytes = pages.reduce((sum, page) => sum + page.length, 0);
+  yield CURSOR_SHARD;
+  cursors().open({ id, indexId: call.id, resp: call.reply.resp, count, total, idleMs }, bytes);
+  for (const [i, page] of pages.entries()) {
+    if (i > 0) yield CURSOR_SHARD;
+    const cursor = cursors().find(id);
+    if (cursor === undefined) throw new SearchError('Cursor not found: it has expired, or its index was dropped');
+    cursors().append(cursor, page);
+  }
+  return id;
+}

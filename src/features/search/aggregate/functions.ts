@@ -1,0 +1,155 @@
+/** The functions of expressions that need the values of all their arguments. `exists` and `case` are in expression.ts. */
+import { isUtf8 } from 'node:buffer';
+import { distanceMeters } from '../../../storage/types/geo-hash.ts';
+import { SearchError } from '../search-error.ts';
+import { asNumber, asText, isList, type Value } from './row-values.ts';
+import { dayOfYear, formatTime, ISO_FORMAT, parseTime } from './time-texts.ts';
+
+/** The longest text that `format` makes. */
+const MAX_FORMATTED_BYTES = 2 ** 20;
+/** The most elements that `split` makes. */
+const MAX_PARTS = 1024;
+/** Searching takes up to the product of the two lengths, which must stay below this. */
+const MAX_SEARCH_WORK = 2 ** 28;
+
+export type ExpressionFunction = readonly [
+  minArguments: number,
+  maxArguments: number,
+  run: (...args: Value[]) => Value,
+];
+
+function ofNumber(run: (n: number) => number): ExpressionFunction {
+  return [1, 1, (value) => run(asNumber(value) ?? Number.NaN)];
+}
+
+function dateOf(value: Value): Date | null {
+  const date = new Date(Math.floor(asNumber(value) ?? Number.NaN) * 1000);
+  return Number.isNaN(date.getTime()) ? null : date;
+}
+
+function ofDate(run: (date: Date) => number): ExpressionFunction {
+  return [1, 1, (value) => mapNull(dateOf(value), run)];
+}
+
+function mapNull<From>(value: From | null, run: (value: From) => Value): Value {
+  return value === null ? null : run(value);
+}
+
+const roundedTo = (seconds: number) => ofDate((date) => Math.floor(date.getTime() / 1000 / seconds) * seconds);
+
+/** Bytes that are no UTF-8 change only in their ASCII letters. */
+function changingCase(change: (text: string) => string): ExpressionFunction {
+  const run = (value: Value): Value => {
+    if (typeof value !== 'string') return null;
+    const bytes = Buffer.from(value, 'latin1');
+    if (isUtf8(bytes)) return Buffer.from(change(bytes.toString())).toString('latin1');
+    return value.replace(/[a-z]+/gi, change);
+  };
+  return [1, 1, run];
+}
+
+function numberFor(value: Value, user: string): number {
+  const n = asNumber(value);
+  if (n === null) throw new SearchError(`Invalid type for ${user}: a number is needed`);
+  return n;
+}
+
+/** Returns how often `part` occurs, also overlapping. */
+function contains(whole: Value, part: Value): number {
+  const [text, wanted] = [asText(whole, 'contains'), asText(part, 'contains')];
+  if (wanted === '') return text.length + 1;
+  if (text.length * wanted.length > MAX_SEARCH_WORK) throw new SearchError('The strings for contains are too long');
+  let count = 0;
+  for (let at = text.indexOf(wanted); at >= 0; at = text.indexOf(wanted, at + 1)) count++;
+  return count;
+}
+
+/** A negative offset counts from the end, and a negative count leaves out that many bytes at the end. */
+function substr(value: Value, offset: Value, count: Value): string {
+  const text = asText(value, 'substr');
+  const [from, length] = [Math.trunc(numberFor(offset, 'substr')), Math.trunc(numberFor(count, 'substr'))];
+  const start = from < 0 ? text.length + from : from;
+  return start < 0 ? '' : text.slice(start, length < 0 ? length : start + length);
+}
+
+function format(pattern: Value, ...args: Value[]): string {
+  const text = asText(pattern, 'format');
+  let [next, bytes] = [0, text.length];
+  return text.replace(/%(.?)/gs, (_, letter) => {
+    if (letter === '%') return '%';
+    if (letter !== 's') throw new SearchError('Unknown format specifier passed');
+    if (next === args.length) throw new SearchError('Not enough arguments for format');
+    const part = asText(args[next++] ?? '(null)', 'format');
+    bytes += part.length;
+    if (bytes > MAX_FORMATTED_BYTES) throw new SearchError('The result of format is longer than 1 MiB');
+    return part;
+  });
+}
+
+/** Returns a table with a 1 for each byte of the text. */
+function byteSet(text: string): Uint8Array {
+  const set = new Uint8Array(256);
+  for (let i = 0; i < text.length; i++) set[text.charCodeAt(i)] = 1;
+  return set;
+}
+
+/** Splits at each of the separators, strips the parts, and leaves out empty ones. */
+function split(value: Value, separators: Value = ',', stripped: Value = ' '): string[] {
+  const text = asText(value, 'split');
+  const [splits, strips] = [byteSet(asText(separators, 'split')), byteSet(asText(stripped, 'split'))];
+  const parts: string[] = [];
+  for (let start = 0, next = 0; start < text.length; start = ++next) {
+    while (next < text.length && splits[text.charCodeAt(next)] === 0) next++;
+    let end = next;
+    while (start < end && strips[text.charCodeAt(start)] === 1) start++;
+    while (start < end && strips[text.charCodeAt(end - 1)] === 1) end--;
+    if (start < end) parts.push(text.slice(start, end));
+    if (parts.length > MAX_PARTS) throw new SearchError(`The result of split has more than ${MAX_PARTS} parts`);
+  }
+  return parts;
+}
+
+/** Each of the two points is a text `longitude,latitude`, or two numbers. Returns meters, rounded to centimeters. */
+function geodistance(...args: Value[]): number {
+  const parts = args.flatMap((value): Value[] => (typeof value === 'string' ? value.split(/, *| +/, 3) : [value]));
+  const [a, b, c, d] = parts.map((part) => asNumber(part) ?? Number.NaN);
+  return parts.length === 4 ? Math.round(distanceMeters(a, b, c, d) * 100) / 100 : Number.NaN;
+}
+
+export const FUNCTIONS: ReadonlyMap<string, ExpressionFunction> = new Map(
+  Object.entries<ExpressionFunction>({
+    log: ofNumber(Math.log),
+    log2: ofNumber(Math.log2),
+    exp: ofNumber(Math.exp),
+    sqrt: ofNumber(Math.sqrt),
+    abs: ofNumber(Math.abs),
+    ceil: ofNumber(Math.ceil),
+    floor: ofNumber(Math.floor),
+    upper: changingCase((text) => text.toUpperCase()),
+    lower: changingCase((text) => text.toLowerCase()),
+    startswith: [2, 2, (text, start) => Number(asText(text, 'startswith').startsWith(asText(start, 'startswith')))],
+    contains: [2, 2, contains],
+    strlen: [1, 1, (text) => asText(text, 'strlen').length],
+    substr: [3, 3, substr],
+    format: [1, 256, format],
+    split: [1, 3, split],
+    to_number: [1, 1, (value) => numberFor(value, 'to_number')],
+    to_str: [1, 1, (value) => (value === null || isList(value) ? '' : asText(value, 'to_str'))],
+    timefmt: [
+      1,
+      2,
+      (time, form = ISO_FORMAT) => mapNull(dateOf(time), (date) => formatTime(date, asText(form, 'timefmt'))),
+    ],
+    parsetime: [2, 2, (text, form) => parseTime(asText(text, 'parsetime'), asText(form, 'parsetime'))],
+    minute: roundedTo(60),
+    hour: roundedTo(3600),
+    day: roundedTo(86_400),
+    month: ofDate((date) => new Date(date.setUTCDate(1)).setUTCHours(0, 0, 0) / 1000),
+    year: ofDate((date) => date.getUTCFullYear()),
+    monthofyear: ofDate((date) => date.getUTCMonth()),
+    dayofyear: ofDate(dayOfYear),
+    dayofmonth: ofDate((date) => date.getUTCDate()),
+    dayofweek: ofDate((date) => date.getUTCDay()),
+    geodistance: [2, 4, geodistance],
+  }),
+);

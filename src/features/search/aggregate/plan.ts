@@ -1,0 +1,191 @@
+/** Reads the arguments of FT.AGGREGATE behind the query, and makes the stages. Expressions are parsed last, because PARAMS may follow them. */
+import type { IndexDefinition } from '../definitions/schema.ts';
+import type { QueryOptions } from '../query/query-options.ts';
+import { SearchError, shown } from '../search-error.ts';
+import { Words } from '../words.ts';
+import type { Allowance } from './allowance.ts';
+import { parseExpression } from './expression.ts';
+import { reducerFor } from './reducers.ts';
+import { applyStage, filterStage, GroupStage, LimitStage, type SortKey, SortStage, type Stage } from './stages.ts';
+
+export const KEY_PROPERTY = '__key';
+export const SCORE_PROPERTY = '__score';
+const MAX_STEPS = 128;
+/** The max of the properties of a step, of its reducers, and of the fields to load. */
+const MAX_PROPERTIES = 1024;
+/** SORTBY without MAX and LIMIT keeps this many rows, as in Redis. */
+const DEFAULT_SORTED_ROWS = 10;
+const DEFAULT_CURSOR_ROWS = 1000;
+const MAX_IDLE_MS = 300_000;
+
+interface Reduction {
+  readonly name: string;
+  readonly args: readonly string[];
+  readonly alias: string;
+}
+
+type Step =
+  | { readonly kind: 'APPLY'; readonly text: string; readonly name: string }
+  | { readonly kind: 'FILTER'; readonly text: string }
+  | { readonly kind: 'GROUPBY'; readonly words: readonly string[]; readonly reductions: readonly Reduction[] }
+  | { readonly kind: 'SORTBY'; readonly keys: readonly SortKey[]; readonly max: number | null }
+  | { readonly kind: 'LIMIT'; readonly offset: number; readonly count: number };
+
+export interface CursorOptions {
+  readonly count: number;
+  readonly idleMs: number;
+}
+
+export class AggregateRequest {
+  /** The fields or paths to load, by the name of their property. */
+  readonly loads = new Map<string, string>();
+  loadsAll = false;
+  addsScores = false;
+  /** WITHCOUNT: all rows are counted, also those behind a LIMIT. */
+  countsAll = false;
+  cursor: CursorOptions | null = null;
+  readonly steps: Step[] = [];
+
+  /** Throws SearchError if the arguments are not valid. */
+  constructor(words: Words, options: QueryOptions) {
+    while (!words.isDone) {
+      if (words.takes('LOAD')) this.readLoad(words);
+      else if (words.takes('ADDSCORES')) this.addsScores = true;
+      else if (words.takes('WITHCOUNT')) this.countsAll = true;
+      else if (words.takes('WITHOUTCOUNT')) this.countsAll = false;
+      else if (words.takes('WITHCURSOR')) this.cursor = readCursor(words);
+      else if (!options.take(words)) this.addStep(readStep(words));
+    }
+  }
+
+  private readLoad(words: Words): void {
+    if (this.steps.some(({ kind }) => kind === 'GROUPBY'))
+      throw new SearchError('LOAD cannot be applied after GROUPBY');
+    if (words.takes('*')) this.loadsAll = true;
+    else
+      for (const list = new Words(words.list('LOAD')); !list.isDone; ) {
+        const source = withoutAt(list.next('LOAD'));
+        this.loads.set(list.takes('AS') ? list.next('AS') : source, source);
+        checkCount(this.loads.size, 'LOAD');
+      }
+  }
+
+  private addStep(step: Step): void {
+    const { steps } = this;
+    if (steps.length === MAX_STEPS) throw new SearchError(`An aggregation can have at most ${MAX_STEPS} steps`);
+    // Query builders write LIMIT and SORTBY in the order of their calls, and mean the first rows of the sorted ones.
+    const isBeforeSort = step.kind === 'SORTBY' && steps.at(-1)?.kind === 'LIMIT' && steps.at(-2)?.kind !== 'SORTBY';
+    steps.splice(isBeforeSort ? -1 : steps.length, 0, step);
+  }
+}
+
+const withoutAt = (word: string): string => (word[0] === '@' ? word.slice(1) : word);
+
+function checkCount(count: number, what: string): void {
+  if (count > MAX_PROPERTIES)
+    throw new SearchError(`Bad arguments for ${what}: more than ${MAX_PROPERTIES} properties`);
+}
+
+function readCursor(words: Words): CursorOptions {
+  let [count, idleMs] = [0, 0];
+  for (;;) {
+    if (words.takes('COUNT')) count = words.count('COUNT');
+    else if (words.takes('MAXIDLE')) idleMs = words.count('MAXIDLE');
+    else return { count: count || DEFAULT_CURSOR_ROWS, idleMs: Math.min(idleMs || MAX_IDLE_MS, MAX_IDLE_MS) };
+  }
+}
+
+function readStep(words: Words): Step {
+  if (words.takes('GROUPBY')) return readGroup(words);
+  if (words.takes('SORTBY')) return readSort(words);
+  if (words.takes('FILTER')) return { kind: 'FILTER', text: words.next('FILTER') };
+  if (words.takes('LIMIT')) return { kind: 'LIMIT', offset: words.count('LIMIT'), count: words.count('LIMIT') };
+  if (!words.takes('APPLY')) throw words.unknown();
+  const text = words.next('APPLY');
+  return { kind: 'APPLY', text, name: words.takes('AS') ? words.next('AS') : text };
+}
+
+function readGroup(words: Words): Step {
+  const properties = words.list('GROUPBY');
+  const reductions: Reduction[] = [];
+  while (words.takes('REDUCE')) {
+    const [name, args] = [words.next('REDUCE'), words.list('REDUCE')];
+    const alias = words.takes('AS') ? words.next('AS') : `__generated_alias${name}${args.map(withoutAt)}`.toLowerCase();
+    reductions.push({ name, args, alias });
+  }
+  checkCount(properties.length + reductions.length, 'GROUPBY');
+  return { kind: 'GROUPBY', words: properties, reductions };
+}
+
+function readSort(words: Words): Step {
+  const keys: SortKey[] = [];
+  for (const list = new Words(words.list('SORTBY')); !list.isDone; ) {
+    const name = withoutAt(list.next('SORTBY'));
+    keys.push({ name, isDescending: !list.takes('ASC') && list.takes('DESC') });
+  }
+  checkCount(keys.length, 'SORTBY');
+  return { kind: 'SORTBY', keys, max: words.takes('MAX') ? words.count('MAX') || null : null };
+}
+
+/** Returns how many rows a SORTBY without MAX must keep for the steps behind it. */
+function rowsToSort(later: readonly Step[]): number {
+  const at = later.findIndex(({ kind }) => kind !== 'APPLY' && kind !== 'FILTER');
+  const next = later[at];
+  if (next?.kind !== 'LIMIT') return next === undefined ? DEFAULT_SORTED_ROWS : Number.POSITIVE_INFINITY;
+  return later.slice(0, at).some(({ kind }) => kind === 'FILTER') ? Number.POSITIVE_INFINITY : next.offset + next.count;
+}
+
+export interface PlanParts {
+  readonly index: IndexDefinition;
+  /** The properties that each hit of the query has: its distances. */
+  readonly given: readonly string[];
+  readonly allowance: Allowance;
+  parameter(name: string): string;
+  random32(): number;
+}
+
+/** Makes the stages of a request. It adds the fields of the schema that they use to the request's `loads`. */
+export function planStages(request: AggregateRequest, parts: PlanParts): Stage[] {
+  const { index, allowance, parameter, random32 } = parts;
+  let known = new Set([...parts.given, ...request.loads.keys(), ...(request.addsScores ? [SCORE_PROPERTY] : [])]);
+  let isGrouped = false;
+  const use = (name: string): string => {
+    if (known.has(name)) return name;
+    if (!isGrouped && (name === KEY_PROPERTY || index.fields.some((field) => field.name === name)))
+      request.loads.set(name, name);
+    else if (isGrouped || !request.loadsAll)
+      throw new SearchError(`Property \`${shown(name)}\` not loaded nor in schema`);
+    known.add(name);
+    return name;
+  };
+  const property = (word: string): string => use(withoutAt(word));
+
+  return request.steps.map((step, at): Stage => {
+    switch (step.kind) {
+      case 'LIMIT':
+        return new LimitStage(step.offset, step.count);
+      case 'FILTER':
+        return filterStage(parseExpression(step.text, { use, parameter }, allowance));
+      case 'APPLY': {
+        const expression = parseExpression(step.text, { use, parameter }, allowance);
+        known.add(step.name);
+        return applyStage(step.name, expression);
+      }
+      case 'SORTBY':
+        for (const { name } of step.keys) use(name);
+        return new SortStage(step.keys, step.max ?? rowsToSort(request.steps.slice(at + 1)), allowance);
+      default: {
+        const names = step.words.map(property);
+        const scope = { allowance, property, random32 };
+        const reducers = step.reductions.map(
+          ({ name, args, alias }) => [alias, reducerFor(name, args, scope)] as const,
+        );
+        known = new Set([...names, ...reducers.map(([alias]) => alias)]);
+        if (known.size < names.length + reducers.length)
+          throw new SearchError('A property of GROUPBY is specified more than once');
+        isGrouped = true;
+        return new GroupStage(names, reducers, allowance);
+      }
+    }
+  });
+}

@@ -1,0 +1,196 @@
+/** The functions of REDUCE. */
+import { NO_LATCH, type Steps } from '../../../engine/api/command-steps.ts';
+import { SearchError } from '../search-error.ts';
+import type { Allowance } from './allowance.ts';
+import { BestItems } from './best-items.ts';
+import {
+  asNumber,
+  compareValues,
+  ENTRY_BYTES,
+  identityOf,
+  isList,
+  type Row,
+  type Value,
+  valueBytes,
+} from './row-values.ts';
+
+/** The state of one reducer in one group. */
+export interface Accumulator {
+  add(row: Row): void;
+  /** Long work that must be done before `result`. */
+  prepare?(): Steps<void>;
+  result(): Value;
+}
+
+export type Reducer = () => Accumulator;
+
+export interface ReducerScope {
+  readonly allowance: Allowance;
+  /** Returns the name of the property in an argument. Throws SearchError if rows cannot have it. */
+  property(word: string): string;
+  random32(): number;
+}
+
+const MAX_SAMPLE_SIZE = 1000;
+
+/** Calls `visit` for a value, or for each element of a list. It leaves out null. */
+function eachElement(value: Value | undefined, allowance: Allowance, visit: (element: Value) => void): void {
+  if (value === undefined || value === null) return;
+  allowance.spend(valueBytes(value));
+  if (isList(value)) for (const element of value) eachElement(element, allowance, visit);
+  else visit(value);
+}
+
+/** Returns the `add` of an accumulator that takes the numbers of a property and leaves out other values. */
+function addingNumbers(name: string, allowance: Allowance, add: (n: number) => void): Accumulator['add'] {
+  const visit = (element: Value): void => {
+    const n = asNumber(element);
+    if (n !== null) add(n);
+  };
+  return ({ values }) => eachElement(values.get(name), allowance, visit);
+}
+
+class Moments {
+  count = 0;
+  sum = 0;
+  min = Number.POSITIVE_INFINITY;
+  max = Number.NEGATIVE_INFINITY;
+  /** The sum of the squared distances from the mean, by Welford's method. */
+  squares = 0;
+  private mean = 0;
+
+  add(n: number): void {
+    const distance = n - this.mean;
+    this.mean += distance / ++this.count;
+    this.squares += distance * (n - this.mean);
+    this.sum += n;
+    if (n < this.min) this.min = n;
+    if (n > this.max) this.max = n;
+  }
+}
+
+type Maker = (args: readonly string[], scope: ReducerScope) => Reducer;
+
+const ofMoments =
+  (result: (moments: Moments) => number): Maker =>
+  ([word], { allowance, property }) => {
+    const name = property(word);
+    return () => {
+      const moments = new Moments();
+      return { add: addingNumbers(name, allowance, (n) => moments.add(n)), result: () => result(moments) };
+    };
+  };
+
+const count: Maker = () => () => {
+  let rows = 0;
+  return { add: () => void rows++, result: () => rows };
+};
+
+const ofDistinct =
+  (result: (values: Value[]) => Value): Maker =>
+  ([word], { allowance, property }) => {
+    const name = property(word);
+    return () => {
+      const [seen, distinct] = [new Set<string>(), [] as Value[]];
+      const visit = (element: Value): void => {
+        const identity = identityOf(element);
+        if (seen.has(identity)) return;
+        allowance.keep(2 * valueBytes(element));
+        seen.add(identity);
+        distinct.push(element);
+      };
+      return { add: ({ values }) => eachElement(values.get(name), allowance, visit), result: () => result(distinct) };
+    };
+  };
+
+/** `FIRST_VALUE property [BY property [ASC | DESC]]`. Rows that lack the second property come last. */
+const firstValue: Maker = ([word, by, byWord, direction = 'ASC'], { allowance, property }) => {
+  if (by !== undefined && (by.toUpperCase() !== 'BY' || byWord === undefined || !/^(ASC|DESC)$/i.test(direction)))
+    throw new SearchError(
+      'Bad arguments for FIRST_VALUE: expected a property, and then BY, a property and ASC or DESC',
+    );
+  const [name, byName] = [property(word), by === undefined ? null : property(byWord)];
+  const sign = direction.toUpperCase() === 'ASC' ? 1 : -1;
+  return () => {
+    let best: { id: string; value: Value; rank: Value; bytes: number } | null = null;
+    const add = ({ id, values }: Row): void => {
+      const rank = byName === null ? null : (values.get(byName) ?? null);
+      if (best !== null && rank === null) return;
+      if (
+        best !== null &&
+        best.rank !== null &&
+        (sign * compareValues(rank, best.rank) || compareValues(id, best.id)) >= 0
+      )
+        return;
+      const value = values.get(name) ?? null;
+      const bytes = id.length + valueBytes(value) + valueBytes(rank);
+      allowance.keep(bytes);
+      allowance.free(best?.bytes ?? 0);
+      best = { id, value, rank, bytes };
+    };
+    return { add, result: () => best?.value ?? null };
+  };
+};
+
+/** The result is the least number that at least this share of the numbers does not exceed. */
+const quantile: Maker = ([word, shareWord], { allowance, property }) => {
+  const [name, share] = [property(word), asNumber(shareWord) ?? -1];
+  if (share < 0 || share > 1) throw new SearchError('Bad arguments for QUANTILE: the quantile must be between 0 and 1');
+  return () => {
+    const numbers = new BestItems<number>(Number.POSITIVE_INFINITY, compareValues);
+    return {
+      add: addingNumbers(name, allowance, (n) => {
+        allowance.keep(ENTRY_BYTES / 2);
+        numbers.offer(n);
+      }),
+      *prepare() {
+        for (const rank = Math.max(Math.ceil(share * numbers.size), 1); numbers.size > rank; numbers.takeLast())
+          if (allowance.needsPause(2 * ENTRY_BYTES)) yield NO_LATCH;
+      },
+      result: () => (numbers.size === 0 ? Number.NaN : numbers.takeLast()),
+    };
+  };
+};
+
+const randomSample: Maker = ([word, sizeWord], { allowance, property, random32 }) => {
+  const [name, size] = [property(word), asNumber(sizeWord) ?? -1];
+  if (!Number.isInteger(size) || size < 0 || size > MAX_SAMPLE_SIZE)
+    throw new SearchError(`Bad arguments for RANDOM_SAMPLE: the size must be between 0 and ${MAX_SAMPLE_SIZE}`);
+  return () => {
+    const sample: Value[] = [];
+    let seen = 0;
+    const visit = (element: Value): void => {
+      const at = seen++ < size ? sample.length : random32() % seen;
+      if (at >= size) return;
+      allowance.keep(valueBytes(element));
+      if (at < sample.length) allowance.free(valueBytes(sample[at]));
+      sample[at] = element;
+    };
+    return { add: ({ values }) => eachElement(values.get(name), allowance, visit), result: () => sample };
+  };
+};
+
+const REDUCERS = new Map<string, readonly [minArguments: number, maxArguments: number, make: Maker]>([
+  ['COUNT', [0, 0, count]],
+  ['COUNT_DISTINCT', [1, 1, ofDistinct((values) => values.length)]],
+  ['COUNT_DISTINCTISH', [1, 1, ofDistinct((values) => values.length)]],
+  ['TOLIST', [1, 1, ofDistinct((values) => values)]],
+  ['SUM', [1, 1, ofMoments(({ sum }) => sum)]],
+  ['MIN', [1, 1, ofMoments(({ min }) => min)]],
+  ['MAX', [1, 1, ofMoments(({ max }) => max)]],
+  ['AVG', [1, 1, ofMoments(({ sum, count }) => sum / count)]],
+  ['STDDEV', [1, 1, ofMoments(({ squares, count }) => (count < 2 ? 0 : Math.sqrt(squares / (count - 1))))]],
+  ['QUANTILE', [2, 2, quantile]],
+  ['FIRST_VALUE', [1, 4, firstValue]],
+  ['RANDOM_SAMPLE', [2, 2, randomSample]],
+]);
+
+/** Throws SearchError if there is no such reducer, or its arguments are not valid. */
+export function reducerFor(name: string, args: readonly string[], scope: ReducerScope): Reducer {
+  const known = REDUCERS.get(name.toUpperCase());
+  if (known === undefined) throw new SearchError(`No such reducer: ${name.slice(0, 40)}`);
+  const [min, max, make] = known;
+  if (args.length < min || args.length > max)
+    throw new SearchError(`Bad arguments for ${name.toUpperCase()}: wrong number`);
+  return make(args, scope);
+}

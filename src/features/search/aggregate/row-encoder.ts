@@ -1,0 +1,73 @@
+/** Turns the rows that leave a pipeline into pages (row-pages.ts). */
+import { NO_LATCH, type Steps } from '../../../engine/api/command-steps.ts';
+import { ReplyWriter } from '../../../resp/reply-writer.ts';
+import type { Allowance } from './allowance.ts';
+import { LENGTH_BYTES } from './row-pages.ts';
+import { ENTRY_BYTES, isList, numberText, type Row, rowBytes, type Value } from './row-values.ts';
+
+/** A page ends with the row that brings it to this length. */
+const PAGE_BYTES = 64 * 1024;
+const NO_LENGTH = Buffer.alloc(LENGTH_BYTES);
+
+export class RowEncoder {
+  rows = 0;
+  private readonly pages: Buffer[] = [];
+  private readonly out = new ReplyWriter(1024);
+  private readonly allowance: Allowance;
+
+  constructor(resp: 2 | 3, allowance: Allowance) {
+    this.out.resp = resp;
+    this.allowance = allowance;
+  }
+
+  *add(row: Row): Steps {
+    const { out, allowance } = this;
+    const start = out.pos;
+    let maxBytes = rowBytes(row);
+    for (const name of row.values.keys()) maxBytes += name.length;
+    allowance.keep(maxBytes);
+    out.raw(NO_LENGTH, 0, LENGTH_BYTES);
+    if (out.resp === 3) {
+      out.map(2);
+      out.simple('values');
+      out.emptyArray();
+      out.simple('extra_attributes');
+    }
+    out.map(row.values.size);
+    for (const [name, value] of row.values) {
+      out.bulkText(name);
+      if (isList(value)) yield* this.writeList(value);
+      else this.write(value);
+    }
+    out.buf.writeUInt32LE(out.pos - start - LENGTH_BYTES, start);
+    allowance.free(maxBytes - (out.pos - start));
+    this.rows++;
+    if (out.pos >= PAGE_BYTES) this.endPage();
+    if (allowance.needsPause(maxBytes)) yield NO_LATCH;
+  }
+
+  /** Returns all pages. No row may follow. */
+  finish(): Buffer[] {
+    if (this.out.pos > 0) this.endPage();
+    return this.pages;
+  }
+
+  private write(value: number | string | null): void {
+    if (value === null) this.out.null();
+    else this.out.bulkText(typeof value === 'number' ? numberText(value) : value);
+  }
+
+  private *writeList(list: readonly Value[]): Steps {
+    this.out.array(list.length);
+    for (const element of list) {
+      if (isList(element)) yield* this.writeList(element);
+      else this.write(element);
+      if (this.allowance.needsPause(ENTRY_BYTES)) yield NO_LATCH;
+    }
+  }
+
+  private endPage(): void {
+    this.pages.push(Buffer.from(this.out.buf.subarray(0, this.out.pos)));
+    this.out.rewind(0);
+  }
+}

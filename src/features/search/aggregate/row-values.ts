@@ -1,0 +1,87 @@
+/** The values in the rows of an aggregation: how they are converted, compared and measured. */
+import { generalDigits } from '../../../lua/runtime/number-digits.ts';
+import { SearchError } from '../search-error.ts';
+import { numberOf } from '../words.ts';
+
+/** A string is latin1, one character per byte. Null is the value of a group whose documents lack the property. */
+export type Value = number | string | null | readonly Value[];
+
+export interface Row {
+  /** The key of its document, or the name of its group. It decides ties, so that an order does not depend on the shards. */
+  readonly id: string;
+  readonly values: Map<string, Value>;
+}
+
+const DIGITS = 12;
+/** The heap that a value or an entry of a Map takes beside its characters, roughly. */
+export const ENTRY_BYTES = 64;
+
+export function isList(value: Value): value is readonly Value[] {
+  return Array.isArray(value);
+}
+
+/** Returns a number as Redis writes it: a whole one in full, others with 12 digits. */
+export function numberText(n: number): string {
+  if (Number.isNaN(n)) return 'nan';
+  if (!Number.isFinite(n)) return n > 0 ? 'inf' : '-inf';
+  if (Number.isInteger(n) && Math.abs(n) < 2 ** 63) return Number.isSafeInteger(n) ? String(n) : String(BigInt(n));
+  return (n < 0 ? '-' : '') + generalDigits(Math.abs(n), DIGITS);
+}
+
+/** Returns null if the value is no number and does not spell one. */
+export function asNumber(value: Value): number | null {
+  if (typeof value === 'number') return value;
+  const n = typeof value === 'string' ? numberOf(value) : Number.NaN;
+  return Number.isNaN(n) ? null : n;
+}
+
+/** Throws SearchError for null and lists. `user` names what needs the text. */
+export function asText(value: Value, user: string): string {
+  if (typeof value === 'string') return value;
+  if (typeof value === 'number') return numberText(value);
+  throw new SearchError(`Invalid type for ${user}: a string is needed`);
+}
+
+export function isTrue(value: Value): boolean {
+  return typeof value === 'number' ? value !== 0 : value !== null && value.length > 0;
+}
+
+function rank(value: Value): number {
+  if (typeof value === 'number') return Number.isNaN(value) ? 1 : 0;
+  return typeof value === 'string' ? 2 : value === null ? -1 : 3;
+}
+
+/** A total order: null, numbers, NaN, strings by their bytes, lists by their first element. */
+export function compareValues(a: Value, b: Value): number {
+  const byRank = rank(a) - rank(b);
+  if (byRank !== 0 || a === null || b === null) return byRank;
+  if (isList(a) || isList(b)) return compareValues((a as Value[])[0] ?? null, (b as Value[])[0] ?? null);
+  return a < b ? -1 : a > b ? 1 : 0;
+}
+
+/** Returns a text that is equal only for equal values, also if several such texts are joined. */
+export function identityOf(value: Value): string {
+  if (typeof value === 'string') return `${value.length}:${value}`;
+  if (value === null) return '_';
+  return isList(value) ? `[${value.map(identityOf).join('')}]` : `#${value};`;
+}
+
+/** The sizes of lists, which may be long and are measured in several steps of a pipeline. */
+const listBytes = new WeakMap<readonly Value[], number>();
+
+/** Returns about the bytes that a value takes on the heap. It also stands for the work of reading it. */
+export function valueBytes(value: Value): number {
+  if (!isList(value)) return ENTRY_BYTES + (typeof value === 'string' ? value.length : 0);
+  let bytes = listBytes.get(value);
+  if (bytes === undefined) {
+    bytes = value.reduce((sum: number, element) => sum + valueBytes(element), ENTRY_BYTES);
+    listBytes.set(value, bytes);
+  }
+  return bytes;
+}
+
+export function rowBytes({ id, values }: Row): number {
+  let bytes = 4 * ENTRY_BYTES + id.length;
+  for (const value of values.values()) bytes += valueBytes(value);
+  return bytes;
+}

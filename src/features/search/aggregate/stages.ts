@@ -1,0 +1,205 @@
+/** The stages of a pipeline. They know rows only: no index, shard or reply. */
+import { NO_LATCH, type Steps } from '../../../engine/api/command-steps.ts';
+import type { Allowance } from './allowance.ts';
+import { BestItems } from './best-items.ts';
+import type { Expression } from './expression.ts';
+import type { Accumulator, Reducer } from './reducers.ts';
+import {
+  compareValues,
+  ENTRY_BYTES,
+  identityOf,
+  isList,
+  isTrue,
+  type Row,
+  rowBytes,
+  type Value,
+  valueBytes,
+} from './row-values.ts';
+
+export interface Stage {
+  /** Returns the row for the next stage, or null if it drops or keeps the row. */
+  take(row: Row): Row | null;
+  /** Yields the rows that it has kept, after the last `take`. In between it yields NO_LATCH to pause. */
+  rest?(): Iterable<Row | typeof NO_LATCH>;
+}
+
+/** A group and each of its reducers take about this much of the heap before they keep a value. */
+const STATE_BYTES = 6 * ENTRY_BYTES;
+
+export function applyStage(name: string, expression: Expression): Stage {
+  return {
+    take(row) {
+      row.values.set(name, expression(row));
+      return row;
+    },
+  };
+}
+
+export function filterStage(expression: Expression): Stage {
+  return { take: (row) => (isTrue(expression(row)) ? row : null) };
+}
+
+export class LimitStage implements Stage {
+  seen = 0;
+  readonly end: number;
+  private readonly offset: number;
+
+  constructor(offset: number, count: number) {
+    this.offset = offset;
+    this.end = offset + count;
+  }
+
+  take(row: Row): Row | null {
+    return ++this.seen > this.offset && this.seen <= this.end ? row : null;
+  }
+}
+
+export interface SortKey {
+  readonly name: string;
+  readonly isDescending: boolean;
+}
+
+/** Sorts, and keeps only the first `max` rows. Rows that lack a property come last in both directions. */
+export class SortStage implements Stage {
+  seen = 0;
+  private readonly best: BestItems<Row>;
+  private readonly allowance: Allowance;
+
+  constructor(keys: readonly SortKey[], max: number, allowance: Allowance) {
+    this.allowance = allowance;
+    this.best = new BestItems(max, (first, second) => {
+      for (const { name, isDescending } of keys) {
+        const [a, b] = [first.values.get(name) ?? null, second.values.get(name) ?? null];
+        allowance.spend(typeof a === 'string' ? 16 + (a.length >> 4) : 16);
+        const order = compareValues(a, b);
+        if (order !== 0) return isDescending || a === null || b === null ? -order : order;
+      }
+      return compareValues(first.id, second.id);
+    });
+  }
+
+  take(row: Row): null {
+    this.seen++;
+    const dropped = this.best.offer(row);
+    if (dropped === row) return null;
+    if (dropped !== undefined) this.allowance.free(rowBytes(dropped));
+    this.allowance.keep(rowBytes(row));
+    return null;
+  }
+
+  *rest(): Iterable<Row | typeof NO_LATCH> {
+    const reversed: Row[] = [];
+    while (this.best.size > 0) {
+      reversed.push(this.best.takeLast());
+      if (this.allowance.needsPause(ENTRY_BYTES)) yield NO_LATCH;
+    }
+    for (let row = reversed.pop(); row !== undefined; row = reversed.pop()) {
+      this.allowance.free(rowBytes(row));
+      yield row;
+    }
+  }
+}
+
+interface Group {
+  readonly values: readonly Value[];
+  readonly accumulators: readonly Accumulator[];
+}
+
+/** A row whose property is a list belongs to the group of each element. */
+export class GroupStage implements Stage {
+  private readonly groups = new Map<string, Group>();
+  private readonly names: readonly string[];
+  private readonly reducers: readonly (readonly [name: string, reducer: Reducer])[];
+  private readonly allowance: Allowance;
+
+  constructor(names: readonly string[], reducers: GroupStage['reducers'], allowance: Allowance) {
+    this.names = names;
+    this.reducers = reducers;
+    this.allowance = allowance;
+  }
+
+  take(row: Row): null {
+    this.spread(row, [], '');
+    return null;
+  }
+
+  /** Adds the row to each group whose first values are `chosen`. `id` is their identity. */
+  private spread(row: Row, chosen: Value[], id: string): void {
+    if (chosen.length === this.names.length) return this.addTo(row, chosen, id);
+    const value = row.values.get(this.names[chosen.length]) ?? null;
+    for (const element of !isList(value) ? [value] : value.length === 0 ? [null] : value) {
+      this.allowance.spend(valueBytes(element));
+      chosen.push(element);
+      this.spread(row, chosen, id + identityOf(element));
+      chosen.pop();
+    }
+  }
+
+  private addTo(row: Row, values: readonly Value[], id: string): void {
+    let group = this.groups.get(id);
+    const stateBytes = (1 + this.reducers.length) * STATE_BYTES;
+    this.allowance.spend(id.length + (group === undefined ? stateBytes : stateBytes / 8));
+    if (group === undefined) {
+      this.allowance.keep(2 * id.length + values.length * ENTRY_BYTES + stateBytes);
+      group = { values: [...values], accumulators: this.reducers.map(([, reducer]) => reducer()) };
+      this.groups.set(id, group);
+    }
+    for (const accumulator of group.accumulators) accumulator.add(row);
+  }
+
+  *rest(): Iterable<Row | typeof NO_LATCH> {
+    for (const [id, group] of this.groups) {
+      const values = new Map(this.names.map((name, i) => [name, group.values[i]]));
+      for (const [i, accumulator] of group.accumulators.entries()) {
+        for (const _ of accumulator.prepare?.() ?? []) yield NO_LATCH;
+        values.set(this.reducers[i][0], accumulator.result());
+      }
+      yield { id, values };
+    }
+  }
+}
+
+/** Passes rows through stages, and gives those that come out to `emit`. */
+export class Pipeline {
+  private readonly stages: readonly Stage[];
+  private readonly allowance: Allowance;
+  private readonly emit: (row: Row) => Steps<void>;
+  private emitted = 0;
+
+  constructor(stages: readonly Stage[], allowance: Allowance, emit: (row: Row) => Steps<void>) {
+    this.stages = stages;
+    this.allowance = allowance;
+    this.emit = emit;
+  }
+
+  /** True if a LIMIT before all sorting and grouping has its rows, so that no further row changes them. `LIMIT 0 0` counts all rows. */
+  get isSatisfied(): boolean {
+    const first = this.stages.find((stage) => stage.rest !== undefined || stage instanceof LimitStage);
+    return first instanceof LimitStage && first.end > 0 && first.seen >= first.end;
+  }
+
+  /** The number of rows before the LIMIT or MAX that follows the last grouping. */
+  get total(): number {
+    const last = this.stages.slice(this.stages.findLastIndex((stage) => stage instanceof GroupStage) + 1);
+    return last.find((stage) => stage instanceof LimitStage || stage instanceof SortStage)?.seen ?? this.emitted;
+  }
+
+  /** Passes rows through the stages from `first` on. */
+  *feed(rows: Iterable<Row | typeof NO_LATCH>, first = 0): Steps<void> {
+    const { stages, allowance } = this;
+    for (const given of rows) {
+      let row = given === NO_LATCH ? null : given;
+      for (let i = first; i < stages.length && row !== null; i++) row = stages[i].take(row);
+      if (row !== null) {
+        this.emitted++;
+        yield* this.emit(row);
+      }
+      if (given === NO_LATCH || allowance.needsPause(4 * ENTRY_BYTES)) yield NO_LATCH;
+    }
+  }
+
+  /** Call it after the last row. */
+  *finish(): Steps<void> {
+    for (const [i, stage] of this.stages.entries()) yield* this.feed(stage.rest?.() ?? [], i + 1);
+  }
+}

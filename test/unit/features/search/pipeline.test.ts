@@ -1,0 +1,133 @@
+/** Expressions and stages, without a server. */
+import { describe, expect, test } from 'vitest';
+import { Allowance } from '../../../../src/features/search/aggregate/allowance.ts';
+import { parseExpression } from '../../../../src/features/search/aggregate/expression.ts';
+import { reducerFor } from '../../../../src/features/search/aggregate/reducers.ts';
+import { numberText, type Row, type Value } from '../../../../src/features/search/aggregate/row-values.ts';
+import { GroupStage, Pipeline, SortStage, type Stage } from '../../../../src/features/search/aggregate/stages.ts';
+
+const HEAP = { reserve() {}, release() {} };
+/** This is 2024-02-29T13:05:09Z, a Thursday. */
+const TIME = 1_709_211_909;
+
+function evaluate(
+  text: string,
+  values: Record<string, Value> = { n: 7, digits: '12', t: TIME, 'a-b': 1, none: null },
+): Value {
+  const expression = parseExpression(text, { use() {}, parameter: (name) => `<${name}>` }, new Allowance(HEAP));
+  return expression({ id: '', values: new Map(Object.entries(values)) });
+}
+
+describe('an expression', () => {
+  test.each<[string, Value]>([
+    ['1 + 2 * 3 ^ 2 - 8 / 4 - 1', 16],
+    ['2 ^ 3 ^ 2 + @n % 4 + -@n', 508],
+    ['@n-1', 6],
+    ['@a\\-b + .5e1', 6],
+    ['1 || 0 && 0', 1],
+    ['!(@n > 7) && @digits > 9 && @digits < "9"', 1],
+    ['@n == "seven" || 0/0 == 0/0 || @none != NULL', 0],
+    ['exists(@missing) && @missing > 1 || exists(@none)', 0],
+    ['case(@n > 5, "high", @missing)', 'high'],
+    ["format(\"%s%%, %s %s\", @n, $p, 'it\\'s')", "7%, <p> it's"],
+    ['upper("\xc3\xa9a")', '\xc3\x89A'],
+    ['lower("\xc9A")', '\xc9a'],
+    ['split(" a;b ,, c", ",;")', ['a', 'b', 'c']],
+    ['startswith("abc", "ab") + strlen(to_str(1.5)) + to_number("2")', 6],
+    ['timefmt(@t)', '2024-02-29T13:05:09Z'],
+    ['timefmt(@t, "%a %e %B %y, %I%p, day %j")', 'Thu 29 February 24, 01PM, day 060'],
+    ['timefmt(1e300)', null],
+    ['parsetime("2024-02-29T13:05:09Z", "%FT%TZ")', TIME],
+    ['parsetime("2 jan 70", "%d %b %y")', 86_400],
+    ['parsetime("2024-13", "%Y-%m")', null],
+    [
+      'format("%s %s %s %s %s", year(@t), monthofyear(@t), dayofmonth(@t), dayofweek(@t), dayofyear(@t))',
+      '2024 1 29 4 59',
+    ],
+    ['format("%s %s %s", @t - minute(@t), @t - hour(@t), @t - day(@t))', '9 309 47109'],
+    ['timefmt(month(@t))', '2024-02-01T00:00:00Z'],
+    ['floor(geodistance("13.361389,38.115556", 15.087269, 37.502669))', 166_274],
+  ])('%s', (text, expected) => expect(evaluate(text)).toEqual(expected));
+
+  test.each([
+    ['', 'Syntax error'],
+    ['1 +', 'Syntax error'],
+    ['1 2', 'Syntax error at offset 2'],
+    ['"open', 'Syntax error'],
+    ['constructor(1)', 'Unknown function'],
+    ['price', 'Unknown symbol'],
+    ['abs(1, 2)', 'Wrong number'],
+    ['"a" + 1', 'Could not convert'],
+    ['timefmt(1, "%Q")', 'not supported'],
+    ['matched_terms()', 'not supported'],
+  ])('%s is refused', (text, error) => expect(() => evaluate(text)).toThrow(error));
+
+  test('has bounds for its depth, its length, its results and its work', () => {
+    for (const opener of ['(', '!', '2^', 'abs(']) expect(() => evaluate(opener.repeat(900))).toThrow('too deeply');
+    expect(evaluate(`0${'+1'.repeat(1000)}`)).toBe(1000);
+    expect(() => evaluate(`0${'+1'.repeat(20_000)}`)).toThrow('more than');
+    const long = { s: 'a,'.repeat(400_000) };
+    expect(() => evaluate('format("%s%s", @s, @s)', long)).toThrow('longer than');
+    expect(() => evaluate('split(@s)', long)).toThrow('more than');
+    expect(() => evaluate('contains(@s, @s)', long)).toThrow('too long');
+    expect(() => evaluate(`0${'+strlen(@s)'.repeat(100)}`, long)).toThrow('too much work');
+  });
+
+  test('writes numbers as Redis does', () => {
+    const texts = ['0', '0.666666666667', '-1e-07', '1152921504606846976', '1e+30', '-inf', 'nan'];
+    expect([-0, 2 / 3, -1e-7, 2 ** 60, 1e30, -1 / 0, 0 / 0].map(numberText)).toEqual(texts);
+  });
+});
+
+describe('stages', () => {
+  const ROWS = 20_000;
+
+  /** Returns the rows that come out, and the number of pauses while rows went in and after that. */
+  function run(allowance: Allowance, stage: Stage, valueAt: (i: number) => Value = (i) => (i * 7919) % ROWS) {
+    const out: Row[] = [];
+    const pipeline = new Pipeline([stage], allowance, function* (row) {
+      out.push(row);
+      yield* [];
+    });
+    const rows = Array.from({ length: ROWS }, (_, i) => ({ id: String(i), values: new Map([['n', valueAt(i)]]) }));
+    return { out, pauses: [[...pipeline.feed(rows)].length, [...pipeline.finish()].length] };
+  }
+
+  const sorting = (max: number, allowance: Allowance) =>
+    new SortStage([{ name: 'n', isDescending: false }], max, allowance);
+
+  function reducing(name: string, args: string[], allowance: Allowance): Stage {
+    const reducer = reducerFor(name, args, { allowance, property: (word) => word, random32: () => 0 });
+    return new GroupStage([], [['result', reducer]], allowance);
+  }
+
+  test('sort and find a quantile in many steps', () => {
+    const allowance = new Allowance(HEAP);
+    const sorted = run(allowance, sorting(ROWS, allowance));
+    expect(sorted.out.map(({ values }) => values.get('n'))).toEqual([...Array(ROWS).keys()]);
+    const median = run(allowance, reducing('QUANTILE', ['n', '0.5'], allowance));
+    expect(median.out[0].values.get('result')).toBe(ROWS / 2 - 1);
+    expect(Math.min(...sorted.pauses, ...median.pauses)).toBeGreaterThan(10);
+  });
+
+  test('stop at the limit of memory, unless they keep little', () => {
+    const withLimit = (make: (allowance: Allowance) => Stage) => () => {
+      const allowance = new Allowance(HEAP, 100_000);
+      return run(allowance, make(allowance)).out.length;
+    };
+    expect(withLimit((allowance) => sorting(50, allowance))()).toBe(50);
+    expect(withLimit((allowance) => reducing('FIRST_VALUE', ['n', 'BY', 'n', 'DESC'], allowance))()).toBe(1);
+    expect(withLimit((allowance) => sorting(ROWS, allowance))).toThrow('too much memory');
+    expect(withLimit((allowance) => new GroupStage(['n'], [], allowance))).toThrow('too much memory');
+    expect(withLimit((allowance) => reducing('TOLIST', ['n'], allowance))).toThrow('too much memory');
+    expect(withLimit((allowance) => reducing('QUANTILE', ['n', '1'], allowance))).toThrow('too much memory');
+  });
+
+  test('refuse a row whose lists make too many groups', () => {
+    const allowance = new Allowance(HEAP);
+    const list = Array<Value>(1000).fill('same');
+    expect(() => run(allowance, new GroupStage(['n', 'n', 'n', 'n'], [], allowance), () => list)).toThrow(
+      'too much work',
+    );
+  });
+});
