@@ -8,6 +8,7 @@ import { LazyCode, resultOfSteps, type Steps } from '../../engine/api/command-st
 import type { CommandSpec, DataHandler } from '../../engine/api/spec.ts';
 import type { Args } from '../../resp/args.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
+import { JsonError } from '../json/json-error.ts';
 import { catalogOf } from './definitions/catalog.ts';
 import type { IndexDefinition } from './definitions/schema.ts';
 import { SearchError, shown } from './search-error.ts';
@@ -143,7 +144,7 @@ function* querySteps(
       yield* pick(loadedCode())(call);
       if (call.isCurrent) return call;
     } catch (error) {
-      if (error instanceof SearchError) return error.message;
+      if (error instanceof SearchError || error instanceof JsonError) return error.message;
       if (!(error instanceof IndexReplaced)) throw error;
     } finally {
       call?.release();

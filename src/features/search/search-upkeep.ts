@@ -9,7 +9,7 @@ import { CURSOR_SHARD, Cursors } from './aggregate/cursors.ts';
 import { catalogOf } from './definitions/catalog.ts';
 import { SEARCH_CODE, type SearchCode } from './search-call.ts';
 
-const CHECK_MS = 50;
+const CHECK_MS = 100;
 /** The work returns to the event loop after this time. */
 const SLICE_MS = 1;
 /** In these states this node does not decide about definitions, or cannot record a change. */

@@ -21,7 +21,7 @@ import { bundle, writeBundle } from '../../../build.ts';
 import { bundleForPrograms } from '../../../build-library.ts';
 import { PROJECT_DIRECTORY } from '../../support/server-command.ts';
 
-const PAGES = ['embedded', 'bloom-filters', 'library', 'threads', 'aggregation'];
+const PAGES = ['embedded', 'bloom-filters', 'library', 'threads', 'aggregation', 'search'];
 const guide = PAGES.map((page) => readFileSync(join(PROJECT_DIRECTORY, `docs/guide/${page}.md`), 'utf8')).join('\n');
 const examples = [...guide.matchAll(/^```js (\S+)\n([\s\S]*?)^```$/gm)].map(([, name, code]) => ({ name, code }));
 const home = realpathSync(mkdtempSync(join(tmpdir(), 'skein-guide-')));
@@ -33,6 +33,7 @@ const OUTPUT: Record<string, string> = {
   'threads.mjs': 'hello from a thread\n',
   'rate-limiter.mjs': 'AbortError\nAbortError\nAbortError\n20 of 60 allowed\n',
   'library.mjs': "hello\n{ name: 'Ada', visits: '1' }\n",
+  'search.mjs': "[ 'shoe:1' ]\n[ 'shoe:2' ]\n",
   'bloom.mjs': 'true false [ true, false ]\n',
   'promises.mjs': 'news hello\n',
   'options.mjs': 'redis://:secret@127.0.0.1:17001\n',

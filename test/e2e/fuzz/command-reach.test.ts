@@ -24,6 +24,7 @@ test(`the generator makes each write command succeed and leave a record (FUZZ_SE
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
       for (const words of generator.sample(typeOfGroup(command.spec.group))) run(words);
       run(['FUNCTION', 'LOAD', 'REPLACE', LIBRARY]);
+      run(['FT.CREATE', 'i', 'SCHEMA', 'z', 'TAG']);
       server.effects();
       // In a transaction no command blocks.
       const reply = [['MULTI'], generator.line(command), ['EXEC']].map(run)[2];

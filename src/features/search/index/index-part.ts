@@ -17,7 +17,7 @@ import { Blocks } from './blocks.ts';
 import { Contents, LONGITUDE } from './contents.ts';
 import { Dictionary } from './dictionary.ts';
 import { Documents, documentBytes, FAILED, KEY_AT, type Key } from './documents.ts';
-import { BadValue, KeyReader, typeOfKeys } from './key-reader.ts';
+import { isBadValue, KeyReader, typeOfKeys } from './key-reader.ts';
 
 export const PART = {
   next: 0,
@@ -204,7 +204,7 @@ export class IndexPart {
     try {
       contents = new Contents(this.index, reader);
     } catch (error) {
-      if (!(error instanceof BadValue)) throw error;
+      if (!isBadValue(error)) throw error;
     }
     if (this.put(key, contents, expiry)) return;
     this.remove(this.find(key));

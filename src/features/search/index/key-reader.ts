@@ -20,6 +20,11 @@ const VALUE_BYTES = 16;
 /** A value that keeps its document out of the index. */
 export class BadValue extends Error {}
 
+/** Returns true for the errors of `values` and `vector` that are due to the document. A JSON path may need too much work. */
+export function isBadValue(error: unknown): boolean {
+  return error instanceof BadValue || error instanceof JsonError;
+}
+
 export function typeOfKeys(index: IndexDefinition): number {
   return index.isJson ? TYPE_JSON : TYPE_HASH;
 }
@@ -61,7 +66,7 @@ export class KeyReader {
       this.spend(hashes.vEnd - hashes.vStart);
       return [hashes.vBuf.toString('latin1', hashes.vStart, hashes.vEnd)];
     }
-    const matches = this.select(field.jsonPath, BadValue);
+    const matches = this.select(field.jsonPath);
     if (matches.length === 0) return null;
     const texts: string[] = [];
     const add = (value: JsonValue): void => {
@@ -71,11 +76,11 @@ export class KeyReader {
           ? value.isNumber
           : value.isString || (field.type === 'TAG' && value.kind === 'boolean');
       if (!fits) throw new BadValue(`Invalid JSON type: ${value.kind} in the ${field.type} field ${field.name}`);
-      this.spend(value.end - value.start + VALUE_BYTES);
+      this.spend((value.isString ? value.length() : value.end - value.start) + VALUE_BYTES);
       texts.push(scalarText(value));
     };
     for (const match of matches) {
-      if (match.isArray) eachElement(match, add);
+      if (match.isArray) match.each(add);
       else add(match);
     }
     return texts;
@@ -92,7 +97,7 @@ export class KeyReader {
       if (!fits || !readVector(hashes.vBuf, hashes.vStart, numberType, out)) throw wrong();
       return true;
     }
-    const matches = this.select(field.jsonPath, BadValue);
+    const matches = this.select(field.jsonPath);
     if (matches.length === 0 || (matches.length === 1 && matches[0].isNull)) return false;
     let count = 0;
     const add = (value: JsonValue): void => {
@@ -100,19 +105,19 @@ export class KeyReader {
       out[count] = numberType === 'FLOAT32' ? Math.fround(number) : number;
       if (!Number.isFinite(out[count++])) throw wrong();
     };
-    if (matches.length === 1 && matches[0].isArray) eachElement(matches[0], add);
+    if (matches.length === 1 && matches[0].isArray) matches[0].each(add);
     else matches.forEach(add);
     if (count !== out.length) throw wrong();
     return true;
   }
 
-  /** Returns a field of the hash, or the first match of the JSON path, as a reply shows it. Throws SearchError if it is too long. */
+  /** Returns a field of the hash, or the first match of the JSON path, as a reply shows it. Throws SearchError and JsonError. */
   text(name: string, jsonPath: Path | null): string | null {
     if (jsonPath === null) {
       const hashes = this.loadHashValue(name);
       return hashes === null ? null : loadedText(hashes.vBuf, hashes.vStart, hashes.vEnd);
     }
-    const [match] = this.select(jsonPath, SearchError);
+    const [match] = this.select(jsonPath);
     if (match === undefined) return null;
     if (match.isString) return scalarText(match);
     const { buf, start, end } = match.node === 0 && !match.isArray && !match.isObject ? match : match.copy();
@@ -150,20 +155,8 @@ export class KeyReader {
     return hashes;
   }
 
-  private select(path: Path, Failure: new (message: string) => Error): JsonValue[] {
-    try {
-      return selectValues(this.ks, this.entry, path);
-    } catch (error) {
-      throw error instanceof JsonError ? new Failure(error.message) : error;
-    }
-  }
-}
-
-function eachElement(array: JsonValue, visit: (value: JsonValue) => void): void {
-  try {
-    array.each(visit);
-  } catch (error) {
-    throw error instanceof JsonError ? new BadValue(error.message) : error;
+  private select(path: Path): JsonValue[] {
+    return selectValues(this.ks, this.entry, path);
   }
 }
 

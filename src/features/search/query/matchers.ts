@@ -6,7 +6,7 @@ import { degreesOf, distanceMeters } from '../../../storage/types/geo-hash.ts';
 import { distance, readVector } from '../../vectors/distances.ts';
 import { TEXT_SPACE } from '../index/contents.ts';
 import { type IndexPart, PART } from '../index/index-part.ts';
-import { BadValue, bytesOfText, KeyReader, typeOfKeys } from '../index/key-reader.ts';
+import { bytesOfText, isBadValue, KeyReader, typeOfKeys } from '../index/key-reader.ts';
 import { eachWord } from '../index/tokens.ts';
 import type { CircleNode, Node, PatternNode, RangeNode, Scope, VectorQuery, WordNode } from './syntax.ts';
 
@@ -122,7 +122,7 @@ export class Binder {
         entry !== 0 && ks.typeOf(entry) === typeOfKeys(this.part.index) && ask(new KeyReader(ks, entry, this.nowMs))
       );
     } catch (error) {
-      if (error instanceof BadValue) return false;
+      if (isBadValue(error)) return false;
       throw error;
     }
   }

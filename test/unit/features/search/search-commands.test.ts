@@ -1,4 +1,5 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
+import { BatchUndo } from '../../../../src/engine/dispatch/batch-undo.ts';
 import { blobOf, SearchServer } from './search-server.ts';
 
 function shop(shards = 4): SearchServer {
@@ -191,4 +192,48 @@ test('an index counts for maxmemory, and eviction sees what it frees', () => {
   expect(keys.length).toBeGreaterThan(500);
   expect(keys.length).toBeLessThan(1900);
   expect(server.keys('*')).toEqual(keys.sort());
+});
+
+test('an undo takes back what a query has seen, and restores the definitions', () => {
+  const server = shop(1);
+  const { executor, dispatcher } = server.parts();
+  const batch = Object.assign(Object.create(dispatcher.transactions.atomicBatch), { latched: [0], latchedCount: 1 });
+  const undo = new BatchUndo(executor.ctx, batch);
+  undo.begin();
+  server.line('HSET p:9 name red');
+  expect(server.keys('red')).toHaveLength(3);
+  undo.undo();
+  expect(server.keys('red')).toEqual(['p:2', 'p:1']);
+  undo.begin();
+  server.line('FLUSHALL ASYNC');
+  server.line('FT.CREATE other SCHEMA a TAG');
+  undo.undo();
+  expect([server.line('FT._LIST'), server.keys('red')]).toEqual([['i'], ['p:2', 'p:1']]);
+});
+
+test('without memory a query fails, and it works again when there is some', () => {
+  const server = shop(1);
+  const { arena } = server.access.spaces[0].index!;
+  expect(server.keys('red')).toHaveLength(2);
+  const reserve = vi.spyOn(arena, 'reserve');
+  server.line('HSET p:8 name red');
+  reserve.mockReturnValue(false);
+  expect(server.keys('red')).toMatch(/^-OOM/);
+  expect(server.line('HSET p:9 name red')).toBe(1);
+  expect(server.keys('red')).toMatch(/^-OOM/);
+  reserve.mockRestore();
+  expect(server.keys('red')).toHaveLength(4);
+  server.line('FT.DROPINDEX i');
+  expect(server.indexBytes()).toBe(0);
+});
+
+test('long JSON values, and paths that need too much work', () => {
+  const server = new SearchServer();
+  server.line('FT.CREATE i ON JSON SCHEMA $.t AS t TEXT $.n AS n NUMERIC $.d..*..*..*..*..*..* AS d TAG');
+  server.call('JSON.SET', 'long', '$', JSON.stringify({ t: 'some word '.repeat(9999), n: [...Array(9999).keys(), 1] }));
+  server.call('JSON.SET', 'huge', '$', JSON.stringify({ t: 'word '.repeat(2 ** 20) }));
+  server.call('JSON.SET', 'deep', '$', `{"t":"word","d":${'['.repeat(120)}${']'.repeat(120)}}`);
+  expect([server.keys('word @n:[9000 9000]'), infoOf(server, 'hash_indexing_failures')]).toEqual([['long'], 2]);
+  server.line('DEL long');
+  expect(server.keys('*')).toEqual([]);
 });

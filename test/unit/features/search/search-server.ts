@@ -24,11 +24,16 @@ export class SearchServer extends JsonServer {
     return Array.isArray(reply) ? reply.slice(1) : reply;
   }
 
-  /** Does what the workers do between commands, and returns the bytes of all indexes. */
-  indexBytes(): number {
+  /** Does what the workers do between commands, and returns the bytes of all indexes. `onStep` gets the ms of each step. */
+  indexBytes(onStep: (ms: number) => void = () => {}): number {
     let bytes = 0;
     for (const ks of this.access.spaces) {
-      while (indexesOf(ks, this.session.server.scripting.store).maintain(this.nowMs, () => performance.now()));
+      const indexes = indexesOf(ks, this.session.server.scripting.store);
+      for (let hasMore = true; hasMore; ) {
+        const beganMs = performance.now();
+        hasMore = indexes.maintain(this.nowMs, () => performance.now());
+        onStep(performance.now() - beganMs);
+      }
       bytes += ks.index!.arena.liveBytes();
     }
     return bytes;
