@@ -50,7 +50,10 @@ export class MockServer {
   }
 
   async connect(): Promise<Duplex> {
-    const stream = (await this.started).connect();
+    const server = await this.started;
+    // A test file may end before its client has connected. After any answer the client would try again, with a new server each time.
+    if (hasJestEnded()) return new Promise(() => {});
+    const stream = server.connect();
     this.streams.add(stream);
     return stream.on('close', () => this.streams.delete(stream));
   }
@@ -58,7 +61,7 @@ export class MockServer {
   /** Jest runs many test files in one process. The timers of a server would keep all modules of a finished file in memory. */
   private endWithJest(server: SkeinServer): void {
     if (typeof jest === 'undefined') return;
-    if (jest.isEnvironmentTornDown?.() !== true) {
+    if (!hasJestEnded()) {
       setTimeout(() => this.endWithJest(server), TEARDOWN_POLL_MS).unref();
       return;
     }
@@ -67,6 +70,10 @@ export class MockServer {
     // Only a save can fail, and this server has no files.
     server.close().catch(() => {});
   }
+}
+
+function hasJestEnded(): boolean {
+  return typeof jest !== 'undefined' && jest.isEnvironmentTornDown?.() === true;
 }
 
 function runAll(server: SkeinServer, db: number, commands: readonly Words[]): void {

@@ -3,8 +3,9 @@
  *
  * In a test the name 'ioredis' stands for this module itself. So ioredis is imported by the paths of its files, which no mock replaces.
  */
-import type { Redis as RealRedis, RedisOptions } from 'ioredis';
+import type { Command, Redis as RealRedis, RedisOptions } from 'ioredis';
 import redisModule from 'ioredis/built/Redis.js';
+import { CallOrder } from './call-order.ts';
 import { connectorClass } from './ioredis-connector.ts';
 import { commandsOfData } from './mock-data.ts';
 import { mockServerAt } from './mock-servers.ts';
@@ -19,16 +20,26 @@ export function defaultOf<T>(imported: T | { default: T }): T {
   return typeof imported === 'function' ? (imported as T) : (imported as { default: T }).default;
 }
 
-/** The types of ioredis call this method private. */
-interface OptionParser {
+/** The methods that the mock extends. The types of ioredis call the first one private. */
+interface Overridden {
   parseOptions(...args: unknown[]): void;
+  sendCommand(command: Command, stream?: unknown): unknown;
+  disconnect(reconnect?: boolean): void;
 }
 
 const Redis = defaultOf(redisModule) as unknown as new (
   ...args: unknown[]
-) => Omit<RealRedis, 'duplicate'> & OptionParser;
+) => Omit<RealRedis, 'duplicate' | keyof Overridden> & Overridden;
+
+/** ioredis sends these itself while it connects, so they must not wait for that to end. */
+const HANDSHAKE = new Set(['hello', 'auth', 'select', 'client', 'info', 'readonly', 'himport']);
+
+const orders = new Map<string, CallOrder>();
 
 export class RedisMock extends Redis {
+  /** This is only declared, because a field would be emptied after the constructor of ioredis has used it. */
+  declare private order: CallOrder;
+
   static createClient(...args: unknown[]): RedisMock {
     return new RedisMock(...args);
   }
@@ -40,6 +51,8 @@ export class RedisMock extends Redis {
     const { data, notifyKeyspaceEvents, keyPrefix, db } = options;
     const commands = commandsOfData(data ?? {}, keyPrefix ?? '');
     const address = options.path || `${options.host}:${options.port}`;
+    this.order = orders.get(address) ?? new CallOrder();
+    orders.set(address, this.order);
     const server = mockServerAt(address);
     server.prepare(db ?? 0, commands);
     const configured = notifyKeyspaceEvents ? server.setKeyspaceEvents(notifyKeyspaceEvents) : Promise.resolve();
@@ -56,8 +69,34 @@ export class RedisMock extends Redis {
 
   /** ioredis announces a status in the next tick, which never comes under Jest's fake timers: `await connect()` would hang. */
   setStatus(status: RealRedis['status'], detail?: unknown): void {
+    // A client that reconnects holds up nobody, and has its own queue.
+    if (status === 'connecting' && this.status !== 'reconnecting') this.order.noteConnecting(this);
+    else if (status !== 'connect') this.order.noteSettled(this);
     this.status = status;
     void Promise.resolve().then(() => this.emit(status, detail));
+  }
+
+  override sendCommand(command: Command, stream?: unknown): unknown {
+    const name = command.name.toLowerCase();
+    if (this.status === 'connect' && !stream && HANDSHAKE.has(name)) return super.sendCommand(command);
+    // The command rejects if the client cannot connect.
+    if (this.status === 'wait') this.connect().catch(() => {});
+    this.order.run(() => {
+      try {
+        super.sendCommand(command, stream);
+      } catch (error) {
+        command.reject(error as Error);
+      }
+      // ioredis would reconnect, which starts a new server, and send the unanswered command again, for ever.
+      if (name === 'shutdown' && !stream) super.disconnect();
+    });
+    return command.promise;
+  }
+
+  override disconnect(reconnect = false): void {
+    // A failed handshake asks to reconnect, and must not wait for itself.
+    if (reconnect) super.disconnect(true);
+    else this.order.run(() => super.disconnect());
   }
 
   get connected(): boolean {
@@ -82,6 +121,12 @@ export class ClusterMock extends RedisMock {
   constructor(startupNodes: readonly unknown[] = [], options: { redisOptions?: MockOptions } = {}) {
     super(options.redisOptions);
     this.startupNodes = startupNodes;
+  }
+
+  /** Takes the arguments of ioredis's Cluster, not those of a single client. */
+  override duplicate(nodes: unknown = [], options: { redisOptions?: MockOptions } = {}): ClusterMock {
+    const startupNodes = Array.isArray(nodes) && nodes.length > 0 ? nodes : this.startupNodes;
+    return new ClusterMock(startupNodes, { redisOptions: { ...this.options, ...options.redisOptions } });
   }
 
   nodes(role: 'all' | 'master' | 'slave' = 'all'): RedisMock[] {

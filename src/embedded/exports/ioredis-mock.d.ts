@@ -1,4 +1,4 @@
-import { Redis as RealRedis, type RedisOptions } from 'ioredis';
+import { type ClusterOptions, Redis as RealRedis, type RedisOptions } from 'ioredis';
 
 export { Command, Pipeline, ReplyError, ScanStream } from 'ioredis';
 
@@ -15,13 +15,15 @@ export declare class Redis extends RealRedis {
   constructor(portOrUrl: number | string, options?: MockOptions);
   constructor(port: number, host: string, options?: MockOptions);
   readonly connected: boolean;
-  duplicate(override?: MockOptions): Redis;
   createConnectedClient(override?: MockOptions): Redis;
 }
 
 /** One client with all keys. Its nodes are clients of their own addresses. */
 export declare class Cluster extends Redis {
-  constructor(nodes?: readonly (string | number | MockOptions)[], options?: { redisOptions?: MockOptions });
+  constructor(
+    nodes?: readonly (string | number | MockOptions)[],
+    options?: ClusterOptions & { redisOptions?: MockOptions },
+  );
   nodes(role?: 'all' | 'master' | 'slave'): Redis[];
 }
 

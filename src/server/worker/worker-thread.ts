@@ -62,6 +62,7 @@ import { copySettings } from './worker-settings.ts';
 import { workerTasks } from './worker-tasks.ts';
 
 const LONGEST_TIMER_MS = 2 ** 30;
+const BRIEF_TIMER_MS = 100;
 
 /** Builds and connects all parts of one worker thread, and runs them when it is woken or gets a message. */
 export class WorkerThread implements ConnectionThread, TurnListener {
@@ -407,9 +408,11 @@ function yieldingTo(host: Host, transport: Transport): Host {
 
 /** Returns a function that sets the time of the next run, in monotonic ms. `run` may be called too early. */
 function timerAt(host: Host, run: () => void): (atMs: number) => void {
+  // The timer stays when its client has been served, and must then not hold up the end of the process.
+  const maxMs = host.letsProcessEnd === true ? BRIEF_TIMER_MS : LONGEST_TIMER_MS;
   let timer: Timer | undefined;
   return (atMs) => {
     timer?.close();
-    timer = host.after(Math.min(Math.max(atMs - host.clock.monotonicMs(), 0), LONGEST_TIMER_MS), run);
+    timer = host.after(Math.min(Math.max(atMs - host.clock.monotonicMs(), 0), maxMs), run);
   };
 }

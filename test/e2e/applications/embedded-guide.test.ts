@@ -82,6 +82,18 @@ test.each(examples)('$name', ({ name }) => {
   if (OUTPUT[name] !== undefined) expect(stdout).toContain(OUTPUT[name]);
 });
 
+test('the drop-in for ioredis-mock lets Jest end, after a blocking command and with a client that still connects', () => {
+  const start = "const Redis = require('skein-server/ioredis-mock');";
+  const files = {
+    'blocked.test.cjs': `${start} test('served', () => Promise.all([new Redis().blpop('k', 3600), new Redis().rpush('k', 'v')]), 60_000);`,
+    'unused.test.cjs': `${start} test('made', () => void new Redis());`,
+  };
+  mkdirSync(join(home, 'ending'));
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(home, 'ending', name), text);
+  const { status, stderr } = run(...RUNNERS.jest(join(home, 'ending'), 'ending'), '--runInBand');
+  expect(status, stderr).toBe(0);
+});
+
 test('the types of the package are complete', () => {
   writeFileSync(
     join(home, 'typed.mts'),
@@ -103,8 +115,9 @@ test('the types of the package are complete', () => {
      (await import('redis')).createClient(await nodeRedisOptions(server));
      const { KeyvSkein } = await import('skein-server/keyv');
      new (await import('keyv')).Keyv({ store: new KeyvSkein(server.db) });
-     const { default: RedisMock } = await import('skein-server/ioredis-mock');
+     const { default: RedisMock, Cluster } = await import('skein-server/ioredis-mock');
      const value: string | null = await new RedisMock({ data: { k: 'v' } }).duplicate().get('k');
+     new Cluster([7000], { scaleReads: 'slave' });
      console.log(port, value, new MemoryServer());`,
   );
   const options = [

@@ -109,6 +109,32 @@ const SAME: Record<string, [Scenario, unknown]> = {
     },
     ['__keyspace@0__:k', 'del'],
   ],
+  'a subscription that is not awaited': [
+    async (create) => {
+      const [publisher, subscriber] = [create(), create()];
+      const replies = [once(subscriber, 'message'), subscriber.subscribe('mails'), publisher.publish('mails', 'hello')];
+      return (await Promise.all(replies))[0];
+    },
+    ['mails', 'hello'],
+  ],
+  'a new client is not overtaken by an old one': [
+    async (create) => {
+      const old = create();
+      await old.ping();
+      await Promise.all([create().flushall(), old.set('a', '1')]);
+      return (await Promise.all([create().set('b', '2'), old.mget('a', 'b')]))[1];
+    },
+    ['1', '2'],
+  ],
+  'a write just before disconnect()': [
+    async (create) => {
+      const redis = create();
+      const written = redis.set('k', 'v');
+      redis.disconnect();
+      return [await written, await create().get('k')];
+    },
+    ['OK', 'v'],
+  ],
   scanStream: [
     async (create) =>
       (
@@ -218,4 +244,15 @@ test('data of any size is loaded, and data that Redis cannot store is refused at
   expect([await redis.llen('list'), await redis.lindex('list', -1)]).toEqual([2500, '2499']);
   expect(() => new SkeinMock({ data: { user: { address: {} } } })).toThrow('in the key user');
   redis.disconnect();
+});
+
+test('a duplicate of a cluster is a cluster', () => {
+  const cluster = new Cluster([7000]);
+  const duplicate = cluster.duplicate();
+  expect(duplicate.nodes().map(({ options }) => options.port)).toEqual([7000]);
+  for (const client of [cluster, duplicate, ...duplicate.nodes()]) client.disconnect();
+});
+
+test('SHUTDOWN is sent once', async () => {
+  await expect(new SkeinMock(7002).shutdown()).rejects.toThrow('Connection is closed.');
 });
