@@ -17,7 +17,7 @@ export const ADVICE_FOR_NEWER_FILES =
   'Let the server that wrote it write commands instead (CONFIG SET aof-use-rdb-preamble no, CONFIG SET appendonly yes, ' +
   'BGREWRITEAOF), then start Skein with its append-only files.';
 export const ADVICE_FOR_MODULES =
-  'Skein has no modules: delete such keys on the server that wrote the file, or on a copy of it, and save again.';
+  'Skein cannot load modules: delete such keys on the server that wrote the file, or on a copy of it, and save again.';
 export const ADVICE_TO_SKIP = 'Or set `skip-unknown-types yes`, which leaves them out and lists them in the log.';
 const ADVICE_FOR_FOREIGN_VALUES = `Skein does not have this type: delete such keys on the server that wrote the file, and save again. ${ADVICE_TO_SKIP}`;
 

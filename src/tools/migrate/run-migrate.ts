@@ -74,7 +74,7 @@ async function chooseTransfer(values: KeyValues, options: MigrateOptions): Promi
   const [refusal] = await source.tryAll([['CLIENT', 'PAUSE', 'no-timeout', 'WRITE']]);
   if (options.pauses && !refusal.text.includes('not an integer'))
     obstacles.push('The source forbids CLIENT PAUSE. Add --no-pause, and stop its writers before the hand-over.');
-  await surveyKeys(values);
+  obstacles.push(...(await surveyKeys(values)));
   showSentences('Method', [
     typeof plan === 'string'
       ? `scan, because ${plan}. During the hand-over, writes wait until all keys are compared.`

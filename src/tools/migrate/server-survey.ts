@@ -2,16 +2,18 @@
 import { quoteWord } from '../../config/settings-words.ts';
 import { humanBytes } from '../../engine/stats/human-bytes.ts';
 import { MODULES } from '../../engine/stats/modules.ts';
+import { FEATURES } from '../../features/list.ts';
+import type { DataType } from '../../storage/keyspace/data-type.ts';
 import { DATA_TYPES } from '../../storage/keyspace/data-type-table.ts';
+import { moduleName } from '../../storage/keyspace/rdb-unknown.ts';
 import type { KeyValues } from './key-values.ts';
 import type { MigrateOptions } from './migrate-options.ts';
 import { counted } from './migrate-screen.ts';
+import { examples, keyName } from './omissions.ts';
 import type { Peer } from './peer.ts';
 import { callsByCommand, seemsHandedOver } from './write-pause.ts';
 
 const OLDEST_VERSION = 7;
-const isKnownType = (name: string): boolean =>
-  name === 'none' || name === 'string' || DATA_TYPES.some((type) => type?.name === name);
 /** The settings by which clients, or the operator after a crash, would notice the move. None of them is a secret. */
 const COMPARED_SETTINGS = [
   ...['appendonly', 'appendfsync', 'save', 'maxmemory', 'maxmemory-policy', 'databases', 'notify-keyspace-events'],
@@ -97,17 +99,42 @@ export async function unfitTarget(
   return obstacles;
 }
 
-/** Finds the keys that cannot move completely, and notes them as omissions. */
-export async function surveyKeys(values: KeyValues): Promise<void> {
+/** Finds the keys that cannot move completely, and notes them as omissions. Returns an obstacle if the target lacks one of Skein's types. */
+export async function surveyKeys(values: KeyValues): Promise<string[]> {
   const { source, target, omissions } = values;
-  if (source.isSkein && target.dialect.name === 'redis-8') return;
+  const readable = DATA_TYPES.flatMap((type) => (type !== undefined && isFormShared(source, type) ? type.name : []));
+  const known = new Set(['none', 'string', ...readable]);
+  const lacking = await typesLackingAt(target);
+  const stranded: string[] = [];
+  const mayLose = !target.isSkein && target.dialect.name !== 'redis-8';
   for await (const { db, keys } of source.scan('Looking at the keys')) {
     const types = (await source.askAll(keys.map((key) => ['TYPE', key]))).map(({ text }) => text);
-    for (const [i, type] of types.entries()) if (!isKnownType(type)) omissions.noteUnknown(db, keys[i], type);
-    if (target.isSkein) continue;
+    for (const [i, type] of types.entries()) {
+      if (!known.has(type)) omissions.noteUnknown(db, keys[i], type);
+      else if (lacking.has(type)) stranded.push(`${keyName(db, keys[i])} (${type})`);
+    }
+    if (!mayLose) continue;
     const rich = keys.filter((_, i) => types[i] === 'hash' || types[i] === 'stream');
     for (const part of await values.split({ db, keys: rich })) await values.atSource(part);
   }
+  if (stranded.length === 0) return [];
+  return [`The target cannot read the type of ${counted(stranded.length, 'keys')}: ${examples(stranded)}.`];
+}
+
+/** Returns false if this server writes values with the type's name in another form than Skein does. */
+function isFormShared(peer: Peer, { name, moduleId }: DataType): boolean {
+  return peer.isSkein || moduleId === undefined || moduleName(moduleId) === name;
+}
+
+/** Returns the names of the types of features that a server cannot read. Modules have several names, so it asks for a command. */
+async function typesLackingAt(target: Peer): Promise<Set<string>> {
+  const lacking = new Set<string>();
+  for (const { types = [], commands = [] } of FEATURES.features) {
+    if (types.length === 0) continue;
+    const isMissing = (await target.tryAsk('COMMAND', 'INFO', commands[0].name))?.items[0].kind === 'nil';
+    for (const type of types) if (isMissing || !isFormShared(target, type)) lacking.add(type.name);
+  }
+  return lacking;
 }
 
 /** Returns sentences about what does not move with the data. `skewMs` is the difference between the clocks. */
@@ -137,7 +164,7 @@ async function moduleNotes(source: Peer, target: Peer): Promise<string[]> {
   const modules = (await source.tryAsk('MODULE', 'LIST'))?.items.map(({ items }) => items[1].text) ?? [];
   // Valkey runs its scripts in a module.
   const lacking = modules.filter((name) => name !== 'lua' && !MODULES.some((own) => own.name === name));
-  if (lacking.length > 0) notes.push(`The source has modules that Skein lacks: ${lacking.join(', ')}.`);
+  if (lacking.length > 0) notes.push(`Some modules are not built into Skein. The source has: ${lacking.join(', ')}.`);
   const used = [...(await callsByCommand(source)).keys()];
   const specs = (await target.tryAsk('COMMAND', 'INFO', 'ping', ...used))?.items.slice(1);
   // These come from this program and from the members of a Raft group, not from clients.

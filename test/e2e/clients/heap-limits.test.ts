@@ -100,6 +100,18 @@ test('the inputs of ZUNION have a limit, and those within it fit into the heap',
   expect(String(await union(98_000))).toBe('*0\r\n');
 });
 
+test('the matches of a JSON path have a limit, and those within it fit into the heap', async () => {
+  const client = await connect();
+  const deep = `${'['.repeat(100)}1${']'.repeat(100)}`;
+  await client.must('JSON.SET', 'flat', '$', `[${'1,'.repeat(999_999)}1]`);
+  await client.must('JSON.SET', 'deep', '$', `[${new Array(20_000).fill(deep)}]`);
+  expect(String(await client.callRaw(['JSON.NUMINCRBY', 'flat', '$[*]', 1]))).toMatch(/^-OOM the values/);
+  expect(String(await client.callRaw(['JSON.TYPE', 'deep', `$[*]${'[0]'.repeat(100)}`]))).toMatch(/^-OOM the values/);
+  expect(await client.must('JSON.NUMINCRBY', 'flat', '$[:33000]', 1)).toMatch(/^\[2,2,/);
+  const triples = new Array(20_000).fill(['flat', '$', 1]).flat();
+  expect(String(await client.callRaw(['JSON.MSET', ...triples]))).toMatch(/^-OOM the values/);
+});
+
 test('the names of the keys of MIGRATE have a limit', async () => {
   const client = await connect();
   const [key] = names(1, 500_000);

@@ -41,6 +41,7 @@ describeWith([CHROMIUM], 'the key browser', () => {
       ['set', ['SADD', 'a-set', 'one', 'two'], ['2 members', 'one', 'two']],
       ['zset', ['ZADD', 'a-zset', '1.5', 'one'], ['1 member', 'one', '1.5']],
       ['stream', ['XADD', 'a-stream', '1-1', 'colour', 'green'], ['1 entry', '1-1', 'colour: green']],
+      ['ReJSON-RL', ['JSON.SET', 'a-document', '$', '{"id":9007199254740993}'], ['"id": 9007199254740993']],
     ];
     for (const [, create] of shown) await client.must(...create);
     const page = await tests.open(address);
@@ -72,6 +73,20 @@ describeWith([CHROMIUM], 'the key browser', () => {
     await answer(page, 'Add', 'second', 'ä');
     expect(String(await client.must('HGET', 'h', 'field'))).toBe('new');
     expect(Buffer.from(String(await client.must('HGET', 'h', 'second')), 'latin1').toString()).toBe('ä');
+  });
+
+  test('edits a JSON document, and shows the values at a path', async () => {
+    await client.must('JSON.SET', 'doc', '$', '{"old":1}');
+    const page = await openKey('doc');
+    await page.getByRole('button', { name: 'Edit' }).click();
+    await answer(page, 'Save', '{ "list": [1.50, "two"] }');
+    expect(await client.must('JSON.GET', 'doc')).toBe('{"list":[1.50,"two"]}');
+    const path = page.getByRole('textbox', { name: 'JSONPath' });
+    await path.fill('$.list[1]');
+    await path.blur();
+    await details(page)
+      .getByText(/^\[\s+"two"\s+\]$/)
+      .waitFor();
   });
 
   test('does not overwrite a concurrent change', async () => {

@@ -82,6 +82,14 @@ describeWith([...PEER_PROGRAMS, 'python3'], 'skein migrate', () => {
     expect(await atRedis.must('INFO', 'stats')).toContain('sync_full:0');
   });
 
+  test('refuses to move JSON documents to a server without that module', async () => {
+    await atOwn.must('JSON.SET', 'doc', '$', '{}');
+    const { code, text } = await skein('migrate', '--from', urlOf(own), '--to', urlOf(redis), '--replace');
+    expect(code).toBe(1);
+    expect(text.replace(/\n +/g, ' ')).toContain('cannot read the type of 1 key: "doc" in database 0 (ReJSON-RL).');
+    expect(await atRedis.must('DBSIZE')).toBe(2);
+  });
+
   test('follows with a password and without unknown types, asks a terminal, and takes its settings back', async () => {
     await atRedis.must('VADD', 'vectors', 'VALUES', 2, 1, 2, 'e');
     const args = ['migrate', '--from', asUser('mover')];

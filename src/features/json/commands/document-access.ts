@@ -74,7 +74,8 @@ export function wrongKind(expected: string, { kind }: JsonValue): JsonError {
 /** Returns the work that the running command may do. A record has no limit: its work depends on how the pieces lie, and it must not fail. */
 export function commandWork(ctx: CommandContext): Work {
   const { starts, ends, count } = ctx.args;
-  return new Work(ctx.isRecord ? Number.POSITIVE_INFINITY : FREE_WORK + (ends[count - 1] - starts[0]) * WORK_PER_BYTE);
+  if (ctx.isRecord) return new Work(Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY);
+  return new Work(FREE_WORK + (ends[count - 1] - starts[0]) * WORK_PER_BYTE);
 }
 
 /** Returns `entry` if it is 0 or has a document. Throws WRONGTYPE otherwise. */

@@ -24,6 +24,7 @@ import { createDocument, documentMemory, linkDocument, NOT_AT_ROOT, planSet } fr
 
 /** Each change has objects in the JavaScript heap until the command ends. */
 const MAX_CHANGES = 100_000;
+const HEAP_BYTES_PER_CHANGE = 2048;
 /** The memory of a new entry besides its key. */
 const ENTRY_BYTES = 128;
 
@@ -39,9 +40,10 @@ interface KeyChange {
 export function jsonMset(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (args.count % 3 !== 1) throw new JsonError("ERR wrong number of arguments for 'json.mset' command");
   if (args.count > 3 * MAX_CHANGES + 1) throw new JsonError(`ERR JSON.MSET can have at most ${MAX_CHANGES} keys`);
+  const work = commandWork(ctx);
+  work.hold(((args.count - 1) / 3) * HEAP_BYTES_PER_CHANGE);
   const changes = changesByKey(ctx, args);
   try {
-    const work = commandWork(ctx);
     for (const change of changes) change.entry = documentEntry(ctx, ctx.findWrite(change.args[0]));
     for (const change of changes) prepare(ctx, change, work);
     reserveAll(ctx, changes);
@@ -49,12 +51,9 @@ export function jsonMset(ctx: CommandContext, args: Args, reply: ReplyWriter): v
     for (const change of changes) dropRoot(ctx, change);
     throw error;
   }
-  for (const {
-    args: [arg],
-    entry,
-    root,
-    plan,
-  } of changes) {
+  for (const change of changes) {
+    const { entry, root, plan } = change;
+    const [arg] = change.args;
     const ks = ctx.space(arg);
     if (plan === null) linkDocument(ctx, arg, entry, root);
     else if (plan.isEmpty) continue;

@@ -6,7 +6,9 @@ import type { Comparison, Operand, Query, Segment, Selector, Test } from './path
 import { matchesPattern } from './patterns.ts';
 
 /** Each match is an object in the JavaScript heap. */
-export const MAX_MATCHES = 2 ** 20;
+const MAX_MATCHES = 2 ** 20;
+/** A command keeps this much for each match: a result, and entries in lists and sets. */
+const HEAP_BYTES_PER_MATCH = 128;
 
 /** Visits the matches in their order, and returns true if the visitor has ended that. Throws JsonError when the work of `root` is spent. */
 export function visitMatches(root: JsonValue, segments: readonly Segment[], visit: Visitor): boolean {
@@ -30,6 +32,8 @@ export function firstMatch(root: JsonValue, segments: readonly Segment[]): JsonV
 }
 
 function collect(values: JsonValue[], value: JsonValue): void {
+  value.hold();
+  value.place.work.hold(HEAP_BYTES_PER_MATCH);
   if (values.push(value) > MAX_MATCHES) throw new JsonError(`ERR a path can match at most ${MAX_MATCHES} values`);
 }
 

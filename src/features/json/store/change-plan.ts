@@ -30,6 +30,7 @@ import { TextWalk } from './text-walk.ts';
 export const MAX_DOCUMENT_BYTES = 500 * 1024 * 1024;
 /** Each edit is an object in the JavaScript heap. */
 const MAX_EDITS = 2 ** 20;
+const HEAP_BYTES_PER_EDIT = 384;
 const NO_TEXT: Text = { buf: Buffer.alloc(0), start: 0, end: 0 };
 
 /** Replaces buf[start, end) of a place by `text`. The kind says what happens to the commas around it. */
@@ -126,6 +127,7 @@ export class ChangePlan {
     this.addedBytes += bytes;
     if (bytes > 0) checkDocumentBytes(this.documentBytes + this.addedBytes);
     place.work.spend(bytes);
+    place.work.hold(HEAP_BYTES_PER_EDIT);
     let pieces = this.nodes.get(place.node);
     if (pieces === undefined) this.nodes.set(place.node, (pieces = new Map()));
     let block = pieces.get(place.piece);

@@ -4,6 +4,7 @@
  */
 import { LiveView } from '../../../../native-free-shm/block-view.ts';
 import { equalBytes } from '../../../../native-free-shm/bytes.ts';
+import { HEAP_SHARE } from '../../../../native-free-shm/heap-budget.ts';
 import { JsonError } from '../json-error.ts';
 import {
   decodedLength,
@@ -27,12 +28,23 @@ export type JsonKind = 'object' | 'array' | 'string' | 'integer' | 'number' | 'b
 /** Visiting a value takes about as long as skipping this many bytes. */
 export const WORK_PER_VALUE = 32;
 
-/** Bounds the work of one command. The unit is the time that it takes to skip one byte. */
+/** A value and its place take up to this much of the heap. */
+const HEAP_BYTES_PER_VALUE = 192;
+
+/** Bounds the work of one command, and what it keeps on the heap. The unit of work is the time that it takes to skip one byte. */
 export class Work {
   left: number;
+  private heapBytesLeft: number;
 
-  constructor(limit: number) {
+  constructor(limit: number, heapBytes: number = HEAP_SHARE.request) {
     this.left = limit;
+    this.heapBytesLeft = heapBytes;
+  }
+
+  /** Counts heap memory that lasts until the command ends (rule "reserve before the heap grows"). Throws JsonError if the limit is passed. */
+  hold(bytes: number): void {
+    this.heapBytesLeft -= bytes;
+    if (this.heapBytesLeft < 0) throw new JsonError('OOM the values need more memory than the heap limit allows');
   }
 
   /** Throws JsonError if the limit is passed. */
@@ -69,6 +81,7 @@ export class JsonValue implements Text {
   readonly isOfNode: boolean;
   /** The node that has its contents, or 0 if they are buf[start, end). */
   readonly node: number;
+  private isHeld = false;
 
   constructor(place: Place, entryStart: number, start: number, end: number, parent: JsonValue | null) {
     this.place = place;
@@ -89,6 +102,14 @@ export class JsonValue implements Text {
 
   static ofText(docs: Documents, { buf, start, end }: Text, work: Work, block = 0): JsonValue {
     return new JsonValue({ buf, start, end, docs, work, block, node: 0, piece: 0 }, start, start, end, null);
+  }
+
+  /** Counts the heap memory of a value that is kept, and of the values around it, which it keeps alive. Throws JsonError. */
+  hold(): void {
+    if (this.isHeld) return;
+    this.isHeld = true;
+    this.place.work.hold(HEAP_BYTES_PER_VALUE);
+    this.parent?.hold();
   }
 
   /** The first byte of its text. */
@@ -250,7 +271,9 @@ export class JsonValue implements Text {
 
   /** Returns a copy of its compact text. */
   copy(): Text {
-    const out = new TextBuffer(this.end - this.start);
+    const { docs, block } = this.place;
+    const isDocument = this.parent === null && block !== 0;
+    const out = new TextBuffer(isDocument ? docs.documentBytes(block) : this.end - this.start);
     this.write(out);
     this.place.work.spend(out.end);
     return { buf: out.buf, start: 0, end: out.end };
