@@ -43,6 +43,7 @@ const LONG_RUNS: NamedRuns = {
     'CLIENT ONCE, snapshots of connections and histories',
     `PAST_ROUNDS=1500 PAST_ELEMENTS=1000000 ONCE_CRASHES=30 ${vitest('e2e/versions')}`,
   ],
+  json: ['random changes of JSON documents against a model', `JSON_RUNS=5000 ${vitest('unit/features/json')}`],
   threads: [
     'attached threads: 10,000 terminations in the middle of calls, races with socket clients, and random commands',
     `TERMINATIONS=10000 THREAD_RACE_ROUNDS=50 ATTACHED_RUNS=1000 LOCAL_READ_ROUNDS=100 ${vitest('e2e/attach', 'unit/embedded/attach')}`,

@@ -163,7 +163,7 @@ const WRITES = [
     jsonArrpop,
     'Removes and returns an element of the arrays at a path.',
     [KEY, optional(block('place', PATH, optional(integer('index'))))],
-    { handsOut: true },
+    { handsOut: true, keys: [oneKey(1, 'RW', 'access', 'delete')] },
   ),
   change('json.arrtrim', 5, jsonArrtrim, 'Keeps only a range of the arrays at a path.', [
     ...[KEY, PATH, integer('start'), integer('stop')],

@@ -31,6 +31,7 @@ const MEASURES: Readonly<Record<string, readonly [command: string, unit: string]
   set: ['SCARD', 'members'],
   zset: ['ZCARD', 'members'],
   stream: ['XLEN', 'entries'],
+  'ReJSON-RL': ['MEMORY USAGE', 'bytes'],
 };
 
 interface Found {
@@ -45,7 +46,7 @@ export async function findBigKeys(session: ClientSession): Promise<void> {
   for await (const keys of scannedKeys(session)) {
     const types = await session.askAll(keys.map((key) => ['TYPE', key]));
     const known = keys.map((key, i) => ({ key, type: types[i].text })).filter(({ type }) => type in MEASURES);
-    const sizes = await session.askAll(known.map(({ key, type }) => [MEASURES[type][0], key]));
+    const sizes = await session.askAll(known.map(({ key, type }) => [...MEASURES[type][0].split(' '), key]));
     for (const [i, { key, type }] of known.entries()) {
       // Otherwise the key was deleted or replaced meanwhile.
       if (sizes[i].kind === 'integer') note(found, type, key, Number(sizes[i].text));
@@ -68,7 +69,7 @@ function summary(found: ReadonlyMap<string, Found>): string {
     const unit = MEASURES[type][1];
     const sum = `${total} ${unit}`;
     lines.push(
-      `${type.padEnd(8)}${String(keys).padStart(10)}${sum.padStart(15)}   ${quoteWord(largest)} (${size} ${unit})\n`,
+      `${type.padEnd(9)}${String(keys).padStart(9)}${sum.padStart(15)}   ${quoteWord(largest)} (${size} ${unit})\n`,
     );
   }
   return lines.join('');

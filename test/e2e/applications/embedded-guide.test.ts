@@ -21,7 +21,7 @@ import { bundle, writeBundle } from '../../../build.ts';
 import { bundleForPrograms } from '../../../build-library.ts';
 import { PROJECT_DIRECTORY } from '../../support/server-command.ts';
 
-const PAGES = ['embedded', 'bloom-filters', 'library', 'threads', 'aggregation', 'search'];
+const PAGES = ['embedded', 'bloom-filters', 'library', 'threads', 'aggregation', 'search', 'json'];
 const guide = PAGES.map((page) => readFileSync(join(PROJECT_DIRECTORY, `docs/guide/${page}.md`), 'utf8')).join('\n');
 const examples = [...guide.matchAll(/^```js (\S+)\n([\s\S]*?)^```$/gm)].map(([, name, code]) => ({ name, code }));
 const home = realpathSync(mkdtempSync(join(tmpdir(), 'skein-guide-')));

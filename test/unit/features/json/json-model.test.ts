@@ -9,7 +9,7 @@ import { JsonServer, type Word } from './json-server.ts';
 type Json = null | boolean | number | string | Json[] | { [name: string]: Json };
 type Members = Record<string, Json>;
 
-const RUNS = Number(process.env.JSON_RUNS ?? 150);
+const RUNS = Number(process.env.JSON_RUNS ?? 60);
 const name = fc.constantFrom('a', 'b', 'c', 'd', 'e', 'f', 'g', 'h', 'é"\\\n', '[,]', 'a name longer than a piece');
 const text = fc.string({ unit: fc.constantFrom(...'ab"\\\n\u0001é😀,]}'), maxLength: 14 });
 const { value } = fc.letrec<{ value: Json }>((tie) => ({

@@ -14,7 +14,7 @@ import { shortDuration, wholeNumber } from './units.ts';
 import { VALUE_KINDS } from './value-kinds.ts';
 import { addressOf, type Route } from './view-route.ts';
 
-const TYPES = ['string', ...Object.keys(VALUE_KINDS)];
+const TYPES = ['string', ...Object.keys(VALUE_KINDS), 'ReJSON-RL'];
 const TYPING_PAUSE_MS = 250;
 let typing = 0;
 
