@@ -30,6 +30,11 @@ export function dial(
   const address = { host, port, onread, ...(fits && { localAddress: source, family }) };
   if (tls === false) return net.connect(address, onConnect);
   const material = tls === true ? readClientMaterial(settings) : { secureContext: tls };
+  // Public authorities sign for anybody, so without an authority of the operator's choice the name must fit.
+  if ('ca' in material && material.ca.length === 0) {
+    const servername = net.isIP(host) === 0 ? host : undefined;
+    return tlsLibrary().connect({ ...address, ...material, ca: undefined, servername }, onConnect);
+  }
   // As in Redis, the authority counts, not the name in the certificate.
   return tlsLibrary().connect({ ...address, ...material, checkServerIdentity: () => undefined }, onConnect);
 }

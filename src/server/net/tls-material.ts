@@ -88,7 +88,8 @@ export function readTlsMaterial(settings: SettingsStore): TlsMaterial {
 export function readClientMaterial(settings: SettingsStore): TlsMaterial {
   const shared = { ca: readAuthorities(settings) ?? [], dhparam: 'auto', ...versions(settings.text('tls-protocols')) };
   const hasOwn = settings.text('tls-client-cert-file') !== '' && settings.text('tls-client-key-file') !== '';
-  if (!hasOwn && settings.text('tls-cert-file') === '') throw new TlsSettingsError('No tls-cert-file configured!');
+  // A master need not ask its replicas for a certificate.
+  if (!hasOwn && settings.text('tls-cert-file') === '') return withCiphers(settings, shared);
   const pair = hasOwn
     ? withKeyPair(settings, shared, 'tls-client-cert-file', 'tls-client-key-file', 'tls-client-key-file-pass')
     : withKeyPair(settings, shared, 'tls-cert-file', 'tls-key-file', 'tls-key-file-pass');
