@@ -3,7 +3,8 @@
  *
  * Invariant: any thread ends a connection by `reset`. Only `begin` leaves the state `none`, so the old connection cannot undo that.
  */
-import { LINK } from './replication-memory.ts';
+import { LinkNews } from './link-news.ts';
+import { LINK, LINK_STATE_BYTES } from './replication-memory.ts';
 
 /** The Int32 word behind the state. */
 const DATA_DROPPED = 1;
@@ -27,12 +28,14 @@ export interface LinkStats {
 
 /** One thread's view of the state and statistics of the link to the master. */
 export class LinkState {
+  readonly news: LinkNews;
   private readonly i32: Int32Array;
   private readonly f64: Float64Array;
 
   constructor(memory: SharedArrayBuffer) {
     this.i32 = new Int32Array(memory);
     this.f64 = new Float64Array(memory);
+    this.news = new LinkNews(memory, LINK_STATE_BYTES);
   }
 
   /** One of LINK. */

@@ -12,6 +12,7 @@ import { type ChainWords, createChainPool, initChain } from '../../../native-fre
 import type { PoolMemory } from '../../../native-free-shm/page-pool.ts';
 import { sharedBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
 import { APPLY_ERROR_BYTES } from './apply-error.ts';
+import { LINK_NEWS_BYTES } from './link-news.ts';
 import { createMarksMemory } from './stream-marks.ts';
 
 const BLOCK_BYTES = 256 * 1024;
@@ -29,7 +30,8 @@ export const LINK = { none: 0, connecting: 1, syncing: 2, connected: 3, down: 4,
 /** How far the command FAILOVER has come (src/features/replication/master/failover.ts). */
 export const FAILOVER = { none: 0, waiting: 1, handingOver: 2 } as const;
 
-const LINK_BYTES = 64;
+/** The memory of the link has its state, and then its news. */
+export const LINK_STATE_BYTES = 64;
 const FIRST_DOUBLE = 4;
 const IDS_BYTE = 128;
 const FEEDERS_BYTE = 256;
@@ -63,7 +65,7 @@ export function createReplicationMemory(
   const control = sharedBytes(TABLE_BYTE + blocks * 4);
   const memory = {
     control,
-    link: sharedBytes(LINK_BYTES),
+    link: sharedBytes(LINK_STATE_BYTES + LINK_NEWS_BYTES),
     applyError: sharedBytes(APPLY_ERROR_BYTES),
     pool: pool ?? createChainPool({ blockBytes: BLOCK_BYTES, blocks }, 1),
     marks: createMarksMemory(bytes),

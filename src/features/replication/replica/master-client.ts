@@ -119,13 +119,15 @@ export class MasterClient {
   };
 
   private endBatch(): void {
-    const { durability, dispatcher, clientRecords } = this.worker;
+    const { durability, dispatcher, clientRecords, replication } = this.worker;
     const { record, nowMs, lastCommand, db } = this.session;
     durability.drainAll();
     if (durability.journals.some(({ shard }) => durability.isAlways(shard))) durability.control.requestSync();
     clientRecords.touch(record, nowMs, lastCommand, db);
     clientRecords.countCommands(record, this.session.takeNewCommands());
     dispatcher.publish();
+    // After a promotion the head belongs to another history.
+    if (replication.follows) replication.link.news.noteApplied(replication.headNow());
   }
 
   /** Acknowledges as soon as more is synced, because a client of the master may be in WAITAOF (rule "register, then check again"). */

@@ -90,6 +90,7 @@ export class MasterLink {
     this.phase = phase;
     replication.link.moveTo(SHOWN[phase.name]);
     refuseStaleReads(settings, access, replication);
+    replication.link.news.noteState();
   }
 
   /** Runs `work`, and ends the connection on a LinkError. After REPLICAOF on any thread it does nothing, because `follow` comes soon. */
@@ -153,6 +154,7 @@ export class MasterLink {
     const { control, replication } = this.worker;
     const what = this.phase.name === 'online' ? 'Connection with master lost' : 'Sync with master failed';
     control.logAt('warning', `${what}: ${reason}`);
+    replication.link.news.noteFailure(reason, this.phase.name !== 'connecting');
     this.disconnect();
     if (replication.failover === FAILOVER.handingOver && !this.isHandedOver)
       control.send({ kind: 'handed-over', errorText: reason });
@@ -262,6 +264,8 @@ export class MasterLink {
     const client = new MasterClient(this.worker, this.socket!, this.applyErrors, () => this.continue());
     this.fullSyncs = 0;
     this.enter({ name: 'online', client });
+    const { replication } = this.worker;
+    replication.link.news.noteUp(replication.id, replication.headNow());
     client.acknowledge();
   }
 
