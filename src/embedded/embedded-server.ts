@@ -29,6 +29,9 @@ import { noPortError, skeinError } from './errors.ts';
 import { KeptKeys, keepKeys, putKeys } from './kept-keys.ts';
 import { LocalWorker } from './local-worker.ts';
 import type { ServerOptions, ServerSnapshot, SharedServer, SkeinServer } from './program-api.ts';
+import type { ReplicaMemory } from './replica/link-view.ts';
+import { awaitFirstSync, Replica, runnerFor } from './replica/replica.ts';
+import { type ReplicaPlan, replicaPlanOf } from './replica/replica-options.ts';
 import { followsFakeTimers, ProgramClock } from './server-clock.ts';
 import { settingsOf } from './server-options.ts';
 import type { SharedClock } from './shared-clock.ts';
@@ -43,6 +46,7 @@ export async function createServer(options: ServerOptions = {}): Promise<SkeinSe
   try {
     checkThreadsAllowed(options);
     const server = await (options.ownThread === true ? startThread(options) : startInThisThread(options));
+    if (options.replica?.waitForSync !== false) await awaitFirstSync(server);
     warnIfUnwatched(server);
     return server;
   } catch (error) {
@@ -59,7 +63,9 @@ export interface OwnOptions {
 }
 
 export async function startInThisThread(options: ServerOptions, own: OwnOptions = {}): Promise<EmbeddedServer> {
-  const { log = () => {}, ownThread: _, clock, ...settings } = options;
+  const { log = () => {}, ownThread: _, clock, replica, ...given } = options;
+  const plan = replicaPlanOf(given, replica);
+  const settings = plan?.settings ?? given;
   const follows = followsFakeTimers(clock);
   const loaded = settingsOf(settings.port === false ? { ...settings, port: 0 } : settings);
   const host = new EmbeddedHost(log, own.clock);
@@ -70,7 +76,7 @@ export async function startInThisThread(options: ServerOptions, own: OwnOptions 
     if (loaded.values.get('port') === 0 && settings.port !== false) await acceptor.listeners.openFreePort();
     // A failure may end the server while `run` stays pending.
     await Promise.race([acceptor.run().then(() => acceptor.journalThreads.running), host.closed]);
-    const server = new EmbeddedServer(host, acceptor, worker.thread!);
+    const server = new EmbeddedServer(host, acceptor, worker.thread!, plan);
     if (follows) server.clock.followFakeTimers(host.closed);
     return server;
   } catch (error) {
@@ -85,23 +91,31 @@ export class EmbeddedServer implements SkeinServer {
   readonly closed: Promise<void>;
   readonly clock: ProgramClock;
   readonly clockEffects: ClockEffects;
+  readonly replica: Replica | null = null;
+  private readonly replicaMemory: ReplicaMemory | null = null;
   private readonly embeddedHost: EmbeddedHost;
   private readonly acceptor: Acceptor;
   private readonly worker: WorkerThread;
   private threads: AttachedThreads | null = null;
   private ownDb: Db | null = null;
 
-  constructor(host: EmbeddedHost, acceptor: Acceptor, worker: WorkerThread) {
+  constructor(host: EmbeddedHost, acceptor: Acceptor, worker: WorkerThread, plan: ReplicaPlan | null) {
     this.embeddedHost = host;
     this.acceptor = acceptor;
     this.worker = worker;
     this.closed = host.closed;
     this.clockEffects = new ClockEffects(host, worker);
     this.clock = new ProgramClock(host.clock, this.clockEffects);
+    if (plan === null) return;
+    const { replication, settings } = worker.start;
+    this.replicaMemory = { link: replication.link, settings, timeoutMs: plan.timeoutMs };
+    this.replica = new Replica(this.replicaMemory, host.clock);
+    host.atExit(this.replica.end);
   }
 
   get db(): Db {
-    return (this.ownDb ??= createDb(new LocalRunner(this.worker, this.acceptor, this.embeddedHost)));
+    this.ownDb ??= createDb(runnerFor(this.replica, new LocalRunner(this.worker, this.acceptor, this.embeddedHost)));
+    return this.ownDb;
   }
 
   get port(): number {
@@ -140,7 +154,7 @@ export class EmbeddedServer implements SkeinServer {
   /** The first use makes the latches wait for attached readers. */
   get attachedThreads(): AttachedThreads {
     if (this.embeddedHost.hasEnded) throw serverClosed();
-    return (this.threads ??= new AttachedThreads(this.embeddedHost, this.worker));
+    return (this.threads ??= new AttachedThreads(this.embeddedHost, this.worker, this.replicaMemory));
   }
 
   share(): SharedServer {

@@ -1,7 +1,7 @@
 /** The package's type declarations, as one file without imports (build-library.ts). */
 import { readFileSync } from 'node:fs';
 
-const FILES = ['server-settings.ts', 'db/db-commands.ts', 'db/db-api.ts', 'program-api.ts'];
+const FILES = ['server-settings.ts', 'db/db-commands.ts', 'db/db-api.ts', 'replica/replica-api.ts', 'program-api.ts'];
 
 const DECLARATIONS = `
 /** Starts a server. Without options it listens on a free port, keeps everything in memory and logs nothing. */

@@ -1,5 +1,6 @@
 /** The types of the package's API. The package ships them in one file with those that this one imports (package-types.ts). */
 import type { Db } from './db/db-api.ts';
+import type { ReplicaOptions, SkeinReplica } from './replica/replica-api.ts';
 import type { ServerSettings } from './server-settings.ts';
 
 export interface ServerOptions extends ServerSettings {
@@ -15,6 +16,8 @@ export interface ServerOptions extends ServerSettings {
    * the system's otherwise. Default: 'system'.
    */
   clock?: 'system' | 'fake-timers';
+  /** How a server with `replicaof` waits for its master. */
+  replica?: ReplicaOptions;
 }
 
 export interface SkeinServer extends AsyncDisposable {
@@ -24,6 +27,8 @@ export interface SkeinServer extends AsyncDisposable {
   readonly port: number;
   /** The data, with a synchronous method for each command: `db.set('k', 'v', { ex: 60 })`. */
   readonly db: Db;
+  /** The link to the master, or null if the server was created without `replicaof`. */
+  readonly replica: SkeinReplica | null;
   readonly clock: ServerClock;
   /** Resolves when the server has ended. Rejects with the cause if it ended by itself because of a failure. */
   readonly closed: Promise<void>;

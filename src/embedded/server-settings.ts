@@ -264,7 +264,7 @@ export interface ServerSettings {
   'aof-load-truncated'?: boolean | 'yes' | 'no';
   /** If a command of the master or of an append-only file from Redis fails: panic = end the server. ignore = log it; see replica-ignore-apply-errors. Default: ignore. */
   'propagation-error-behavior'?: 'ignore' | 'panic' | 'panic-on-replicas';
-  /** Host and port of the master to replicate. Default: none. */
+  /** The master: 'host port', or a URL such as rediss://user:password@host:6379. See also `replica`. Default: none. */
   replicaof?: string | readonly string[];
   /** Password for the master. Default: none. */
   masterauth?: string;

@@ -37,6 +37,7 @@ function typeOf({ name, codec }: Setting): string {
 const TEXTS: Partial<Record<SettingName, string>> = {
   port: 'TCP port. 0 = a free one, false = none.',
   dir: 'Directory for data files. Created if it does not exist. Needed for `appendonly`, `save`, SAVE and BGSAVE.',
+  replicaof: "The master: 'host port', or a URL such as rediss://user:password@host:6379. See also `replica`.",
   logfile: 'Log file. See also `log`.',
 };
 

@@ -13,7 +13,8 @@ import type { Clock } from '../env/clock.ts';
 import { realNow } from '../env/real-time.ts';
 
 const { timeOrigin } = performance;
-const realUptime = performance.now.bind(performance);
+/** The ms since the start of the thread. No step of a clock changes it. */
+export const realUptime = performance.now.bind(performance);
 
 /** The indexes of the words, in ms. While the clock is frozen WALL and MONOTONIC are times; otherwise they are offsets from the system's. */
 const IS_FROZEN = 0;

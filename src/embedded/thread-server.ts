@@ -16,6 +16,7 @@ import type { Db } from './db/db-api.ts';
 import { noPortError, receivedError, skeinError } from './errors.ts';
 import { type KeptBytes, KeptKeys } from './kept-keys.ts';
 import type { ServerOptions, ServerSnapshot, SharedServer, SkeinServer } from './program-api.ts';
+import { attachedReplica, type Replica, runnerFor } from './replica/replica.ts';
 import { followsFakeTimers, ProgramClock } from './server-clock.ts';
 import { SharedClock } from './shared-clock.ts';
 import type { Call, FromThread, ThreadData, ToThread } from './thread-calls.ts';
@@ -47,6 +48,7 @@ class ThreadServer implements SkeinServer {
   readonly started: Promise<void>;
   readonly closed: Promise<void>;
   readonly clock: ProgramClock;
+  replica: Replica | null = null;
   private readonly time: SharedClock;
   private readonly thread: Worker;
   private readonly calls = new Map<number, PromiseWithResolvers<KeptBytes | null>>();
@@ -77,6 +79,7 @@ class ThreadServer implements SkeinServer {
         const { program, ...address } = message;
         this.address = address;
         this.attached = { runner: new AttachedRunner(program.admission, program.lifeline, time), share: program.share };
+        this.replica = attachedReplica(program.admission.replica, time, program.lifeline);
         started.resolve();
       }
     });
@@ -87,6 +90,7 @@ class ThreadServer implements SkeinServer {
     });
     thread.on('exit', () => {
       this.attached?.runner.end();
+      this.replica?.end();
       if (this.failure === null) closed.resolve();
       else closed.reject(this.failure);
       for (const call of this.calls.values()) call.reject(HAS_ENDED);
@@ -138,7 +142,7 @@ class ThreadServer implements SkeinServer {
   }
 
   get db(): Db {
-    return (this.ownDb ??= createDb(this.attached!.runner));
+    return (this.ownDb ??= createDb(runnerFor(this.replica, this.attached!.runner)));
   }
 
   share(): SharedServer {

@@ -5,6 +5,7 @@ import { createDb } from '../db/create-db.ts';
 import type { Db } from '../db/db-api.ts';
 import { skeinError } from '../errors.ts';
 import type { SharedServer } from '../program-api.ts';
+import { attachedReplica, runnerFor } from '../replica/replica.ts';
 import { SharedClock } from '../shared-clock.ts';
 import { AttachedRunner } from './attached-runner.ts';
 import { type Answer, CONTROL, LAYOUT_VERSION, type Share } from './link-memory.ts';
@@ -42,7 +43,9 @@ export function attach(shared: SharedServer): Db {
   try {
     const admission = ask(control, lifeline, port2);
     if (admission === null) throw skeinError('SKEIN_TOO_MANY_THREADS', 'At most 256 threads can be attached at a time');
-    attached.set(share.id, createDb(new AttachedRunner(admission, lifeline, new SharedClock(admission.time))));
+    const clock = new SharedClock(admission.time);
+    const replica = attachedReplica(admission.replica, clock, lifeline);
+    attached.set(share.id, createDb(runnerFor(replica, new AttachedRunner(admission, lifeline, clock))));
   } catch (error) {
     lifeline.close();
     throw error;

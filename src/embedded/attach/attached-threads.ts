@@ -6,6 +6,7 @@ import { randomHex } from '../../env/random.ts';
 import { underAllLatches } from '../../server/threads/all-latches.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import type { EmbeddedHost } from '../embedded-host.ts';
+import type { ReplicaMemory } from '../replica/link-view.ts';
 import {
   type Admission,
   CONTROL,
@@ -30,13 +31,15 @@ export class AttachedThreads {
   deathsInReads = 0;
   private readonly host: EmbeddedHost;
   private readonly worker: WorkerThread;
+  private readonly replica: ReplicaMemory | null;
   private readonly control: Int32Array;
   private readonly doorbell: Doorbell;
   private readonly threads = new Map<number, ServedThread>();
   private readonly freeSlots: SlotMemory[] = [];
   private watcher: Worker | null = null;
 
-  constructor(host: EmbeddedHost, worker: WorkerThread) {
+  constructor(host: EmbeddedHost, worker: WorkerThread, replica: ReplicaMemory | null) {
+    this.replica = replica;
     this.host = host;
     this.worker = worker;
     this.share = { skein: LAYOUT_VERSION, id: randomHex(16), threadId, control: createControl() };
@@ -99,7 +102,15 @@ export class AttachedThreads {
     worker.access.readers.admit(slot.reader);
     threads.set(number, new ServedThread(worker, slot, name));
     const { shared, journal, settings } = worker.start;
-    return { control: this.share.control, slot, shared, journal, settings, time: this.host.clock.memory };
+    return {
+      control: this.share.control,
+      slot,
+      shared,
+      journal,
+      settings,
+      time: this.host.clock.memory,
+      replica: this.replica,
+    };
   }
 
   private release(number: number): void {

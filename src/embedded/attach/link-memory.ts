@@ -7,6 +7,7 @@ import { COUNTER_NAMES } from '../../engine/stats/server-counters.ts';
 import type { JournalMemory } from '../../storage/journal/journal-memory.ts';
 import type { SharedMemory } from '../../storage/shard/shared-memory.ts';
 import type { SharedServer } from '../program-api.ts';
+import type { ReplicaMemory } from '../replica/link-view.ts';
 
 /** Changes with any layout that an attached thread reads: a program may have two copies of the package. */
 export { SKEIN_VERSION as LAYOUT_VERSION } from '../../config/version.ts';
@@ -96,6 +97,8 @@ export interface Admission {
   readonly settings: SettingsMemory;
   /** The server's clock. */
   readonly time: SharedArrayBuffer;
+  /** It is null if the server was created without a master. */
+  readonly replica: ReplicaMemory | null;
 }
 
 /** The answer to a thread that wants to attach: null if all slots are in use. */

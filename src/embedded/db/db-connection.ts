@@ -8,8 +8,12 @@ import type { Request } from './request.ts';
 const PUSH = '>'.charCodeAt(0);
 const MINUS = '-'.charCodeAt(0);
 const NO_BYTES = Buffer.alloc(0);
+const HELLO = Buffer.from('*2\r\n$5\r\nHELLO\r\n$1\r\n3\r\n');
 
-/** The part of a Duplex that is needed. The server must regard its client as logged in. */
+/** What is needed of a Request to send it. */
+export type SentRequest = Pick<Request, 'db' | 'frames' | 'wantsBuffers' | 'copyBytes'>;
+
+/** The part of a Duplex that is needed. */
 export interface ByteStream {
   write(bytes: Buffer): unknown;
   destroy(): unknown;
@@ -45,8 +49,11 @@ export class DbConnection implements LeasedConnection {
   /** It is not null until SELECT has succeeded. A request that was sent earlier would run in database 0 if SELECT fails. */
   private selected: Promise<unknown> | null = null;
 
-  /** All requests must be for database `db`. `closedError` makes the error for those that the end of the stream leaves unanswered. */
-  constructor(stream: ByteStream, db: number, closedError: () => Error) {
+  /**
+   * All requests must be for database `db`. `closedError` makes the error for those that the end of the stream leaves unanswered. `hello` is the
+   * first command, which must choose RESP3 and, if the server needs that, log in.
+   */
+  constructor(stream: ByteStream, db: number, closedError: () => Error, hello: Buffer = HELLO) {
     this.stream = stream;
     this.db = db;
     this.closedError = closedError;
@@ -54,7 +61,7 @@ export class DbConnection implements LeasedConnection {
     stream.on('error', (error) => this.end(error));
     stream.on('end', () => this.close());
     stream.on('close', () => this.close());
-    this.send(Buffer.from('*2\r\n$5\r\nHELLO\r\n$1\r\n3\r\n'), 1, false).catch((error) => this.end(error));
+    this.send(hello, 1, false).catch((error) => this.end(error));
     if (db !== 0) this.selected = this.send(Buffer.from(`SELECT ${db}\r\n`), 1, false);
     this.selected?.then(
       () => (this.selected = null),
@@ -63,7 +70,7 @@ export class DbConnection implements LeasedConnection {
   }
 
   /** An abort closes the connection, which takes back a command that waits. */
-  runAsync(request: Request, signal?: AbortSignal): Promise<unknown> {
+  runAsync(request: SentRequest, signal?: AbortSignal): Promise<unknown> {
     if (request.db !== this.db) throw new Error(`A request for database ${request.db} came to database ${this.db}`);
     if (signal?.aborted) return Promise.reject(signal.reason);
     const result = this.sendRequest(request, request.frames);
@@ -83,7 +90,7 @@ export class DbConnection implements LeasedConnection {
     if (!this.isClosed) this.end(this.closedError());
   }
 
-  private sendRequest(request: Request, replies: number): Promise<unknown> {
+  private sendRequest(request: SentRequest, replies: number): Promise<unknown> {
     const bytes = request.copyBytes();
     const { wantsBuffers } = request;
     if (this.selected === null) return this.send(bytes, replies, wantsBuffers);
@@ -152,7 +159,8 @@ export class DbConnection implements LeasedConnection {
     else pending.resolve(value);
   }
 
-  private end(error: unknown): void {
+  /** Closes the connection. Requests without a reply reject with `error`. */
+  end(error: unknown): void {
     if (this.isClosed) return;
     this.isClosed = true;
     this.stream.destroy();

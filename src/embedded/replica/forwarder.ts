@@ -1,0 +1,270 @@
+/**
+ * Sends a thread's writes to the master, and waits until they have come back through the replica's link.
+ *
+ *   connect ──► send the write, then INFO replication ──► reply ──► wait until the link has applied that position ──► result
+ *      │                          │                                          │
+ *      ▼                          ▼                                          ▼
+ *   it has not run          it may have run                       it has run; the error has its `result`
+ *
+ * Invariant: a request is sent at most once.
+ */
+import type { SentRequest } from '../db/db-connection.ts';
+import { type CodedError, skeinError } from '../errors.ts';
+import { realUptime } from '../shared-clock.ts';
+import type { LinkView } from './link-view.ts';
+import { connectionError, connectToMaster, type MasterAccess, type MasterConnection } from './master-connection.ts';
+import { continues, type MasterPosition } from './master-position.ts';
+import type { ReplicaLag } from './replica-api.ts';
+import { afterTimeout, untilAborted } from './timeouts.ts';
+
+/** The bounds for the calls of one thread that have not ended. A single request may be larger. */
+export const MAX_CALLS = 100_000;
+export const MAX_BYTES = 64 * 2 ** 20;
+/** The bound for blocking commands and watches, which each take one of the master's connections. */
+export const MAX_OWN_CONNECTIONS = 256;
+/** The max number of such connections that are kept for the next blocking command. */
+const MAX_IDLE = 4;
+
+export interface ForwardedRequest extends SentRequest {
+  readonly bytes: number;
+  readonly blocks: boolean;
+}
+
+/** A connection, and the circumstances in which it was opened. */
+interface Opened {
+  readonly db: number;
+  readonly master: string;
+  readonly ups: number;
+  readonly ready: Promise<MasterConnection>;
+  /** It is undefined while it connects, and null if that has failed. */
+  connection?: MasterConnection | null;
+}
+
+export class Forwarder {
+  private readonly link: LinkView;
+  private readonly access: MasterAccess;
+  private readonly shared = new Map<number, Opened>();
+  private idle: Opened[] = [];
+  /** The requests of one turn of the event loop have the same position, and share the wait for it. */
+  private readonly arrivals = new WeakMap<Promise<MasterPosition>, Promise<void>>();
+  private calls = 0;
+  private bytes = 0;
+  private ownConnections = 0;
+
+  constructor(link: LinkView) {
+    this.link = link;
+    this.access = { settings: link.settings, timeoutMs: link.timeoutMs, connections: new Set() };
+  }
+
+  // ---- calls
+
+  /** Runs a request on the master, and resolves with its reply once its changes are here. `own` is a result of `lease`. */
+  forward(request: ForwardedRequest, signal?: AbortSignal, own?: Lease): Promise<unknown> {
+    const call = this.counted(request.bytes, async () => {
+      signal?.throwIfAborted();
+      if (own !== undefined || !request.blocks)
+        return this.run(own?.ready ?? this.sharedFor(request.db), request, signal);
+      const lease = this.lease(request.db);
+      return this.run(lease.ready, request, signal).finally(() => lease.release(true));
+    });
+    return untilAborted(call, signal);
+  }
+
+  /** See SkeinReplica.caughtUp. */
+  async caughtUp(timeoutMs: number, signal?: AbortSignal): Promise<ReplicaLag> {
+    signal?.throwIfAborted();
+    const stop = new AbortController();
+    const either = signal === undefined ? stop.signal : AbortSignal.any([signal, stop.signal]);
+    const cancel = afterTimeout(timeoutMs, () => stop.abort(this.behindError(timeoutMs)));
+    const call = this.counted(0, async () => {
+      const beganMs = realUptime();
+      const target = await this.askPosition();
+      const { news } = this.link;
+      const bytes = news.events.id === target.id && target.id !== '' ? Math.max(target.offset - news.offset, 0) : null;
+      await this.reach(target, timeoutMs, either);
+      return { bytes, ms: realUptime() - beganMs };
+    });
+    return untilAborted(call, either).finally(cancel);
+  }
+
+  private async counted<T>(bytes: number, call: () => Promise<T>): Promise<T> {
+    if (this.calls >= MAX_CALLS || (this.bytes > 0 && this.bytes + bytes > MAX_BYTES))
+      throw queueFull(`${this.calls} calls with ${this.bytes} bytes`);
+    this.calls++;
+    this.bytes += bytes;
+    try {
+      return await call();
+    } finally {
+      this.calls--;
+      this.bytes -= bytes;
+    }
+  }
+
+  private async run(ready: Promise<MasterConnection>, request: ForwardedRequest, signal?: AbortSignal) {
+    const connection = await this.opened(ready);
+    signal?.throwIfAborted();
+    // The question is sent behind the request. It has a timeout, so it must not wait behind a command that blocks.
+    let position = request.blocks ? null : connection.position();
+    position?.catch(reportedByTheRequest);
+    let result: unknown;
+    try {
+      result = await connection.send(request, request.blocks ? signal : undefined);
+    } catch (error) {
+      if (connection.isClosed) throw unknownOutcome(error as Error);
+      // After READONLY the answer shows the new role, and the next call goes to the new master.
+      await (position ?? connection.position()).catch(reportedByTheRequest);
+      throw error;
+    }
+    try {
+      position ??= connection.position();
+      if (!this.arrivals.has(position)) this.arrivals.set(position, this.arrival(position));
+      await this.arrivals.get(position);
+      return result;
+    } catch (error) {
+      throw afterWrite(error as CodedError, result);
+    }
+  }
+
+  // ---- positions
+
+  /** Resolves when the writes before this answer of the master are here. */
+  private async arrival(answer: Promise<MasterPosition>): Promise<void> {
+    const position = await answer;
+    // A replica that takes writes passes them on to nobody. A follower in a Raft group, which has no id, has passed them to its leader.
+    if (position.follows !== null && position.id !== '') throw historyChanged();
+    await this.reach(position, this.link.timeoutMs);
+  }
+
+  private async askPosition(): Promise<MasterPosition> {
+    for (let attempt = 0; attempt < 2; attempt++) {
+      const connection = await this.opened(this.sharedFor(0));
+      const position = await connection.position().catch((error: Error) => {
+        throw connectionError(this.link.checkedMaster(), error.message);
+      });
+      // A server that has become a replica may lack the newest writes. The next connection goes to its master.
+      if (position.follows === null) return position;
+    }
+    throw skeinError('SKEIN_NOT_MASTER', 'The master has become a replica');
+  }
+
+  /** Resolves when the copy has all that the master had at `first`. Offsets are compared only within one history. */
+  private async reach(first: MasterPosition, timeoutMs: number, signal?: AbortSignal): Promise<void> {
+    const { link } = this;
+    const endMs = realUptime() + timeoutMs;
+    let target = first;
+    let askedAtUps = 0;
+    const isReached = (): boolean => link.hasData && link.news.hasApplied(target.id, target.offset);
+    const mustAsk = (): boolean => {
+      const { id, ups } = link.news.events;
+      return id !== target.id && ups !== askedAtUps && link.name === 'up';
+    };
+    while (!isReached()) {
+      const leftMs = Math.max(endMs - realUptime(), 1);
+      if (!(await link.until(() => isReached() || mustAsk(), leftMs, signal))) throw this.behindError(timeoutMs);
+      if (isReached()) return;
+      // Either the link is about to learn of a new history, or the target's has ended. The master knows which.
+      askedAtUps = link.news.events.ups;
+      const now = await this.askPosition();
+      if (target.id !== '' && !continues(now, target)) throw historyChanged();
+      if (now.id !== target.id) target = now;
+    }
+  }
+
+  private behindError(timeoutMs: number): CodedError {
+    const text = `The replica has not caught up with its master within ${timeoutMs} ms: ${this.link.describe()}`;
+    return skeinError('SKEIN_REPLICA_BEHIND', text);
+  }
+
+  // ---- connections
+
+  /** Returns a connection that nobody else uses. Throws SKEIN_QUEUE_FULL. */
+  lease(db: number): Lease {
+    if (this.ownConnections >= MAX_OWN_CONNECTIONS)
+      throw queueFull(`${MAX_OWN_CONNECTIONS} blocking commands or watches`);
+    for (const { connection } of this.idle.filter((one) => !this.isUsable(one))) connection?.close();
+    this.idle = this.idle.filter((one) => this.isUsable(one));
+    const at = this.idle.findIndex((one) => one.db === db);
+    const opened = at < 0 ? this.open(db) : this.idle.splice(at, 1)[0];
+    this.ownConnections++;
+    const release = (isReusable: boolean): void => {
+      this.ownConnections--;
+      if (isReusable && this.idle.length < MAX_IDLE) this.idle.push(opened);
+      else opened.ready.then((connection) => connection.retire(), reportedByTheRequest);
+    };
+    return { ready: opened.ready, release };
+  }
+
+  private sharedFor(db: number): Promise<MasterConnection> {
+    const old = this.shared.get(db);
+    if (old !== undefined && this.isUsable(old)) return old.ready;
+    old?.ready.then((connection) => connection.retire(), reportedByTheRequest);
+    const opened = this.open(db);
+    this.shared.set(db, opened);
+    opened.ready.catch(() => this.shared.get(db) === opened && this.shared.delete(db));
+    return opened.ready;
+  }
+
+  private open(db: number): Opened {
+    const master = this.link.checkedMaster();
+    const ready = connectToMaster(this.access, master, db);
+    const opened: Opened = { db, master, ups: this.link.news.events.ups, ready };
+    ready.then(
+      (connection) => (opened.connection = connection),
+      () => (opened.connection = null),
+    );
+    return opened;
+  }
+
+  private isUsable({ master, ups, connection }: Opened): boolean {
+    if (master !== this.link.master || connection === null) return false;
+    if (connection === undefined) return true;
+    // After a new link the address may lead to another server. A busy connection stays, so that the writes keep their order.
+    return !connection.isClosed && connection.isMaster && (ups === this.link.news.events.ups || !connection.isIdle);
+  }
+
+  /** Resolves with a connection that is open now. */
+  private async opened(ready: Promise<MasterConnection>): Promise<MasterConnection> {
+    try {
+      const connection = await ready;
+      if (connection.isClosed) throw connectionError(this.link.master, 'the connection was closed');
+      return connection;
+    } finally {
+      this.link.checkedMaster();
+    }
+  }
+
+  /** Closes all connections, because the server has ended. */
+  end(): void {
+    for (const connection of this.access.connections) connection.close(new Error('the server has ended'));
+  }
+}
+
+/** A connection of one caller's own. */
+export interface Lease {
+  readonly ready: Promise<MasterConnection>;
+  /** Must be called once. A connection with watched keys is not reusable. */
+  release(isReusable: boolean): void;
+}
+
+/** Handles a rejection of which the caller learns by another promise. */
+function reportedByTheRequest(): void {}
+
+function queueFull(what: string): CodedError {
+  return skeinError('SKEIN_QUEUE_FULL', `The call has not run, because ${what} wait for the master`);
+}
+
+function unknownOutcome(cause: Error): CodedError {
+  const text = `The write may or may not have run on the master: ${cause.message}. It is not sent again`;
+  return skeinError('SKEIN_OUTCOME_UNKNOWN', text, { cause });
+}
+
+function historyChanged(): CodedError {
+  return skeinError('SKEIN_HISTORY_CHANGED', 'The master has been replaced, and its last writes may be lost');
+}
+
+/** Returns the error for a write that the master has confirmed. It must not have the code of one that has not run. */
+function afterWrite(cause: CodedError, result: unknown): CodedError {
+  const code = cause.code === 'SKEIN_HISTORY_CHANGED' ? cause.code : 'SKEIN_REPLICA_BEHIND';
+  const error = skeinError(code, `The write has run on the master, but is not here: ${cause.message}`, { cause });
+  return Object.assign(error, { result });
+}

@@ -1,0 +1,150 @@
+/** A replica's link as one thread of the program sees it: its state, and the waits for its progress. It only reads the server's memory. */
+import { type SettingsMemory, SettingsStore } from '../../config/settings-store.ts';
+import type { LinkNews } from '../../storage/backlog/link-news.ts';
+import { LinkState } from '../../storage/backlog/link-state.ts';
+import { LINK } from '../../storage/backlog/replication-memory.ts';
+import { type CodedError, skeinError } from '../errors.ts';
+import type { SharedClock } from '../shared-clock.ts';
+import { connectionError } from './master-connection.ts';
+import type { ReplicaStatus } from './replica-api.ts';
+import { afterTimeout } from './timeouts.ts';
+
+/** All that a thread needs to use a replica. It has none of the data's memory. */
+export interface ReplicaMemory {
+  /** See LinkState. */
+  readonly link: SharedArrayBuffer;
+  readonly settings: SettingsMemory;
+  readonly timeoutMs: number;
+}
+
+const LINK_NAMES: Readonly<Record<number, ReplicaStatus['link']>> = {
+  [LINK.none]: 'connecting',
+  [LINK.connecting]: 'connecting',
+  [LINK.handshake]: 'connecting',
+  [LINK.syncing]: 'syncing',
+  [LINK.connected]: 'up',
+  [LINK.down]: 'down',
+};
+
+export class LinkView {
+  readonly settings: SettingsStore;
+  readonly news: LinkNews;
+  readonly timeoutMs: number;
+  hasEnded = false;
+  private readonly state: LinkState;
+  private readonly clock: SharedClock;
+  private hasBeenUp = false;
+
+  constructor({ link, settings, timeoutMs }: ReplicaMemory, clock: SharedClock) {
+    this.settings = new SettingsStore(settings);
+    this.state = new LinkState(link);
+    this.news = this.state.news;
+    this.timeoutMs = timeoutMs;
+    this.clock = clock;
+  }
+
+  /** `host port`, or '' if the server is a master now or has ended. */
+  get master(): string {
+    return this.hasEnded ? '' : this.settings.text('replicaof');
+  }
+
+  /** Each synchronous read asks this. */
+  get hasData(): boolean {
+    return (this.hasBeenUp ||= this.news.events.ups > 0) && !this.state.isDataDropped;
+  }
+
+  get name(): ReplicaStatus['link'] {
+    if (this.master === '') return 'none';
+    return this.news.events.applyError === '' ? LINK_NAMES[this.state.state] : 'stopped';
+  }
+
+  get lastError(): CodedError | null {
+    const { applyError, failure, failures, hadConnected } = this.news.events;
+    if (applyError !== '') return skeinError('SKEIN_SYNC_FAILED', `Replication has stopped: ${applyError}`);
+    if (failures === 0) return null;
+    const error = connectionError(this.master, failure);
+    if (!hadConnected || error.code === 'SKEIN_MASTER_DENIED') return error;
+    return skeinError('SKEIN_SYNC_FAILED', `The link to the master has failed: ${failure}`);
+  }
+
+  status(): ReplicaStatus {
+    const { inputMs } = this.state.stats();
+    return {
+      link: this.name,
+      master: this.master.replace(' ', ':') || null,
+      hasData: this.hasData,
+      replicationId: this.news.events.id || null,
+      offset: this.news.offset,
+      silentMs: inputMs === 0 ? null : Math.max(this.clock.monotonicMs() - inputMs, 0),
+      lastError: this.lastError,
+    };
+  }
+
+  /** Says for an error message what the link is doing. */
+  describe(): string {
+    const { name, lastError } = this;
+    return `the link is ${name}${name === 'up' || lastError === null ? '' : ` (${lastError.message})`}`;
+  }
+
+  /** Throws if the server has ended, or has no master any more. Returns the master. */
+  checkedMaster(): string {
+    const { master } = this;
+    if (this.hasEnded) throw skeinError('SKEIN_SERVER_CLOSED', 'The server has ended');
+    if (master === '') throw skeinError('SKEIN_INVALID_STATE', 'The server is not a replica any more');
+    return master;
+  }
+
+  /** Resolves when `isDone` returns true, or with false after `ms`. It asks whenever the link has made progress. Rejects like `checkedMaster`. */
+  async until(isDone: () => boolean, ms: number, signal?: AbortSignal): Promise<boolean> {
+    if (isDone()) return true;
+    let isLate = false;
+    const wake = (): void => this.news.wake();
+    const cancel = afterTimeout(ms, () => {
+      isLate = true;
+      wake();
+    });
+    signal?.addEventListener('abort', wake);
+    try {
+      for (;;) {
+        const seen = this.news.progress;
+        if (isDone()) return true;
+        this.checkedMaster();
+        signal?.throwIfAborted();
+        if (isLate) return false;
+        await this.news.progressAfter(seen);
+      }
+    } finally {
+      cancel();
+      signal?.removeEventListener('abort', wake);
+    }
+  }
+
+  /**
+   * Resolves when the master's data is here. A master that denies access or cannot be reached is reported at once. Other failures, such as that of
+   * a master that still loads its data, are tried again until the timeout. A sync that makes progress may take any time.
+   */
+  async firstSync(): Promise<void> {
+    const { news, timeoutMs } = this;
+    let isRetrying = true;
+    let failures = 0;
+    const isDecided = (): boolean => {
+      if (this.hasData) return true;
+      if (news.events.failures === failures) return false;
+      failures = news.events.failures;
+      return !isRetrying || this.name === 'stopped' || this.lastError?.code !== 'SKEIN_SYNC_FAILED';
+    };
+    for (let inputMs = 0; !(await this.until(isDecided, timeoutMs)); inputMs = this.state.stats().inputMs) {
+      isRetrying = false;
+      // During a sync the link notices a silent master itself (repl-timeout), and the load of what has come needs no input.
+      if (this.name !== 'syncing' && this.state.stats().inputMs === inputMs)
+        throw this.lastError ?? connectionError(this.master, `it has not answered for ${timeoutMs} ms`);
+    }
+    if (!this.hasData) throw this.lastError;
+  }
+
+  /** Ends all waits of this thread, because the server has ended. */
+  end(): void {
+    this.hasEnded = true;
+    this.news.wake();
+  }
+}

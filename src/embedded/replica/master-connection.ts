@@ -1,0 +1,137 @@
+/**
+ * A client's connection to the master, with the replica's credentials and TLS settings.
+ *
+ * Invariant: nothing of the program is sent before the server has accepted the login and the database, and has said that it is a master.
+ */
+import type net from 'node:net';
+import type { SettingsStore } from '../../config/settings-store.ts';
+import { setImmediate } from '../../env/real-time.ts';
+import { dial } from '../../server/net/dial.ts';
+import { DbConnection, type SentRequest } from '../db/db-connection.ts';
+import { Request } from '../db/request.ts';
+import { type CodedError, skeinError } from '../errors.ts';
+import { type MasterPosition, positionOfInfo } from './master-position.ts';
+import { afterTimeout } from './timeouts.ts';
+
+/** The max number of replicas between this one and the master. */
+const MAX_HOPS = 3;
+const KEEP_ALIVE_MS = 5000;
+/** The replies by which a server refuses a login or a right. */
+const DENIAL = /\b(NOAUTH|WRONGPASS|NOPERM|DENIED|Unable to AUTH)\b/;
+
+export interface MasterAccess {
+  readonly settings: SettingsStore;
+  readonly timeoutMs: number;
+  /** Has each connection until it closes. */
+  readonly connections: Set<MasterConnection>;
+}
+
+/** Returns the error for a connection to `master` (`host port`) that has failed for `reason`. */
+export function connectionError(master: string, reason: string): CodedError {
+  const address = master.replace(' ', ':');
+  if (DENIAL.test(reason)) return skeinError('SKEIN_MASTER_DENIED', `The master ${address} denies access: ${reason}`);
+  return skeinError('SKEIN_MASTER_UNREACHABLE', `The master ${address} cannot be reached: ${reason}`);
+}
+
+/** Connects to `first` (`host port`), or to its master if it is a replica. Rejects with the errors of `connectionError`, or SKEIN_NOT_MASTER. */
+export async function connectToMaster(access: MasterAccess, first: string, db: number): Promise<MasterConnection> {
+  for (let address = first, hops = 0; hops <= MAX_HOPS && !address.startsWith('? '); hops++) {
+    let connection: MasterConnection | undefined;
+    try {
+      connection = new MasterConnection(access, address, db);
+      const { follows } = await connection.position();
+      if (follows === null) return connection;
+      address = follows;
+    } catch (error) {
+      throw connectionError(address, (error as Error).message);
+    } finally {
+      if (connection?.isMaster === false) connection.close();
+    }
+  }
+  throw skeinError('SKEIN_NOT_MASTER', `${first.replace(' ', ':')} is a replica, and leads to no master`);
+}
+
+export class MasterConnection {
+  /** True if the server was a master at its last answer. */
+  isMaster = false;
+  private readonly socket: net.Socket;
+  private readonly connection: DbConnection;
+  private readonly timeoutMs: number;
+  private readonly info = new Request();
+  /** The question that follows the requests of this turn of the event loop. */
+  private nextPosition: Promise<MasterPosition> | null = null;
+  private unanswered = 0;
+  private isRetired = false;
+
+  /** Throws if the address or the certificates are invalid. */
+  constructor({ settings, timeoutMs, connections }: MasterAccess, address: string, db: number) {
+    const [host, port] = address.split(' ');
+    const socket = (this.socket = dial(settings, host, Number(port), { tls: settings.flag('tls-replication') }));
+    socket.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MS);
+    socket.on('close', () => connections.delete(this));
+    connections.add(this);
+    this.timeoutMs = timeoutMs;
+    this.connection = new DbConnection(socket, db, () => new Error('the connection was closed'), loginOf(settings));
+    this.info.addCommand(['INFO', 'replication']);
+    this.info.db = db;
+  }
+
+  get isClosed(): boolean {
+    return this.connection.isClosed;
+  }
+
+  get isIdle(): boolean {
+    return this.unanswered === 0;
+  }
+
+  /** Resolves with the reply. If it rejects and `isClosed` is true, no reply has come. An abort closes the connection. */
+  send(request: SentRequest, signal?: AbortSignal): Promise<unknown> {
+    if (this.unanswered++ === 0) this.socket.ref();
+    return this.connection.runAsync(request, signal).finally(() => {
+      if (--this.unanswered > 0) return;
+      if (this.isRetired && this.nextPosition === null) this.close();
+      // An idle connection must not keep an attached thread alive.
+      else this.socket.unref();
+    });
+  }
+
+  /**
+   * Asks for the master's position behind all requests of this turn of the event loop, which then share one write and one answer. If that answer
+   * does not come in time, the connection is closed, and so these requests fail, too.
+   */
+  position(): Promise<MasterPosition> {
+    if (this.nextPosition !== null) return this.nextPosition;
+    this.socket.cork();
+    return (this.nextPosition = new Promise((resolve) => setImmediate(() => resolve(this.askPosition()))));
+  }
+
+  private async askPosition(): Promise<MasterPosition> {
+    const { timeoutMs } = this;
+    this.nextPosition = null;
+    const cancel = afterTimeout(timeoutMs, () => this.close(new Error(`it has not answered for ${timeoutMs} ms`)));
+    const answer = this.send(this.info).finally(cancel);
+    this.socket.uncork();
+    const position = positionOfInfo(String(await answer));
+    this.isMaster = position.follows === null;
+    return position;
+  }
+
+  /** Closes the connection once its requests have their replies. */
+  retire(): void {
+    this.isRetired = true;
+    if (this.isIdle && this.nextPosition === null) this.close();
+  }
+
+  /** Requests without a reply reject with `error`. */
+  close(error: Error = new Error('the connection was closed')): void {
+    this.connection.end(error);
+  }
+}
+
+function loginOf(settings: SettingsStore): Buffer {
+  const [user, password] = [settings.text('masteruser') || 'default', settings.text('masterauth')];
+  const login = password === '' ? [] : ['AUTH', Buffer.from(user, 'latin1'), Buffer.from(password, 'latin1')];
+  const hello = new Request();
+  hello.addCommand(['HELLO', 3, ...login]);
+  return hello.copyBytes();
+}

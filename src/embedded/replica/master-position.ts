@@ -1,0 +1,33 @@
+/** Where a master is in its history, by INFO replication. */
+
+export interface MasterPosition {
+  /** The replication id. It is '' if the server records no stream, so that its offset means nothing. */
+  readonly id: string;
+  readonly offset: number;
+  /** The history that this one continues, and the offset up to which they are the same. */
+  readonly previousId: string;
+  readonly previousOffset: number;
+  /** If the server is a replica or a follower in a Raft group: its master, as `host port`. Otherwise null. */
+  readonly follows: string | null;
+}
+
+export function positionOfInfo(info: string): MasterPosition {
+  const field = (name: string): string => {
+    const at = info.indexOf(`\n${name}:`);
+    return at < 0 ? '' : info.slice(at + name.length + 2, info.indexOf('\r', at));
+  };
+  return {
+    id: field('repl_backlog_active') === '1' ? field('master_replid') : '',
+    offset: Number(field('master_repl_offset')),
+    previousId: field('master_replid2'),
+    // The field names the first byte that differs, counted from 1.
+    previousOffset: Number(field('second_repl_offset')) - 1,
+    follows: field('role') === 'master' ? null : `${field('master_host')} ${field('master_port')}`,
+  };
+}
+
+/** Returns true if a master at `later` has all the writes that a master had at `earlier`. */
+export function continues(later: MasterPosition, earlier: MasterPosition): boolean {
+  if (later.id === earlier.id) return later.offset >= earlier.offset;
+  return later.previousId === earlier.id && later.previousOffset >= earlier.offset;
+}

@@ -1,0 +1,116 @@
+/** Decides where the requests of a replica's `Db` run: reads on the copy, and writes on the master. */
+import { type Command, usesData } from '../../engine/api/command.ts';
+import { COMMANDS } from '../../features/list.ts';
+import { Args } from '../../resp/args.ts';
+import { RequestReader } from '../../resp/request-reader.ts';
+import { blocks, mustWait } from '../db/command-forms.ts';
+import type { CommandRunner, LeasedConnection } from '../db/command-runner.ts';
+import type { Request } from '../db/request.ts';
+import { skeinError } from '../errors.ts';
+import type { ForwardedRequest, Forwarder, Lease } from './forwarder.ts';
+import type { LinkView } from './link-view.ts';
+
+/** EVALSHA runs on the master and EVALSHA_RO on the copy, and masters do not replicate their scripts. So these run on both. */
+const ON_BOTH = new Set(['script|load', 'script|flush']);
+/** These change no key, but on the copy a message would reach only its own subscribers, and the scripts are not those of EVALSHA. */
+const ON_MASTER = new Set(['publish', 'spublish', 'script|exists', ...ON_BOTH]);
+
+export class ReplicaRunner implements CommandRunner {
+  private readonly local: CommandRunner;
+  private readonly link: LinkView;
+  private readonly master: Forwarder;
+
+  constructor(local: CommandRunner, link: LinkView, master: Forwarder) {
+    this.local = local;
+    this.link = link;
+    this.master = master;
+  }
+
+  run(request: Request): unknown {
+    if (isForMaster(request) && this.link.master !== '') throw mustWait('a replica sends it to its master');
+    this.checkData(request.command);
+    const result = this.local.run(request);
+    // The server's thread may have dropped the data meanwhile.
+    if (!request.writes) this.checkData(request.command);
+    return result;
+  }
+
+  async runAsync(request: Request, signal?: AbortSignal): Promise<unknown> {
+    const { command } = request;
+    if (this.link.master === '') return this.local.runAsync(request, signal);
+    if (command !== null && ON_BOTH.has(command.fullName)) {
+      const both = [this.master.forward(copyOf(request), signal), this.local.runAsync(request, signal)];
+      return (await Promise.all(both))[0];
+    }
+    if (isForMaster(request)) return this.master.forward(copyOf(request), signal);
+    this.checkData(command);
+    const result = await this.local.runAsync(request, signal);
+    this.checkData(command);
+    return result;
+  }
+
+  /**
+   * Subscriptions are local, because the master's messages come through the link. WATCH and its transaction run on the master. Like a write, WATCH
+   * resolves when the copy has caught up, so a value that is read after it is either current or makes the transaction fail.
+   */
+  lease(db: number): LeasedConnection {
+    if (this.link.master === '') return this.local.lease(db);
+    let listening: LeasedConnection | null = null;
+    let watching: Lease | null = null;
+    let isClosed = false;
+    return {
+      subscribe: (request, count, receiver) => (listening ??= this.local.lease(db)).subscribe(request, count, receiver),
+      runAsync: async (request, signal) => {
+        if (isClosed) throw skeinError('SKEIN_INVALID_STATE', 'The transaction has not run, because watch() has ended');
+        return this.master.forward(copyOf(request), signal, (watching ??= this.master.lease(db)));
+      },
+      close() {
+        if (!isClosed) watching?.release(false);
+        isClosed = true;
+        listening?.close();
+      },
+    };
+  }
+
+  /** Throws instead of an answer from a copy that is still empty. `command` is null for a transaction. */
+  private checkData(command: Command | null): void {
+    const { link } = this;
+    if (link.hasData || link.master === '' || (command !== null && !usesData(command))) return;
+    throw skeinError('SKEIN_NOT_SYNCED', `The replica has no copy of its master's data yet: ${link.describe()}`);
+  }
+}
+
+function isForMaster(request: Request): boolean {
+  return (
+    request.writes || (request.frames === 1 ? needsMaster(request.command) : commandsOf(request).some(needsMaster))
+  );
+}
+
+function needsMaster(command: Command | null): boolean {
+  return command !== null && ON_MASTER.has(command.fullName);
+}
+
+function commandsOf({ buf, end }: Request): (Command | null)[] {
+  const reader = new RequestReader();
+  reader.authenticated = true;
+  const args = new Args();
+  const commands: (Command | null)[] = [];
+  // If the reader refuses a frame, the server will, too.
+  for (let pos = 0; pos < end && (pos = reader.read(buf, pos, end, args)) >= 0; )
+    commands.push(COMMANDS.lookupOwn(args));
+  return commands;
+}
+
+/** The request itself is used again before the connection is ready. */
+function copyOf(request: Request): ForwardedRequest {
+  const { db, frames, wantsBuffers, command, args, end } = request;
+  const bytes = request.copyBytes();
+  return {
+    db,
+    frames,
+    wantsBuffers,
+    bytes: end,
+    blocks: command !== null && blocks(command, args),
+    copyBytes: () => bytes,
+  };
+}
