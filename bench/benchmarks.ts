@@ -25,6 +25,10 @@ const BENCHMARKS: NamedRuns = {
     'node bench/server/memory/changing-load.ts',
   ],
   defrag: ['the CPU time of the steps of active defragmentation', 'node bench/micro/defrag-steps.ts'],
+  'embedded-replica': [
+    'an HTTP service with an embedded replica, beside one that asks Redis 8.8',
+    'node bench/server/library/embedded-replica.ts',
+  ],
   library: [
     'server.db beside lru-cache, lmdb, node:sqlite and Redis',
     'node --expose-gc bench/server/library/library.ts',

@@ -21,7 +21,7 @@ import { bundle, writeBundle } from '../../../build.ts';
 import { bundleForPrograms } from '../../../build-library.ts';
 import { PROJECT_DIRECTORY } from '../../support/server-command.ts';
 
-const PAGES = ['embedded', 'bloom-filters', 'library', 'threads', 'aggregation', 'search', 'json'];
+const PAGES = ['embedded', 'bloom-filters', 'library', 'threads', 'aggregation', 'search', 'json', 'embedded-replica'];
 const guide = PAGES.map((page) => readFileSync(join(PROJECT_DIRECTORY, `docs/guide/${page}.md`), 'utf8')).join('\n');
 const examples = [...guide.matchAll(/^```js (\S+)\n([\s\S]*?)^```$/gm)].map(([, name, code]) => ({ name, code }));
 const home = realpathSync(mkdtempSync(join(tmpdir(), 'skein-guide-')));
@@ -36,6 +36,7 @@ const OUTPUT: Record<string, string> = {
   'search.mjs': "[ 'shoe:1' ]\n[ 'shoe:2' ]\n",
   'bloom.mjs': 'true false [ true, false ]\n',
   'promises.mjs': 'news hello\n',
+  'shop.mjs': '"price":"12","likes":"1"}\n{"name":"Wool","price":"9","likes":"1"}\n{"link":"up"}\n',
   'options.mjs': 'redis://:secret@127.0.0.1:17001\n',
   'memory-server.mjs': 'string number\n',
   'no-socket.mjs': 'hello hello\n+PONG',

@@ -1,0 +1,112 @@
+/**
+ * `npm run bench -- embedded-replica`: an HTTP service under autocannon. It reads an embedded replica of Redis 8.8, or asks that Redis for each
+ * request. Writes bench/results/embedded-replica.md.
+ *
+ *   --rounds 5    --seconds 2    --products 20000
+ */
+import { type ChildProcess, execFile, fork } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { parseArgs, promisify } from 'node:util';
+import { PROJECT_DIRECTORY } from '../../../test/support/server-command.ts';
+import { ServerProcess } from '../../../test/support/server-process.ts';
+import { peers } from '../../support/peers.ts';
+import { cpuMs } from '../../support/process-use.ts';
+import { conditions, Printout, tableHead, tableLine } from '../../support/run-options.ts';
+import { alternate, type Stats } from '../../support/taking-turns.ts';
+import { builtPackage } from './stores.ts';
+
+const { values: options } = parseArgs({
+  options: {
+    rounds: { type: 'string', default: '5' },
+    seconds: { type: 'string', default: '2' },
+    products: { type: 'string', default: '20000' },
+  },
+});
+
+/** The kinds of shop-service.ts. The ratios refer to the first. */
+const SERVICES = { ioredis: 'ioredis', pipelining: 'ioredis with auto-pipelining', replica: 'embedded replica' };
+const LOADS = [
+  { title: 'One read per request', route: '/product', connections: 32 },
+  { title: 'Three reads, of which one needs the result of another', route: '/page', connections: 32 },
+  { title: 'The same three reads, one request at a time', route: '/page', connections: 1 },
+  { title: 'One read, and a write in 5% of the requests', route: '/mix', connections: 32 },
+  { title: 'A write and a read in every request', route: '/like', connections: 32 },
+];
+
+interface Service {
+  readonly name: string;
+  readonly pid: number;
+  readonly port: number;
+}
+
+const children: ChildProcess[] = [];
+
+async function fill(redis: ServerProcess): Promise<void> {
+  const client = await redis.connect();
+  const commandsFor = (id: number) => [
+    ['HSET', `product:${id}`, 'name', `Wool ${id}`, 'price', id % 100, 'likes', 0, 'text', 'soft '.repeat(10)],
+    ['HSET', `user:${id}`, 'name', `User ${id}`, 'currency', 'EUR'],
+    ['SET', `session:${id}`, id],
+  ];
+  await client.pipeline(Array.from({ length: Number(options.products) }, (_, id) => commandsFor(id)).flat());
+  client.close();
+}
+
+function startService(name: string, args: string[]): Promise<Service> {
+  const child = fork(join(import.meta.dirname, 'shop-service.ts'), args);
+  children.push(child);
+  return new Promise((resolve, reject) => {
+    child.on('message', (port: number) => resolve({ name, pid: child.pid!, port }));
+    child.on('error', reject).on('exit', () => reject(new Error(`the service with ${name} has ended`)));
+  });
+}
+
+async function measure(service: Service, redis: ServerProcess, load: (typeof LOADS)[number]): Promise<Stats> {
+  const program = join(PROJECT_DIRECTORY, 'node_modules/autocannon/autocannon.js');
+  const url = `http://127.0.0.1:${service.port}${load.route}`;
+  const args = [program, '--json', '-c', `${load.connections}`, '-d', options.seconds, url];
+  const [serviceMs, redisMs] = [cpuMs(service.pid), cpuMs(redis.pid)];
+  const { stdout } = await promisify(execFile)(process.execPath, args);
+  const { requests, duration, non2xx, errors } = JSON.parse(stdout);
+  if (non2xx + errors > 0) throw new Error(`${service.name}: ${non2xx} wrong answers, ${errors} errors`);
+  return {
+    perSecond: requests.total / duration,
+    service: ((cpuMs(service.pid) - serviceMs) * 1000) / requests.total,
+    redis: ((cpuMs(redis.pid) - redisMs) * 1000) / requests.total,
+  };
+}
+
+const directory = mkdtempSync(join(tmpdir(), 'skein-replica-'));
+const masters: ServerProcess[] = [];
+try {
+  const path = await builtPackage(directory);
+  const services: Service[] = [];
+  // Each service has its own Redis. Otherwise the replica would take CPU for the writes of the others.
+  for (const [kind, name] of Object.entries(SERVICES)) {
+    const redis = await ServerProcess.start({ command: peers()[0][1] });
+    masters.push(redis);
+    await fill(redis);
+    services.push(await startService(name, [kind, `redis://127.0.0.1:${redis.port}`, path, options.products]));
+  }
+  const out = new Printout();
+  out.add('# An HTTP service with an embedded replica', '', conditions(Number(options.rounds)), '');
+  out.add('autocannon, the service and Redis 8.8 share the machine, so a request to Redis crosses no network.');
+  for (const load of LOADS) {
+    const once = (service: Service) => measure(service, masters[services.indexOf(service)], load);
+    for (const service of services) await once(service);
+    const results = await alternate(services, Number(options.rounds), once);
+    out.add('', `## ${load.title}`, '', `Connections: ${load.connections}.`, '');
+    out.add(tableHead(['data from', 'requests/s', '× ioredis', 'CPU of the service, µs', 'CPU of Redis, µs']));
+    for (const [name, { perSecond, service, redis }] of results) {
+      const ratio = perSecond / results[0][1].perSecond;
+      out.add(tableLine([name, perSecond.toFixed(0), ratio.toFixed(2), service.toFixed(1), redis.toFixed(1)]));
+    }
+  }
+  out.keepAs('embedded-replica');
+} finally {
+  for (const child of children) child.kill();
+  for (const redis of masters) await redis.remove();
+  rmSync(directory, { recursive: true, force: true });
+}

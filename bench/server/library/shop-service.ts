@@ -1,0 +1,67 @@
+/**
+ * The HTTP service of docs/guide/embedded-replica.md, with a choice of where its data comes from. It sends its port to its parent.
+ *
+ *   node shop-service.ts <replica | ioredis | pipelining> <URL of Redis> <path of the built package> <number of products>
+ */
+import http from 'node:http';
+import { createRequire } from 'node:module';
+import type { AddressInfo } from 'node:net';
+import { Redis } from 'ioredis';
+import type { createServer } from '../../../src/embedded/embedded-server.ts';
+
+type Fields = Record<string, string>;
+
+interface Store {
+  get(key: string): string | null | Promise<string | null>;
+  hgetall(key: string): Fields | Promise<Fields>;
+  /** Adds a like, and returns the product with it. */
+  like(key: string): Promise<unknown>;
+}
+
+const [kind, url, path, products] = process.argv.slice(2);
+
+async function embeddedReplica(): Promise<Store> {
+  const start: typeof createServer = createRequire(import.meta.url)(path).createServer;
+  const { db } = await start({ replicaof: url, port: false });
+  return {
+    get: (key) => db.get(key),
+    hgetall: (key) => db.hgetall(key),
+    like: (key) => db.async.hincrby(key, 'likes', 1).then(() => db.hgetall(key)),
+  };
+}
+
+function client(): Store {
+  const redis = new Redis(url, { enableAutoPipelining: kind === 'pipelining' });
+  return {
+    get: (key) => redis.get(key),
+    hgetall: (key) => redis.hgetall(key),
+    // Both commands share a round trip.
+    like: async (key) => (await Promise.all([redis.hincrby(key, 'likes', 1), redis.hgetall(key)]))[1],
+  };
+}
+
+const store = kind === 'replica' ? await embeddedReplica() : client();
+
+/** The service chooses the id, because a load generator that builds each request anew would be the bottleneck. */
+async function answer(route: string | undefined): Promise<unknown> {
+  const id = Math.floor(Math.random() * Number(products));
+  const key = `product:${id}`;
+  if (route === '/like' || (route === '/mix' && Math.random() < 0.05)) return store.like(key);
+  if (route !== '/page') return found(await store.hgetall(key));
+  const [product, userId] = await Promise.all([store.hgetall(key), store.get(`session:${id}`)]);
+  return { product: found(product), user: found(await store.hgetall(`user:${userId}`)) };
+}
+
+function found(fields: Fields): Fields {
+  if (fields['name'] === undefined) throw new Error('a key is missing');
+  return fields;
+}
+
+const service = http.createServer((request, response) =>
+  answer(request.url).then(
+    (value) => response.end(JSON.stringify(value)),
+    (error) => response.writeHead(503).end(String(error)),
+  ),
+);
+service.listen(0, '127.0.0.1', () => process.send!((service.address() as AddressInfo).port));
+process.on('disconnect', () => process.exit());
