@@ -99,7 +99,9 @@ describeSkein('the package', () => {
       'workers',
     ]);
     // The directories of the sources are there for their documents.
-    expect(globSync('**/*.{ts,tsx}', { cwd: installed, exclude: ['dist/library/*.d.ts'] })).toEqual(['dist/skein.d.ts']);
+    expect(globSync('**/*.{ts,tsx}', { cwd: installed, exclude: ['dist/library/*.d.ts'] })).toEqual([
+      'dist/skein.d.ts',
+    ]);
   });
 
   test('has every file that its documents link to or show', () => {
