@@ -7,7 +7,7 @@
  *                                                  ▼                   ▼
  *                                               `awaitReply`: does the event loop's work, until the outbox hands over the reply
  *
- * Invariant 1: a result is returned only when the outbox would send it (rule "replies leave when they are true").
+ * Invariant 1: a result is returned only when the outbox would send it (rule "durable before visible").
  * Invariant 2: a call that throws SKEIN_MUST_WAIT has changed nothing.
  */
 import type { Command } from '../../engine/api/command.ts';
