@@ -44,7 +44,7 @@ const FAULTS: [name: string, finding: string, Plant][] = [
   [
     'a library that survives the rebuild',
     'data of the deposed leader',
-    { file: 'src/features/raft/data/worker-regions.ts', text: 'scripting.store.flushLibraries();', replacement: ';' },
+    { file: 'src/features/raft/data/worker-regions.ts', text: 'scripting.store.flushGlobals();', replacement: ';' },
   ],
 ];
 

@@ -179,7 +179,7 @@ test('a query needs the right to read all keys, and DD that to write them', () =
 
 test('an index counts for maxmemory, and eviction sees what it frees', () => {
   const server = new SearchServer({ shards: 2, journalled: false });
-  const used = (): number => server.executor.memory.usedBytes();
+  const used = (): number => server.parts().executor.memory.usedBytes();
   for (let n = 0; n < 2000; n++) server.call('HSET', `k${n}`, 't', `a${n} b${n} c${n} d${n}`);
   const before = used();
   server.line('FT.CREATE i SCHEMA t TEXT');
