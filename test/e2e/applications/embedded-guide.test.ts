@@ -21,7 +21,17 @@ import { bundle, writeBundle } from '../../../build.ts';
 import { bundleForPrograms } from '../../../build-library.ts';
 import { PROJECT_DIRECTORY } from '../../support/server-command.ts';
 
-const PAGES = ['embedded', 'bloom-filters', 'library', 'threads', 'aggregation', 'search', 'json', 'embedded-replica'];
+const PAGES = [
+  'embedded',
+  'bloom-filters',
+  'library',
+  'threads',
+  'aggregation',
+  'frameworks',
+  'search',
+  'json',
+  'embedded-replica',
+];
 const guide = PAGES.map((page) => readFileSync(join(PROJECT_DIRECTORY, `docs/guide/${page}.md`), 'utf8')).join('\n');
 const examples = [...guide.matchAll(/^```js (\S+)\n([\s\S]*?)^```$/gm)].map(([, name, code]) => ({ name, code }));
 const home = realpathSync(mkdtempSync(join(tmpdir(), 'skein-guide-')));
@@ -34,6 +44,7 @@ const OUTPUT: Record<string, string> = {
   'rate-limiter.mjs': 'AbortError\nAbortError\nAbortError\n20 of 60 allowed\n',
   'library.mjs': "hello\n{ name: 'Ada', visits: '1' }\n",
   'search.mjs': "[ 'shoe:1' ]\n[ 'shoe:2' ]\n",
+  'retrieval.mjs': 'Answer from this text: A refund takes five days.\nQuestion: When do I get my refund?\n',
   'bloom.mjs': 'true false [ true, false ]\n',
   'promises.mjs': 'news hello\n',
   'shop.mjs': '"price":"12","likes":"1"}\n{"name":"Wool","price":"9","likes":"1"}\n{"link":"up"}\n',

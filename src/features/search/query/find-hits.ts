@@ -31,7 +31,10 @@ export interface Hit {
   readonly fields: Map<string, string>;
 }
 
-/** A field of the schema or a distance, with a direction. Hits without the value come last, and ties go by key. */
+/**
+ * A field of the schema or a distance, with a direction. Hits without the value come last. Ties go by key in the same direction: LangGraph
+ * sorts its checkpoints by a time in milliseconds, and their keys ascend within one.
+ */
 export interface HitOrder {
   readonly by: Field | VectorQuery;
   readonly isDescending: boolean;
@@ -159,8 +162,9 @@ function rankOf(sortKey: RankedHit['sortKey'], { isDescending }: HitOrder): numb
 }
 
 function tieBreak(order: HitOrder | null): (a: RankedHit, b: RankedHit) => number {
+  const direction = order?.isDescending === true ? -1 : 1;
   return (a, b) => {
-    if (order === null || a.sortKey === b.sortKey) return a.key < b.key ? -1 : +(a.key > b.key);
+    if (order === null || a.sortKey === b.sortKey) return direction * (a.key < b.key ? -1 : +(a.key > b.key));
     if (a.sortKey === null || b.sortKey === null) return a.sortKey === null ? 1 : -1;
     return a.sortKey < b.sortKey === order.isDescending ? 1 : -1;
   };

@@ -218,20 +218,43 @@ class QueryParser {
   }
 
   private fieldQuery(outer: Scope): Node | null {
-    const names = [this.in.word()];
+    const names = [this.fieldName()];
     while (this.in.takesAtOnce('|')) {
       this.countNode();
       this.in.takesAtOnce('@');
-      names.push(this.in.word());
+      names.push(this.fieldName());
     }
     const comparison = this.isOld ? undefined : ['==', '!=', '<=', '>=', '<', '>'].find((one) => this.in.takes(one));
     if (comparison !== undefined && names.length === 1) return this.comparison(names[0], comparison);
     this.in.expect(':');
     if (names.length === 1 && this.in.takes('{')) return this.tagList(this.fieldOfType(names[0], 'TAG'));
+    if (names.length === 1 && this.in.takes('({')) return this.tagLists(this.fieldOfType(names[0], 'TAG'));
     if (names.length === 1 && this.in.takes('[')) return this.brackets(names[0]);
     const numbers = names.map((name) => this.fieldOfType(name, 'TEXT')?.number ?? -1);
     const isNarrowed = outer !== null && (!this.isOld || this.options.inFields !== null);
     return this.argument(new Set(isNarrowed ? numbers.filter((number) => outer.has(number)) : numbers));
+  }
+
+  /** LangChain does not escape the dot in `@metadata.year`. */
+  private fieldName(): string {
+    let name = this.in.word();
+    while (this.in.takesAtOnce('.')) {
+      this.countNode();
+      name += `.${this.in.word()}`;
+    }
+    return name;
+  }
+
+  /** Reads the rest of `@field:({a}|{b})`, which is how LangChain asks for one of several tags. */
+  private tagLists(field: Field | null): Node {
+    const lists = [this.tagList(field)];
+    while (this.in.takes('|')) {
+      this.countNode();
+      this.in.expect('{');
+      lists.push(this.tagList(field));
+    }
+    this.in.expect(')');
+    return joined('or', lists)!;
   }
 
   private tagList(field: Field | null): Node {

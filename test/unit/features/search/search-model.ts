@@ -185,6 +185,7 @@ export function randomQuery(random: SeededChoice): { words: Word[]; answer(docum
     ],
     answer(documents) {
       const found = documents.filter((doc) => matches(doc) && (k === 0 || doc.vector !== null));
+      if (k === 0 && sign < 0) found.reverse();
       const hits = found.sort((a, b) => rank(a) - rank(b)).slice(0, k || undefined);
       return [hits.length, ...hits.slice(offset, offset + limit).map(({ key }) => key)];
     },

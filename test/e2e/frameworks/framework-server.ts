@@ -1,0 +1,32 @@
+/** The embedded server that the tests of one framework share. */
+import { createClient } from 'redis-4';
+import { afterAll, afterEach, beforeEach, expect, vi } from 'vitest';
+import { createServer } from '../../../src/embedded/embedded-server.ts';
+
+/**
+ * Starts a server, and connects the version of node-redis that all these frameworks use. Each test begins without keys and indexes.
+ * The frameworks catch many errors and go on, so a test fails if one is printed or if the server has refused a query.
+ */
+export async function frameworkServer() {
+  const server = await createServer({ shards: 4 });
+  const client = createClient({ url: server.url });
+  const printed = vi.fn();
+  await client.on('error', printed).connect();
+
+  beforeEach(async () => {
+    vi.spyOn(console, 'error').mockImplementation(printed);
+    await client.flushAll();
+    await server.clock.reset();
+    await client.configResetStat();
+  });
+  afterEach(async () => {
+    expect(printed.mock.calls.splice(0)).toEqual([]);
+    const stats = await client.info('commandstats');
+    expect(stats).not.toMatch(/^cmdstat_(ft\.search|json\.\w+):.*(rejected|failed)_calls=[1-9]/m);
+  });
+  afterAll(async () => {
+    await client.quit();
+    await server.close();
+  });
+  return { server, client };
+}
