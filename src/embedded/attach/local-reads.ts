@@ -53,6 +53,8 @@ const SPINS = 500;
 export function runsLocally({ flagBits, run, session, fullName, spec }: Command): boolean {
   // A read without keys, such as a query or the read of a cursor, needs latches.
   if (spec.keys.length === 0) return false;
+  // Here its steps would run in one piece, and all writers of the shard would wait.
+  if (spec.steps !== undefined) return false;
   return (flagBits & FLAG.readonly) !== 0 && run !== null && session === null && !NEEDS_MORE_THAN_KEYS.test(fullName);
 }
 

@@ -1,4 +1,4 @@
-/** Long work of a command on all shards, in steps between which other commands run (CommandSpec.steps), and code that is loaded on demand. */
+/** Long work of a command, in steps between which other commands run (CommandSpec.steps), and code that is loaded on demand. */
 import type { CommandContext } from './command-context.ts';
 
 /**
@@ -10,8 +10,11 @@ export const NO_LATCH = -1;
 
 /** Returns the result of the running command's steps. In EXEC and scripts, which hold all latches, it runs them now, in one piece. */
 export function resultOfSteps<Result>(ctx: CommandContext, begin: () => Steps<Result>): Result {
-  if (ctx.stepsResult !== undefined) return ctx.stepsResult as Result;
-  const steps = begin();
+  return ctx.stepsResult === undefined ? inOnePiece(begin()) : (ctx.stepsResult as Result);
+}
+
+/** Runs all steps now, and returns their result. The latches that they need must be held. */
+export function inOnePiece<Result>(steps: Steps<Result>): Result {
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;

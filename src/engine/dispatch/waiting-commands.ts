@@ -305,8 +305,8 @@ export class WaitingCommands {
     if (command.isScript) return scripts.run(item.session!, command, args, reply, true, priority);
     if (item.session?.hasMode && usesKeys(command))
       return this.parts.transactions.modes.run(item.session, command, args, reply, true, priority);
-    if (command.hasSteps) return this.runWithSteps(item, priority);
     const shard = executor.router.route(command, args, db);
+    if (shard >= SEVERAL_SHARDS && command.hasSteps) return this.runWithSteps(item, priority);
     if (shard >= 0 && hasLongPayload(command, args)) return this.runWithBuild(item, priority);
     if (shard >= SEVERAL_SHARDS) return executor.executeWaiting(command, args, reply, db, item.noTouch, priority);
     // A region may have been split while the command waited.
