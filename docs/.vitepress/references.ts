@@ -24,6 +24,7 @@ const GROUP_TITLES: Readonly<Record<CommandGroup, string>> = {
   json: 'JSON documents',
   search: 'Search',
   bf: 'Bloom filters',
+  'vector-set': 'Vector sets',
   generic: 'Keys of any type',
   transactions: 'Transactions',
   scripting: 'Scripts and functions',

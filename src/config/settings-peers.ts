@@ -18,7 +18,11 @@ const IGNORED = [
   integer('array-slice-size', 4096, 256, 65536, `Elements in a slice of an array. ${NO_ARRAYS}`),
   integer('array-sparse-kmax', 10, 0, 256, `Elements above which a slice of an array is dense. ${NO_ARRAYS}`),
   integer('array-sparse-kmin', 5, 0, 256, `Elements below which a slice of an array is sparse. ${NO_ARRAYS}`),
-  yesNo('vset-force-single-threaded-execution', 'no', 'Search vector sets in one thread. Skein has no vector sets.'),
+  yesNo(
+    'vset-force-single-threaded-execution',
+    'no',
+    'Search vector sets in one thread. In Skein each search runs on the thread of its client.',
+  ),
   yesNo('key-memory-histograms', 'no', 'Add histograms of the memory of keys to INFO.'),
   integer('active-defrag-cycle-us', 500, 0, 100_000, 'Microseconds that one step of activedefrag takes.'),
   integer('lookahead', 16, 1, INT_MAX, `Commands of a pipeline that are parsed ahead. ${PREFETCHED}`),

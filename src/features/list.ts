@@ -8,6 +8,7 @@ import { MIGRATE } from './migrate/migrate-feature.ts';
 import { RAFT } from './raft/raft-feature.ts';
 import { REPLICATION } from './replication/replication-feature.ts';
 import { SEARCH } from './search/search-feature.ts';
+import { VECTOR_SETS } from './vector-sets/vector-sets-feature.ts';
 import { WARM_UP } from './warm-up/warm-up-feature.ts';
 
 export const FEATURES = declareFeatures([
@@ -19,6 +20,7 @@ export const FEATURES = declareFeatures([
   JSON_DOCUMENTS,
   BLOOM_FILTERS,
   SEARCH,
+  VECTOR_SETS,
   HTTP,
   WARM_UP,
 ]);

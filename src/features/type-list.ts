@@ -2,5 +2,6 @@
 import type { DataType } from '../storage/keyspace/data-type.ts';
 import { BLOOM_TYPE } from './bloom/bloom-type.ts';
 import { JSON_TYPE } from './json/json-type.ts';
+import { VECTOR_SET_TYPE } from './vector-sets/vector-set-type.ts';
 
-export const FEATURE_TYPES: readonly DataType[] = [JSON_TYPE, BLOOM_TYPE];
+export const FEATURE_TYPES: readonly DataType[] = [JSON_TYPE, BLOOM_TYPE, VECTOR_SET_TYPE];

@@ -14,7 +14,10 @@ const COMPARED = ['arity', 'flags', 'legacyKeys', 'acl', 'tips', 'keys'];
 
 test('COMMAND INFO matches Redis 8.8, or Valkey 9.1 for commands that only Valkey has', async ({ skip }) => {
   const hasNewer = (one: Command) => isNewerThanStock(one) || one.shownSubcommands().some(isNewerThanStock);
-  const names = COMMANDS.topLevel.filter(hasNewer).map((one) => one.fullName);
+  // Redis gives the commands of vector sets no documents and no ACL categories. vector-sets.test.ts compares the rest.
+  const names = COMMANDS.topLevel
+    .filter((one) => hasNewer(one) && one.spec.module !== 'vectorset')
+    .map((one) => one.fullName);
   const theirs = new Map<string, Facts>();
   for (const name of ['valkey-9.1', 'redis-8.8'] satisfies ReferenceName[]) {
     const command = referenceServer(name);

@@ -65,13 +65,13 @@ describeWith([REDIS?.program ?? 'redis-8.8'], 'types that Skein does not have', 
     const replica = await servers.start({ command: SKEIN, options });
     const reader = await replica.connect();
     await waitUntil('the snapshot', async () => (await reader.call('GET', 'plain 7')) === '7');
-    await client.pipeline([['MULTI'], ['VADD', 'more', 'VALUES', 2, 1, 2, 'e'], ['SET', 'last', 1], ['EXEC']]);
+    await client.pipeline([['MULTI'], ['ARSET', 'more', 0, 'e'], ['SET', 'last', 1], ['EXEC']]);
     await waitUntil(
       'the stream',
       async () => (await reader.call('GET', 'last')) === '1' && leftOut(replica).length > 2,
     );
     expect(leftOut(replica)).toEqual(
-      [...inSnapshot, '"more" in database 0, of an unknown type that VADD writes'].sort(),
+      [...inSnapshot, '"more" in database 0, of an unknown type that ARSET writes'].sort(),
     );
 
     // Only unknown commands are skipped in a stream. This one may replace a key that the replica has.

@@ -37,6 +37,7 @@ export const LAYERS = [
   'src/features/json',
   'src/features/bloom',
   'src/features/search',
+  'src/features/vector-sets',
   'src/features/http',
   'src/features/warm-up',
   'src/features/type-list.ts',

@@ -6,6 +6,7 @@ import { LARGE_JSON } from './large-json.ts';
 import { LARGE_HASHES, LARGE_LISTS, LARGE_SETS } from './large-lists.ts';
 import { LARGE_GEO, LARGE_SORTED_SETS, LARGE_STREAMS } from './large-sorted-sets.ts';
 import { LARGE_HYPER_LOG_LOGS, LARGE_STRINGS, MANY_KEYS } from './large-strings.ts';
+import { LARGE_VECTOR_SETS } from './large-vector-sets.ts';
 
 const channel = (i: number) => `channel:${i}`;
 const pattern = (i: number) => `channel:${i}*`;
@@ -89,6 +90,7 @@ export const LARGE_GROUPS: readonly LargeGroup[] = [
   LARGE_HYPER_LOG_LOGS,
   LARGE_JSON,
   LARGE_BLOOM,
+  LARGE_VECTOR_SETS,
   LARGE_LISTS,
   LARGE_SETS,
   LARGE_HASHES,

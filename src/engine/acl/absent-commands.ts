@@ -8,7 +8,6 @@ const ABSENT: ReadonlySet<string> = new Set([
   '@array',
   ...'arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen'.split(' '),
   ...'armget armset arnext arop arring arscan arseek arset'.split(' '),
-  ...'vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim'.split(' '),
   'client|import-source',
   'cluster|migration',
 ]);

@@ -88,6 +88,7 @@ export type CommandGroup =
   | 'json'
   | 'bf'
   | 'search'
+  | 'vector-set'
   | 'pubsub'
   | 'scripting'
   | 'transactions'
@@ -229,8 +230,8 @@ export interface CommandSpec {
   /** Key argument `key` is changed in another database (MOVE, COPY). `number` returns that database, or -1 for the client's own. */
   otherDatabase?: { key: number; number: (args: Args) => number };
   /**
-   * Long work that is done before `run`, which gets its result with `resultOfSteps`. `args` stay valid. The command must have the reach 'all' and
-   * `runsOnClientThread`.
+   * Long work that is done before `run`, which gets its result with `resultOfSteps`. `args` stay valid. The command must have
+   * `runsOnClientThread`, and either the reach 'all' or one key. Its key is routed in each step (`ctx.hashes`, `ctx.shardOfArg`).
    */
   steps?: (ctx: CommandContext, args: Args) => Steps<unknown>;
   /** Code that a client's command with `steps` waits for. A record does not wait. */

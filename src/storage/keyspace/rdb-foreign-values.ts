@@ -8,8 +8,8 @@ import { moduleName } from './rdb-unknown.ts';
 export const MODULE_PART = { end: 0, signed: 1, unsigned: 2, float: 3, double: 4, string: 5 } as const;
 /** Kinds of elements of an array. */
 const ELEMENT = { string: 0, integer: 1, double: 2, shortString: 3 } as const;
-/** Modules name their commands `module.command`, except for the vector sets of Redis 8. The others write arrays. */
-const FOREIGN_WRITES = /^(?:\w+\.\w+|v(?:add|rem|setattr)|ar(?:set|mset|del|delrange|insert|ring|seek))$/i;
+/** Modules name their commands `module.command`. The others write arrays. */
+const FOREIGN_WRITES = /^(?:\w+\.\w+|ar(?:set|mset|del|delrange|insert|ring|seek))$/i;
 
 /** Returns true if the value at `from`, which has this form, can only be skipped. */
 export function isForeignRdbType(rdbType: number, from: RdbReader): boolean {

@@ -41,6 +41,7 @@ describeWith([CHROMIUM], 'the key browser', () => {
       ['set', ['SADD', 'a-set', 'one', 'two'], ['2 members', 'one', 'two']],
       ['zset', ['ZADD', 'a-zset', '1.5', 'one'], ['1 member', 'one', '1.5']],
       ['stream', ['XADD', 'a-stream', '1-1', 'colour', 'green'], ['1 entry', '1-1', 'colour: green']],
+      ['vectorset', ['VADD', 'a-vector-set', 'VALUES', 2, 1, 0, 'east'], ['1 element', 'east']],
       ['ReJSON-RL', ['JSON.SET', 'a-document', '$', '{"id":9007199254740993}'], ['"id": 9007199254740993']],
     ];
     for (const [, create] of shown) await client.must(...create);

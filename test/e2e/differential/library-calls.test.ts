@@ -24,7 +24,8 @@ import { SeededChoice } from './seeded-choice.ts';
 const SEED = seedOf('LIBRARY_SEED');
 const CALLS_PER_METHOD = Number(process.env['LIBRARY_CALLS'] ?? 24);
 /** The results of these depend on chance, or on what the server has done before. Only their types are checked. */
-const UNREPEATABLE = /^(spop|[sz]randmember|hrandfield|randomkey|object (version|idletime|freq)|memory|script exists)/i;
+const UNREPEATABLE =
+  /^(spop|[svz]randmember|hrandfield|randomkey|object (version|idletime|freq)|memory|script exists)/i;
 /** Commands that `call` refuses, that wait, or that would spoil the second run. */
 const NOT_GENERATED = /^(b[lrz]|xread|select|multi|exec|discard|(un)?watch|client|hello|reset|debug|config|wait|spop)/i;
 

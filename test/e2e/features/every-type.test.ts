@@ -38,6 +38,20 @@ const SAMPLES: Readonly<Record<string, Sample>> = {
     add: (key, n) => ['BF.INSERT', key, 'CAPACITY', 300, 'EXPANSION', 100, 'ITEMS', `item ${n}`],
     show: (key) => ['BF.MEXISTS', key, ...range(1100).map((n) => `item ${n}`)],
   },
+  vectorset: {
+    add: (key, n) => [
+      'VADD',
+      key,
+      'VALUES',
+      3,
+      n,
+      1,
+      -(n % 7),
+      `element ${n}`,
+      ...(n % 2 ? ['SETATTR', `{"n":${n}}`] : []),
+    ],
+    show: (key) => ['VSIM', key, 'VALUES', 3, 9, 1, -2, 'COUNT', 2000, 'WITHSCORES', 'WITHATTRIBS'],
+  },
   tally: { add: (key, n) => ['TALLY.ADD', key, n], show: (key) => ['TALLY.GET', key] },
 };
 

@@ -85,6 +85,22 @@ const BY_NAME: readonly (readonly [RegExp, ValuePool])[] = [
   [/^ft\.\S+ query$/, { ...TEXTS, ordinary: words('* * a -a "a,b" a* @a:{a|1} @a:[1,+inf] @b:x %a% ismissing(@a)') }],
   [/^json\.\S+ path$/, JSON_PATHS],
   [/^json\.(?!num)\S+ value$/, JSON_VALUES],
+  [
+    /^v(add|sim) fp32$/,
+    { ordinary: words('abcd abcdefgh hgfedcba'), extreme: ['', 'abc', '\xff\xff\xff\xff', '\xff\xff\x7f\x7f'] },
+  ],
+  [/^vadd links$/, { ...INTEGERS, ordinary: ['16'] }],
+  [/^v(add|sim) (reduce|ef|filter-ef)$/, { ...INTEGERS, ordinary: words('1 1 2') }],
+  [/^v(add|setattr) attributes$/, JSON_VALUES],
+  [
+    /^vsim expression$/,
+    {
+      ordinary: words('.n>0 .n%2 "x"in.b 1in.a'),
+      extreme: ['', '.n>', '"', `${'!('.repeat(9000)}1${')'.repeat(9000)}`],
+    },
+  ],
+  [/^vrange start$/, { ...BOUNDS, ordinary: words('- [a (a') }],
+  [/^vrange end$/, { ...BOUNDS, ordinary: words('+ [b (c') }],
   [/ (db|destination-db|index[12])$/, DATABASE_NUMBERS],
   [/ unix-time-seconds$/, { ordinary: words('1 4000000000 4000000001'), extreme: EXTREME_INTEGERS }],
   [/ unix-time-milliseconds$/, { ordinary: words('1 4000000000000 4000000000001'), extreme: EXTREME_INTEGERS }],

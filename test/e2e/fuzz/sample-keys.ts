@@ -35,6 +35,12 @@ const SAMPLES: Readonly<Record<string, readonly (readonly string[])[]>> = {
     [`JSON.SET $ {"a":[${MANY.map((n) => `"${n.repeat(30)}",${n}`)}],"b":"x","c":false,"n":1.5}`],
   ],
   bf: [['BF.MADD a b'], ['BF.INSERT CAPACITY 2 NONSCALING ITEMS a'], [`BF.MADD ${MANY.join(' ')}`]],
+  'vector-set': [
+    ['VADD VALUES 2 1 2 a SETATTR {"n":1}', 'VADD VALUES 2 2 -1 b', 'VADD VALUES 2 0 0 c'],
+    ['VADD VALUES 1 1 a', ...MANY.slice(0, 20).map((n) => `VADD VALUES 1 ${n} ${n} SETATTR {"n":${n}}`)],
+    ['VADD REDUCE 1 VALUES 2 1 2 a NOQUANT', 'VADD REDUCE 1 VALUES 2 1 -3 b NOQUANT'],
+    ['VADD VALUES 2 1 -2 a BIN'],
+  ],
   geo: [['GEOADD 1 1 a 1.5 2 b 13.4 50 c']],
   hyperloglog: [['PFADD a b c'], [`PFADD ${MANY.join(' ')}`]],
 };

@@ -68,7 +68,6 @@ describeWith([...PEER_PROGRAMS, 'python3'], 'skein migrate', () => {
     const { code, text } = await moveIn(asUser('mover'), '--hand-over');
     expect(code).toBe(1);
     for (const part of [
-      'The source has: vectorset.',
       'commands that the target lacks: arset',
       'maxmemory-policy is "allkeys-lru" at the source, and "noeviction" at the target',
       'The target lacks: "cloud", "mover"',
@@ -78,6 +77,8 @@ describeWith([...PEER_PROGRAMS, 'python3'], 'skein migrate', () => {
       'Nothing was changed.',
     ])
       expect(text.replace(/\n +/g, ' ')).toContain(part);
+    // The only module of this Redis is that of vector sets, which is built in.
+    expect(text).not.toContain('modules are not built');
     expect(await atOwn.must('KEYS', '*')).toEqual(['mine']);
     expect(await atRedis.must('INFO', 'stats')).toContain('sync_full:0');
   });

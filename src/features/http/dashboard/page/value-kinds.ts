@@ -145,5 +145,26 @@ function fieldsText(fields: Reply): Bytes {
     .join('\n');
 }
 
+/** A vector set is shown by the names of its elements. */
+const vectorSet: ValueKind = {
+  columns: ['Element'],
+  element: 'element',
+  count: (key) => ['VCARD', key],
+  first: '-',
+  read: (key, from, max) => ['VRANGE', key, from, '+', max],
+  parse: (reply, _from, max) => {
+    const names = reply as Bytes[];
+    return { rows: rowsOf(names.map((name) => [name])), next: names.length < max ? null : `(${names.at(-1)}` };
+  },
+  remove: (key, { cells }) => ['VREM', key, cells[0]],
+};
+
 /** The kinds of values, by the names that TYPE replies. */
-export const VALUE_KINDS: Readonly<Record<string, ValueKind>> = { list, hash, set, zset: sortedSet, stream };
+export const VALUE_KINDS: Readonly<Record<string, ValueKind>> = {
+  list,
+  hash,
+  set,
+  zset: sortedSet,
+  stream,
+  vectorset: vectorSet,
+};

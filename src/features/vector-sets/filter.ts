@@ -1,0 +1,202 @@
+/** The expressions of VSIM … FILTER. They are compiled to postfix order, so that no depth of parentheses needs recursion. */
+import { parseFloatStrict } from '../../resp/numbers.ts';
+import { closingQuote, readFields, unescaped, type Value } from './attribute-fields.ts';
+import { VectorSetError } from './set-access.ts';
+
+export const MAX_FILTER_BYTES = 256 * 1024;
+/** The work for one element cannot be interrupted, so it has a limit. A unit is about a nanosecond. */
+const MAX_WORK = 2 ** 27;
+const WORK_PER_VALUE = 10;
+const SHOWN_BYTES = 128;
+
+interface Operator {
+  readonly precedence: number;
+  readonly apply: (a: Value, b: Value) => number | boolean;
+}
+
+type Instruction = Operator | { readonly constant: Value } | { readonly field: number };
+
+function toNumber(value: Value): number {
+  if (typeof value !== 'string') return typeof value === 'number' ? value : 0;
+  const bytes = Buffer.from(value.trimStart(), 'latin1');
+  return parseFloatStrict(bytes, 0, bytes.length) || 0;
+}
+
+function isTrue(value: Value): boolean {
+  return value !== 0 && value !== '' && value !== null;
+}
+
+/** Two strings are compared as text, and null equals only itself. All else is compared as numbers. */
+function areEqual(a: Value, b: Value): boolean {
+  if (a === null || b === null || (typeof a === 'string' && typeof b === 'string')) return a === b;
+  return toNumber(a) === toNumber(b);
+}
+
+function isIn(a: Value, b: Value): boolean {
+  if (typeof b === 'string') return typeof a === 'string' && b.includes(a);
+  return Array.isArray(b) && b.some((item) => areEqual(a, item));
+}
+
+const numeric = (precedence: number, apply: (a: number, b: number) => number | boolean): Operator => ({
+  precedence,
+  apply: (a, b) => apply(toNumber(a), toNumber(b)),
+});
+
+/** An open parenthesis waits among the operators, and is never applied. */
+const OPEN: Operator = { precedence: 0, apply: () => 0 };
+const OR: Operator = { precedence: 1, apply: (a, b) => isTrue(a) || isTrue(b) };
+const AND: Operator = { precedence: 2, apply: (a, b) => isTrue(a) && isTrue(b) };
+const IN: Operator = { precedence: 3, apply: isIn };
+const POWER = numeric(6, (a, b) => a ** b);
+const NOT: Operator = { precedence: 7, apply: (_, b) => !isTrue(b) };
+const BINARY: Readonly<Record<string, Operator>> = {
+  ...{ or: OR, '||': OR, and: AND, '&&': AND, in: IN, '**': POWER },
+  '==': { precedence: 3, apply: areEqual },
+  '!=': { precedence: 3, apply: (a, b) => !areEqual(a, b) },
+  '<': numeric(3, (a, b) => a < b),
+  '<=': numeric(3, (a, b) => a <= b),
+  '>': numeric(3, (a, b) => a > b),
+  '>=': numeric(3, (a, b) => a >= b),
+  '+': numeric(4, (a, b) => a + b),
+  '-': numeric(4, (a, b) => a - b),
+  '*': numeric(5, (a, b) => a * b),
+  '/': numeric(5, (a, b) => a / b),
+  '%': numeric(5, (a, b) => a % b),
+};
+
+const TOKEN = {
+  space: /[ \t-\r]*/y,
+  binary: /\|\||&&|\*\*|[=!<>]=|[-+*/%<>]|(?:or|and|in)(?![a-z])/y,
+  prefix: /\(|!|not(?![a-z])/y,
+  close: /\)/y,
+  field: /\.[\w-]*/y,
+  number: /-?\d+(?:\.\d*)?(?:[eE][-+]?\d+)?/y,
+  word: /(?:null|true|false)(?![a-z])/y,
+  openList: /\[/y,
+  comma: /,/y,
+  closeList: /]/y,
+} as const;
+
+class Compiler {
+  readonly program: Instruction[] = [];
+  /** The number of each field that the expression names. */
+  readonly fields = new Map<string, number>();
+  private readonly waiting: Operator[] = [];
+  private readonly text: string;
+  private at = 0;
+
+  constructor(text: string) {
+    this.text = text;
+    do this.operand();
+    while (this.operator());
+    this.emitDownTo(OR.precedence);
+    if (this.at < text.length || this.waiting.length > 0) this.fail();
+  }
+
+  /** Reads a value with the parentheses and negations around it. */
+  private operand(): void {
+    for (let prefix = this.take(TOKEN.prefix); prefix !== null; prefix = this.take(TOKEN.prefix))
+      this.waiting.push(prefix === '(' ? OPEN : NOT);
+    const name = this.take(TOKEN.field)?.slice(1);
+    if (name === undefined)
+      this.program.push({ constant: this.take(TOKEN.openList) ? this.restOfList() : this.scalar() });
+    else {
+      const field = this.fields.get(name) ?? this.fields.size;
+      this.fields.set(name, field);
+      this.program.push({ field });
+    }
+    while (this.take(TOKEN.close)) {
+      this.emitDownTo(OR.precedence);
+      if (this.waiting.pop() !== OPEN) this.fail();
+    }
+  }
+
+  private operator(): boolean {
+    const word = this.take(TOKEN.binary);
+    if (word === null) return false;
+    const operator = BINARY[word];
+    // Only powers group from the right.
+    this.emitDownTo(operator.precedence + (operator === POWER ? 1 : 0));
+    this.waiting.push(operator);
+    return true;
+  }
+
+  private emitDownTo(precedence: number): void {
+    while ((this.waiting.at(-1)?.precedence ?? 0) >= precedence) this.program.push(this.waiting.pop() as Operator);
+  }
+
+  private restOfList(): Value[] {
+    const items: Value[] = [];
+    while (!this.take(TOKEN.closeList)) {
+      items.push(this.scalar());
+      if (!this.take(TOKEN.comma) && this.text[this.at] !== ']') this.fail();
+    }
+    return items;
+  }
+
+  private scalar(): Value {
+    const number = this.take(TOKEN.number);
+    if (number !== null) return Number(number);
+    const word = this.take(TOKEN.word);
+    if (word !== null) return word === 'null' ? null : Number(word === 'true');
+    const { text, at } = this;
+    const end = text[at] === '"' || text[at] === "'" ? closingQuote(text, at) : -1;
+    if (end < 0) this.fail();
+    this.at = end + 1;
+    return unescaped(text.slice(at + 1, end));
+  }
+
+  /** Skips white space. Returns the token if it comes next, otherwise null. */
+  private take(token: RegExp): string | null {
+    TOKEN.space.lastIndex = this.at;
+    TOKEN.space.test(this.text);
+    this.at = token.lastIndex = TOKEN.space.lastIndex;
+    const found = token.exec(this.text)?.[0] ?? null;
+    this.at += found?.length ?? 0;
+    return found;
+  }
+
+  private fail(): never {
+    const near = this.text.slice(this.at) || this.text;
+    throw new VectorSetError(`ERR syntax error in FILTER expression near: ${near.slice(0, SHOWN_BYTES)}`);
+  }
+}
+
+/** Returns the work of comparing a value once. Each string in a list may have to be read as a number. */
+function weight(value: Value): number {
+  if (Array.isArray(value)) return value.reduce((sum: number, item) => sum + weight(item), WORK_PER_VALUE);
+  return WORK_PER_VALUE + (typeof value === 'string' ? value.length : 0);
+}
+
+export class Filter {
+  /** An estimate of the nanoseconds that the last `matches` took. */
+  work = 0;
+  private readonly program: readonly Instruction[];
+  private readonly fields: ReadonlyMap<string, number>;
+
+  /** `text` has one character per byte. Throws a VectorSetError if it is no expression. */
+  constructor(text: string) {
+    ({ program: this.program, fields: this.fields } = new Compiler(text));
+  }
+
+  /** Returns false also if the attributes lack a field of the expression, wherever it stands. Throws a VectorSetError beyond MAX_WORK. */
+  matches(attributes: string): boolean {
+    const values = readFields(attributes, this.fields);
+    this.work = attributes.length * 4;
+    if (values === null) return false;
+    const stack: Value[] = [];
+    for (const instruction of this.program) {
+      if ('constant' in instruction) stack.push(instruction.constant);
+      else if ('field' in instruction) stack.push(values[instruction.field]);
+      else {
+        const b = stack.pop() as Value;
+        const a = instruction === NOT ? 0 : (stack.pop() as Value);
+        this.work += instruction === IN ? (weight(a) * weight(b)) / WORK_PER_VALUE : weight(a) + weight(b);
+        if (this.work > MAX_WORK)
+          throw new VectorSetError('ERR FILTER needs too much work for the attributes of one element');
+        stack.push(Number(instruction.apply(a, b)));
+      }
+    }
+    return isTrue(stack[0]);
+  }
+}

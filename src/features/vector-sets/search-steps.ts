@@ -1,0 +1,89 @@
+/**
+ * Runs a search in steps, between which the latch is free (CommandSpec.steps). The key may be deleted or get another set meanwhile, so each step
+ * looks it up again, and the handler uses the result only if it is about the set that the key has then.
+ */
+import { HEAP_SHARE, HeapAccount, HeapBudget } from '../../../native-free-shm/heap-budget.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { inOnePiece, NO_LATCH, type Steps } from '../../engine/api/command-steps.ts';
+import { type OpenSet, openSet, VectorSetError } from './set-access.ts';
+import { type SearchRequest, SimilaritySearch } from './similarity-search.ts';
+import { TYPE_VECTOR_SET } from './vector-sets.ts';
+
+const STEP_MICROS = 400;
+/** A search begins again when its key has another set. After this many beginnings the handler runs it in one piece, so that it ends. */
+const MAX_BEGINNINGS = 4;
+
+/** All searches of a thread share it. */
+const budget = new HeapBudget(HEAP_SHARE.request);
+
+/** Reads the arguments of the running command. Returns null if there is nothing to search for. Throws a VectorSetError. */
+export type RequestReader = (ctx: CommandContext, set: OpenSet, heap: HeapAccount) => SearchRequest | null;
+
+interface Outcome {
+  /** The set that was searched (VectorSets.identity). */
+  readonly identity: number;
+  readonly found: SimilaritySearch | VectorSetError | null;
+}
+
+const identityOf = ({ sets, root }: OpenSet): number => sets.identity(root);
+
+/** Returns the set of the command's key, or null. A step of a read records nothing, so it leaves an expired key to the handler. */
+function peekSet(ctx: CommandContext): OpenSet | null {
+  const { args } = ctx;
+  const ks = (ctx.ks = ctx.spaces[ctx.shardOfArg[1]]);
+  const entry = ks.find(ctx.db, ctx.hashes[1], args.buf, args.starts[1], args.ends[1]);
+  return entry === 0 || ctx.isExpired(ks, entry) || ks.typeOf(entry) !== TYPE_VECTOR_SET ? null : openSet(ctx, entry);
+}
+
+/** Searches `first`, whose latch is held. `lookUp` returns the set in later steps. Returns null if that is another one. */
+function* searchSet(
+  ctx: CommandContext,
+  first: OpenSet,
+  lookUp: () => OpenSet | null,
+  readRequest: RequestReader,
+): Steps<Outcome | null> {
+  const identity = identityOf(first);
+  const heap = new HeapAccount(budget);
+  try {
+    const request = readRequest(ctx, first, heap);
+    if (request === null) return { identity, found: null };
+    const search = new SimilaritySearch(first, request, heap);
+    for (let set: OpenSet | null = first; !search.scanStep(set, STEP_MICROS); ) {
+      yield ctx.shardOfArg[1];
+      set = lookUp();
+      if (set === null || identityOf(set) !== identity) return null;
+    }
+    while (!search.sortStep(STEP_MICROS)) yield NO_LATCH;
+    return { identity, found: search };
+  } catch (error) {
+    if (!(error instanceof VectorSetError)) throw error;
+    return { identity, found: error };
+  } finally {
+    heap.release(heap.bytes);
+  }
+}
+
+export function* searchSteps(ctx: CommandContext, readRequest: RequestReader): Steps<Outcome | null> {
+  for (let beginnings = 0; beginnings < MAX_BEGINNINGS; beginnings++) {
+    yield ctx.shardOfArg[1];
+    const set = peekSet(ctx);
+    if (set === null) return null;
+    const outcome = yield* searchSet(ctx, set, () => peekSet(ctx), readRequest);
+    if (outcome !== null) return outcome;
+  }
+  return null;
+}
+
+/**
+ * Returns the complete search of the running command, or null if there is no set or nothing to search for. Without a result of the steps, as in
+ * transactions, scripts and snapshots of connections, it searches now. Throws a VectorSetError.
+ */
+export function finishedSearch(ctx: CommandContext, readRequest: RequestReader): SimilaritySearch | null {
+  const set = openSet(ctx, ctx.findRead(1));
+  if (set === null) return null;
+  const earlier = ctx.stepsResult as Outcome | null | undefined;
+  const { found } =
+    earlier?.identity === identityOf(set) ? earlier : inOnePiece(searchSet(ctx, set, () => set, readRequest))!;
+  if (found instanceof VectorSetError) throw found;
+  return found;
+}

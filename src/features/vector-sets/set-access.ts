@@ -1,0 +1,104 @@
+/** What all commands of vector sets do: find the set, read a vector or a number from their arguments, and reply with errors. */
+import type { CommandContext } from '../../engine/api/command-context.ts';
+import { ERR } from '../../engine/api/errors.ts';
+import type { DataHandler } from '../../engine/api/spec.ts';
+import type { Args } from '../../resp/args.ts';
+import { parseFloatStrict, parseLong } from '../../resp/numbers.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { MAX_DIMENSIONS, readVector } from '../vectors/distances.ts';
+import { TYPE_VECTOR_SET, type VectorSets, vectorSetsOf } from './vector-sets.ts';
+
+/** Its message is the reply. It is thrown only before the first change, and before anything is replied. */
+export class VectorSetError extends Error {}
+
+export const INVALID_VECTOR = 'ERR invalid vector specification';
+export const MAX_EFFORT = 1_000_000;
+
+export function replyingErrors(run: DataHandler): DataHandler {
+  return (ctx, args, reply) => {
+    try {
+      run(ctx, args, reply);
+    } catch (error) {
+      if (!(error instanceof VectorSetError)) throw error;
+      reply.error(error.message);
+    }
+  };
+}
+
+export interface OpenSet {
+  readonly sets: VectorSets;
+  readonly root: number;
+  /** The entry of the key. */
+  readonly entry: number;
+}
+
+/** Returns the set of an entry that was just looked up, or null for entry 0. Throws WRONGTYPE. */
+export function openSet(ctx: CommandContext, entry: number): OpenSet | null {
+  if (entry === 0) return null;
+  if (ctx.ks.typeOf(entry) !== TYPE_VECTOR_SET) throw new VectorSetError(ERR.WRONGTYPE);
+  return { sets: vectorSetsOf(ctx.ks), root: ctx.ks.structure(entry), entry };
+}
+
+/** Returns the element that argument `arg` names, or 0 if it or the set does not exist. */
+export function findElement(set: OpenSet | null, args: Args, arg: number): number {
+  return set === null ? 0 : set.sets.find(set.root, viewOf(args, arg));
+}
+
+export function viewOf(args: Args, arg: number): Buffer {
+  return args.buf.subarray(args.starts[arg], args.ends[arg]);
+}
+
+export function replyBytes(reply: ReplyWriter, bytes: Buffer | null): void {
+  if (bytes === null) reply.null();
+  else reply.bulk(bytes, 0, bytes.length);
+}
+
+export function wrongArity(name: string): VectorSetError {
+  return new VectorSetError(`ERR wrong number of arguments for '${name}' command`);
+}
+
+export function dimensionMismatch(given: number, expected: number): VectorSetError {
+  return new VectorSetError(`ERR Vector dimension mismatch - got ${given} but set has ${expected}`);
+}
+
+export function inputMismatch(given: number, expected: number): VectorSetError {
+  return new VectorSetError(
+    `ERR Input dimension mismatch for projection - got ${given} but projection expects ${expected}`,
+  );
+}
+
+/** Returns the integer in argument `arg`. Throws `error` if there is none from `min` to `max`. */
+export function integerIn(args: Args, arg: number, min: number, max: number, error: string): number {
+  const value = arg < args.count ? parseLong(args.buf, args.starts[arg], args.ends[arg]) : Number.NaN;
+  if (!(value >= min && value <= max)) throw new VectorSetError(error);
+  return value;
+}
+
+/** Reads `FP32 blob` or `VALUES count number …` from argument `arg` on. Returns the vector and the index of the next argument. */
+export function vectorArgument(ctx: CommandContext, arg: number): { vector: Float64Array; next: number } {
+  const { args } = ctx;
+  if (arg + 1 >= args.count) throw new VectorSetError(INVALID_VECTOR);
+  const isBlob = args.equalsIgnoreCase(arg, 'fp32');
+  if (!isBlob && !args.equalsIgnoreCase(arg, 'values')) throw new VectorSetError(INVALID_VECTOR);
+  const count = isBlob ? args.length(arg + 1) / 4 : integerIn(args, arg + 1, 1, args.count - arg - 2, INVALID_VECTOR);
+  if (!Number.isInteger(count) || count < 1 || count > MAX_DIMENSIONS) throw new VectorSetError(INVALID_VECTOR);
+  const vector = new Float64Array(count);
+  const areFinite = isBlob
+    ? readVector(args.buf, args.starts[arg + 1], 'FLOAT32', vector)
+    : readValues(args, arg + 2, vector);
+  if (!areFinite && !ctx.isRecord) throw new VectorSetError(`${INVALID_VECTOR}: a number is not a finite float32`);
+  // A Redis master accepts such a vector, and scores it like a zero vector.
+  if (!areFinite) vector.fill(0);
+  return { vector, next: arg + 2 + (isBlob ? 0 : count) };
+}
+
+/** Returns false if a number is beyond the range of a float32. */
+function readValues({ buf, starts, ends }: Args, first: number, vector: Float64Array): boolean {
+  let areFinite = true;
+  for (let i = 0; i < vector.length; i++) {
+    vector[i] = Math.fround(parseFloatStrict(buf, starts[first + i], ends[first + i]));
+    if (Number.isNaN(vector[i])) throw new VectorSetError(INVALID_VECTOR);
+    areFinite &&= Number.isFinite(vector[i]);
+  }
+  return areFinite;
+}

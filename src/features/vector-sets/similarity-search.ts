@@ -1,0 +1,121 @@
+/** One search for the elements nearest to a vector. It runs in steps, and keeps copies of its hits, so the set may change in between. */
+import type { HeapAccount } from '../../../native-free-shm/heap-budget.ts';
+import { product } from '../vectors/distances.ts';
+import { Nearest } from '../vectors/nearest.ts';
+import { SCAN_END, type ScanVisitor, VectorScan } from '../vectors/vector-scan.ts';
+import type { Filter } from './filter.ts';
+import { type OpenSet, VectorSetError } from './set-access.ts';
+import { decode, type Shape, scratchVector } from './stored-vector.ts';
+import { ROOT } from './vector-sets.ts';
+
+/** The distance of opposite vectors. */
+const MAX_DISTANCE = 2;
+/** The heap that a hit takes besides its texts. */
+const HIT_BYTES = 200;
+const NANOS = { filter: 500, hit: 1000 } as const;
+const SORTED_PER_MICRO = 1;
+
+export interface SearchRequest {
+  /** A stored vector (stored-vector.ts): as in Redis, the query is quantized like the elements. Only the constructor reads it. */
+  readonly stored: Buffer;
+  readonly count: number;
+  /** The greatest distance, which is twice what a score lacks to 1. */
+  readonly maxDistance: number;
+  readonly filter: Filter | null;
+  readonly withScores: boolean;
+  readonly withAttributes: boolean;
+  /** The name of an element that is left out. */
+  readonly without?: string;
+}
+
+/** The texts have one character per byte. */
+export interface Similar {
+  readonly name: string;
+  readonly distance: number;
+  readonly attributes: string | null;
+}
+
+const bytesOf = ({ name, attributes }: Similar): number => HIT_BYTES + name.length + (attributes?.length ?? 0);
+
+export class SimilaritySearch implements ScanVisitor {
+  readonly request: SearchRequest;
+  /** The result, the farthest first. */
+  readonly hits: Similar[] = [];
+  private readonly shape: Shape;
+  private readonly heap: HeapAccount;
+  private readonly query: Float64Array;
+  private readonly scan: VectorScan;
+  private readonly best: Nearest<Similar>;
+  /** The names in `best`. An element that is removed and added again can be met in a second row. */
+  private readonly names = new Set<string>();
+  /** The set as it is in the running step. */
+  private set: OpenSet;
+  private row = 0;
+
+  /** The memory of the hits is reserved from `heap`. The caller releases it. */
+  constructor(set: OpenSet, request: SearchRequest, heap: HeapAccount) {
+    this.set = set;
+    this.request = request;
+    this.heap = heap;
+    this.shape = set.sets.shape(set.root);
+    this.query = new Float64Array(this.shape.dimensions);
+    decode(this.shape, request.stored, 0, this.query);
+    this.scan = new VectorScan('IP', this.query);
+    this.best = new Nearest(request.count, (a, b) => (a.name < b.name ? -1 : 1), request.maxDistance);
+  }
+
+  /** Scans for about `micros` microseconds. Returns true after the last row. Throws a VectorSetError if the hits or the filter pass a limit. */
+  scanStep(set: OpenSet, micros: number): boolean {
+    this.set = set;
+    this.row = this.scan.step(set.sets.rows, set.sets.word(set.root, ROOT.rows), this.row, micros, this);
+    return this.row === SCAN_END;
+  }
+
+  /** Sorts for about `micros` microseconds after the scan, and needs no latch. Returns true when `hits` is complete. */
+  sortStep(micros: number): boolean {
+    for (let left = micros * SORTED_PER_MICRO; left > 0 && this.best.size > 0; left--)
+      this.hits.push(this.best.takeFarthest() as Similar);
+    return this.best.size === 0;
+  }
+
+  /** Quantized vectors can be a little farther apart than MAX_DISTANCE, and count as that far. */
+  get limit(): number {
+    return this.best.limit < MAX_DISTANCE ? this.best.limit : Number.POSITIVE_INFINITY;
+  }
+
+  /** The filter is asked only here, because reading the attributes costs ten times as much as the scan of a row. */
+  visit(row: number): number {
+    const { sets, root } = this.set;
+    const { filter, withAttributes, without } = this.request;
+    const element = sets.elementOfRow(root, row);
+    const attributes =
+      filter !== null || withAttributes ? (sets.attributes(element)?.toString('latin1') ?? null) : null;
+    if (filter !== null && attributes === null) return 0;
+    const isWanted = filter === null || filter.matches(attributes as string);
+    const nanos = filter === null ? (attributes?.length ?? 0) : NANOS.filter + filter.work;
+    if (!isWanted) return nanos;
+    const distance = this.distanceOf(sets.stored(root, element));
+    if (distance > this.best.limit) return nanos;
+    const name = sets.name(root, element).toString('latin1');
+    if (name !== without) this.keep({ name, distance, attributes: withAttributes ? attributes : null });
+    return nanos + NANOS.hit + name.length;
+  }
+
+  /** Returns a float32, like Redis. So the order of the sums does not decide between equal vectors. */
+  private distanceOf(stored: Buffer): number {
+    const unit = scratchVector(this.query.length);
+    decode(this.shape, stored, 0, unit);
+    return Math.min(MAX_DISTANCE, Math.max(0, Math.fround(1 - Math.fround(product(this.query, unit)))));
+  }
+
+  private keep(hit: Similar): void {
+    if (this.names.has(hit.name)) return;
+    if (!this.heap.reserve(bytesOf(hit)))
+      throw new VectorSetError('OOM there is no room for the hits of this search. Use a smaller COUNT');
+    this.names.add(hit.name);
+    const dropped = this.best.add(hit);
+    if (dropped === null) return;
+    this.names.delete(dropped.name);
+    this.heap.release(bytesOf(dropped));
+  }
+}

@@ -1,0 +1,164 @@
+/** The table of the commands of vector sets. */
+import type { CommandDocArgument, CommandSpec, DataHandler, FlagName } from '../../engine/api/spec.ts';
+import {
+  block,
+  COUNT_OPTION,
+  commandFamily,
+  double,
+  integer,
+  keyArgument,
+  NONDETERMINISTIC,
+  oneKey,
+  oneOf,
+  option,
+  optional,
+  optionalToken,
+  several,
+  text,
+  token,
+} from '../../engine/api/spec-parts.ts';
+import { vadd, vrem, vsetattr } from './change-elements.ts';
+import { vcard, vdim, vemb, vgetattr, vinfo, vismember, vrandmember, vrange } from './read-elements.ts';
+import { vlinks, vlinksSteps, vsim, vsimSteps } from './search-elements.ts';
+import { replyingErrors } from './set-access.ts';
+
+export const VECTOR_SET_MODULE = { name: 'vectorset', version: 1 };
+
+const family = commandFamily('vector-set');
+const ELEMENT = text('element');
+const VECTOR_FORMS: CommandDocArgument[] = [
+  { ...text('fp32'), token: 'FP32', display: 'blob' },
+  { ...block('values', integer('num'), several(double('value'))), token: 'VALUES' },
+];
+const EFFORT = option('EF', integer('ef'));
+const LOOK_UP = 'O(log N) for N elements';
+const SCAN = 'O(N * D) for N elements of D dimensions';
+
+type Details = Pick<CommandSpec, 'summary' | 'complexity' | 'result'> & Partial<CommandSpec>;
+
+function command(
+  name: string,
+  arity: number,
+  flags: FlagName[],
+  run: DataHandler,
+  args: CommandDocArgument[],
+  details: Details,
+): CommandSpec {
+  const isWrite = flags.includes('write');
+  const key = isWrite ? oneKey(1, 'RW', 'access', 'update') : oneKey(1, 'RO', 'access');
+  return family(name, '8.0.0', arity, [...flags, 'module'], [key], {
+    run: replyingErrors(run),
+    arguments: [keyArgument(), ...args],
+    module: VECTOR_SET_MODULE.name,
+    // No other server can load a set from Skein's snapshot, so none gets its changes.
+    ...(isWrite ? { isWrapped: true } : {}),
+    ...details,
+  });
+}
+
+const VADD_ARGUMENTS = [
+  option('REDUCE', integer('reduce')),
+  oneOf('vector', ...VECTOR_FORMS),
+  ELEMENT,
+  optionalToken('CAS'),
+  optional(oneOf('quantization', token('NOQUANT'), token('Q8'), token('BIN'))),
+  EFFORT,
+  option('SETATTR', text('attributes')),
+  option('M', integer('links')),
+];
+
+const VSIM_ARGUMENTS = [
+  oneOf('query', { ...ELEMENT, token: 'ELE' }, ...VECTOR_FORMS),
+  optionalToken('WITHSCORES'),
+  optionalToken('WITHATTRIBS'),
+  COUNT_OPTION,
+  option('EPSILON', double('epsilon')),
+  EFFORT,
+  option('FILTER', text('expression')),
+  option('FILTER-EF', integer('filter-ef')),
+  optionalToken('TRUTH'),
+  optionalToken('NOTHREAD'),
+];
+
+export const VECTOR_SET_COMMANDS: CommandSpec[] = [
+  command('vadd', -5, ['write', 'denyoom'], vadd, VADD_ARGUMENTS, {
+    summary: 'Adds an element to a vector set, or replaces its vector.',
+    complexity: 'O(D + log N) for N elements of D dimensions',
+    result: 'boolean',
+  }),
+  command('vrem', 3, ['write'], vrem, [ELEMENT], {
+    summary: 'Removes an element from a vector set.',
+    complexity: LOOK_UP,
+    result: 'boolean',
+    freesOnly: true,
+  }),
+  command('vsetattr', 4, ['write', 'denyoom', 'fast'], vsetattr, [ELEMENT, text('attributes')], {
+    summary: 'Sets the JSON attributes of an element. An empty text removes them.',
+    complexity: LOOK_UP,
+    result: 'boolean',
+  }),
+  command('vsim', -4, ['readonly'], vsim, VSIM_ARGUMENTS, {
+    summary: 'Returns the elements that are most similar to a vector or to an element.',
+    complexity: SCAN,
+    result: {
+      withattribs: 'Record<string, S | null | [score: number, attributes: S | null]>',
+      withscores: 'Record<string, number>',
+      otherwise: 'S[]',
+    },
+    steps: vsimSteps,
+    runsOnClientThread: true,
+  }),
+  command('vlinks', -3, ['readonly'], vlinks, [ELEMENT, optionalToken('WITHSCORES')], {
+    summary: 'Returns the nearest neighbours of an element, as the only layer of a graph.',
+    complexity: SCAN,
+    result: { withscores: 'Record<string, number>[] | null', otherwise: 'S[][] | null' },
+    steps: vlinksSteps,
+    runsOnClientThread: true,
+  }),
+  command('vcard', 2, ['readonly', 'fast'], vcard, [], {
+    summary: 'Returns the number of elements in a vector set.',
+    complexity: 'O(1)',
+    result: 'number',
+  }),
+  command('vdim', 2, ['readonly', 'fast'], vdim, [], {
+    summary: 'Returns the dimensions of the vectors in a set.',
+    complexity: 'O(1)',
+    result: 'number',
+  }),
+  command('vinfo', 2, ['readonly', 'fast'], vinfo, [], {
+    summary: 'Returns the sizes and options of a vector set.',
+    complexity: 'O(1)',
+    result: 'Record<string, string | number> | null',
+  }),
+  command('vemb', -3, ['readonly', 'fast'], vemb, [ELEMENT, optionalToken('RAW')], {
+    summary: 'Returns the vector of an element, as far as its quantization has kept it.',
+    complexity: 'O(D + log N) for N elements of D dimensions',
+    result: {
+      raw: '[quantization: string, numbers: S, length: number, range?: number] | null',
+      otherwise: 'number[] | null',
+    },
+  }),
+  command('vgetattr', 3, ['readonly', 'fast'], vgetattr, [ELEMENT], {
+    summary: 'Returns the attributes of an element.',
+    complexity: LOOK_UP,
+    result: 'S | null',
+  }),
+  command('vismember', 3, ['readonly'], vismember, [ELEMENT], {
+    summary: 'Tells whether a vector set has an element.',
+    complexity: LOOK_UP,
+    result: 'boolean',
+    since: '8.2.0',
+  }),
+  command('vrandmember', -2, ['readonly'], vrandmember, [optional(integer('count'))], {
+    summary: 'Returns random elements of a vector set. With a negative count they may repeat.',
+    complexity: 'O(M * log N) for M of N elements',
+    result: { count: 'S[]', otherwise: 'S | null' },
+    tips: NONDETERMINISTIC,
+  }),
+  command('vrange', -4, ['readonly'], vrange, [text('start'), text('end'), optional(integer('count'))], {
+    summary: 'Returns the elements of a vector set whose names are in a range, in their order.',
+    complexity: 'O(M * log N) for M of N elements',
+    result: 'S[]',
+    since: '8.4.0',
+  }),
+];

@@ -1,0 +1,166 @@
+/**
+ * Vector sets as a DataType. Redis's format holds its graph and is not published, so in files and payloads a set is the value of a module with a
+ * name of Skein's own. The rounded rows are made again when it is read.
+ *
+ *   | module id | dimensions | input dimensions | quantization | M | elements | end mark |
+ *   element   | name | stored vector | attributes, or the number 0 |
+ */
+import type { BlockView } from '../../../native-free-shm/block-view.ts';
+import { TreeWalk } from '../../../native-free-shm/tree-walk.ts';
+import type { DataType, StructureWriter, ValueSink } from '../../storage/keyspace/data-type.ts';
+import { MODULE_PART, skipModuleParts } from '../../storage/keyspace/rdb-foreign-values.ts';
+import { RDB_TYPE } from '../../storage/keyspace/rdb-types.ts';
+import { moduleId } from '../../storage/keyspace/rdb-unknown.ts';
+import { mixInto } from '../../storage/keyspace/value-digest.ts';
+import { DamagedRdbError, type RdbReader } from '../../storage/types/rdb-reader.ts';
+import type { RdbWriter } from '../../storage/types/rdb-writer.ts';
+import { MAX_DIMENSIONS } from '../vectors/distances.ts';
+import { decode, LINKS, QUANTIZATIONS, type Shape, scratchVector, storedBytes } from './stored-vector.ts';
+import {
+  ATTRIBUTES_HEADER_BYTES,
+  ELEMENT,
+  ELEMENT_HEADER_BYTES,
+  MAX_TEXT_BYTES,
+  ROOT,
+  TYPE_VECTOR_SET,
+  VectorSets,
+  vectorSetsOf,
+} from './vector-sets.ts';
+
+const MODULE_ID = moduleId('SkeinVect', 1);
+const SAVED_WORDS = [ROOT.dimensions, ROOT.inputDimensions, ROOT.quantization, ROOT.links];
+/** This many bytes count like one element of other types in the budget of a step. */
+const BYTES_PER_ELEMENT = 512;
+/** No vector of float32 numbers is longer, also after a projection. */
+const MAX_LENGTH = 1e45;
+
+export const VECTOR_SET_TYPE: DataType = {
+  id: TYPE_VECTOR_SET,
+  name: 'vectorset',
+  rdbTypes: [],
+  moduleId: MODULE_ID,
+  open: (arena) => new VectorSets(arena),
+  writer: setWriter,
+  read(_rdbType, from, sink) {
+    for (const _ of readSet(from, sink));
+  },
+  readInSteps: (_rdbType, from, sink) => readSet(from, sink),
+  skip(_rdbType, from) {
+    from.bigLength();
+    skipModuleParts(from);
+  },
+  copy: () => 'whole',
+  digest: (digest, ks, h) => digestSet(digest, vectorSetsOf(ks), ks.structure(h)),
+  defragment: (ks, root, _encoding, mover) => vectorSetsOf(ks).defragment(root, mover),
+};
+
+function setWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
+  const view = blocks.another();
+  const names = new TreeWalk(blocks.another());
+  let vectorBytes = 0;
+  const word = (block: number, index: number): number => {
+    view.open(block);
+    return view.i32[(view.byte >> 2) + index];
+  };
+  const writeNumber = (n: number): void => {
+    out.length(MODULE_PART.unsigned);
+    out.length(n);
+  };
+  /** Writes bytes of the open block. Vectors do not compress, so nothing is tried. */
+  const writeBytes = (offset: number, bytes: number): number => {
+    out.length(MODULE_PART.string);
+    out.length(bytes);
+    out.raw(view.buf, view.byte + offset, view.byte + offset + bytes);
+    return bytes;
+  };
+  return {
+    rdbType: () => RDB_TYPE.moduleValue,
+    begin(root) {
+      out.bigLength(MODULE_ID);
+      for (const index of SAVED_WORDS) writeNumber(word(root, index));
+      vectorBytes = word(root, ROOT.storedBytes);
+      names.start(word(root, ROOT.names));
+      return true;
+    },
+    step(budget) {
+      while (budget > 0) {
+        const element = names.next();
+        if (element === 0) {
+          out.length(MODULE_PART.end);
+          return false;
+        }
+        const attributes = word(element, ELEMENT.attributes);
+        let bytes = writeBytes(ELEMENT_HEADER_BYTES + vectorBytes, word(element, ELEMENT.nameBytes));
+        bytes += writeBytes(ELEMENT_HEADER_BYTES, vectorBytes);
+        if (attributes === 0) writeNumber(0);
+        else bytes += writeBytes(ATTRIBUTES_HEADER_BYTES, word(attributes, 0));
+        budget -= Math.ceil(bytes / BYTES_PER_ELEMENT);
+      }
+      return true;
+    },
+  };
+}
+
+function check(isValid: boolean, what: string): void {
+  if (!isValid) throw new DamagedRdbError(`a vector set has ${what}`);
+}
+
+function readShape(from: RdbReader): Shape {
+  const [dimensions, inputDimensions, quantization, links] = SAVED_WORDS.map(() => {
+    check(from.length() === MODULE_PART.unsigned, 'no sizes');
+    return from.length();
+  });
+  const widest = inputDimensions || dimensions;
+  check(dimensions > 0 && dimensions <= widest && widest <= MAX_DIMENSIONS, 'invalid dimensions');
+  check(quantization < QUANTIZATIONS.length && links >= LINKS.min && links <= LINKS.max, 'invalid options');
+  return { dimensions, inputDimensions, quantization: QUANTIZATIONS[quantization], links };
+}
+
+/** Returns a view that is valid until the next read. `part` is the mark that was read before it. */
+function readBytes(from: RdbReader, part: number): Buffer {
+  check(part === MODULE_PART.string, 'an incomplete element');
+  from.string();
+  check(from.sEnd - from.sStart <= MAX_TEXT_BYTES, 'an element that is too long');
+  return from.sBuf.subarray(from.sStart, from.sEnd);
+}
+
+/** Yields after each element. */
+function* readSet(from: RdbReader, sink: ValueSink): Generator<void, void> {
+  from.bigLength();
+  const shape = readShape(from);
+  const sets = vectorSetsOf(sink.ks);
+  sink.reserve(sets.growthBytes(0, shape, 0));
+  const root = sets.create(shape);
+  sink.keep({ root, encoding: 0 });
+  for (let part = from.length(); part !== MODULE_PART.end; part = from.length()) {
+    const name = Buffer.from(readBytes(from, part));
+    const stored = readBytes(from, from.length());
+    check(stored.length === storedBytes(shape), 'a vector of the wrong length');
+    const length = stored.readDoubleLE(0);
+    check(length > 0 && length < MAX_LENGTH, 'a vector without a length');
+    check(decode(shape, stored, 0, scratchVector(shape.dimensions)), 'a number that is not finite');
+    check(sets.find(root, name) === 0, 'an element twice');
+    sink.reserve(sets.growthBytes(root, shape, name.length));
+    const element = sets.add(root, name, stored);
+    part = from.length();
+    if (part === MODULE_PART.unsigned) from.length();
+    else {
+      const attributes = readBytes(from, part);
+      sink.reserve(ATTRIBUTES_HEADER_BYTES + attributes.length);
+      sets.setAttributes(root, element, attributes);
+    }
+    yield;
+  }
+  check(sets.count(root) > 0, 'no element');
+}
+
+function digestSet(digest: Buffer, sets: VectorSets, root: number): void {
+  mixInto(digest, Buffer.from(SAVED_WORDS.map((index) => sets.word(root, index)).join(' ')));
+  for (let rank = 0; rank < sets.count(root); rank++) {
+    const element = sets.elementAt(root, rank);
+    const attributes = sets.attributes(element);
+    mixInto(digest, sets.name(root, element));
+    mixInto(digest, sets.stored(root, element));
+    if (attributes !== null) mixInto(digest, attributes);
+  }
+}

@@ -1,0 +1,323 @@
+/**
+ * The vector sets of one shard. The shard's latch must be held.
+ *
+ *   root         the words of ROOT, then the bytes of all elements and attributes as a double
+ *   names        an OrderedTree of the elements, by name
+ *   rows         the rounded vectors, for scans (src/features/vectors)
+ *   owners       a word per row: its element, or, if the row is free, the next free row + 1
+ *   element      | bytes of the name | row | attributes or 0 | stored vector (stored-vector.ts) | name |
+ *   attributes   | bytes | text |
+ *
+ * Invariant 1: an element keeps its row as long as it exists, so a scan in steps meets it exactly once.
+ * Invariant 2: a set with a key has at least one element.
+ */
+import { threadId } from 'node:worker_threads';
+import type { Arena } from '../../../native-free-shm/arena.ts';
+import type { BlockMover } from '../../../native-free-shm/block-mover.ts';
+import { OrderedTree, type TieBreak } from '../../../native-free-shm/ordered-tree.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import { compareBytes } from '../../storage/types/score-range.ts';
+import type { ValueKind } from '../../storage/types/value-kind.ts';
+import { VectorRows } from '../vectors/vector-rows.ts';
+import { decode, QUANTIZATIONS, type Shape, scratchVector, storedBytes } from './stored-vector.ts';
+
+export const TYPE_VECTOR_SET = 10;
+/** The longest name and the longest attributes, in bytes. Both become strings in a search. */
+export const MAX_TEXT_BYTES = 0xfffffe;
+
+export const ROOT = {
+  ...{ dimensions: 0, inputDimensions: 1, quantization: 2, links: 3, storedBytes: 4 },
+  ...{ names: 5, rows: 6, owners: 7, usedRows: 8, firstFreeRow: 9, attributes: 10, thread: 11, serial: 12 },
+} as const;
+export const ELEMENT = { nameBytes: 0, row: 1, attributes: 2 } as const;
+export const ELEMENT_HEADER_BYTES = 12;
+export const ATTRIBUTES_HEADER_BYTES = 4;
+const ROOT_ELEMENT_BYTES = 7;
+const ROOT_BYTES = 64;
+const MIN_OWNERS_BYTES = 16;
+/** The tree's key holds this many bytes of a name, which spares most comparisons a look at the element. */
+const KEY_BYTES = 6;
+const OFFSET_MASK = 0x3ffffff;
+
+/** The number of sets that this thread has created. */
+let serial = 0;
+
+export function vectorSetsOf(ks: Keyspace): VectorSets {
+  return ks.values.kind(TYPE_VECTOR_SET) as VectorSets;
+}
+
+export class VectorSets implements ValueKind, TieBreak {
+  readonly rows: VectorRows;
+  private readonly arena: Arena;
+  private openedTree: OrderedTree | null = null;
+  /** The name that `compare` compares with, and the offset of the names in the elements of its set. */
+  private probe: Buffer | null = null;
+  private nameAt = 0;
+
+  constructor(arena: Arena) {
+    this.arena = arena;
+    this.rows = new VectorRows(arena);
+  }
+
+  /** A shard without vector sets needs no tree object. */
+  private get tree(): OrderedTree {
+    this.openedTree ??= new OrderedTree(this.arena, this);
+    return this.openedTree;
+  }
+
+  // ---- reading
+
+  shape(root: number): Shape {
+    return {
+      dimensions: this.word(root, ROOT.dimensions),
+      inputDimensions: this.word(root, ROOT.inputDimensions),
+      quantization: QUANTIZATIONS[this.word(root, ROOT.quantization)],
+      links: this.word(root, ROOT.links),
+    };
+  }
+
+  /** Returns a number that no other set of the process has, and that stays when blocks move. */
+  identity(root: number): number {
+    return this.word(root, ROOT.thread) * 2 ** 32 + (this.word(root, ROOT.serial) >>> 0);
+  }
+
+  count(root: number): number {
+    return this.tree.count(this.word(root, ROOT.names));
+  }
+
+  /** Returns the element with this name, or 0. */
+  find(root: number, name: Buffer): number {
+    const isFound = this.seek(root, name, false) && this.name(root, this.tree.entry()).equals(name);
+    return isFound ? this.tree.entry() : 0;
+  }
+
+  /** Returns the number of elements before a name. If `isIncluded`, an element with that name counts too. */
+  countUpTo(root: number, name: Buffer, isIncluded: boolean): number {
+    return this.seek(root, name, isIncluded) ? this.tree.rank(0) : this.count(root);
+  }
+
+  /** Returns the element at a position in the order of names, from 0 to count - 1. */
+  elementAt(root: number, rank: number): number {
+    this.tree.seekRank(this.word(root, ROOT.names), rank);
+    return this.tree.entry();
+  }
+
+  elementOfRow(root: number, row: number): number {
+    return this.word(this.word(root, ROOT.owners), row);
+  }
+
+  /** This and the next two methods return views, which are valid until the next change. */
+  name(root: number, element: number): Buffer {
+    const offset = ELEMENT_HEADER_BYTES + this.word(root, ROOT.storedBytes);
+    return this.bytes(element, offset, this.word(element, ELEMENT.nameBytes));
+  }
+
+  stored(root: number, element: number): Buffer {
+    return this.bytes(element, ELEMENT_HEADER_BYTES, this.word(root, ROOT.storedBytes));
+  }
+
+  attributes(element: number): Buffer | null {
+    const block = this.word(element, ELEMENT.attributes);
+    return block === 0 ? null : this.bytes(block, ATTRIBUTES_HEADER_BYTES, this.word(block, 0));
+  }
+
+  word(block: number, index: number): number {
+    return this.arena.i32[block >>> 26][((block & OFFSET_MASK) << 2) + index];
+  }
+
+  // ---- changing
+
+  /** Returns the most bytes that adding an element allocates, with `textBytes` of name and attributes. Root 0 includes the creation of the set. */
+  growthBytes(root: number, shape: Shape, textBytes: number): number {
+    const row = root === 0 ? 0 : this.word(root, ROOT.usedRows);
+    const element = ELEMENT_HEADER_BYTES + storedBytes(shape) + ATTRIBUTES_HEADER_BYTES + textBytes;
+    const owners = root !== 0 && row < this.ownerSlots(root) ? 0 : ownersBytesFor(row);
+    const creation = root === 0 ? ROOT_BYTES + VectorRows.createBytes(shape.dimensions) : 0;
+    return creation + element + owners + this.tree.growthBytes(1) + VectorRows.maxGrowthBytes(shape.dimensions, row);
+  }
+
+  create(shape: Shape): number {
+    const root = this.arena.allocateZeroed(ROOT_BYTES);
+    this.setWord(root, ROOT.dimensions, shape.dimensions);
+    this.setWord(root, ROOT.inputDimensions, shape.inputDimensions);
+    this.setWord(root, ROOT.quantization, QUANTIZATIONS.indexOf(shape.quantization));
+    this.setWord(root, ROOT.links, shape.links);
+    this.setWord(root, ROOT.storedBytes, storedBytes(shape));
+    this.setWord(root, ROOT.names, this.tree.create());
+    // The stored vectors are normalized already. Normalizing them again after their quantization would change the scores.
+    this.setWord(root, ROOT.rows, this.rows.create(shape.dimensions, 'IP'));
+    this.setWord(root, ROOT.owners, this.arena.allocate(MIN_OWNERS_BYTES));
+    this.setWord(root, ROOT.thread, threadId);
+    this.setWord(root, ROOT.serial, ++serial);
+    return root;
+  }
+
+  /** Adds an element whose name the set does not have, and returns it. */
+  add(root: number, name: Buffer, stored: Buffer): number {
+    const element = this.allocate(root, ELEMENT_HEADER_BYTES + stored.length + name.length);
+    const row = this.takeRow(root);
+    this.setWord(this.word(root, ROOT.owners), row, element);
+    this.setWord(element, ELEMENT.nameBytes, name.length);
+    this.setWord(element, ELEMENT.row, row);
+    this.setWord(element, ELEMENT.attributes, 0);
+    name.copy(this.name(root, element));
+    this.withProbe(root, name, (names, key) => this.tree.insert(names, key, element));
+    this.setVector(root, element, stored);
+    return element;
+  }
+
+  setVector(root: number, element: number, stored: Buffer): void {
+    const shape = this.shape(root);
+    const unit = scratchVector(shape.dimensions);
+    this.arena.willChangePart(element, ELEMENT_HEADER_BYTES, stored.length);
+    stored.copy(this.stored(root, element));
+    decode(shape, stored, 0, unit);
+    this.rows.set(this.word(root, ROOT.rows), this.word(element, ELEMENT.row), unit);
+  }
+
+  /** Replaces the attributes of an element. Null removes them. */
+  setAttributes(root: number, element: number, text: Buffer | null): void {
+    const old = this.word(element, ELEMENT.attributes);
+    const block = text === null ? 0 : this.allocate(root, ATTRIBUTES_HEADER_BYTES + text.length);
+    if (text !== null) {
+      this.setWord(block, 0, text.length);
+      text.copy(this.bytes(block, ATTRIBUTES_HEADER_BYTES, text.length));
+    }
+    if (old !== 0) this.release(root, old);
+    this.setWord(element, ELEMENT.attributes, block);
+    this.setWord(root, ROOT.attributes, this.word(root, ROOT.attributes) + Number(block !== 0) - Number(old !== 0));
+  }
+
+  /** Removes an element. Allocates nothing. */
+  remove(root: number, element: number): void {
+    const row = this.word(element, ELEMENT.row);
+    this.withProbe(root, this.name(root, element), (names, key) => this.tree.remove(names, key));
+    this.rows.delete(this.word(root, ROOT.rows), row);
+    this.setWord(this.word(root, ROOT.owners), row, this.word(root, ROOT.firstFreeRow));
+    this.setWord(root, ROOT.firstFreeRow, row + 1);
+    this.setAttributes(root, element, null);
+    this.release(root, element);
+  }
+
+  // ---- the whole set
+
+  encodingName(): string {
+    return 'raw';
+  }
+
+  freeEffort(root: number): number {
+    return this.count(root) + this.word(root, ROOT.attributes) + this.rows.blocks(this.word(root, ROOT.rows));
+  }
+
+  memoryBytes(root: number): number {
+    const elements = this.arena.f64[root >>> 26][((root & OFFSET_MASK) << 1) + ROOT_ELEMENT_BYTES];
+    const tables = this.tree.bytes(this.word(root, ROOT.names)) + this.rows.bytes(this.word(root, ROOT.rows));
+    return ROOT_BYTES + elements + tables + this.ownerSlots(root) * 4;
+  }
+
+  releaseStep(root: number, _encoding: number, budget: number): boolean {
+    const { arena, tree } = this;
+    const names = this.word(root, ROOT.names);
+    for (; tree.count(names) > 0; budget--) {
+      if (budget <= 0) return true;
+      const element = tree.removeRank(names, tree.count(names) - 1);
+      if (this.word(element, ELEMENT.attributes) !== 0) arena.release(this.word(element, ELEMENT.attributes));
+      arena.release(element);
+    }
+    if (this.rows.releaseStep(this.word(root, ROOT.rows), budget)) return true;
+    tree.releaseStep(names, 1);
+    arena.release(this.word(root, ROOT.owners));
+    arena.release(root);
+    return false;
+  }
+
+  /** See DataType.defragment. */
+  defragment(root: number, mover: BlockMover): boolean {
+    const owners = mover.moveAt(root, ROOT.owners);
+    const moveElement = (old: number): number => {
+      const element = mover.move(old);
+      if (element !== old) this.setWord(owners, this.word(element, ELEMENT.row), element);
+      mover.moveAt(element, ELEMENT.attributes);
+      return element;
+    };
+    return mover.inTurn(
+      () => mover.moveTree(this.tree, mover.moveAt(root, ROOT.names), moveElement),
+      () => this.rows.defragment(mover.moveAt(root, ROOT.rows), mover),
+    );
+  }
+
+  /** Orders an element against the probe. The tree calls it for names that begin alike. */
+  compare(element: number): number {
+    const probe = this.probe as Buffer;
+    const start = ((element & OFFSET_MASK) << 4) + this.nameAt;
+    const end = start + this.word(element, ELEMENT.nameBytes);
+    return compareBytes(this.arena.buf[element >>> 26], start, end, probe, 0, probe.length);
+  }
+
+  private seek(root: number, name: Buffer, isAfter: boolean): boolean {
+    return this.withProbe(root, name, (names, key) => this.tree.seek(names, key, isAfter));
+  }
+
+  /** Runs an operation of the tree for a name. The name is dropped afterwards, because it may keep a long buffer of a client alive. */
+  private withProbe<Result>(root: number, name: Buffer, use: (names: number, key: number) => Result): Result {
+    let key = 0;
+    for (let i = 0; i < KEY_BYTES; i++) key = key * 256 + (i < name.length ? name[i] : 0);
+    this.probe = name;
+    this.nameAt = ELEMENT_HEADER_BYTES + this.word(root, ROOT.storedBytes);
+    const result = use(this.word(root, ROOT.names), key);
+    this.probe = null;
+    return result;
+  }
+
+  private takeRow(root: number): number {
+    const owners = this.word(root, ROOT.owners);
+    const free = this.word(root, ROOT.firstFreeRow) - 1;
+    if (free >= 0) {
+      this.setWord(root, ROOT.firstFreeRow, this.word(owners, free));
+      return free;
+    }
+    const row = this.word(root, ROOT.usedRows);
+    if (row === this.ownerSlots(root)) {
+      const longer = this.arena.allocate(ownersBytesFor(row));
+      this.bytes(owners, 0, row * 4).copy(this.bytes(longer, 0, row * 4));
+      this.arena.release(owners);
+      this.setWord(root, ROOT.owners, longer);
+    }
+    this.setWord(root, ROOT.usedRows, row + 1);
+    return row;
+  }
+
+  private ownerSlots(root: number): number {
+    return this.arena.blockBytes(this.word(root, ROOT.owners)) >> 2;
+  }
+
+  private allocate(root: number, bytes: number): number {
+    const block = this.arena.allocate(bytes);
+    this.countBytes(root, this.arena.blockBytes(block));
+    return block;
+  }
+
+  private release(root: number, block: number): void {
+    this.countBytes(root, -this.arena.blockBytes(block));
+    this.arena.release(block);
+  }
+
+  private countBytes(root: number, change: number): void {
+    this.arena.willChange(root);
+    this.arena.f64[root >>> 26][((root & OFFSET_MASK) << 1) + ROOT_ELEMENT_BYTES] += change;
+  }
+
+  private bytes(block: number, offset: number, length: number): Buffer {
+    const start = ((block & OFFSET_MASK) << 4) + offset;
+    return this.arena.buf[block >>> 26].subarray(start, start + length);
+  }
+
+  private setWord(block: number, index: number, value: number): void {
+    this.arena.willChangePart(block, index << 2, 4);
+    this.arena.i32[block >>> 26][((block & OFFSET_MASK) << 2) + index] = value;
+  }
+}
+
+function ownersBytesFor(row: number): number {
+  return Math.max(MIN_OWNERS_BYTES, row * 8);
+}

@@ -1,0 +1,172 @@
+import { describe, expect, test } from 'vitest';
+import type { Peer } from '../../../../src/engine/api/session.ts';
+import { Filter } from '../../../../src/features/vector-sets/filter.ts';
+import { Args } from '../../../../src/resp/args.ts';
+import { decodeReply, type Reply } from '../../../support/reply-reader.ts';
+import { InProcess } from '../../commands/in-process.ts';
+
+type Word = string | number | Buffer;
+
+const call = (server: InProcess, ...words: Word[]): Reply => decodeReply(Buffer.from(server.run(...words), 'latin1'));
+/** Element i lies on a circle, and is the (i + 1)-th nearest to [1, 0]. */
+const onCircle = (i: number): Word[] => ['VALUES', 2, Math.cos(0.1 + i / 2000), Math.sin(0.1 + i / 2000)];
+const namesUpTo = (count: number): string[] => Array.from({ length: count }, (_, i) => `e${i}`);
+
+function fill(server: InProcess, key: string, count: number): InProcess {
+  for (let i = 0; i < count; i++) server.run('VADD', key, ...onCircle(i), `e${i}`, 'NOQUANT', 'SETATTR', `{"n":${i}}`);
+  return server;
+}
+
+function liveBytes(server: InProcess): number {
+  const [ks] = server.access.spaces;
+  while (ks.freeDropped(3));
+  return ks.arena.liveBytes();
+}
+
+/** Runs a command of a second client, and calls `between` after each step but the last. Returns the reply and the number of steps. */
+function inSteps(server: InProcess, words: string, between: (step: number) => void): { reply: Reply; steps: number } {
+  const session = server.connect();
+  let reply: Reply | undefined;
+  const complete = (bytes: Buffer): void => {
+    reply = decodeReply(Buffer.from(bytes));
+  };
+  session.peer = { complete, outputCapacity: 2 ** 30 } as Partial<Peer> as Peer;
+  // Each reading of this clock ends a slice, so that a poll runs one step.
+  let ms = 0;
+  server.uptimeMs = () => (ms += 1);
+  const { dispatcher } = server.parts();
+  dispatcher.dispatch(session, Args.of(...words.split(' ')));
+  for (let steps = 1; ; steps++) {
+    dispatcher.poll();
+    if (reply !== undefined) return { reply, steps };
+    expect(server.access.latches[0].holder()).toBe(0);
+    between(steps);
+  }
+}
+
+describe('a search of a large set', () => {
+  const ALL = 'VSIM v VALUES 2 1 0 COUNT 9999';
+  const server = fill(new InProcess(), 'filled', 2000);
+  const renew = () => server.run('COPY', 'filled', 'v', 'REPLACE');
+
+  test('runs in steps, but in one piece in a transaction or a script', () => {
+    renew();
+    const { reply, steps } = inSteps(server, ALL, () => {});
+    expect(reply).toEqual(namesUpTo(2000));
+    expect(steps).toBeGreaterThan(5);
+    expect(call(server, 'EVAL', 'return redis.call(unpack(ARGV))', 0, ...ALL.split(' '))).toEqual(reply);
+    server.run('MULTI');
+    server.run(...ALL.split(' '));
+    expect(call(server, 'EXEC')).toEqual([reply]);
+  });
+
+  test('finds each lasting element once while others come and go', () => {
+    renew();
+    const { reply } = inSteps(server, ALL, (step) => {
+      // The element comes back in a row that the search has not reached.
+      for (const i of [step, 2000 - step]) server.run('VREM', 'v', `e${i}`);
+      for (const i of [step, 2000 - step]) server.run('VADD', 'v', ...onCircle(i), `e${i}`, 'NOQUANT');
+    });
+    const names = reply as string[];
+    expect(new Set(names).size).toBe(names.length);
+    expect(names.filter((name) => /^e(1[0-8]|[1-9])\d\d$/.test(name))).toEqual(namesUpTo(1900).slice(100));
+  });
+
+  test('begins again if the key gets another set, and ends although that goes on', () => {
+    renew();
+    fill(server, 'small', 3);
+    const rename = (step: number) => step === 3 && server.run('RENAME', 'small', 'v');
+    expect(inSteps(server, ALL, rename).reply).toEqual(namesUpTo(3));
+    renew();
+    expect(inSteps(server, ALL, renew).reply).toEqual(namesUpTo(2000));
+    expect(inSteps(server, ALL, (step) => step === 3 && server.run('DEL', 'v')).reply).toEqual([]);
+    renew();
+    expect(inSteps(server, ALL, (step) => step === 3 && server.run('SET', 'v', 1)).reply).toMatchObject({
+      message: expect.stringMatching(/^WRONGTYPE/),
+    });
+  });
+
+  test('replies with nothing of a set that has expired or was replaced in any step, also the last', () => {
+    const FIRST = 'VSIM v VALUES 2 1 0 COUNT 500';
+    renew();
+    const { steps } = inSteps(server, FIRST, () => {});
+    for (let last = 1; last < steps; last++) {
+      renew();
+      server.run('PEXPIRE', 'v', 10);
+      expect(inSteps(server, FIRST, (step) => step === last && (server.nowMs += 10)).reply).toEqual([]);
+      renew();
+      fill(server, 'small', 1);
+      const rename = (step: number) => step === last && server.run('RENAME', 'small', 'v');
+      expect(inSteps(server, FIRST, rename).reply).toEqual(['e0']);
+    }
+  });
+
+  test('finds the few elements that a filter leaves, and the true neighbours', () => {
+    expect(call(server, 'VSIM', 'filled', 'ELE', 'e0', 'FILTER', '.n % 900 == 1', 'FILTER-EF', 1)).toEqual([
+      'e1',
+      'e901',
+      'e1801',
+    ]);
+    expect((call(server, 'VLINKS', 'filled', 'e0') as string[][])[0].sort()).toEqual(namesUpTo(17).slice(1).sort());
+  });
+
+  test('draws different elements for a positive count', () => {
+    for (const count of [10, 1500, 5000])
+      expect(new Set(call(server, 'VRANDMEMBER', 'filled', count) as string[]).size).toBe(Math.min(count, 2000));
+  });
+});
+
+describe('a set', () => {
+  test('has the size that MEMORY USAGE says, uses its rows again, and gives all memory back', () => {
+    const server = new InProcess();
+    server.run('SET', 'other', 1);
+    const empty = liveBytes(server);
+    const usage = (): number => call(server, 'MEMORY', 'USAGE', 'v') as number;
+    const full = liveBytes(fill(server, 'v', 500)) - empty;
+    expect(Math.abs(usage() - full)).toBeLessThan(100);
+    for (const name of namesUpTo(499)) server.run('VREM', 'v', name);
+    expect(usage()).toBeLessThan(full / 2);
+    expect(liveBytes(fill(server, 'v', 499)) - empty).toBeLessThan(full * 1.1);
+    server.run('DEL', 'v');
+    expect(liveBytes(server)).toBe(empty);
+  });
+
+  test('refuses numbers that are not finite, and takes all others', () => {
+    const server = new InProcess();
+    for (const vector of [
+      ['VALUES', 1, 'inf'],
+      ['VALUES', 1, '1e39'],
+      ['FP32', Buffer.from(Float32Array.of(Number.NaN).buffer)],
+    ])
+      expect(server.run('VADD', 'v', ...vector, 'a')).toContain('not a finite float32');
+    server.run('VADD', 'v', 'VALUES', 2, '3e38', '3e38', 'huge', 'NOQUANT');
+    server.run('VADD', 'v', 'VALUES', 2, '1e-45', 0, 'tiny', 'NOQUANT');
+    expect(server.run('RESTORE', 'w', 0, Buffer.from(call(server, 'DUMP', 'v') as string, 'latin1'))).toBe('+OK\r\n');
+    expect(call(server, 'VSIM', 'w', 'ELE', 'tiny')).toEqual(['tiny', 'huge']);
+    expect(Number((call(server, 'VEMB', 'w', 'huge') as string[])[0]) / 3e38).toBeCloseTo(1);
+  });
+});
+
+describe('a filter', () => {
+  const matches = (expression: string, attributes = '{}'): boolean => new Filter(expression).matches(attributes);
+  const utf8 = (text: string): string => Buffer.from(text).toString('latin1');
+
+  test('has the literals and escapes of JSON, which Redis lacks', () => {
+    expect(matches('.t == true and !!.t and .t != false and 1e-2 < 1 and null in [null]', '{"t":true}')).toBe(true);
+    expect(matches(utf8('.s == "é😀\\"\\n"'), '{"s":"\\u00e9\\ud83d\\ude00\\"\\n"}')).toBe(true);
+  });
+
+  test.each(['1 1', '1 +', '(1', '1)', '[1 2]', '"a', '1 not in [2]', '.a.b', 'x'])('refuses %s', (text) => {
+    expect(() => new Filter(text)).toThrow('syntax error');
+  });
+
+  test('needs no stack for deep nesting, and stops at too much work', () => {
+    expect(
+      matches(
+        `${'('.repeat(50_000)}.n${')'.repeat(50_000)}`,
+        `{"deep":${'['.repeat(50_000)}${']'.repeat(50_000)},"n":1}`,
+      ),
+    ).toBe(true);
+    expect(() => matches('.s in .s', `{"s":"${'a'.repeat(100_000)}"}`)).toThrow('too much work');
+  });
+});
