@@ -24,6 +24,7 @@ import { PROJECT_DIRECTORY } from '../../support/server-command.ts';
 const PAGES = [
   'embedded',
   'bloom-filters',
+  'vector-sets',
   'library',
   'threads',
   'aggregation',
@@ -46,6 +47,7 @@ const OUTPUT: Record<string, string> = {
   'search.mjs': "[ 'shoe:1' ]\n[ 'shoe:2' ]\n",
   'retrieval.mjs': 'Answer from this text: A refund takes five days.\nQuestion: When do I get my refund?\n',
   'bloom.mjs': 'true false [ true, false ]\n',
+  'vector-sets.mjs': "[ 'Alien', 'Arrival' ]\n[ 'Arrival', 'Amelie' ]\n",
   'promises.mjs': 'news hello\n',
   'shop.mjs': '"price":"12","likes":"1"}\n{"name":"Wool","price":"9","likes":"1"}\n{"link":"up"}\n',
   'options.mjs': 'redis://:secret@127.0.0.1:17001\n',
