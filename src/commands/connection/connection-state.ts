@@ -128,7 +128,7 @@ function replyHello(session: Session, reply: ReplyWriter): void {
   reply.bulkText('role');
   reply.bulkText('master');
   reply.bulkText('modules');
-  replyModules(reply);
+  replyModules(session.server.settings, reply);
   if (zone === '') return;
   reply.bulkText('availability_zone');
   reply.bulkText(zone);

@@ -16,8 +16,8 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { helpCommand } from './help-command.ts';
 
-function moduleList(_session: Session, _args: Args, reply: ReplyWriter): void {
-  replyModules(reply);
+function moduleList(session: Session, _args: Args, reply: ReplyWriter): void {
+  replyModules(session.server.settings, reply);
 }
 
 function moduleLoad(_session: Session, _args: Args, reply: ReplyWriter): void {

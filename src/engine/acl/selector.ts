@@ -103,6 +103,12 @@ export class Selector {
     return this.allKeys || this.keyPatterns.some((one) => (one.use & use) === use && one.pattern.text === '*');
   }
 
+  /** Returns true if one pattern allows these bits of KEY_USE for all keys that begin with `prefix` (latin1). It must be plain text and a final `*`. */
+  allowsPrefix(prefix: string, use: number): boolean {
+    const covers = (text: string): boolean => /^[^*?[\\]*\*$/.test(text) && prefix.startsWith(text.slice(0, -1));
+    return this.allKeys || this.keyPatterns.some((one) => (one.use & use) === use && covers(one.pattern.text));
+  }
+
   get writesSomeKeys(): boolean {
     return this.allKeys || this.keyPatterns.some((one) => (one.use & KEY_USE.write) !== 0);
   }

@@ -65,6 +65,21 @@ export function mayRun(user: User, command: Command, args: Args, db: number): bo
   return user.isUnrestricted || findDenial(user, command, args, db) === ALLOWED;
 }
 
+/** Returns true if one selector allows both the command and the bits `use` of KEY_USE for all keys that have one of the prefixes. */
+export function mayUsePrefixes(
+  user: User,
+  command: Command,
+  args: Args,
+  db: number,
+  { prefixes, use }: { readonly prefixes: readonly string[]; readonly use: number },
+): boolean {
+  return user.selectors.some(
+    (selector) =>
+      selectorDenial(user, selector, command, args, db) === ALLOWED &&
+      prefixes.every((prefix) => selector.allowsPrefix(prefix, use)),
+  );
+}
+
 /** Works like `findDenial` for ACL DRYRUN and redis.acl_check_cmd. As in Redis, they judge only the keys that the arguments name. */
 export function findDryRunDenial(user: User, command: Command, args: Args, db: number): number {
   const denial = user.isUnrestricted ? ALLOWED : findDenial(user, command, args, db);

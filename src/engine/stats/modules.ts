@@ -1,4 +1,5 @@
 /** The modules of Redis whose commands features provide. Clients look for them in MODULE LIST, HELLO and INFO. */
+import type { SettingsStore } from '../../config/settings-store.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { InfoFields } from './info-fields.ts';
 
@@ -6,6 +7,8 @@ export interface RedisModule {
   readonly name: string;
   /** The version whose commands it has: 20800 stands for 2.8.0. */
   readonly version: number;
+  /** True if its commands are refused with `cluster-enabled yes`. The module is then not shown. */
+  readonly needsAllKeys?: boolean;
 }
 
 const modules: RedisModule[] = [];
@@ -15,10 +18,15 @@ export function addModule(module: RedisModule): void {
   modules.push(module);
 }
 
+function shownModules(settings: SettingsStore): RedisModule[] {
+  return modules.filter(({ needsAllKeys }) => !(needsAllKeys && settings.flag('cluster-enabled')));
+}
+
 /** Writes the list of MODULE LIST and HELLO. The path is empty, as that of the modules that are built into Redis 8. */
-export function replyModules(reply: ReplyWriter): void {
-  reply.array(modules.length);
-  for (const { name, version } of modules) {
+export function replyModules(settings: SettingsStore, reply: ReplyWriter): void {
+  const shown = shownModules(settings);
+  reply.array(shown.length);
+  for (const { name, version } of shown) {
     reply.map(4);
     for (const text of ['name', name, 'ver']) reply.bulkText(text);
     reply.integer(version);
@@ -27,7 +35,7 @@ export function replyModules(reply: ReplyWriter): void {
   }
 }
 
-export function modulesSection(_source: unknown, fields: InfoFields): void {
-  for (const { name, version } of modules)
+export function modulesSection({ settings }: { readonly settings: SettingsStore }, fields: InfoFields): void {
+  for (const { name, version } of shownModules(settings))
     fields.add('module', `name=${name},ver=${version},api=1,filters=0,usedby=[],using=[],options=[]`);
 }

@@ -11,6 +11,7 @@ import { ReplyWriter } from '../../resp/reply-writer.ts';
 import { JsonError } from '../json/json-error.ts';
 import { catalogOf } from './definitions/catalog.ts';
 import type { IndexDefinition } from './definitions/schema.ts';
+import { checkRights } from './index-rights.ts';
 import { SearchError, shown } from './search-error.ts';
 import { textsOf, Words } from './words.ts';
 
@@ -129,14 +130,16 @@ function* querySteps(
 ): Steps<SearchCall | string> {
   // The context serves other clients between the steps.
   const { db } = ctx;
-  const { server, resp: clientResp } = ctx.session!;
-  const resp = ctx.isBatch ? ctx.reply.resp : clientResp;
+  const session = ctx.session!;
+  const { server } = session;
+  const resp = ctx.isBatch ? ctx.reply.resp : session.resp;
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
     let call: SearchCall | null = null;
     try {
       const texts = textsOf(args);
       const entry = db === 0 ? catalogOf(ctx.scripting!.store).find(texts[1]) : undefined;
       if (entry === undefined) return unknown(shown(texts[1]));
+      checkRights(session, args, entry.index);
       call = new SearchCall(ctx, new Words(texts, 2), entry.index, entry.id, () => server.uptimeMs());
       call.reply.resp = resp;
       call.reply.max = HEAP_SHARE.request;

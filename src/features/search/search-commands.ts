@@ -41,7 +41,7 @@ import {
   type SearchCode,
 } from './search-call.ts';
 
-export const SEARCH_MODULE = { name: 'search', version: 21000 };
+export const SEARCH_MODULE = { name: 'search', version: 21000, needsAllKeys: true };
 
 const family = commandFamily('search', 'search');
 const INDEX = text('index');
@@ -70,11 +70,10 @@ function definer(
 ): CommandSpec {
   return family(name, '1.0.0', arity, ['write', ...flags, 'module'], [], {
     ...{ summary, arguments: args, run, reach: 'all', isWrapped: true, module: SEARCH_MODULE.name },
+    runsOnClientThread: true,
     ...{ complexity: 'O(1); the keys are read in steps', result: "'OK'", ...details },
   });
 }
-
-const needsAllKeys = (): string => 'NOPERM A query needs the right to read all keys';
 
 function query(
   name: string,
@@ -87,7 +86,6 @@ function query(
   return family(name, '1.0.0', arity, ['readonly', 'module'], [], {
     ...{ summary, arguments: args, reach: 'all', module: SEARCH_MODULE.name, ...IN_STEPS },
     complexity: 'O(N) for N documents, in steps',
-    readsUnnamedKeys: needsAllKeys,
     ...queryHandlers(pick, unknown),
   });
 }
@@ -102,7 +100,7 @@ function cursorCommand(
 ): CommandSpec {
   return family(name, '1.1.0', arity, ['readonly', 'noscript', 'module'], [], {
     ...{ summary, arguments: [INDEX, integer('cursor-id'), ...more], complexity: 'O(N) for N rows' },
-    ...{ reach: 'chosen', shardChoice: () => CURSOR_SHARD, runsOnClientThread: true, readsUnnamedKeys: needsAllKeys },
+    ...{ reach: 'chosen', shardChoice: () => CURSOR_SHARD, runsOnClientThread: true },
     ...{ run: replyingErrors(run), module: SEARCH_MODULE.name },
   });
 }

@@ -12,8 +12,8 @@ import { SEARCH_CODE, type SearchCode } from './search-call.ts';
 const CHECK_MS = 100;
 /** The work returns to the event loop after this time. */
 const SLICE_MS = 1;
-/** In these states this node does not decide about definitions, or cannot record a change. */
-const PASSIVE_BITS = WAIT_BITS | STATE.loading | STATE.replica | STATE.shuttingDown | STATE.diskBroken;
+/** In these states this node cannot record a change. */
+const STALLED_BITS = WAIT_BITS | STATE.loading | STATE.shuttingDown | STATE.diskBroken;
 
 export function searchPart(worker: WorkerThread): WorkerPart {
   const upkeep = new Upkeep(worker);
@@ -41,6 +41,8 @@ class Upkeep {
   private isScheduled = false;
   /** The shard with which the next slice begins. */
   private first = 0;
+  /** The uptime since which this node decides about definitions, or null while it does not. Queries before that went to another node. */
+  private decidesSinceMs: number | null = null;
 
   constructor(worker: WorkerThread) {
     this.worker = worker;
@@ -95,27 +97,31 @@ class Upkeep {
   }
 
   dropUnused(): void {
-    const { access, executor, host, scripting, start } = this.worker;
+    const { access, executor, host, parts, scripting, start } = this.worker;
     const code = SEARCH_CODE.module;
-    if (code === null || access.owners.ofShard[0] !== start.worker) return;
+    if (code === null) return;
+    const bits = parts.facts.stateBits();
+    const nowMs = host.clock.uptimeMs();
+    const decides = (bits & STATE.replica) === 0 && access.spaces.every(({ shard }) => executor.ctx.leads(shard));
+    this.decidesSinceMs = decides ? (this.decidesSinceMs ?? nowMs) : null;
+    if (this.decidesSinceMs === null || (bits & STALLED_BITS) !== 0 || access.owners.ofShard[0] !== start.worker) return;
     for (const { index, id } of catalogOf(scripting.store).entries.values()) {
-      if (index.temporarySeconds === 0) continue;
-      const usedBeforeMs = host.clock.uptimeMs() - index.temporarySeconds * 1000;
+      const usedBeforeMs = nowMs - index.temporarySeconds * 1000;
+      if (index.temporarySeconds === 0 || this.decidesSinceMs >= usedBeforeMs) continue;
       const isUnused = access.spaces.every((ks) => {
-        if (!executor.ctx.leads(ks.shard) || !access.latches[ks.shard].tryAcquire()) return false;
+        if (!access.latches[ks.shard].tryAcquire()) return false;
         const lastMs = code.indexesOf(ks, scripting.store).lastUseMs(id);
         access.latches[ks.shard].release();
         return lastMs < usedBeforeMs;
       });
-      if (isUnused) this.drop(index.name);
+      if (isUnused) this.drop(index.name, bits);
     }
   }
 
-  /** Runs FT.DROPINDEX, if it can run now. Otherwise a later call tries again. */
-  private drop(name: string): void {
-    const { executor, parts, dispatcher, durability } = this.worker;
-    const bits = parts.facts.stateBits();
-    if ((bits & PASSIVE_BITS) !== 0 || !executor.ctx.spaces.every(({ shard }) => executor.ctx.leads(shard))) return;
+  /** Runs FT.DROPINDEX, if the latches are free and the state still has these bits. Otherwise a later call tries again. */
+  private drop(name: string, bits: number): void {
+    const { executor, dispatcher, durability } = this.worker;
+    executor.ctx.session = null;
     const args = Args.of('FT.DROPINDEX', name);
     const command = executor.commands.lookupOwn(args)!;
     executor.gateBits = bits & PROCESS_BITS;

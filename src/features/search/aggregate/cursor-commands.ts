@@ -3,6 +3,7 @@ import type { CommandContext } from '../../../engine/api/command-context.ts';
 import type { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { catalogOf } from '../definitions/catalog.ts';
+import { checkRights } from '../index-rights.ts';
 import { SearchError, shown } from '../search-error.ts';
 import { textsOf, Words } from '../words.ts';
 import { CURSOR_SHARD, type Cursor, Cursors, factOf } from './cursors.ts';
@@ -13,6 +14,7 @@ function findCursor(ctx: CommandContext, words: Words, missing: string): [Cursor
   const name = words.next('FT.CURSOR');
   const entry = ctx.db === 0 ? catalogOf(ctx.scripting!.store).find(name) : undefined;
   if (entry === undefined) throw new SearchError(`${shown(name)}: no such index`);
+  checkRights(ctx.session!, ctx.args, entry.index);
   const cursors = new Cursors(ctx.spaces[CURSOR_SHARD].index!, ctx.session!.server.uptimeMs());
   const cursor = cursors.find(words.count('FT.CURSOR'));
   if (cursor === undefined || factOf(cursor, 'indexId') !== entry.id) throw new SearchError(missing);

@@ -1,5 +1,6 @@
 /** What FT.CREATE and FT.DROPINDEX do with the parts of an index. */
-import { KEY_USE } from '../../../engine/acl/selector.ts';
+import type { Args } from '../../../resp/args.ts';
+import { checkRights } from '../index-rights.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
@@ -44,14 +45,13 @@ export function createEmpty(ctx: CommandContext, name: string, create: () => voi
   }
 }
 
-/** Deletes the keys of the documents of an index, if it exists, each with a record of its own. Throws SearchError. */
-export function* deleteDocuments(ctx: CommandContext, name: string): Steps {
-  const { user, server } = ctx.session!;
+/** Deletes the keys of the documents of the index in `args`, if it exists, each with a record of its own. Throws SearchError. */
+export function* deleteDocuments(ctx: CommandContext, args: Args): Steps {
+  const { server } = ctx.session!;
   checkAllShards(ctx);
-  if (!user.isUnrestricted && !user.selectors.some((one) => one.allowsEveryKey(KEY_USE.write)))
-    throw new SearchError('NOPERM DD needs the right to write all keys');
-  const entry = catalogOf(ctx.scripting!.store).find(name);
+  const entry = catalogOf(ctx.scripting!.store).find(args.textPrefix(1));
   if (entry === undefined) return;
+  for (const use of ['read', 'write'] as const) checkRights(ctx.session!, args, entry.index, use);
   if (ctx.db !== 0) throw new SearchError('ERR DD works only in database 0');
   const call = new SearchCall(ctx, new Words([]), entry.index, entry.id, () => server.uptimeMs());
   try {

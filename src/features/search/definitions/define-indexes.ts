@@ -7,6 +7,7 @@ import { resultOfSteps, type Steps } from '../../../engine/api/command-steps.ts'
 import type { DataHandler } from '../../../engine/api/spec.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { checkRights } from '../index-rights.ts';
 import { checkAllShards, loadedCode, replyingErrors } from '../search-call.ts';
 import { SearchError } from '../search-error.ts';
 import { textsOf, Words } from '../words.ts';
@@ -24,10 +25,11 @@ const UNKNOWN_INDEX = 'Unknown index name';
 /** Changes the catalog, and returns the record of that, or null if nothing has changed. */
 type Change = (ctx: CommandContext, catalog: Catalog, texts: string[]) => readonly string[] | null;
 
-function changing(change: Change): DataHandler {
+/** A data set can bring an index into a cluster, so it must be possible to drop it there. */
+function changing(change: Change, worksInCluster = false): DataHandler {
   return replyingErrors((ctx, args, reply) => {
     if (ctx.replaysRecords && ctx.held[0] !== 0) return reply.ok();
-    if (!ctx.isRecord) checkAllShards(ctx);
+    if (!ctx.isRecord && !(worksInCluster && ctx.splitsBySlot)) checkAllShards(ctx);
     const record = change(ctx, catalogOf(ctx.scripting!.store), textsOf(args));
     if (record !== null) {
       const effect = ctx.effectInAll(0, record.length);
@@ -36,6 +38,11 @@ function changing(change: Change): DataHandler {
     }
     reply.ok();
   });
+}
+
+/** Records, and the server's own commands, need no rights. */
+function checkClient(ctx: CommandContext, entry: Pick<CatalogEntry, 'index'> | undefined): void {
+  if (!ctx.isRecord && ctx.session !== null && entry !== undefined) checkRights(ctx.session, ctx.args, entry.index);
 }
 
 function existing(catalog: Catalog, name: string): CatalogEntry {
@@ -61,9 +68,10 @@ export const ftCreate = changing((ctx, catalog, [, ...rest]) => {
   if (!ctx.replaysRecords && catalog.find(words[1]) !== undefined) throw new SearchError('Index already exists');
   if (!ctx.isRecord && catalog.entries.size >= MAX_INDEXES)
     throw new SearchError(`ERR there can be at most ${MAX_INDEXES} indexes`);
-  const { skipsInitialScan } = new IndexDefinition(words);
+  const index = new IndexDefinition(words);
+  checkClient(ctx, { index });
   const create = (): void => catalog.put(words, []);
-  if (skipsInitialScan && !ctx.isRecord) loadedCode().createEmpty(ctx, words[1], create);
+  if (index.skipsInitialScan && !ctx.isRecord) loadedCode().createEmpty(ctx, words[1], create);
   else create();
   return words;
 });
@@ -76,6 +84,7 @@ export function* createSteps(ctx: CommandContext): Steps<true> {
 
 export const ftAlter = changing((ctx, catalog, texts) => {
   const { index, aliases } = existing(catalog, texts[1]);
+  checkClient(ctx, { index });
   const rest = new Words(texts, 2);
   if (rest.takes('SKIPINITIALSCAN')) throw new SearchError('ERR SKIPINITIALSCAN is not supported in FT.ALTER');
   if (!rest.takes('SCHEMA') || !rest.takes('ADD')) throw new SearchError('ALTER must be followed by SCHEMA ADD');
@@ -96,7 +105,7 @@ function deletesDocuments(args: Args): boolean {
 /** Deletes the documents for DD. Returns the error, or null. */
 export function* dropSteps(ctx: CommandContext, args: Args): Steps<string | null> {
   try {
-    if (deletesDocuments(args)) yield* loadedCode().deleteDocuments(ctx, args.textPrefix(1));
+    if (deletesDocuments(args)) yield* loadedCode().deleteDocuments(ctx, args);
     return null;
   } catch (error) {
     if (error instanceof SearchError) return error.message;
@@ -105,10 +114,13 @@ export function* dropSteps(ctx: CommandContext, args: Args): Steps<string | null
 }
 
 export const ftDropindex = changing((ctx, catalog, texts) => {
-  if (texts.length > 2 && !deletesDocuments(ctx.args)) throw new Words(texts, texts.length - 1).unknown();
+  // Some versions of redis-py send an empty argument in place of DD.
+  const hasOption = texts.length > 3 || (texts[2] ?? '') !== '';
+  if (hasOption && !deletesDocuments(ctx.args)) throw new Words(texts, texts.length - 1).unknown();
   const name = catalog.errors.has(texts[1]) ? texts[1] : catalog.find(texts[1])?.index.name;
   if (name === undefined && ctx.replaysRecords) return null;
   if (name === undefined) throw new SearchError(UNKNOWN_INDEX);
+  checkClient(ctx, catalog.entries.get(name));
   // The deletions have records of their own.
   const error = ctx.isRecord ? null : resultOfSteps(ctx, () => dropSteps(ctx, ctx.args));
   if (error !== null) {
@@ -118,7 +130,7 @@ export const ftDropindex = changing((ctx, catalog, texts) => {
   }
   catalog.remove(name);
   return ['FT.DROPINDEX', name];
-});
+}, true);
 
 function removeAlias(catalog: Catalog, alias: string): boolean {
   const entry = catalog.withAlias(alias);
@@ -133,6 +145,7 @@ function removeAlias(catalog: Catalog, alias: string): boolean {
 function setAlias(ctx: CommandContext, catalog: Catalog, [, alias, name]: string[]): string[] {
   const entry = catalog.entries.get(name);
   if (entry === undefined) throw new SearchError(`${UNKNOWN_INDEX} (or name is an alias itself)`);
+  for (const one of [entry, catalog.withAlias(alias)]) checkClient(ctx, one);
   checkSize(ctx, alias, []);
   const others = entry.aliases.filter((one) => one !== alias);
   if (!ctx.isRecord && catalog.entries.has(alias)) throw new SearchError('Alias conflicts with an existing index name');
@@ -151,6 +164,7 @@ export const ftAliasadd = changing((ctx, catalog, texts) => {
 });
 
 export const ftAliasdel = changing((ctx, catalog, [, alias]) => {
+  checkClient(ctx, catalog.withAlias(alias));
   if (!removeAlias(catalog, alias) && !ctx.replaysRecords) throw new SearchError('Alias does not exist');
   return ['FT.ALIASDEL', alias];
 });

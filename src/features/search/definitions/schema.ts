@@ -10,6 +10,8 @@ import { numberOf, Words } from '../words.ts';
 export const MAX_FIELDS = 1024;
 /** Each write of a hash or a document is compared with the prefixes of all indexes. */
 const MAX_PREFIXES = 128;
+/** All vectors of a document are read at once, under the latch. */
+const MAX_TOTAL_DIMENSIONS = 4 * MAX_DIMENSIONS;
 const FIELD_TYPES = ['TEXT', 'TAG', 'NUMERIC', 'GEO', 'VECTOR'] as const;
 export type FieldType = (typeof FIELD_TYPES)[number];
 
@@ -89,6 +91,8 @@ export class IndexDefinition {
     while (!rest.takes('SCHEMA')) this.readOption(rest);
     if (rest.isDone) throw new SearchError('Fields arguments are missing');
     while (!rest.isDone) this.readField(rest);
+    if (this.fields.reduce((sum, { vector }) => sum + (vector?.dimensions ?? 0), 0) > MAX_TOTAL_DIMENSIONS)
+      throw new SearchError(`ERR the DIM of all vector fields can add up to at most ${MAX_TOTAL_DIMENSIONS}`);
   }
 
   field(name: string): Field | undefined {

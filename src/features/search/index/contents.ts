@@ -28,6 +28,7 @@ export class Contents {
   /** The number of words, without stop words. */
   length = 0;
   private readonly index: IndexDefinition;
+  private dimensions = 0;
 
   /** Throws BadValue. */
   constructor(index: IndexDefinition, reader: KeyReader) {
@@ -46,7 +47,10 @@ export class Contents {
   }
 
   private addVector(field: Field, reader: KeyReader): boolean {
-    const vector = vectorBuffer(field);
+    const start = this.dimensions;
+    this.dimensions += field.vector!.dimensions;
+    if (this.dimensions > vectorNumbers.length) vectorNumbers = new Float64Array(this.dimensions);
+    const vector = vectorNumbers.subarray(start, this.dimensions);
     if (!reader.vector(field, vector)) return false;
     this.vectors.set(field.number, vector);
     return true;
@@ -91,10 +95,5 @@ export class Contents {
   }
 }
 
-const vectorBuffers = new WeakMap<Field, Float64Array>();
-
-function vectorBuffer(field: Field): Float64Array {
-  let vector = vectorBuffers.get(field);
-  if (vector === undefined) vectorBuffers.set(field, (vector = new Float64Array(field.vector!.dimensions)));
-  return vector;
-}
+/** The vectors of the document that was read last. */
+let vectorNumbers = new Float64Array(0);

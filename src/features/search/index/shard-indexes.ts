@@ -130,16 +130,21 @@ export class ShardIndexes {
     });
   }
 
-  /** Indexes the keys of the next bucket for a part that is being built. */
-  buildSome(part: IndexPart, nowMs: number): void {
+  /** Indexes the keys of the next bucket for a part that is being built. If `isLate` says so after a key, the next call goes on in this bucket. */
+  buildSome(part: IndexPart, nowMs: number, isLate: () => boolean): void {
     const { ks } = this;
     const type = typeOfKeys(part.index);
+    let isCut = false;
     const cursor = ks.scan(0, part.get(PART.cursor) >>> 0, (entry) => {
-      if (ks.typeOf(entry) !== type) return;
+      if (isCut || ks.typeOf(entry) !== type) return;
       ks.key(entry);
       const key = { hash: ks.hashOf(entry), buf: ks.kBuf, start: ks.kStart, end: ks.kEnd };
-      if (part.covers(key)) part.reindex(key, nowMs);
+      // A key that the part has is up to date, or in the queue.
+      if (!part.covers(key) || part.find(key) !== 0) return;
+      part.reindex(key, nowMs);
+      isCut = isLate() && part.find(key) !== 0;
     });
+    if (isCut) return;
     part.set(PART.cursor, cursor);
     if (cursor === 0 && part.get(PART.state) === PART_STATE.building) part.set(PART.state, PART_STATE.ready);
   }
@@ -148,6 +153,7 @@ export class ShardIndexes {
   maintain(nowMs: number, uptimeMs: () => number): boolean {
     const { keys } = this;
     const beganMs = uptimeMs();
+    const isLate = (): boolean => uptimeMs() >= beganMs + STEP_MS;
     this.follow();
     for (const part of this.parts.values()) if (part.getDouble(PART_F64.lastUseMs) === 0) this.noteUse(part, beganMs);
     const building = [...this.parts.values()].filter((part) => part.get(PART.state) === PART_STATE.building);
@@ -155,13 +161,13 @@ export class ShardIndexes {
       if (this.freeSome()) continue;
       if (keys.pending > 0) this.takeChangedKey(nowMs);
       else if (building.length > 0) {
-        this.buildSome(building[0], nowMs);
+        this.buildSome(building[0], nowMs, isLate);
         if (building[0].get(PART.state) !== PART_STATE.building) building.shift();
       } else {
         this.freeUnused();
         return false;
       }
-    } while (uptimeMs() < beganMs + STEP_MS);
+    } while (!isLate());
     return true;
   }
 

@@ -215,20 +215,24 @@ class BestHits implements MatchSink {
     const hit: Candidate = { key, score, sortKey, distance, doc, fields: NO_FIELDS, reservedBytes: 0 };
     const dropped = heap.add(hit);
     if (dropped === hit) return;
+    this.reserve(hit, HIT_BYTES + key.length + (typeof sortKey === 'string' ? sortKey.length : 0));
     this.unloaded.add(hit);
-    if (dropped !== null && !this.unloaded.delete(dropped)) this.call.release(dropped.reservedBytes);
+    if (dropped === null) return;
+    this.unloaded.delete(dropped);
+    this.call.release(dropped.reservedBytes);
   }
 
   endStep(walk: ShardWalk): void {
     for (const hit of this.unloaded) {
-      const reserve = (bytes: number): void => {
-        this.call.reserve(bytes);
-        hit.reservedBytes += bytes;
-      };
-      reserve(HIT_BYTES + hit.key.length + (typeof hit.sortKey === 'string' ? hit.sortKey.length : 0));
+      const reserve = (bytes: number): void => this.reserve(hit, bytes);
       load(walk, hit.doc, this.query, this.wanted, Object.assign(hit, { fields: new Map() }), reserve);
     }
     this.unloaded.clear();
+  }
+
+  private reserve(hit: Candidate, bytes: number): void {
+    this.call.reserve(bytes);
+    hit.reservedBytes += bytes;
   }
 }
 

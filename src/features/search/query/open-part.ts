@@ -43,14 +43,16 @@ export function* currentPart(call: SearchCall, shard: number): Steps<IndexPart> 
     part.set(PART.state, PART_STATE.building);
     part.set(PART.cursor, 0);
   }
-  for (let endMs = call.uptimeMs() + STEP_MS; ; ) {
+  let endMs = call.uptimeMs() + STEP_MS;
+  const isLate = (): boolean => call.uptimeMs() >= endMs;
+  for (;;) {
     const { nowMs } = call.ctx;
     if (part.get(PART.state) === PART_STATE.incomplete) throw new SearchError(NO_MEMORY);
     if (!keys.hasTaken(end)) indexes.takeChangedKey(nowMs);
-    else if (part.get(PART.state) === PART_STATE.building) indexes.buildSome(part, nowMs);
+    else if (part.get(PART.state) === PART_STATE.building) indexes.buildSome(part, nowMs, isLate);
     else if (part.firstExpired(nowMs) !== 0) part.refresh(part.firstExpired(nowMs), nowMs);
     else return part;
-    if (call.uptimeMs() < endMs) continue;
+    if (!isLate()) continue;
     yield shard;
     part = partOf(call, shard);
     endMs = call.uptimeMs() + STEP_MS;

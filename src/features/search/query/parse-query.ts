@@ -19,6 +19,8 @@ import { affixPattern, fuzzyPattern, type WordPattern } from './word-patterns.ts
 /** A step looks up all terms of a query under the latch, and tests each document against all nodes. */
 const MAX_NODES = 4096;
 const MAX_TAGS = 32_768;
+/** Each of them is compared with hundreds of terms in one step. */
+const MAX_PATTERNS = 128;
 const MAX_DEPTH = 128;
 const MAX_VECTORS = 16;
 const MIN_AFFIX_BYTES = 2;
@@ -45,6 +47,7 @@ class QueryParser {
   private readonly vectors: VectorQuery[] = [];
   private nodes = 0;
   private tags = 0;
+  private patterns = 0;
   private depth = 0;
 
   constructor(text: string, index: IndexDefinition, options: QueryOptions) {
@@ -164,6 +167,7 @@ class QueryParser {
   }
 
   private pattern(space: number, scope: Scope, pattern: WordPattern): Node {
+    if (++this.patterns > MAX_PATTERNS) throw this.in.error(`a query can have at most ${MAX_PATTERNS} patterns`);
     return { kind: 'pattern', space, scope, ...pattern };
   }
 

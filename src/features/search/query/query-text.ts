@@ -6,14 +6,19 @@ import { numberOf } from '../words.ts';
 /** All other characters that are not part of words are like spaces. */
 const SYNTAX = '()[]{}|-~*%"@$:;';
 
+/** A parameter can stand for words or tags several times, and each time it is copied. The copies may exceed the parameters by this much. */
+const MAX_REPEATED_BYTES = 64 * 1024;
+
 export class QueryText {
   readonly text: string;
   at = 0;
   private readonly params: ReadonlyMap<string, string>;
+  private paramBytesLeft = MAX_REPEATED_BYTES;
 
   constructor(text: string, params: ReadonlyMap<string, string>) {
     this.text = text;
     this.params = params;
+    for (const value of params.values()) this.paramBytesLeft += value.length;
   }
 
   /** The next character. It is empty at the end. */
@@ -68,7 +73,11 @@ export class QueryText {
 
   /** Takes a word, or a parameter and returns its value. */
   wordOrParam(): string {
-    return this.takesAtOnce('$') ? this.param(this.word()) : this.word();
+    if (!this.takesAtOnce('$')) return this.word();
+    const value = this.param(this.word());
+    this.paramBytesLeft -= value.length;
+    if (this.paramBytesLeft < 0) throw this.error('long parameters are used too often');
+    return value;
   }
 
   param(name: string): string {

@@ -146,7 +146,8 @@ export class ShardWalk {
       const number = candidates === null ? from + i : candidates[i];
       if (candidates !== null && number === candidates[i + 1]) continue;
       this.consider(number);
-      const isLate = (i & 15) === 0 && call.uptimeMs() >= endMs;
+      // A test can take long, so the clock is read more often at first.
+      const isLate = ((i & 15) === 0 || (i & (i - 1)) === 0) && call.uptimeMs() >= endMs;
       if (isLate || this.stale.length >= MAX_STALE || this.sink.isFull) return number + 1;
     }
     return to;

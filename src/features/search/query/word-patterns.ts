@@ -21,12 +21,14 @@ export function affixPattern(part: string, isOpenBefore: boolean, isOpenBehind: 
 
 /** Returns the pattern of the words that at most `edits` insertions, deletions or replacements of letters turn into `word`. */
 export function fuzzyPattern(word: string, edits: number): WordPattern {
+  if (word.length > 2 * MAX_COMPARED_BYTES) return { prefix: '', fits: () => false };
   const wanted = lettersOf(word);
+  const row = new Array<number>(wanted.length + 1).fill(0);
   const fits = (text: string): boolean => {
-    if (text === '' || text.length > MAX_COMPARED_BYTES) return false;
+    if (text === '' || text.length > MAX_COMPARED_BYTES || text.length < wanted.length - edits) return false;
     const letters = lettersOf(text);
     if (Math.abs(letters.length - wanted.length) > edits) return false;
-    const row = Array.from({ length: wanted.length + 1 }, (_, i) => i);
+    for (let j = 0; j < row.length; j++) row[j] = j;
     for (let i = 0; i < letters.length; i++) {
       let diagonal = row[0]++;
       let least = row[0];

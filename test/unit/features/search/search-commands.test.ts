@@ -1,5 +1,6 @@
 import { describe, expect, test, vi } from 'vitest';
 import { BatchUndo } from '../../../../src/engine/dispatch/batch-undo.ts';
+import { indexesOf } from '../../../../src/features/search/index/shard-indexes.ts';
 import { blobOf, SearchServer } from './search-server.ts';
 
 function shop(shards = 4): SearchServer {
@@ -93,6 +94,13 @@ describe('queries', () => {
     for (const query of ['('.repeat(1e6), '-'.repeat(1e6), 'word '.repeat(1e5), `@tags:{${'a|'.repeat(1e5)}a}`])
       expect(server.keys(query, 'DIALECT', 2)).toMatch(/^-Syntax error/);
     expect(server.keys(`"${'word '.repeat(1e5)}"`)).toMatch(/^-Syntax error/);
+    expect(server.keys('%%%word%%% '.repeat(2000))).toMatch(/at most 128 patterns/);
+    const long = ['PARAMS', 2, 'p', 'A'.repeat(2 ** 20), 'DIALECT', 2];
+    expect(server.keys('$p', ...long)).toEqual([]);
+    for (const query of ['$p '.repeat(4000), `@tags:{${'$p|'.repeat(30_000)}a}`])
+      expect(server.keys(query, ...long)).toMatch(/used too often/);
+    const vectors = Array.from({ length: 600 }, (_, n) => `v AS v${n} VECTOR FLAT 6 TYPE FLOAT32 DIM 65536`);
+    expect(server.line(`FT.CREATE x SCHEMA ${vectors.map((one) => `${one} DISTANCE_METRIC L2`).join(' ')}`)).toMatch(/add up/);
     expect(server.keys('@price:[nan 1]')).toMatch(/^-Syntax error/);
     expect(server.keys(`%%%${'x'.repeat(1e6)}%%%`)).toEqual([]);
     expect(server.keys('*=>[KNN 1 @v $b]', 'PARAMS', 2, 'b', blobOf([Number.NaN, 1]))).toMatch(/not finite/);
@@ -166,15 +174,44 @@ test('a query in MULTI or a script sees the writes before it', () => {
   expect(server.call('EVAL', script, 0)).toEqual([1, 'p:8', ['name', 'green']]);
 });
 
-test('a query needs the right to read all keys, and DD that to write them', () => {
+test('an index needs the right to read all keys of its prefixes, and DD that to write them', () => {
   const server = shop();
-  server.line('ACL SETUSER some on nopass ~q:* +@search');
-  server.line('ACL SETUSER reader on nopass %R~* +@search');
-  server.line('AUTH some x');
-  expect(server.keys('*')).toMatch(/^-NOPERM/);
-  server.line('AUTH reader x');
-  expect(server.line('FT.DROPINDEX i DD')).toMatch(/^-NOPERM/);
-  expect(server.keys('*')).toHaveLength(3);
+  server.line('FT.ALIASADD a i');
+  const refused = ['~q:*', '~p:1*', '~p:', '~p?*', '%W~*', '~q:* (~p:* +get)'];
+  for (const [i, keys] of [...refused, '%R~*', '%R~p*', '~p:*'].entries())
+    expect(server.line(`ACL SETUSER user${i} on nopass ${keys} +@search +eval +multi +exec`)).toBe('OK');
+  const script = "return redis.call('ft.search', 'i', '*', 'LIMIT', 0, 0)";
+  const lines = [
+    ...['FT.SEARCH a *', 'FT.AGGREGATE i *', 'FT.INFO i', 'FT.TAGVALS i tags', 'FT.CURSOR READ i 1', 'FT.DROPINDEX i'],
+    ...['FT.CREATE x PREFIX 2 q: p: SCHEMA a TAG', 'FT.ALTER i SCHEMA ADD b TAG', 'FT.ALIASADD b i', 'FT.ALIASDEL a'],
+  ];
+  for (const [i, keys] of refused.entries()) {
+    server.line(`AUTH user${i} x`);
+    for (const line of lines) expect(server.line(line), `${keys}: ${line}`).toMatch(/^-NOPERM/);
+    expect(server.call('EVAL', script, 0), keys).toMatch(/^-NOPERM/);
+  }
+  server.line('AUTH user0 x');
+  expect(server.line('FT.CREATE own PREFIX 1 q: SCHEMA name TEXT')).toBe('OK');
+  expect(server.line('FT.ALIASUPDATE a own')).toMatch(/^-NOPERM/);
+  for (const user of ['user6', 'user7']) {
+    server.line(`AUTH ${user} x`);
+    expect(server.line('FT.DROPINDEX i DD')).toMatch(/^-NOPERM/);
+    expect(server.keys('*')).toHaveLength(3);
+    expect(server.call('EVAL', script, 0)).toEqual([3]);
+  }
+  server.line('AUTH user8 x');
+  expect(server.line('FT.DROPINDEX i DD')).toBe('OK');
+});
+
+test('a step of a build ends after the document with which its time is over', () => {
+  const server = new SearchServer({ shards: 1 });
+  for (let n = 0; n < 100; n++) server.call('HSET', `k${n}`, 't', 'word');
+  server.line('FT.CREATE i SCHEMA t TEXT');
+  const indexes = indexesOf(server.access.spaces[0], server.session.server.scripting.store);
+  let [steps, uptimeMs] = [0, 0];
+  while (indexes.maintain(server.nowMs, () => ++uptimeMs)) steps++;
+  expect(steps).toBeGreaterThanOrEqual(100);
+  expect(server.keys('word')).toHaveLength(100);
 });
 
 test('an index counts for maxmemory, and eviction sees what it frees', () => {
