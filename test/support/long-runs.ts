@@ -44,6 +44,11 @@ const LONG_RUNS: NamedRuns = {
     `PAST_ROUNDS=1500 PAST_ELEMENTS=1000000 ONCE_CRASHES=30 ${vitest('e2e/versions')}`,
   ],
   json: ['random changes of JSON documents against a model', `JSON_RUNS=5000 ${vitest('unit/features/json')}`],
+  search: [
+    'queries against a plain scan after random changes, kills, synchronizations and changes of leader; damaged queries',
+    `SEARCH_ROUNDS=5000 SEARCH_COMMANDS=50000 SEARCH_SERVER_ROUNDS=12 ${vitest('unit/features/search', 'e2e/features/search-servers')} && ` +
+      `SEARCH_KEYS=12000 SEARCH_ROUNDS=40 ${vitest('unit/features/search/search-model')}`,
+  ],
   threads: [
     'attached threads: 10,000 terminations in the middle of calls, races with socket clients, and random commands',
     `TERMINATIONS=10000 THREAD_RACE_ROUNDS=50 ATTACHED_RUNS=1000 LOCAL_READ_ROUNDS=100 ${vitest('e2e/attach', 'unit/embedded/attach')}`,

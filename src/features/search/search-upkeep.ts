@@ -104,7 +104,8 @@ class Upkeep {
     const nowMs = host.clock.uptimeMs();
     const decides = (bits & STATE.replica) === 0 && access.spaces.every(({ shard }) => executor.ctx.leads(shard));
     this.decidesSinceMs = decides ? (this.decidesSinceMs ?? nowMs) : null;
-    if (this.decidesSinceMs === null || (bits & STALLED_BITS) !== 0 || access.owners.ofShard[0] !== start.worker) return;
+    if (this.decidesSinceMs === null || (bits & STALLED_BITS) !== 0 || access.owners.ofShard[0] !== start.worker)
+      return;
     for (const { index, id } of catalogOf(scripting.store).entries.values()) {
       const usedBeforeMs = nowMs - index.temporarySeconds * 1000;
       if (index.temporarySeconds === 0 || this.decidesSinceMs >= usedBeforeMs) continue;

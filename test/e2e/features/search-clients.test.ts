@@ -1,9 +1,13 @@
 /** Client libraries use search through their own typed methods. */
+import { execFile } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 import { createClient } from 'redis-6';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { SKEIN } from '../../support/server-command.ts';
+import { referenceProgram, SKEIN } from '../../support/server-command.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
 
+const python = referenceProgram('redis-py-7', 'python');
 const servers = new ServerGroup();
 let server: ServerProcess;
 beforeAll(async () => {
@@ -55,4 +59,24 @@ test.each([2, 3] as const)('node-redis 6 in RESP%i', async (resp) => {
   expect(await ft.dropIndex('b', { DD: true })).toBe('OK');
   expect(await client.dbSize()).toBe(0);
   await client.close();
+});
+
+test.skipIf(python === null).each(['2', '3'])('redis-py in RESP%s', async (resp) => {
+  const script = fileURLToPath(new URL('./redis-py-search.py', import.meta.url));
+  const { stdout, stderr } = await promisify(execFile)(python!, [script, String(server.port), resp]);
+  expect(stderr).toBe('');
+  const hit = (total: number, key: string, value: string | null): unknown => [total, [[key, value]]];
+  expect(JSON.parse(stdout)).toEqual([
+    ...['OK', 'OK', hit(1, 'py:2', 'Alan Turing'), hit(2, 'py:2', null), hit(1, 'py:1', null), hit(1, 'py:2', '4')],
+    ...[
+      2,
+      ['code', 'math'],
+      { MINPREFIX: '2' },
+      ['OK', 'OK', 'OK'],
+      [{ age: '36', n: '1' }],
+      [{ age: '41', n: '1' }],
+      'OK',
+      0,
+    ],
+  ]);
 });

@@ -1,16 +1,29 @@
 /** Indexes follow the data of real servers: through restarts, replicas and changes of leader, and while other clients write. */
 import { afterAll, expect, test } from 'vitest';
+import { freePort } from '../../support/free-port.ts';
 import { planted } from '../../support/planted-server.ts';
 import { seedOf } from '../../support/property-seed.ts';
+import { ReplyError } from '../../support/reply-reader.ts';
 import type { RespClient } from '../../support/resp-client.ts';
-import { SKEIN } from '../../support/server-command.ts';
+import { referenceServer, SKEIN } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
-import { createIndex, randomChange, randomQuery, readDocuments } from '../../unit/features/search/search-model.ts';
+import {
+  createIndex,
+  MAX_EXPIRY_MS,
+  randomChange,
+  randomQuery,
+  readDocuments,
+} from '../../unit/features/search/search-model.ts';
+import { blobOf } from '../../unit/features/search/search-server.ts';
 import { SeededChoice } from '../differential/seeded-choice.ts';
 import { RaftGroup } from '../raft/raft-group.ts';
 
 const SEED = seedOf('SEARCH_SEED');
+const ROUNDS = Number(process.env['SEARCH_SERVER_ROUNDS'] ?? 1);
+/** The short form leaves out the servers with one shard, except as replicas. */
+const SHARDS = ROUNDS === 1 ? [8] : [1, 8];
+const REDIS = referenceServer('redis-8.8');
 const random = new SeededChoice(SEED);
 const servers = new ServerGroup();
 const group = new RaftGroup();
@@ -20,22 +33,37 @@ function untilShown(client: RespClient, pattern: RegExp): Promise<void> {
   return waitUntil(`INFO shows ${pattern}`, async () => pattern.test(String(await client.must('INFO', 'all'))));
 }
 
-/** Keys and fields that expire do so at once, so that the scan and the queries see the same data. */
+/** Returns when the short expiry times of the changes have passed, so that the scan and the queries see the same data. */
 async function change(client: RespClient, isJson: boolean): Promise<void> {
-  const commands = Array.from({ length: 300 }, () => randomChange(random, isJson));
-  const lasting = commands.map((words) => (/PEXPIRE$/.test(String(words[0])) ? words.with(2, 0) : words));
-  await client.pipeline(
-    lasting.filter(([name]) => name !== 'SWAPDB').map((words) => (words[0] === 'SET' ? words.slice(0, 3) : words)),
-  );
+  const commands = Array.from({ length: 400 }, () => randomChange(random, isJson));
+  await client.pipeline(commands.filter(([name]) => name !== 'SWAPDB'));
+  const endMs = Date.now() + MAX_EXPIRY_MS;
+  await waitUntil('the last expiry time', () => Date.now() > endMs);
 }
 
 async function expectScan(client: RespClient, isJson: boolean): Promise<void> {
+  const queries = Array.from({ length: 25 }, () => randomQuery(random));
+  // The scan comes last, because it removes what has expired.
+  const replies = await client.pipeline(queries.map(({ words }) => words));
   const documents = await readDocuments((...words) => client.call(...words), isJson);
   expect(documents.length).toBeGreaterThan(5);
-  for (let i = 0; i < 25; i++) {
-    const { words, answer } = randomQuery(random);
-    expect(await client.call(...words), `SEARCH_SEED=${SEED}: ${words.join(' ')}`).toEqual(answer(documents));
-  }
+  for (const [i, { words, answer }] of queries.entries())
+    expect(replies[i], `SEARCH_SEED=${SEED}: ${words.join(' ')}`).toEqual(answer(documents));
+}
+
+async function evictSome(client: RespClient): Promise<void> {
+  const numberIn = async (name: string): Promise<number> =>
+    Number(new RegExp(`^${name}:(\\d+)`, 'm').exec(String(await client.must('INFO', 'all')))![1]);
+  const before = await numberIn('evicted_keys');
+  // Only these keys can be evicted, however much memory the server wants back.
+  const keys = ((await client.must('KEYS', 'd:*')) as string[]).slice(0, 5);
+  await client.pipeline(keys.map((key) => ['EXPIRE', key, 100_000]));
+  await client.must('CONFIG', 'SET', 'maxmemory-policy', 'volatile-random', 'maxmemory', 1);
+  await waitUntil('an eviction', async () => {
+    await client.call('SET', 'other', 'x');
+    return (await numberIn('evicted_keys')) > before;
+  });
+  await client.must('CONFIG', 'SET', 'maxmemory', 0);
 }
 
 test('kills, rewrites, reloads and replicas', async () => {
@@ -87,27 +115,109 @@ test('kills, rewrites, reloads and replicas', async () => {
   for (const one of [client, reader]) await untilShown(one, /search_used_memory_indexes:0\r/);
 });
 
-test('the snapshot and the log of a Raft group, and changes of leader', async () => {
-  const options = { workers: 1, shards: 8 };
-  const first = await group.add(options);
-  const writer = await first.connect();
-  await writer.must(...createIndex(true));
-  await change(writer, true);
+test.each(SHARDS)('with %i shards: eviction, kills and full synchronizations', async (shards) => {
+  const isJson = shards === 1;
+  const options = {
+    workers: Math.min(shards, 2),
+    shards,
+    'enable-debug-command': 'yes',
+    'repl-diskless-sync-delay': 0,
+  };
+  let server = await servers.start({ command: SKEIN, skeinOptions: { ...options, appendonly: 'yes' } });
+  const replica = await servers.start({ command: SKEIN, skeinOptions: { ...options, workers: 1, shards: 9 - shards } });
+  let client = await server.connect();
+  const reader = await replica.connect();
+  await client.must(...createIndex(isJson));
+  for (let round = 0; round < ROUNDS; round++) {
+    // The replica's index has documents of its own, which the synchronization must remove.
+    await reader.call(...createIndex(isJson));
+    await Promise.all([change(client, isJson), change(reader, isJson)]);
+    await expectScan(reader, isJson);
+    await reader.must('REPLICAOF', '127.0.0.1', server.port);
+    await untilShown(reader, /master_link_status:up/);
+    await expectScan(reader, isJson);
+    await change(client, isJson);
+    await evictSome(client);
+    await expectScan(client, isJson);
+    await client.must('WAIT', 1, 0);
+    await expectScan(reader, isJson);
+    await reader.must('REPLICAOF', 'NO', 'ONE');
+    await server.kill();
+    server = servers.add(await server.restart());
+    client = await server.connect();
+    await expectScan(client, isJson);
+  }
+  for (const one of [client, reader]) {
+    await untilShown(one, /search_used_memory_indexes:[1-9]/);
+    await one.must('FT.DROPINDEX', 'i');
+    await untilShown(one, /search_used_memory_indexes:0\r/);
+  }
+  await servers.removeAll();
+});
+
+test.each(SHARDS)('with %i shards: the snapshot and the log of a Raft group, and changes of leader', async (shards) => {
+  const options = { workers: 1, shards };
+  const nodes = [await group.add(options)];
+  let isJson = true;
+  const writer = await nodes[0].connect();
+  await writer.must(...createIndex(isJson));
+  await change(writer, isJson);
   await writer.must('BGREWRITEAOF');
   await untilShown(writer, /^(?=.*aof_rewrite_in_progress:0)(?=.*aof_rewrites:1)/s);
-  const second = await group.add(options);
+  nodes.push(await group.add(options));
   await group.untilVoters(2);
-  const other = await second.connect();
-  await group.takeOver(second);
-  await expectScan(other, true);
-  await change(other, true);
-  await expectScan(writer, true);
-  await other.must('FT.DROPINDEX', 'i', 'DD');
-  await other.must(...createIndex(false));
-  await change(other, false);
-  await group.takeOver(first);
-  await expectScan(writer, false);
+  for (let round = 1; round <= 2 * ROUNDS; round++) {
+    await group.takeOver(nodes[round % 2]);
+    const [leader, follower] = [await nodes[round % 2].connect(), await nodes[1 - (round % 2)].connect()];
+    await expectScan(leader, isJson);
+    await change(leader, isJson);
+    await expectScan(follower, isJson);
+    await leader.must('FT.DROPINDEX', 'i', 'DD');
+    isJson = !isJson;
+    await leader.must(...createIndex(isJson));
+    await change(leader, isJson);
+    if (round % 4 !== 0) continue;
+    await nodes[0].kill();
+    nodes[0] = await group.restart(nodes[0]);
+    await group.leader();
+  }
+  await (await (await group.leader()).connect()).must('FT.DROPINDEX', 'i');
+  for (const node of nodes) await untilShown(await node.connect(), /search_used_memory_indexes:0\r/);
   await group.removeAll();
+});
+
+test.skipIf(REDIS === null)('Redis is a replica of a master with indexes, and gets the deletions of DD', async () => {
+  const options = { workers: 1, shards: 2, 'repl-diskless-sync-delay': 0 };
+  const master = await servers.start({ command: SKEIN, skeinOptions: options });
+  const [client, reader] = [await master.connect(), await (await servers.start({ command: REDIS! })).connect()];
+  await client.must(...createIndex(false));
+  await client.must('HSET', 'd:0', 'n', 1);
+  await reader.must('REPLICAOF', '127.0.0.1', master.port);
+  await untilShown(reader, /master_link_status:up/);
+  await client.must('FT.ALIASADD', 'a', 'i');
+  await client.pipeline([['MULTI'], ['FT.ALTER', 'i', 'SCHEMA', 'ADD', 'x', 'TAG'], ['SET', 'kept', 1], ['EXEC']]);
+  await client.must('FT.DROPINDEX', 'a', 'DD');
+  await client.must('WAIT', 1, 0);
+  expect(await reader.must('KEYS', '*')).toEqual(['kept']);
+  expect(await reader.must('INFO', 'stats')).toMatch(/unexpected_error_replies:0/);
+});
+
+test('a cluster refuses queries, does not list the module, and can drop an index that came with its data', async () => {
+  const options = { workers: 1, shards: 2 };
+  const single = await servers.start({ command: SKEIN, skeinOptions: { ...options, appendonly: 'yes' } });
+  await (await single.connect()).must(...createIndex(false));
+  await single.kill();
+  const clustered = { ...options, appendonly: 'yes', 'cluster-enabled': 'yes', 'cluster-port': await freePort() };
+  const client = await servers.add(await single.restart({ skeinOptions: clustered })).connect();
+  await client.must('CLUSTER', 'ADDSLOTSRANGE', 0, 16383);
+  await waitUntil('the slots', async () => String(await client.must('CLUSTER', 'INFO')).includes('state:ok'));
+  for (const line of ['FT.SEARCH i *', 'FT.AGGREGATE i *', 'FT.CREATE j SCHEMA a TAG', 'FT.DROPINDEX i DD'])
+    expect(await client.call(...line.split(' ')), line).toEqual(
+      new ReplyError(expect.stringContaining('cluster mode')),
+    );
+  const modules = String(await client.must('MODULE', 'LIST'));
+  expect([modules.includes('ReJSON'), modules.includes('search')]).toEqual([true, false]);
+  expect([await client.must('FT.DROPINDEX', 'i'), await client.must('FT._LIST')]).toEqual(['OK', []]);
 });
 
 test('a script that is undone leaves no trace in the index', async () => {
@@ -118,8 +228,10 @@ test('a script that is undone leaves no trace in the index', async () => {
   ]);
   const client = await (await servers.start({ ...build, skeinOptions: { workers: 1, shards: 8 } })).connect();
   await client.must(...createIndex(false));
-  await change(client, false);
-  await expectScan(client, false);
+  for (let round = 0; round < ROUNDS; round++) {
+    await change(client, false);
+    await expectScan(client, false);
+  }
   const script = `if redis.call('exists', 'd:new') == 1 then return 'twice' end redis.call('hset', KEYS[1], 'n', 1000)
     return redis.call('ft.search', 'i', '@n:[1000 1000]', 'NOCONTENT')`;
   expect(await client.must('EVAL', script, 1, 'd:new')).toEqual([1, 'd:new']);
@@ -130,8 +242,15 @@ test('a document that is rewritten all the time, and always matches, is in every
   const server = await servers.start({ command: SKEIN, skeinOptions: { workers: 2, shards: 2 } });
   const [client, writer] = [await server.connect(), await server.connect()];
   const keys = Array.from({ length: 3000 }, (_, n) => `k${n}`);
-  const write = (key: string, version: number) => ['HSET', key, 't', `always word${version}`, 'n', version];
-  await client.must('FT.CREATE', 'i', 'SCHEMA', 't', 'TEXT', 'n', 'NUMERIC');
+  const write = (key: string, version: number) => [
+    ...['HSET', key, 't', `always word${version}`, 'n', version],
+    ...['g', `always,${version}`, 'v', blobOf([version, 1])],
+  ];
+  await client.must(
+    'FT.CREATE',
+    'i',
+    ...'SCHEMA t TEXT n NUMERIC g TAG v VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2'.split(' '),
+  );
   await client.must('FT.CREATE', 'brief', 'TEMPORARY', 1, 'SCHEMA', 'n', 'NUMERIC');
   await client.pipeline(keys.map((key) => write(key, 0)));
   let isDone = false;
@@ -142,8 +261,20 @@ test('a document that is rewritten all the time, and always matches, is in every
     }
   };
   const search = async (): Promise<void> => {
-    for (const query of ['always', 'word*', '@n:[0 inf]', '-never', '*ways'].flatMap((one) => [one, one])) {
-      const [total, ...rest] = (await client.must('FT.SEARCH', 'i', query, 'LIMIT', 0, 9999)) as string[];
+    const queries = [
+      'always',
+      'word*',
+      '@n:[0 inf]',
+      '-never',
+      '*ways',
+      '@g:{always}',
+      '@v:[VECTOR_RANGE 1e30 $v]',
+      '*=>[KNN 9999 @v $v]',
+    ];
+    for (const query of Array.from({ length: ROUNDS }, () => [...queries, ...queries.slice(0, 2)]).flat()) {
+      const options = ['RETURN', 2, 't', 'n', 'LIMIT', 0, 9999, 'PARAMS', 2, 'v', blobOf([0, 0]), 'DIALECT', 2];
+      if (random.chance(1 / 2)) options.push('SORTBY', 'n');
+      const [total, ...rest] = (await client.must('FT.SEARCH', 'i', query, ...options)) as string[];
       expect([total, rest.filter((_, i) => i % 2 === 0).sort()]).toEqual([keys.length, keys.toSorted()]);
       expect(rest.filter((fields, i) => i % 2 === 1 && fields[1] !== `always word${fields[3]}`)).toEqual([]);
     }

@@ -6,7 +6,7 @@ import { inspect } from 'node:util';
 import type { Reply } from '../../support/reply-reader.ts';
 import type { RespClient } from '../../support/resp-client.ts';
 
-/** A key, a field of a hash, or the function libraries (database -1). */
+/** A key, a field of a hash, the function libraries or the search indexes (database -1). */
 export interface DataItem {
   readonly db: number;
   readonly key: string;
@@ -46,7 +46,19 @@ export async function readData(client: RespClient, databases: number): Promise<D
   }
   const libraries = ((await client.must('FUNCTION', 'LIST', 'WITHCODE')) as Reply[]).map(show).sort();
   items.set('libraries', { db: -1, key: 'FUNCTION', digest: libraries.join(), expiresAt: Infinity });
+  items.set('indexes', { db: -1, key: 'FT._LIST', digest: await readIndexes(client), expiresAt: Infinity });
   return items;
+}
+
+/** Returns the definitions of all search indexes. FT.INFO waits until an index has read all keys, so the fuzzer's values get there. */
+async function readIndexes(client: RespClient): Promise<string> {
+  await client.must('SELECT', 0);
+  const definitions: unknown[] = [];
+  for (const name of (await client.must('FT._LIST')) as Iterable<string>) {
+    const info = (await client.must('FT.INFO', name)) as Map<string, Reply>;
+    definitions.push(['index_name', 'index_definition', 'attributes', 'stopwords_list'].map((part) => info.get(part)));
+  }
+  return show(definitions);
 }
 
 /** The expiry time is read last, so what has expired between two of the reads is left out. */

@@ -1,14 +1,15 @@
 /** What FT.CREATE and FT.DROPINDEX do with the parts of an index. */
-import type { Args } from '../../../resp/args.ts';
-import { checkRights } from '../index-rights.ts';
+
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
+import type { Args } from '../../../resp/args.ts';
 import { GENERIC_EVENT } from '../../../storage/keyspace/key-events.ts';
 import { catalogOf } from '../definitions/catalog.ts';
 import { type IndexPart, PART, PART_STATE } from '../index/index-part.ts';
 import { typeOfKeys } from '../index/key-reader.ts';
 import { indexesOf } from '../index/shard-indexes.ts';
+import { checkRights } from '../index-rights.ts';
 import { currentPart, nextStep } from '../query/open-part.ts';
 import { checkAllShards, IndexReplaced, SearchCall, type Steps } from '../search-call.ts';
 import { SearchError } from '../search-error.ts';

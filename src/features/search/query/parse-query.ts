@@ -58,7 +58,7 @@ class QueryParser {
   }
 
   whole(): Query {
-    const { inKeys, inFields, timeoutMs } = this.options;
+    const { inKeys, inFields, timeoutMs, otherScorer } = this.options;
     const scope = inFields?.length ? new Set(inFields.map((name) => this.index.field(name)?.number ?? -1)) : null;
     let filter = (this.peek() === '' ? null : this.expression(scope)) ?? NONE;
     const nearest = this.in.takes('=>') ? this.nearest() : null;
@@ -73,7 +73,7 @@ class QueryParser {
       (name, i) => this.index.field(name) !== undefined || distanceNames.indexOf(name) < i,
     );
     if (taken !== undefined) throw new SearchError(`Property \`${shown(taken)}\` already exists in schema`);
-    return { filter, nearest, distances, distanceNames, timeoutMs };
+    return { filter, nearest, distances, distanceNames, timeoutMs, otherScorer };
   }
 
   private peek(): string {

@@ -9,6 +9,8 @@ export class QueryOptions {
   isVerbatim = false;
   /** It is 0 for none. */
   timeoutMs = DEFAULT_TIMEOUT_MS;
+  /** See Query. */
+  otherScorer: string | null = null;
   readonly params = new Map<string, string>();
   inKeys: readonly string[] | null = null;
   inFields: readonly string[] | null = null;
@@ -19,9 +21,8 @@ export class QueryOptions {
     else if (words.takes('TIMEOUT')) this.timeoutMs = words.count('TIMEOUT');
     else if (words.takes('PARAMS')) this.addParams(words.list('PARAMS'));
     else if (words.takes('LANGUAGE')) takeLanguage(words);
-    else if (words.takes('SCORER')) {
-      if (!words.takes('BM25STD')) throw notSupported(`the scorer ${words.next('SCORER')}`);
-    } else if (words.takes('DIALECT')) {
+    else if (words.takes('SCORER')) this.otherScorer = words.takes('BM25STD') ? null : words.next('SCORER');
+    else if (words.takes('DIALECT')) {
       this.dialect = words.count('DIALECT');
       if (this.dialect !== 1 && this.dialect !== 2) throw notSupported(`DIALECT ${this.dialect}`);
     } else return false;

@@ -8,7 +8,7 @@ import { SCAN_END, VectorScan } from '../../vectors/vector-scan.ts';
 import { type IndexPart, PART } from '../index/index-part.ts';
 import { STEP_MS } from '../index/shard-indexes.ts';
 import type { SearchCall, Steps } from '../search-call.ts';
-import { SearchError } from '../search-error.ts';
+import { notSupported, SearchError } from '../search-error.ts';
 import { Binder, type Matcher } from './matchers.ts';
 import { currentPart, nextStep } from './open-part.ts';
 import { Scorer } from './scores.ts';
@@ -64,6 +64,7 @@ export class ShardWalk {
   private spentMs = 0;
 
   constructor(call: SearchCall, query: Query, sink: MatchSink, withScores: boolean) {
+    if (withScores && query.otherScorer !== null) throw notSupported(`the scorer ${query.otherScorer}`);
     this.call = call;
     this.query = query;
     this.sink = sink;

@@ -1,5 +1,4 @@
 import { describe, expect, test, vi } from 'vitest';
-import { BatchUndo } from '../../../../src/engine/dispatch/batch-undo.ts';
 import { indexesOf } from '../../../../src/features/search/index/shard-indexes.ts';
 import { blobOf, SearchServer } from './search-server.ts';
 
@@ -82,6 +81,8 @@ describe('queries', () => {
     ['FT.SEARCH i (a', /^-Syntax error/],
     ['FT.SEARCH i @x:a DIALECT 2', /^-Unknown field/],
     ['FT.SEARCH i * DIALECT 3', /not supported/],
+    ['FT.SEARCH i red SCORER TFIDF', /not supported/],
+    ['FT.AGGREGATE i red SCORER TFIDF ADDSCORES', /not supported/],
     ['FT.SEARCH i * HIGHLIGHT', /not supported/],
     ['FT.SEARCH i * LIMIT 0 99999999999', /exceeds maximum/],
     ['FT.CREATE x FILTER a SCHEMA a TEXT', /not supported/],
@@ -100,7 +101,9 @@ describe('queries', () => {
     for (const query of ['$p '.repeat(4000), `@tags:{${'$p|'.repeat(30_000)}a}`])
       expect(server.keys(query, ...long)).toMatch(/used too often/);
     const vectors = Array.from({ length: 600 }, (_, n) => `v AS v${n} VECTOR FLAT 6 TYPE FLOAT32 DIM 65536`);
-    expect(server.line(`FT.CREATE x SCHEMA ${vectors.map((one) => `${one} DISTANCE_METRIC L2`).join(' ')}`)).toMatch(/add up/);
+    expect(server.line(`FT.CREATE x SCHEMA ${vectors.map((one) => `${one} DISTANCE_METRIC L2`).join(' ')}`)).toMatch(
+      /add up/,
+    );
     expect(server.keys('@price:[nan 1]')).toMatch(/^-Syntax error/);
     expect(server.keys(`%%%${'x'.repeat(1e6)}%%%`)).toEqual([]);
     expect(server.keys('*=>[KNN 1 @v $b]', 'PARAMS', 2, 'b', blobOf([Number.NaN, 1]))).toMatch(/not finite/);
@@ -233,18 +236,15 @@ test('an index counts for maxmemory, and eviction sees what it frees', () => {
 
 test('an undo takes back what a query has seen, and restores the definitions', () => {
   const server = shop(1);
-  const { executor, dispatcher } = server.parts();
-  const batch = Object.assign(Object.create(dispatcher.transactions.atomicBatch), { latched: [0], latchedCount: 1 });
-  const undo = new BatchUndo(executor.ctx, batch);
-  undo.begin();
+  let undo = server.beginUndoable();
   server.line('HSET p:9 name red');
   expect(server.keys('red')).toHaveLength(3);
-  undo.undo();
+  undo();
   expect(server.keys('red')).toEqual(['p:2', 'p:1']);
-  undo.begin();
+  undo = server.beginUndoable();
   server.line('FLUSHALL ASYNC');
   server.line('FT.CREATE other SCHEMA a TAG');
-  undo.undo();
+  undo();
   expect([server.line('FT._LIST'), server.keys('red')]).toEqual([['i'], ['p:2', 'p:1']]);
 });
 

@@ -2,11 +2,31 @@
 import { expect, test } from 'vitest';
 import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import { seedOf } from '../../../support/property-seed.ts';
-import { createIndex, randomChange, randomQuery, readDocuments } from './search-model.ts';
+import { createIndex, KEYS, randomChange, randomQuery, readDocuments } from './search-model.ts';
 import { SearchServer } from './search-server.ts';
 
 const SEED = seedOf('SEARCH_SEED');
 const ROUNDS = Number(process.env['SEARCH_ROUNDS'] ?? 150);
+
+/** Does what a script does that must start again. Half of the time the index has seen the changes. */
+function changeAndUndo(server: SearchServer, random: SeededChoice, isJson: boolean): void {
+  const undo = server.beginUndoable();
+  for (let i = random.between(0, 5); i >= 0; i--) {
+    const words = randomChange(random, isJson);
+    if (words[0] !== 'EVAL') server.call(...words);
+  }
+  if (random.chance(1 / 2)) server.call(...randomQuery(random).words);
+  undo();
+}
+
+function evictSome(server: SearchServer): void {
+  server.indexBytes();
+  server.line(
+    `CONFIG SET maxmemory-policy allkeys-random maxmemory ${server.parts().executor.memory.usedBytes() - 1000}`,
+  );
+  server.line('SET other x');
+  server.line('CONFIG SET maxmemory 0');
+}
 
 test.each([
   [1, false],
@@ -18,9 +38,12 @@ test.each([
   const server = new SearchServer({ shards, journalled: false });
   const call = async (...words: (string | number | Buffer)[]) => server.call(...words);
   expect(server.call(...createIndex(isJson))).toBe('OK');
+  for (let i = 0; i < 2 * KEYS; i++) server.call(...randomChange(random, isJson));
   let hits = 0;
   for (let round = 0; round < ROUNDS; round++) {
     for (let i = random.between(0, 11); i >= 0; i--) server.call(...randomChange(random, isJson));
+    if (random.chance(1 / 8)) changeAndUndo(server, random, isJson);
+    if (random.chance(1 / 20)) evictSome(server);
     server.nowMs += random.between(0, 39);
     if (random.chance(1 / 4)) server.indexBytes();
     const queries = Array.from({ length: 6 }, () => randomQuery(random));
@@ -33,6 +56,7 @@ test.each([
     }
   }
   expect(hits).toBeGreaterThan(ROUNDS * 6);
+  expect(server.line('INFO stats')).toMatch(/evicted_keys:[1-9]/);
   expect(server.indexBytes()).toBeGreaterThan(0);
   expect(server.line('FT.DROPINDEX i')).toBe('OK');
   expect(server.indexBytes()).toBe(0);

@@ -19,7 +19,9 @@ const STEMS: Record<string, string> = { runs: 'run', running: 'run', cats: 'cat'
 const TAGS = ['a', 'b', 'ab', 'abc', 'x y'];
 /** The bytes of these numbers as float32 are ASCII, so they pass through any client as text. */
 const COORDINATES = [0, 2, 3, 8, 0.5];
-const KEYS = 60;
+/** With thousands of keys, postings have directories and queries take several steps. */
+export const KEYS = Number(process.env['SEARCH_KEYS'] ?? 60);
+export const MAX_EXPIRY_MS = 300;
 
 const some = <T>(random: SeededChoice, list: readonly T[], max: number): T[] =>
   Array.from({ length: random.between(1, max) }, () => random.one(list));
@@ -64,7 +66,7 @@ export function randomChange(random: SeededChoice, isJson: boolean): Word[] {
         ['HSET', key, name, value as Word],
         ['HDEL', key, name],
         ['HINCRBY', key, 'n', 1],
-        ['HPEXPIRE', key, random.between(1, 300), 'FIELDS', 1, name],
+        ['HPEXPIRE', key, random.between(1, MAX_EXPIRY_MS), 'FIELDS', 1, name],
         ['EVAL', "redis.call('hset', KEYS[1], 'n', 7) redis.call('hset', ARGV[1], 'tags', 'a')", 1, key, randomKey()],
       ];
   const choice = random.between(0, 199);
@@ -83,7 +85,7 @@ export function randomChange(random: SeededChoice, isJson: boolean): Word[] {
       ['MOVE', key, 1],
     ],
     ...[
-      ['PEXPIRE', key, random.between(1, 300)],
+      ['PEXPIRE', key, random.between(1, MAX_EXPIRY_MS)],
       ['RENAME', key, randomKey()],
       ['COPY', key, randomKey(), 'REPLACE'],
     ],

@@ -1,3 +1,4 @@
+import { BatchUndo } from '../../../../src/engine/dispatch/batch-undo.ts';
 import { indexesOf } from '../../../../src/features/search/index/shard-indexes.ts';
 import type { Reply } from '../../../support/reply-reader.ts';
 import type { InProcessOptions } from '../../commands/in-process.ts';
@@ -22,6 +23,16 @@ export class SearchServer extends JsonServer {
   keys(query: string, ...options: Word[]): Reply {
     const reply = this.call('FT.SEARCH', 'i', query, 'NOCONTENT', 'LIMIT', 0, 100_000, ...options);
     return Array.isArray(reply) ? reply.slice(1) : reply;
+  }
+
+  /** Returns a function that takes back all changes from now on, as it happens to a script. */
+  beginUndoable(): () => void {
+    const { executor, dispatcher } = this.parts();
+    const latched = this.access.spaces.map(({ shard }) => shard);
+    const batch = { latched, latchedCount: latched.length };
+    const undo = new BatchUndo(executor.ctx, Object.assign(Object.create(dispatcher.transactions.atomicBatch), batch));
+    undo.begin();
+    return () => undo.undo();
   }
 
   /** Does what the workers do between commands, and returns the bytes of all indexes. `onStep` gets the ms of each step. */
