@@ -1,62 +1,110 @@
-/** The goals of JSON: CPU time per command without sockets, and memory beside the length of the text. It has no options. */
-
+/** The goals of JSON: CPU time per command without sockets, and memory beside the length of the text. Writes bench/results/json.md. */
 import { Args } from '../../src/resp/args.ts';
 import { InProcess } from '../../test/unit/commands/in-process.ts';
+import { conditions, Printout, tableHead, tableLine } from '../support/run-options.ts';
 
 const ROUNDS = 9;
+const MESSAGES = 820_000;
 const server = new InProcess({ journalled: false });
 const { dispatcher, reply, session } = server.parts();
+const out = new Printout();
 
-/** Returns the least CPU time of a round, in µs per command. The commands take turns. */
-function micros(calls: number, ...commands: string[][]): number {
-  const all = commands.map((words) => Args.of(...words));
-  let best = Number.POSITIVE_INFINITY;
-  for (let round = 0; round < ROUNDS; round++) {
-    const before = process.threadCpuUsage();
-    for (let i = 0; i < calls; i++) {
-      reply.rewind(0);
-      dispatcher.dispatch(session, all[i % all.length]);
-    }
-    const { user, system } = process.threadCpuUsage(before);
-    best = Math.min(best, (user + system) / calls);
-    if (reply.buf[0] === '-'.charCodeAt(0)) throw new Error(reply.buf.toString('latin1', 0, reply.pos));
+/** Commands that take turns. */
+type Load = string[][];
+
+/** Returns the median CPU time of each load, in µs per command. The loads alternate. */
+function micros(calls: number, ...loads: Load[]): number[] {
+  const prepared = loads.map((load) => load.map((words) => Args.of(...words)));
+  const rounds = range(ROUNDS, () => prepared.map((commands) => timeRound(calls, commands)));
+  return loads.map((_, i) => rounds.map((round) => round[i]).sort((a, b) => a - b)[ROUNDS >> 1]);
+}
+
+function timeRound(calls: number, commands: Args[]): number {
+  const before = process.threadCpuUsage();
+  for (let i = 0; i < calls; i++) {
+    reply.rewind(0);
+    dispatcher.dispatch(session, commands[i % commands.length]);
   }
+  const { user, system } = process.threadCpuUsage(before);
+  if (reply.buf[0] === '-'.charCodeAt(0)) throw new Error(reply.buf.toString('latin1', 0, reply.pos));
   reply.rewind(0);
-  return best;
+  return (user + system) / calls;
 }
 
-function report(what: string, value: number, goal: number): void {
-  console.log(`${what.padEnd(48)} ${value.toFixed(2).padStart(6)}  goal ${goal}${value > goal ? '  MISSED' : ''}`);
+function section(title: string, note: string): void {
+  out.add('', `## ${title}`, '', note, '', tableHead(['', 'measured', 'goal', '']));
 }
 
-const range = <Item>(length: number, item: (i: number) => Item): Item[] => Array.from({ length }, (_, i) => item(i));
+function report(what: string, value: number, goal: number | null): void {
+  const verdict = goal === null ? '' : value > goal ? 'missed' : 'met';
+  out.add(tableLine([what, value.toFixed(2), goal === null ? '' : `≤ ${goal}`, verdict]));
+}
+
+function range<Item>(length: number, item: (i: number) => Item): Item[] {
+  return Array.from({ length }, (_, i) => item(i));
+}
+
 const message = (id: number) => ({ id, role: 'user', read: true, text: 'Some words of a message. '.repeat(3) });
-const small = JSON.stringify({ title: 'A chat', count: 1, messages: range(8, message) });
-server.run('SET', 'string', small);
-const get = micros(200_000, ['GET', 'string']);
-const set = micros(200_000, ['SET', 'string', small]);
-const jsonSet = micros(30_000, ['JSON.SET', 'small', '$', small]);
-console.log(`${small.length} bytes: GET ${get.toFixed(2)} µs, SET ${set.toFixed(2)} µs`);
-report('JSON.GET / GET', micros(200_000, ['JSON.GET', 'small']) / get, 1.1);
-report('JSON.SET - SET, µs', jsonSet - set, 3);
+const chat = (messages: number) => JSON.stringify({ title: 'A chat', count: 1, messages: range(messages, message) });
+const mapOf = (value: (i: number) => unknown) =>
+  JSON.stringify(Object.fromEntries(range(50_000, (i) => [`id${i}`, value(i)])));
 
-const MESSAGES = 820_000;
-const texts = {
-  small,
-  'a list of 100 MB': JSON.stringify({ count: 1, messages: range(MESSAGES, message) }),
-  'a map of messages': JSON.stringify(Object.fromEntries(range(50_000, (i) => [`id${i}`, message(i)]))),
-  'a map of numbers': JSON.stringify(Object.fromEntries(range(50_000, (i) => [`id${i}`, i]))),
-};
-for (const [key, text] of Object.entries(texts)) {
-  server.run('JSON.SET', key, '$', text);
-  report(`memory / text, ${key}`, Number(server.run('MEMORY', 'USAGE', key).slice(1)) / text.length, 1.2);
+function wholeDocuments(): void {
+  const text = chat(8);
+  const dense = JSON.stringify(range(24, (i) => ({ id: i * 7, name: `a${i}`, ok: false, v: 1.5 })));
+  const [set, jsonSet, denseSet] = micros(
+    20_000,
+    [['SET', 'string', text]],
+    [['JSON.SET', 'chat', '$', text]],
+    [['JSON.SET', 'dense', '$', dense]],
+  );
+  const [get, jsonGet, rootGet] = micros(
+    80_000,
+    [['GET', 'string']],
+    [['JSON.GET', 'chat']],
+    [['JSON.GET', 'chat', '$']],
+  );
+  section('Documents of 1 KB', `With the same bytes, GET takes ${get.toFixed(2)} µs and SET ${set.toFixed(2)} µs.`);
+  report('JSON.GET, × GET', jsonGet / get, 1.1);
+  report('JSON.GET with the path `$`, × GET', rootGet / get, 1.1);
+  report('JSON.SET of a chat with 35 members, µs more than SET', jsonSet - set, 3);
+  report('JSON.SET of 96 short members, µs more than SET', denseSet - set, 3);
 }
 
-const LARGE = 'a list of 100 MB';
-const increments = range(200, (i) => ['JSON.NUMINCRBY', LARGE, `$.messages[${(i * 7_368_787) % MESSAGES}].id`, '1']);
-report('JSON.NUMINCRBY in 100 MB, µs', micros(5000, ...increments), 20);
-report(
-  'JSON.ARRAPPEND in 100 MB, µs',
-  micros(5000, ['JSON.ARRAPPEND', LARGE, '$.messages', JSON.stringify(message(0))]),
-  20,
-);
+function memoryRatio(text: string, key = 'measured'): number {
+  server.run('JSON.SET', key, '$', text);
+  return Number(server.run('MEMORY', 'USAGE', key).slice(1)) / text.length;
+}
+
+function memory(): void {
+  section('Memory', 'MEMORY USAGE, which includes the key, divided by the length of the text.');
+  report('the worst of all chats of 1 to 32 KB', Math.max(...range(260, (i) => memoryRatio(chat(8 + i)))), 1.2);
+  report('a chat of 100 MB', memoryRatio(chat(MESSAGES), 'large'), 1.2);
+  report('100 embeddings of 1,536 numbers', memoryRatio(JSON.stringify(range(100, () => range(1536, Math.sin)))), 1.2);
+  report('an object with 50,000 messages', memoryRatio(mapOf(message)), 1.2);
+  report('an object with 50,000 numbers, 15 bytes a member', memoryRatio(mapOf((i) => i)), 1.2);
+}
+
+function changes(): void {
+  const places = range(200, (i) => `$.messages[${(i * 7_368_787) % MESSAGES}]`);
+  const item = JSON.stringify(message(0));
+  const [increment, append, get, pop] = micros(
+    3000,
+    places.map((place) => ['JSON.NUMINCRBY', 'large', `${place}.id`, '1']),
+    [['JSON.ARRAPPEND', 'large', '$.messages', item]],
+    places.map((place) => ['JSON.GET', 'large', place]),
+    [['JSON.ARRPOP', 'large', '$.messages', '0']],
+  );
+  section('In a chat of 100 MB', 'µs per command.');
+  report('JSON.NUMINCRBY at scattered places', increment, 20);
+  report('JSON.ARRAPPEND', append, 20);
+  report('JSON.GET of one message', get, null);
+  report('JSON.ARRPOP of the first message', pop, null);
+}
+
+out.add('# JSON', '', conditions(ROUNDS), '', 'The commands run in one thread, without sockets and without a journal.');
+wholeDocuments();
+memory();
+changes();
+out.add('', '[The README of the feature](../../src/features/json/README.md#goals-that-are-missed) explains the misses.');
+out.keepAs('json');

@@ -185,8 +185,8 @@ export interface CommandSpec {
   };
   /** The argument with a DUMP payload for its only key. A long one is read in steps before the command runs (CommandContext.build). */
   payloadArg?: number;
-  /** Makes `payloadArg` an argument of another format. It is called for a long one before the first step, without latches, and must not use the memory of `ks`. */
-  payloadSource?: (args: Args, ks: Keyspace) => ValueSource;
+  /** Makes `payloadArg` an argument of another format. It is called for a long one before the first step, without latches. */
+  payloadSource?: (args: Args) => ValueSource;
   /**
    * Its reply has the only copy of what it removed (LPOP) or assigned to the client (XREADGROUP). The client gets this reply even if the
    * journal cannot be written; other writes then reply with an error.

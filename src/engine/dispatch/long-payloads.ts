@@ -19,7 +19,7 @@ export function beginBuild({ ctx }: Executor, { payloadArg, spec }: Command, arg
   const shard = ctx.held[0];
   const payload = args.buf.subarray(args.starts[payloadArg], args.ends[payloadArg]);
   const ks = ctx.spaces[shard];
-  const source = spec.payloadSource?.(args, ks);
+  const source = spec.payloadSource?.(args);
   return new PayloadBuild(ks, payload, (start, end) => ctx.records.prepare(shard, start, end), source);
 }
 

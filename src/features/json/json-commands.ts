@@ -129,7 +129,7 @@ const NUMBER = [KEY, PATH, double('value')];
 const WRITES = [
   grow('json.set', -4, jsonSet, 'Sets a document, or the values at a path.', [KEY, PATH, VALUE, CONDITION], {
     payloadArg: 3,
-    payloadSource: (args, ks) => new LongValue(args, ks),
+    payloadSource: (args) => new LongValue(args),
   }),
   grow('json.mset', -4, jsonMset, 'Sets values in several documents, all or none.', [TRIPLES], {
     since: '2.6.0',

@@ -9,10 +9,11 @@ import { DamagedRdbError, type RdbReader } from '../../storage/types/rdb-reader.
 import type { RdbWriter } from '../../storage/types/rdb-writer.ts';
 import { JsonError } from './json-error.ts';
 import { TEXT, TEXT_HEADER_BYTES } from './store/blocks.ts';
+import { checkDocumentBytes } from './store/change-plan.ts';
 import { Documents, documentsOf, ENCODING, TYPE_JSON } from './store/documents.ts';
 import { atOnce, Packer } from './store/packing.ts';
 import { TextWalk } from './store/text-walk.ts';
-import { checkText } from './text/check-text.ts';
+import { checkTextInSteps } from './text/check-text.ts';
 import { bytesOf, type Text } from './text/compact-text.ts';
 import { TextBuffer } from './text/text-buffer.ts';
 
@@ -75,10 +76,14 @@ function documentWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
 function* readDocument(from: RdbReader, sink: ValueSink): Generator<void, void> {
   from.bigLength();
   if (from.length() !== MODULE_PART.string) throw new DamagedRdbError('a JSON document has no text');
-  yield* from.stringInParts((bytes) => Buffer.allocUnsafeSlow(bytes));
   let text: Text;
   try {
-    text = checkText(from.sBuf, from.sStart, from.sEnd, sink.ks.hasher);
+    yield* from.stringInParts((bytes) => {
+      // A compressed text can be 88 times as long as its payload.
+      checkDocumentBytes(bytes);
+      return Buffer.allocUnsafeSlow(bytes);
+    });
+    text = yield* checkTextInSteps({ buf: from.sBuf, start: from.sStart, end: from.sEnd }, sink.ks.hasher);
   } catch (error) {
     throw error instanceof JsonError ? new DamagedRdbError(`a JSON document is not valid: ${error.message}`) : error;
   }

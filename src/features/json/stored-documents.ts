@@ -7,7 +7,15 @@ import { JsonValue, Work } from './store/json-value.ts';
 
 /** Every command may do this much work, and more for each byte of its documents and arguments. */
 export const FREE_WORK = 2 ** 25;
-export const WORK_PER_BYTE = 32;
+const WORK_PER_BYTE = 32;
+/** The first bytes allow more, so that a filter with a few conditions can visit a million values of one digit. */
+const FIRST_BYTES = 2 ** 21;
+const WORK_PER_FIRST_BYTE = 160;
+
+/** Returns the work that a document or an argument of this length allows. */
+export function workFor(bytes: number): number {
+  return bytes * WORK_PER_BYTE + Math.min(bytes, FIRST_BYTES) * WORK_PER_FIRST_BYTE;
+}
 
 export function isDocument(ks: Keyspace, entry: number): boolean {
   return ks.typeOf(entry) === TYPE_JSON;
@@ -21,7 +29,7 @@ export function documentBytes(ks: Keyspace, entry: number): number {
 /** Returns the document with this root block, and allows more work for its size. */
 export function openRoot(ks: Keyspace, root: number, work: Work): JsonValue {
   const docs = documentsOf(ks);
-  work.left += docs.documentBytes(root) * WORK_PER_BYTE;
+  work.left += workFor(docs.documentBytes(root));
   return JsonValue.ofDocument(docs, root, work);
 }
 

@@ -47,13 +47,19 @@ export class RdbValueReader implements ValueSink {
     }
   }
 
-  /** Works like `read`, but yields after about `stepBytes` bytes. Other commands may run then, and the caller may drop what the registers name. */
+  /**
+   * Works like `read`, but yields after about `stepBytes` bytes, and after each part that works on bytes which were read before. Other commands may
+   * run then, and the caller may drop what the registers name.
+   */
   *readInSteps(rdbType: number, from: RdbReader, stepBytes: number): Generator<void, number> {
     this.root = 0;
     try {
       let stepStart = from.pos;
+      let partStart = from.pos;
       for (const _ of this.readParts(rdbType, from)) {
-        if (from.pos - stepStart < stepBytes) continue;
+        const hasRead = from.pos > partStart;
+        partStart = from.pos;
+        if (hasRead && from.pos - stepStart < stepBytes) continue;
         stepStart = from.pos;
         yield;
       }

@@ -14,7 +14,8 @@ import { allMatches } from '../path/select-values.ts';
 import { ChangePlan } from '../store/change-plan.ts';
 import { ENCODING, TYPE_JSON } from '../store/documents.ts';
 import { type JsonValue, Work } from '../store/json-value.ts';
-import { FREE_WORK, openRoot, WORK_PER_BYTE } from '../stored-documents.ts';
+import { MemoryNeed } from '../store/memory-need.ts';
+import { FREE_WORK, openRoot, workFor } from '../stored-documents.ts';
 import { type CheckedText, checkText } from '../text/check-text.ts';
 
 export const JSON_EVENT = keyEvents(EVENT_CLASS.module, [
@@ -24,7 +25,8 @@ export const JSON_EVENT = keyEvents(EVENT_CLASS.module, [
 
 export const NO_KEY_ERROR = "ERR could not perform this operation on a key that doesn't exist";
 /** The memory for an entry and for the growth of the keyspace's table. */
-export const SLACK_BYTES = 1 << 20;
+const SLACK_BYTES = 1 << 20;
+const LARGEST_TABLE_BYTES = 128 * 1024;
 
 /** Returns a handler that replies with the text of a JsonError. */
 export function replyingErrors(run: DataHandler): DataHandler {
@@ -75,7 +77,7 @@ export function wrongKind(expected: string, { kind }: JsonValue): JsonError {
 export function commandWork(ctx: CommandContext): Work {
   const { starts, ends, count } = ctx.args;
   if (ctx.isRecord) return new Work(Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY);
-  return new Work(FREE_WORK + (ends[count - 1] - starts[0]) * WORK_PER_BYTE);
+  return new Work(FREE_WORK + workFor(ends[count - 1] - starts[0]));
 }
 
 /** Returns `entry` if it is 0 or has a document. Throws WRONGTYPE otherwise. */
@@ -90,8 +92,8 @@ export function readDocument(ctx: CommandContext, arg = 1): JsonValue | null {
   return entry === 0 ? null : openRoot(ctx.ks, ctx.ks.structure(entry), commandWork(ctx));
 }
 
-export function reserveMemory(ks: Keyspace, bytes: number): void {
-  if (!ks.reserve(bytes + SLACK_BYTES)) throw new JsonError(ERR.OOM);
+export function reserveMemory(ks: Keyspace, { bytes, largestBytes }: MemoryNeed): void {
+  if (!ks.reserve(bytes + SLACK_BYTES, Math.max(largestBytes, LARGEST_TABLE_BYTES))) throw new JsonError(ERR.OOM);
 }
 
 /** Returns the matches of a path, each only once, although `$[0,0]` names one twice. */
@@ -138,7 +140,7 @@ export class DocumentChange {
   commit(event: KeyEvent): void {
     const { ctx, plan } = this;
     if (plan.isEmpty) return;
-    reserveMemory(ctx.ks, plan.bytes());
+    reserveMemory(ctx.ks, plan.addNeed(new MemoryNeed()));
     ctx.ks.setStructure(ctx.db, this.entry, plan.apply(), ENCODING.document);
     plan.cleanUp();
     ctx.signalModified(1, event);

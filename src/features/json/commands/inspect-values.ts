@@ -5,8 +5,9 @@ import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { JsonError } from '../json-error.ts';
 import type { Path } from '../path/path-syntax.ts';
 import { allMatches, firstMatch } from '../path/select-values.ts';
+import { areEqual } from '../store/compare-values.ts';
 import { ENCODING } from '../store/documents.ts';
-import { areEqual, JsonValue } from '../store/json-value.ts';
+import { JsonValue } from '../store/json-value.ts';
 import { decodeString } from '../text/compact-text.ts';
 import { formatNumber, numberOf } from '../text/exact-numbers.ts';
 import {

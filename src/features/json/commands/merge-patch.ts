@@ -5,6 +5,7 @@ import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { JsonError } from '../json-error.ts';
 import type { ChangePlan } from '../store/change-plan.ts';
+import { pairMembers } from '../store/compare-values.ts';
 import { documentsOf } from '../store/documents.ts';
 import { JsonValue } from '../store/json-value.ts';
 import { type CheckedText, checkText } from '../text/check-text.ts';
@@ -17,10 +18,9 @@ import {
   documentEntry,
   JSON_EVENT,
   pathArgument,
-  reserveMemory,
   valueArgument,
 } from './document-access.ts';
-import { documentMemory, memberText, NOT_AT_ROOT, planNewMember, setDocument } from './set-documents.ts';
+import { memberText, NOT_AT_ROOT, planNewMember, reserveDocument, setDocument } from './set-documents.ts';
 
 const EVENT = JSON_EVENT['json.merge'];
 
@@ -31,7 +31,7 @@ export function jsonMerge(ctx: CommandContext, args: Args, reply: ReplyWriter): 
   if (entry === 0) {
     if (path.segments.length > 0) throw new JsonError(NOT_AT_ROOT);
     const document = withoutNulls(JsonValue.ofText(documentsOf(ctx.ks), text, commandWork(ctx)));
-    reserveMemory(ctx.ks, documentMemory(ctx.ks, document));
+    reserveDocument(ctx, 1, document);
     setDocument(ctx, 1, 0, document);
     ctx.signalModified(1, EVENT);
     return reply.ok();
@@ -54,8 +54,7 @@ export function jsonMerge(ctx: CommandContext, args: Args, reply: ReplyWriter): 
 function planMerge(plan: ChangePlan, target: JsonValue, patch: JsonValue, added: Set<string> | null): void {
   if (patch.isNull && target.depth > 0) return plan.remove(target);
   if (!patch.isObject || !target.isObject) return plan.replace(target, withoutNulls(patch));
-  patch.each((member) => {
-    const old = target.member(member.name);
+  pairMembers(patch, target, (member, old) => {
     if (old !== null) return planMerge(plan, old, member, added);
     if (member.isNull || (added !== null && !isFirstAddition(added, target, member))) return;
     plan.append(target, memberText(member.name, withoutNulls(member)));

@@ -16,8 +16,9 @@ import { TEXT } from '../store/blocks.ts';
 import { type ChangePlan, checkDocumentBytes } from '../store/change-plan.ts';
 import { documentsOf, ENCODING, TYPE_JSON } from '../store/documents.ts';
 import type { JsonValue } from '../store/json-value.ts';
-import { atOnce, Packer, packedBytes } from '../store/packing.ts';
-import { type CheckedText, checkText } from '../text/check-text.ts';
+import { MemoryNeed } from '../store/memory-need.ts';
+import { atOnce, Packer } from '../store/packing.ts';
+import { type CheckedText, checkTextInSteps } from '../text/check-text.ts';
 import { COLON, type Text } from '../text/compact-text.ts';
 import { TextBuffer } from '../text/text-buffer.ts';
 import {
@@ -34,32 +35,35 @@ export const NOT_AT_ROOT = 'ERR new objects must be created at the root';
 
 type Condition = 'nx' | 'xx' | null;
 
-/** The long value of a JSON.SET. It is checked without a latch, and a whole document is also built in steps before the command runs. */
+/** The long value of a JSON.SET. It is checked in steps before the command runs, and a whole document is also built then. */
 export class LongValue implements ValueSource {
   readonly type = TYPE_JSON;
   private readonly isDocument: boolean;
-  private readonly checked: CheckedText | JsonError;
+  private readonly argument: Text;
+  /** It is null until `build` has checked the argument. */
+  private checked: CheckedText | JsonError | null = null;
 
-  constructor(args: Args, ks: Keyspace) {
+  constructor(args: Args) {
     this.isDocument = args.length(2) === 1 && '$.'.includes(args.text(2));
+    this.argument = { buf: args.buf, start: args.starts[3], end: args.ends[3] };
+  }
+
+  /** Call it after `build` has ended. Throws the error of the check. */
+  text(): CheckedText {
+    if (this.checked instanceof JsonError) throw this.checked;
+    return this.checked!;
+  }
+
+  *build(sink: ValueSink): Generator<void, void> {
     try {
-      const text = checkText(args.buf, args.starts[3], args.ends[3], ks.hasher);
-      checkDocumentBytes(text.end - text.start);
-      this.checked = text;
+      this.checked = yield* checkTextInSteps(this.argument, sink.ks.hasher);
+      checkDocumentBytes(this.checked.end - this.checked.start);
     } catch (error) {
       if (!(error instanceof JsonError)) throw error;
       this.checked = error;
+      return;
     }
-  }
-
-  /** Throws the error of the check. */
-  text(): CheckedText {
-    if (this.checked instanceof JsonError) throw this.checked;
-    return this.checked;
-  }
-
-  build(sink: ValueSink): Iterable<void> {
-    return this.isDocument && !(this.checked instanceof JsonError) ? buildDocument(this.checked, sink) : [];
+    if (this.isDocument) yield* buildDocument(this.checked, sink);
   }
 }
 
@@ -71,7 +75,7 @@ export function jsonSet(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   if (path.segments.length === 0) {
     if (condition === (entry === 0 ? 'xx' : 'nx')) return reply.null();
     if (ctx.build === null) {
-      reserveMemory(ctx.ks, documentMemory(ctx.ks, text));
+      reserveDocument(ctx, 1, text);
       setDocument(ctx, 1, entry, text);
     } else {
       if (ctx.build.take() !== READ.ok) throw new JsonError(ERR.OOM);
@@ -124,10 +128,13 @@ export function memberText(name: Text, value: CheckedText): CheckedText {
   return { buf: out.buf, start: 0, end: out.end, depth: value.depth };
 }
 
-/** Returns the memory to reserve for a new document. Throws JsonError if it is too long. */
-export function documentMemory(ks: Keyspace, { start, end, depth }: CheckedText): number {
-  checkDocumentBytes(end - start);
-  return packedBytes(documentsOf(ks), end - start, depth);
+/** Reserves memory for a new document of key argument `arg`, in the shard of `ctx.ks`. Throws JsonError. */
+export function reserveDocument(ctx: CommandContext, arg: number, text: Text): void {
+  checkDocumentBytes(text.end - text.start);
+  const need = new MemoryNeed();
+  need.add(ctx.args.length(arg));
+  need.addText(documentsOf(ctx.ks), text);
+  reserveMemory(ctx.ks, need);
 }
 
 /** Returns the root of a new document, for which memory is reserved. */

@@ -9,9 +9,9 @@ import { JsonError } from '../json-error.ts';
 import { ChangePlan } from '../store/change-plan.ts';
 import { ENCODING, TYPE_JSON } from '../store/documents.ts';
 import type { Work } from '../store/json-value.ts';
+import { MemoryNeed } from '../store/memory-need.ts';
 import { openRoot } from '../stored-documents.ts';
-import type { CheckedText } from '../text/check-text.ts';
-import { MAX_DEPTH } from '../text/compact-text.ts';
+import type { Text } from '../text/compact-text.ts';
 import {
   commandWork,
   documentEntry,
@@ -20,7 +20,7 @@ import {
   reserveMemory,
   valueArgument,
 } from './document-access.ts';
-import { createDocument, documentMemory, linkDocument, NOT_AT_ROOT, planSet } from './set-documents.ts';
+import { createDocument, linkDocument, NOT_AT_ROOT, planSet, reserveDocument } from './set-documents.ts';
 
 /** Each change has objects in the JavaScript heap until the command ends. */
 const MAX_CHANGES = 100_000;
@@ -88,9 +88,9 @@ function changesByKey(ctx: CommandContext, args: Args): KeyChange[] {
 
 function prepare(ctx: CommandContext, change: KeyChange, work: Work): void {
   const ks = ctx.space(change.args[0]);
-  const useDocument = (text: CheckedText): void => {
+  const useDocument = (text: Text): void => {
     dropRoot(ctx, change);
-    reserveMemory(ks, documentMemory(ks, text));
+    reserveDocument(ctx, change.args[0], text);
     change.root = createDocument(ks, text);
   };
   for (const arg of change.args) {
@@ -101,14 +101,13 @@ function prepare(ctx: CommandContext, change: KeyChange, work: Work): void {
       continue;
     }
     if (change.root === 0 && change.entry === 0) throw new JsonError(NOT_AT_ROOT);
-    if (change.root === 0 && change.args.length > 1)
-      useDocument({ ...openRoot(ks, ks.structure(change.entry), work).copy(), depth: MAX_DEPTH });
+    if (change.root === 0 && change.args.length > 1) useDocument(openRoot(ks, ks.structure(change.entry), work).copy());
     const root = change.root === 0 ? ks.structure(change.entry) : change.root;
     const plan = new ChangePlan(ks, root);
     planSet(plan, openRoot(ks, root, work), path, text, null);
     if (change.root === 0) change.plan = plan;
     else {
-      reserveMemory(ks, plan.bytes());
+      reserveMemory(ks, plan.addNeed(new MemoryNeed()));
       change.root = plan.apply();
       plan.cleanUp();
     }
@@ -121,10 +120,13 @@ function dropRoot(ctx: CommandContext, change: KeyChange): void {
 }
 
 function reserveAll(ctx: CommandContext, changes: readonly KeyChange[]): void {
-  const bytes = new Float64Array(ctx.shards);
-  for (const { args, plan } of changes)
-    bytes[ctx.shardOfArg[args[0]]] += plan?.bytes() ?? ctx.args.length(args[0]) + ENTRY_BYTES;
-  for (let i = 0; i < ctx.heldCount; i++) reserveMemory(ctx.spaceOf(ctx.held[i]), bytes[ctx.held[i]]);
+  const needs = Array.from({ length: ctx.shards }, () => new MemoryNeed());
+  for (const { args, plan } of changes) {
+    const need = needs[ctx.shardOfArg[args[0]]];
+    if (plan === null) need.add(ctx.args.length(args[0]) + ENTRY_BYTES);
+    else plan.addNeed(need);
+  }
+  for (let i = 0; i < ctx.heldCount; i++) reserveMemory(ctx.spaceOf(ctx.held[i]), needs[ctx.held[i]]);
 }
 
 /** Records a JSON.MSET of the shard's own keys (rule "closed records"). */

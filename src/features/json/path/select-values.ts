@@ -1,7 +1,8 @@
 /** Evaluates paths as RFC 9535 says. It needs no command, so an index can use it on a stored document, too. */
 import { JsonError } from '../json-error.ts';
-import { areEqual, JsonValue, type Visitor, WORK_PER_VALUE } from '../store/json-value.ts';
-import { numberOf } from '../text/exact-numbers.ts';
+import { areEqual } from '../store/compare-values.ts';
+import { JsonValue, type Visitor, WORK_PER_VALUE } from '../store/json-value.ts';
+import { comparableNumber } from '../text/exact-numbers.ts';
 import type { Comparison, Operand, Query, Segment, Selector, Test } from './path-syntax.ts';
 import { matchesPattern } from './patterns.ts';
 
@@ -128,5 +129,5 @@ function compare(a: JsonValue | null, comparison: Comparison, b: JsonValue | nul
 function isLess(a: JsonValue, b: JsonValue): boolean {
   if (!a.isNumber || !b.isNumber) return a.isString && b.isString && a.string().compare(b.string()) < 0;
   a.place.work.spend(a.end - a.start + b.end - b.start + WORK_PER_VALUE);
-  return numberOf(a) < numberOf(b);
+  return comparableNumber(a) < comparableNumber(b);
 }

@@ -1,5 +1,5 @@
 /**
- * The changes of one command in one document. They are first collected, which changes nothing and may throw; then the caller reserves `bytes()`;
+ * The changes of one command in one document. They are first collected, which changes nothing and may throw; then the caller reserves what `addNeed` says;
  * then `apply` rewrites each affected text block once (rule "nothing fails under a latch").
  *
  * All changes refer to the document as it was. One that lies inside a value which is replaced or removed has no effect.
@@ -23,7 +23,8 @@ import { TextBuffer } from '../text/text-buffer.ts';
 import { NODE, nodesInText, REFERENCE_BYTES, TEXT } from './blocks.ts';
 import { type Documents, documentsOf, ENCODING, type Piece, TYPE_JSON } from './documents.ts';
 import { ByteCount, type JsonValue, type Place } from './json-value.ts';
-import { atOnce, Packer, packedBytes } from './packing.ts';
+import { type MemoryNeed, maxPieces } from './memory-need.ts';
+import { atOnce, Packer } from './packing.ts';
 import { TextWalk } from './text-walk.ts';
 
 /** The longest text of a document. It must fit into one string of an RDB file, and into one RESTORE. */
@@ -57,6 +58,31 @@ export function checkDocumentBytes(bytes: number): void {
 /** The text of one block while it is rewritten. */
 const rewritten = new TextBuffer(0);
 const KEPT_BYTES = 64 * 1024;
+
+function freeLongText(): void {
+  if (rewritten.buf.length > KEPT_BYTES) rewritten.buf = NO_TEXT.buf;
+}
+
+/** Writes the new text of a block into `rewritten`, and calls `onEdit` for each edit that has an effect. */
+function writeEdited({ place, edits }: BlockEdits, onEdit: (edit: Edit) => void): void {
+  const { buf } = place;
+  let copied = place.start;
+  rewritten.end = 0;
+  for (const edit of edits.sort((a, b) => a.start - b.start || b.end - a.end)) {
+    const { kind, start, end, text } = edit;
+    if (start < copied) continue;
+    onEdit(edit);
+    rewritten.raw(buf, copied, start);
+    copied = end;
+    if (kind === 'append' && rewritten.last !== OPEN_ARRAY && rewritten.last !== OPEN_OBJECT) rewritten.byte(COMMA);
+    rewritten.add(text);
+    if (kind === 'insert') rewritten.byte(COMMA);
+    if (kind !== 'remove') continue;
+    if (buf[end] === COMMA) copied++;
+    else if (rewritten.last === COMMA) rewritten.end--;
+  }
+  rewritten.raw(buf, copied, place.end);
+}
 
 export class ChangePlan {
   private readonly ks: Keyspace;
@@ -136,21 +162,25 @@ export class ChangePlan {
     block.addedBytes += bytes;
   }
 
-  /** Returns an upper bound of the memory that `apply` allocates. */
-  bytes(): number {
+  /** Adds the memory that `apply` allocates to `need`, and returns that. */
+  addNeed(need: MemoryNeed): MemoryNeed {
     const { docs } = this;
-    let bytes = 0;
     for (const [node, pieces] of this.nodes) {
       let newPieces = 0;
-      for (const { place, addedBytes } of pieces.values()) {
-        const length = place.end - place.start + addedBytes;
-        bytes += packedBytes(docs, length, MAX_DEPTH);
-        if (length > docs.pieceBytes) newPieces += 4 * Math.ceil(length / docs.pieceBytes);
+      for (const block of pieces.values()) {
+        const bytes = block.place.end - block.place.start + block.addedBytes;
+        if (bytes <= docs.pieceBytes) need.addPiece(bytes);
+        else {
+          writeEdited(block, () => {});
+          need.addText(docs, rewritten);
+          newPieces += maxPieces(docs, rewritten.end);
+        }
       }
-      if (node !== 0) bytes += docs.directoryGrowthBytes(node, newPieces);
-      if (this.isObject(node)) bytes += docs.names.growthBytes(node, this.namesAtMost(node, pieces));
+      if (node !== 0) need.add(docs.directoryGrowthBytes(node, newPieces));
+      if (this.isObject(node)) need.add(docs.names.growthBytes(node, this.namesAtMost(node, pieces)));
     }
-    return bytes;
+    freeLongText();
+    return need;
   }
 
   private isObject(node: number): boolean {
@@ -174,7 +204,7 @@ export class ChangePlan {
       if (node === 0) this.rewriteRoot(pieces.get(0)!);
       else this.rewriteNode(node, pieces);
     }
-    if (rewritten.buf.length > KEPT_BYTES) rewritten.buf = NO_TEXT.buf;
+    freeLongText();
     for (const node of this.dropped) this.documentBytes -= this.textBytesOf(node) - REFERENCE_BYTES;
     docs.setWord(this.root, TEXT.documentBytes, this.documentBytes);
     return this.root;
@@ -262,26 +292,14 @@ export class ChangePlan {
   }
 
   /** Writes the new text of a block into `rewritten`, and returns its number of references. `onElements` gets what the node gains and loses. */
-  private splice({ place, edits }: BlockEdits, onElements: (text: Text, sign: number) => void): number {
+  private splice(block: BlockEdits, onElements: (text: Text, sign: number) => void): number {
+    const { place } = block;
     const { buf } = place;
     let references = this.docs.word(place.block, TEXT.references);
-    let copied = place.start;
-    rewritten.end = 0;
-    for (const edit of edits.sort((a, b) => a.start - b.start || b.end - a.end)) {
-      const { kind, start, end, text } = edit;
-      if (start < copied) continue;
-      rewritten.raw(buf, copied, start);
-      copied = end;
+    writeEdited(block, ({ kind, start, end, text, isOfNode }) => {
       if (references > 0) references -= this.dropReferences({ buf, start, end });
-      if (edit.isOfNode) onElements(kind === 'remove' ? { buf, start, end } : text, kind === 'remove' ? -1 : 1);
-      if (kind === 'append' && rewritten.last !== OPEN_ARRAY && rewritten.last !== OPEN_OBJECT) rewritten.byte(COMMA);
-      rewritten.add(text);
-      if (kind === 'insert') rewritten.byte(COMMA);
-      if (kind !== 'remove') continue;
-      if (buf[end] === COMMA) copied++;
-      else if (rewritten.last === COMMA) rewritten.end--;
-    }
-    rewritten.raw(buf, copied, place.end);
+      if (isOfNode) onElements(kind === 'remove' ? { buf, start, end } : text, kind === 'remove' ? -1 : 1);
+    });
     this.documentBytes += rewritten.end - (place.end - place.start);
     return references;
   }

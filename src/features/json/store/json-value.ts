@@ -16,7 +16,7 @@ import {
   skipValue,
   type Text,
 } from '../text/compact-text.ts';
-import { numberOf } from '../text/exact-numbers.ts';
+import { isInteger } from '../text/exact-numbers.ts';
 import { TextBuffer, type TextSink } from '../text/text-buffer.ts';
 import { ENTRY, NODE, nextReference, nodesInText, REFERENCE, REFERENCE_BYTES, referenceAt, TEXT } from './blocks.ts';
 import type { Documents } from './documents.ts';
@@ -41,10 +41,15 @@ export class Work {
     this.heapBytesLeft = heapBytes;
   }
 
-  /** Counts heap memory that lasts until the command ends (rule "reserve before the heap grows"). Throws JsonError if the limit is passed. */
+  /** Counts heap memory that the command keeps (rule "reserve before the heap grows"). Throws JsonError if the limit is passed. */
   hold(bytes: number): void {
     this.heapBytesLeft -= bytes;
     if (this.heapBytesLeft < 0) throw new JsonError('OOM the values need more memory than the heap limit allows');
+  }
+
+  /** Takes back a `hold` whose memory is garbage now. */
+  release(bytes: number): void {
+    this.heapBytesLeft += bytes;
   }
 
   /** Throws JsonError if the limit is passed. */
@@ -82,6 +87,7 @@ export class JsonValue implements Text {
   /** The node that has its contents, or 0 if they are buf[start, end). */
   readonly node: number;
   private isHeld = false;
+  private knownLength = -1;
 
   constructor(place: Place, entryStart: number, start: number, end: number, parent: JsonValue | null) {
     this.place = place;
@@ -142,7 +148,7 @@ export class JsonValue implements Text {
   }
 
   get kind(): JsonKind {
-    if (this.isNumber) return typeof numberOf(this) === 'bigint' ? 'integer' : 'number';
+    if (this.isNumber) return isInteger(this) ? 'integer' : 'number';
     if (this.isObject) return 'object';
     if (this.isArray) return 'array';
     if (this.isString) return 'string';
@@ -162,6 +168,11 @@ export class JsonValue implements Text {
   /** Returns the number of elements or members, or the UTF-8 bytes of a string. */
   length(): number {
     if (this.node !== 0) return this.place.docs.elements(this.node);
+    if (this.knownLength < 0) this.knownLength = this.countInText();
+    return this.knownLength;
+  }
+
+  private countInText(): number {
     const { buf, end } = this;
     this.place.work.spend(end - this.start);
     if (this.isString) return decodedLength(buf, this.start + 1, end - 1);
@@ -297,24 +308,4 @@ export class ByteCount implements TextSink {
   byte(): void {
     this.bytes++;
   }
-}
-
-/** Returns true if two values are equal. The order of members does not matter, and 1 equals 1.0 unless `isExact`. */
-export function areEqual(a: JsonValue, b: JsonValue, isExact = false): boolean {
-  if (a.isNumber && b.isNumber) {
-    a.place.work.spend(a.end - a.start + b.end - b.start + WORK_PER_VALUE);
-    const [x, y] = [numberOf(a), numberOf(b)];
-    return isExact ? x === y : x <= y && x >= y;
-  }
-  if (a.opener !== b.opener) return false;
-  if (a.isString && a.node === 0 && b.node === 0)
-    return a.end - a.start === b.end - b.start && equalBytes(a.buf, a.start, b.buf, b.start, a.end - a.start);
-  if (!a.isString && !a.isArray && !a.isObject) return true;
-  if (a.length() !== b.length()) return false;
-  if (a.isString) return a.string().equals(b.string());
-  let index = 0;
-  return !a.each((one) => {
-    const other = a.isArray ? b.element(index++) : b.member(one.name);
-    return other === null || !areEqual(one, other, isExact);
-  });
 }

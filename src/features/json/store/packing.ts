@@ -19,17 +19,8 @@ import { TextBuffer } from '../text/text-buffer.ts';
 import { NODE, nodesInText, REFERENCE_BYTES, TEXT, writeReference } from './blocks.ts';
 import type { Documents, Piece } from './documents.ts';
 
-/** A long value costs a node, a directory and a piece for each of its levels, and a name costs a slot in each size of a growing table. */
+/** The memory for a new node, and for the header of a piece. */
 const BYTES_PER_LEVEL = 256;
-const BYTES_PER_NAME = 56;
-const SHORTEST_MEMBER_BYTES = 5;
-
-/** Returns an upper bound of what packing a text of this length allocates, if it has at most `depth` levels. */
-export function packedBytes(docs: Documents, bytes: number, depth: number): number {
-  if (bytes <= docs.pieceBytes) return bytes + BYTES_PER_LEVEL;
-  const nodes = Math.ceil(bytes / docs.pieceBytes) * (depth + 3);
-  return bytes + Math.ceil(bytes / SHORTEST_MEMBER_BYTES) * BYTES_PER_NAME + nodes * BYTES_PER_LEVEL;
-}
 
 /** Runs steps to their end, and returns their result. */
 export function atOnce<Result>(steps: Generator<void, Result>): Result {

@@ -22,53 +22,113 @@ const MAX_NUMBER_BYTES = 4096;
 /** A number without an exponent that is no longer than this is finite. */
 const FINITE_DIGITS = 308;
 const END = -1;
+/** The upper five bits of the code units 0xd800 to 0xdfff. */
+const SURROGATES = 0x1b;
+const TOP_BITS = 0x80808080 | 0;
+const BYTES_PER_STEP = 32 * 1024;
+/** The value of `firstMembers` for an array. */
+const ARRAY = -1;
 
-/** For each member of the open objects: its offset in the result, and a cheap hash of its name. */
-let memberStarts = new Int32Array(KEPT_MEMBERS);
-let memberMarks = new Int32Array(KEPT_MEMBERS);
+/** The arrays and objects that have begun and not ended. */
+class OpenValues {
+  /** For each level: the index of its first member or ARRAY, and the number of rewritten escapes before it. */
+  readonly firstMembers = new Int32Array(MAX_DEPTH);
+  readonly escapes = new Int32Array(MAX_DEPTH);
+  /** For each member: its offset in the result, and a cheap hash of its name. */
+  starts = new Int32Array(KEPT_MEMBERS);
+  marks = new Int32Array(KEPT_MEMBERS);
 
-/** Returns the compact form of buf[start, end), which may be these very bytes. Throws JsonError with the line and column of a mistake. */
-export function checkText(buf: Buffer, start: number, end: number, hasher: HalfSipHash): CheckedText {
-  try {
-    return new TextCheck(buf, start, end, hasher).run();
-  } finally {
-    if (memberStarts.length > KEPT_MEMBERS) resizeMembers(KEPT_MEMBERS);
+  growMembers(): void {
+    const { starts, marks } = this;
+    this.starts = new Int32Array(2 * starts.length);
+    this.marks = new Int32Array(2 * starts.length);
+    this.starts.set(starts);
+    this.marks.set(marks);
   }
 }
 
-function resizeMembers(capacity: number): void {
-  const [starts, marks] = [memberStarts.subarray(0, capacity), memberMarks.subarray(0, capacity)];
-  memberStarts = new Int32Array(capacity);
-  memberMarks = new Int32Array(capacity);
-  memberStarts.set(starts);
-  memberMarks.set(marks);
+let reused: OpenValues | null = null;
+
+/** Returns the compact form of buf[start, end), which may be these very bytes. Throws JsonError with the line and column of a mistake. */
+export function checkText(buf: Buffer, start: number, end: number, hasher: HalfSipHash): CheckedText {
+  reused ??= new OpenValues();
+  try {
+    const check = new TextCheck(buf, start, end, hasher, reused);
+    check.step(end - start);
+    return check.result();
+  } finally {
+    if (reused.starts.length > KEPT_MEMBERS) reused = null;
+  }
+}
+
+/** Works like `checkText`, but yields between values after about 32 KiB. The bytes must not change meanwhile. */
+export function* checkTextInSteps({ buf, start, end }: Text, hasher: HalfSipHash): Generator<void, CheckedText> {
+  if (end - start <= BYTES_PER_STEP) return checkText(buf, start, end, hasher);
+  const check = new TextCheck(buf, start, end, hasher, new OpenValues());
+  while (check.step(BYTES_PER_STEP)) yield;
+  return check.result();
 }
 
 /** Each method that reads takes the offset of its first byte, and returns the offset behind its last. */
 class TextCheck {
   private readonly buf: Buffer;
+  private readonly view: DataView;
+  private readonly open: OpenValues;
   private readonly start: number;
   private readonly end: number;
   private readonly hasher: HalfSipHash;
   /** The result so far is `out`, followed by the input from `copied` on. It is null until the two differ. */
   private out: TextBuffer | null = null;
   private copied: number;
+  /** Where the next step begins, and the number of open values there. */
+  private at: number;
+  private level = 0;
   private members = 0;
   private depth = 0;
   private isAscii = true;
   private escapes = 0;
 
-  constructor(buf: Buffer, start: number, end: number, hasher: HalfSipHash) {
+  constructor(buf: Buffer, start: number, end: number, hasher: HalfSipHash, open: OpenValues) {
     this.buf = buf;
-    this.start = this.copied = start;
+    this.view = new DataView(buf.buffer, buf.byteOffset, buf.length);
+    this.open = open;
+    this.start = this.copied = this.at = start;
     this.end = end;
     this.hasher = hasher;
   }
 
-  run(): CheckedText {
+  /** Checks values until it has passed `bytes` bytes. Returns true if there are more. */
+  step(bytes: number): boolean {
+    const { firstMembers } = this.open;
+    const limit = this.at + bytes;
+    let { at, level } = this;
+    while (at <= limit) {
+      if (level > 0 && firstMembers[level - 1] !== ARRAY) at = this.name(this.space(at));
+      at = this.space(at);
+      const first = this.peek(at);
+      if (first === 34) at = this.string(at + 1);
+      else if ((first | 32) !== 123) at = this.scalar(at, first);
+      else {
+        this.begin(at, level, first);
+        at = this.space(at + 1);
+        if (this.peek(at) !== first + 2) {
+          level++;
+          continue;
+        }
+        at++;
+      }
+      for (at = this.space(at); level > 0 && this.peek(at) !== 44; at = this.space(at + 1)) this.close(at, --level);
+      if (level === 0) break;
+      at++;
+    }
+    this.at = at;
+    this.level = level;
+    return level > 0;
+  }
+
+  result(): CheckedText {
     const { buf, start, end } = this;
-    const at = this.space(this.value(this.space(start), 0));
-    if (at < end) this.fail('trailing characters', at);
+    if (this.at < end) this.fail('trailing characters', this.at);
     if (!this.isAscii && !isUtf8(buf.subarray(start, end))) throw new JsonError('ERR the JSON is not valid UTF-8');
     if (this.out === null) return { buf, start, end, depth: this.depth };
     const out = this.replace(end, end);
@@ -98,19 +158,11 @@ class TextCheck {
     return at;
   }
 
-  private value(at: number, depth: number): number {
-    const byte = this.peek(at);
-    if (byte === 34) return this.string(at);
-    if (byte === 45 || (byte >= 48 && byte <= 57)) return this.number(at);
-    if (byte === 116) return this.word(at, 'true');
-    if (byte === 102) return this.word(at, 'false');
-    if (byte === 110) return this.word(at, 'null');
-    if (byte !== 91 && byte !== 123) this.fail('expected value', at);
-    if (depth === MAX_DEPTH) this.fail('recursion limit exceeded', at);
-    if (depth >= this.depth) this.depth = depth + 1;
-    at = this.space(at + 1);
-    if (this.peek(at) === byte + 2) return at + 1;
-    return byte === 91 ? this.elements(at, depth + 1) : this.object(at, depth + 1);
+  private scalar(at: number, first: number): number {
+    if (first === 45 || (first >= 48 && first <= 57)) return this.number(at);
+    if (first === 116) return this.word(at, 'true');
+    if (first === 102) return this.word(at, 'false');
+    return first === 110 ? this.word(at, 'null') : this.fail('expected value', at);
   }
 
   private word(at: number, word: string): number {
@@ -119,49 +171,46 @@ class TextCheck {
     return at + word.length;
   }
 
-  private elements(at: number, depth: number): number {
-    for (;;) {
-      at = this.space(this.value(at, depth));
-      const byte = this.peek(at);
-      if (byte === 93) return at + 1;
-      if (byte !== 44) this.fail('expected `,` or `]`', at);
-      at = this.space(at + 1);
-    }
+  /** Notes that an array or object begins at `at`. */
+  private begin(at: number, level: number, opener: number): void {
+    if (level === MAX_DEPTH) this.fail('recursion limit exceeded', at);
+    if (level >= this.depth) this.depth = level + 1;
+    this.open.firstMembers[level] = opener === 91 ? ARRAY : this.members;
+    this.open.escapes[level] = this.escapes;
   }
 
-  private object(at: number, depth: number): number {
-    const first = this.members;
-    const { escapes } = this;
-    for (;;) {
-      at = this.space(this.name(at));
-      if (this.peek(at) !== 58) this.fail('expected `:`', at);
-      at = this.space(this.value(this.space(at + 1), depth));
-      const byte = this.peek(at);
-      if (byte === 125) break;
-      if (byte !== 44) this.fail('expected `,` or `}`', at);
-      at = this.space(at + 1);
+  /** Checks that the array or object of this level ends at `at`. */
+  private close(at: number, level: number): void {
+    const first = this.open.firstMembers[level];
+    if (first === ARRAY) {
+      if (this.peek(at) !== 93) this.fail('expected `,` or `]`', at);
+      return;
     }
+    if (this.peek(at) !== 125) this.fail('expected `,` or `}`', at);
     // Marks are made from the input, in which equal names may have different spellings.
-    if (this.escapes !== escapes || this.mayHaveEqualNames(first)) this.dropEqualNames(first, at);
+    if (this.escapes !== this.open.escapes[level] || this.mayHaveEqualNames(first)) this.dropEqualNames(first, at);
     this.members = first;
-    return at + 1;
   }
 
+  /** Reads the name of a member, and its colon. */
   private name(start: number): number {
+    const { buf, open } = this;
     if (this.peek(start) !== 34) this.fail('key must be a string', start);
     const member = this.members++;
-    if (member === memberStarts.length) resizeMembers(member * 2);
-    memberStarts[member] = start - this.copied + (this.out === null ? 0 : this.out.end);
-    const end = this.string(start);
+    if (member === open.starts.length) open.growMembers();
+    open.starts[member] = start - this.copied + (this.out === null ? 0 : this.out.end);
+    let end = this.string(start + 1);
     let mark = 0;
-    for (let at = start + 1; at < end - 1; at++) mark = (Math.imul(mark, 31) + this.buf[at]) | 0;
-    memberMarks[member] = mark;
-    return end;
+    for (let at = start + 1; at < end - 1; at++) mark = (Math.imul(mark, 31) + buf[at]) | 0;
+    open.marks[member] = mark;
+    end = this.space(end);
+    if (this.peek(end) !== 58) this.fail('expected `:`', end);
+    return end + 1;
   }
 
   private mayHaveEqualNames(first: number): boolean {
     const { members } = this;
-    const marks = memberMarks;
+    const { marks } = this.open;
     if (members - first > FEW_MEMBERS) return true;
     // Each mark sets one bit, and only a mark whose bit is set already is compared with the others.
     let seen = 0;
@@ -174,25 +223,36 @@ class TextCheck {
   }
 
   private dropEqualNames(first: number, closer: number): void {
-    const starts = memberStarts.subarray(first, this.members);
+    const starts = this.open.starts.subarray(first, this.members);
     const text = this.out === null ? this.buf.subarray(this.start, closer) : this.replace(closer, closer).buf;
     const kept = keptMembers(text, starts, this.hasher);
     if (kept !== null) keepMembers(this.replace(closer, closer), starts, kept);
   }
 
+  /** Reads the rest of a string, whose inside begins at `at`. */
   private string(at: number): number {
-    const { buf, end } = this;
+    const { buf, view, end } = this;
     let bits = 0;
-    for (at++; at < end; at++) {
+    while (at < end) {
+      if (at + 4 <= end) {
+        const word = view.getInt32(at, true);
+        bits |= word;
+        // The lowest bit of `special` lies in the first byte that is a control character, a quote or a backslash.
+        const special = (((word ^ 0x02020202) - 0x21212121) | ((word ^ 0x5c5c5c5c) - 0x01010101)) & ~word & TOP_BITS;
+        if (special === 0) {
+          at += 4;
+          continue;
+        }
+        at += (31 - Math.clz32(special & -special)) >> 3;
+      }
       const byte = buf[at];
       bits |= byte;
-      if (byte > 34 && byte !== 92) continue;
       if (byte === 34) {
-        if (bits > 127) this.isAscii = false;
+        if ((bits & TOP_BITS) !== 0) this.isAscii = false;
         return at + 1;
       }
-      if (byte === 92) at = this.escape(at) - 1;
-      else if (byte < 32) this.fail('control character (\\u0000-\\u001F) found while parsing a string', at);
+      if (byte < 32) this.fail('control character (\\u0000-\\u001F) found while parsing a string', at);
+      at = byte === 92 ? this.escape(at) : at + 1;
     }
     this.fail('', end);
   }
@@ -208,24 +268,32 @@ class TextCheck {
     return at + 2;
   }
 
+  /** Python writes every character outside ASCII like this, so it makes no string. */
   private unicodeEscape(start: number): number {
     let end = start + 6;
-    let character = this.codeUnit(start);
-    if (!character.isWellFormed() && this.peek(end) === 92 && this.peek(end + 1) === 117) {
-      character += this.codeUnit(end);
-      end += 6;
+    let code = this.codeUnit(start);
+    if (code >> 11 === SURROGATES) {
+      const hasSecond = this.peek(end) === 92 && this.peek(end + 1) === 117;
+      const low = hasSecond ? this.codeUnit(end) : 0;
+      if (hasSecond) end += 6;
+      if (code >= 0xdc00 || low < 0xdc00 || low > 0xdfff) this.fail('lone surrogate in hex escape', end - 1);
+      code = 0x10000 + ((code - 0xd800) << 10) + (low - 0xdc00);
     }
-    if (!character.isWellFormed()) this.fail('lone surrogate in hex escape', end - 1);
-    const spelling = encodeString(character);
     this.escapes++;
-    this.replace(start, end).raw(spelling, 1, spelling.length - 1);
+    writeCharacter(this.replace(start, end), code);
     return end;
   }
 
-  private codeUnit(at: number): string {
-    const digits = this.buf.toString('latin1', at + 2, Math.min(at + 6, this.end));
-    if (!/^[0-9a-f]{4}$/i.test(digits)) this.fail('invalid escape', at + 5);
-    return String.fromCharCode(Number.parseInt(digits, 16));
+  private codeUnit(start: number): number {
+    let code = 0;
+    for (let at = start + 2; at < start + 6; at++) {
+      const byte = this.peek(at);
+      const letter = byte | 32;
+      if (byte >= 48 && byte <= 57) code = code * 16 + byte - 48;
+      else if (letter >= 97 && letter <= 102) code = code * 16 + letter - 87;
+      else this.fail('invalid escape', start + 5);
+    }
+    return code;
   }
 
   private number(start: number): number {
@@ -260,4 +328,18 @@ class TextCheck {
     const text = at >= this.end ? 'EOF while parsing a value' : what;
     throw new JsonError(`ERR ${text} at line ${line} column ${last + 1 - lineStart}`);
   }
+}
+
+/** The compact spellings of the ASCII characters that have been needed, with quotes. */
+const spellings: Buffer[] = [];
+
+/** Writes the compact spelling of a code point. */
+function writeCharacter(out: TextBuffer, code: number): void {
+  if (code < 0x80) {
+    spellings[code] ??= encodeString(String.fromCharCode(code));
+    return out.raw(spellings[code], 1, spellings[code].length - 1);
+  }
+  const following = code < 0x800 ? 1 : code < 0x10000 ? 2 : 3;
+  out.byte(((0xff80 >> following) & 0xff) | (code >> (6 * following)));
+  for (let shift = 6 * (following - 1); shift >= 0; shift -= 6) out.byte(0x80 | ((code >> shift) & 0x3f));
 }

@@ -5,10 +5,37 @@ import type { Text } from './compact-text.ts';
 export type JsonNumber = bigint | number;
 
 const INTEGER = /^-?\d{1,19}$/;
+/** An integer of up to this many characters is exact as a double. */
+const SHORT_DIGITS = 15;
 
-export function numberOf({ buf, start, end }: Text): JsonNumber {
-  const digits = buf.toString('latin1', start, end);
+/** Returns the value of a short integer without making a string, and NaN for any other number. */
+function shortInteger({ buf, start, end }: Text): number {
+  if (end - start > SHORT_DIGITS) return Number.NaN;
+  const isNegative = buf[start] === 45;
+  let value = 0;
+  for (let at = isNegative ? start + 1 : start; at < end; at++) {
+    if (buf[at] < 48 || buf[at] > 57) return Number.NaN;
+    value = value * 10 + buf[at] - 48;
+  }
+  // -0 is a double.
+  return isNegative ? -value || Number.NaN : value;
+}
+
+export function numberOf(text: Text): JsonNumber {
+  const short = shortInteger(text);
+  if (!Number.isNaN(short)) return BigInt(short);
+  const digits = text.buf.toString('latin1', text.start, text.end);
   return INTEGER.test(digits) && digits !== '-0' ? within64Bits(BigInt(digits)) : Number(digits);
+}
+
+/** Works like `numberOf`, but a short integer is a double, which is faster to compare. */
+export function comparableNumber(text: Text): JsonNumber {
+  const short = shortInteger(text);
+  return Number.isNaN(short) ? numberOf(text) : short;
+}
+
+export function isInteger(text: Text): boolean {
+  return !Number.isNaN(shortInteger(text)) || typeof numberOf(text) === 'bigint';
 }
 
 function within64Bits(integer: bigint): JsonNumber {

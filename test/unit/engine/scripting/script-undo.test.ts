@@ -86,6 +86,20 @@ const streamCommand: fc.Arbitrary<string[]> = fc.oneof(
   fc.tuple(key, fc.constantFrom('1', '2')).map(([k, greatest]) => ['XCFGSET', k, 'IDMP-MAXSIZE', greatest]),
 );
 
+const path = fc.constantFrom('$', '$.list', '$.list[0]', '$.list[*]', '$.map', '$.map.new', '$.map.*', '$..*');
+const LONG_MEMBERS = ['a', 'b', 'c'].map((name) => `"${name}":"${LONG}"`);
+const json = fc.constantFrom('1', '"x"', `"${LONG}"`, `{${LONG_MEMBERS}}`, '{"a":null}');
+/** Commands on JSON documents and Bloom filters that have several blocks. */
+const moduleCommand: fc.Arbitrary<string[]> = fc.oneof(
+  key.map((k) => ['JSON.SET', k, '$', `{"list":["${LONG}",1,"${LONG}"],"map":{${LONG_MEMBERS}}}`]),
+  fc.tuple(fc.constantFrom('JSON.SET', 'JSON.MSET', 'JSON.MERGE'), key, path, json),
+  fc.tuple(fc.constantFrom('JSON.ARRAPPEND', 'JSON.STRAPPEND', 'JSON.NUMINCRBY'), key, path, json),
+  fc.tuple(fc.constantFrom('JSON.DEL', 'JSON.CLEAR', 'JSON.ARRPOP'), key, path),
+  fc.tuple(fc.constantFrom('2', '50000'), many).map(([capacity, words]) => {
+    return ['BF.INSERT', KEYS[0], 'CAPACITY', capacity, 'ITEMS', ...words.map((w, i) => w.slice(0, 2) + i)];
+  }),
+);
+
 /** A script that runs commands, and then one of another shard. */
 const SCRIPT = `
 local n, at = tonumber(ARGV[1]), 2
@@ -115,6 +129,7 @@ function seen(worker: RigWorker, client: RigClient): (string | null)[] {
 test.each([
   ['commands of all types', command],
   ['commands on streams', streamCommand],
+  ['commands on documents and filters', moduleCommand],
 ] as const)('a script that hits a busy latch is rolled back, and reruns with all latches: %s', (_, some) => {
   fc.assert(
     fc.property(

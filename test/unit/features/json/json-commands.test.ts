@@ -155,6 +155,40 @@ test('a change that finds no memory changes nothing', () => {
   expect(server.digest()).toBe(digest);
 });
 
+test('a change reserves little more memory than it takes', () => {
+  const server = new JsonServer(undefined, { arenaBytes: 2 ** 25, journalled: false });
+  const list = JSON.stringify(new Array(3000).fill({ on: true, text: 'x'.repeat(800) }));
+  expect(server.call('JSON.MSET', 'k', '$', list)).toBe('OK');
+  expect(server.call('JSON.TOGGLE', 'k', '$[*].on')).toHaveLength(3000);
+  expect(server.call('JSON.SET', 'k', '$[0]', list)).toBe('OK');
+});
+
+test('long values are merged, compared and filtered within the limit of work', () => {
+  const server = new JsonServer(undefined, { journalled: false });
+  const map = (first: number) => Array.from({ length: 20_000 }, (_, i) => `"k${first + i}":${i % 1000 ? first : null}`);
+  server.call('JSON.SET', 'k', '$', `{${map(0)}}`);
+  expect(server.call('JSON.MERGE', 'k', '$', `{${map(10_000)}}`)).toBe('OK');
+  const merged = [...map(0).slice(0, 10_000), ...map(10_000).filter((member) => !member.endsWith('null'))];
+  expect(server.call('JSON.GET', 'k')).toBe(`{${merged}}`);
+
+  const vector = Array.from({ length: 3072 }, (_, i) => Math.sin(i));
+  server.call('JSON.SET', 'k', '$', `[[${vector.with(3071, 0)}],[${vector}],{${map(1)}},{${map(0)}}]`);
+  expect(server.call('JSON.ARRINDEX', 'k', '.', `[${vector}]`)).toBe(1);
+  expect(server.call('JSON.ARRINDEX', 'k', '.', `{${map(0).reverse()}}`)).toBe(3);
+
+  server.call('JSON.SET', 'k', '$', `[${'5,'.repeat(400_000)}3]`);
+  expect(server.call('JSON.GET', 'k', '$[?@>=3&&@<4]')).toBe('[3]');
+});
+
+test('escapes become the characters that they stand for', () => {
+  const server = new JsonServer();
+  const codes = [0, 8, 0x1f, 0x22, 0x41, 0x5c, 0x7f, 0x80, 0x7ff, 0x800, 0xd7ff, 0xe000, 0xffff, 0x10000, 0x10ffff];
+  const text = String.fromCodePoint(...codes);
+  const escaped = text.replace(/./gs, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
+  server.call('JSON.SET', 'k', '$', `"${escaped}"`);
+  expect(server.call('JSON.GET', 'k')).toBe(JSON.stringify(text));
+});
+
 test('hostile documents and paths get errors', () => {
   const server = new JsonServer();
   const nested = (levels: number): string => `${'['.repeat(levels)}1${']'.repeat(levels)}`;

@@ -1,8 +1,10 @@
 /** Random changes agree with a plain model of JavaScript values, whatever the size of the pieces, and all memory comes back. */
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { checkMemory } from '../../../../native-free-shm/memory-checker.ts';
+import { ChangePlan } from '../../../../src/features/json/store/change-plan.ts';
 import { documentsOf } from '../../../../src/features/json/store/documents.ts';
+import { MemoryNeed } from '../../../../src/features/json/store/memory-need.ts';
 import { DefragPass } from '../../../../src/storage/keyspace/defrag-pass.ts';
 import { JsonServer, type Word } from './json-server.ts';
 
@@ -167,4 +169,57 @@ test('an object that is used as a map finds its names while it grows and shrinks
   }
   expect(server.call('JSON.GET', 'map')).toBe('{}');
   expect(server.call('JSON.DEBUG', 'MEMORY', 'map')).toBeLessThan(256);
+});
+
+test('a snapshot shows the document of its moment while it changes', () => {
+  const property = fc.property(value, fc.array(step, { minLength: 10, maxLength: 20 }), (first, steps) => {
+    const model = { root: structuredClone(first) };
+    server.call('JSON.SET', 'doc', '$', JSON.stringify(first));
+    for (const one of steps.slice(0, 5)) run(server, model, one);
+    const before = server.run('JSON.GET', 'doc');
+    expect(server.runAs(reader, 'CLIENT', 'SNAPSHOT', 'ON')).not.toMatch(/^-/);
+    for (const one of steps.slice(5)) run(server, model, one);
+    // The reader waits while the old value is copied.
+    let reply = server.runAs(reader, 'JSON.GET', 'doc');
+    const complete = (bytes: Buffer): void => {
+      reply = bytes.toString('latin1');
+      reader.parked = false;
+    };
+    reader.peer = { ...reader.peer!, complete };
+    while (reader.parked) server.parts().dispatcher.poll();
+    expect(reply).toBe(before);
+    server.runAs(reader, 'RESET');
+  });
+  const server = new JsonServer(16, { journalled: false });
+  const reader = server.connect();
+  fc.assert(property, { numRuns: RUNS });
+});
+
+test.each([8, 100])('no more is allocated than a plan has asked for, with pieces of %s bytes', (pieceBytes) => {
+  const server = new JsonServer(pieceBytes, { journalled: false });
+  const [{ arena }] = server.access.spaces;
+  const [allocate, { apply }] = [arena.allocate.bind(arena), ChangePlan.prototype];
+  const spy = vi.spyOn(ChangePlan.prototype, 'apply').mockImplementation(function (this: ChangePlan) {
+    const need = this.addNeed(new MemoryNeed());
+    arena.allocate = (bytes) => {
+      need.bytes -= Math.max(bytes, 16);
+      if (need.bytes < 0 || bytes > need.largestBytes) throw new Error(`${bytes} bytes were not reserved`);
+      return allocate(bytes);
+    };
+    const root = apply.call(this);
+    arena.allocate = allocate;
+    return root;
+  });
+  onTestFinished(() => spy.mockRestore());
+  const property = fc.property(value, fc.array(step, { minLength: 5, maxLength: 25 }), (first, steps) => {
+    const model = { root: structuredClone(first) };
+    server.call('JSON.SET', 'doc', '$', JSON.stringify(first));
+    for (const one of steps) run(server, model, one);
+  });
+  fc.assert(property, { numRuns: RUNS });
+  const map = `{${Array.from({ length: 20_000 }, (_, i) => `"${i.toString(36)}":0`)}}`;
+  server.call('JSON.SET', 'doc', '$', '[0]');
+  for (const long of [map, `{"${'n'.repeat(100_000)}":1}`, `${'['.repeat(127)}"${'s'.repeat(200)}"${']'.repeat(127)}`])
+    expect(server.call('JSON.SET', 'doc', '$[0]', long)).toBe('OK');
+  expect(spy).toHaveBeenCalled();
 });

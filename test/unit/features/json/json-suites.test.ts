@@ -4,9 +4,10 @@ import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { gunzipSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
+import { PROJECT_DIRECTORY } from '../../../support/server-command.ts';
 import { JsonServer } from './json-server.ts';
 
-const SUITES = join(import.meta.dirname, '../../../../../shared/data/json');
+const SUITES = join(PROJECT_DIRECTORY, '../shared/data/json');
 const ARE_THERE = existsSync(SUITES);
 const TAR_BLOCK = 512;
 
