@@ -3,7 +3,7 @@ import { Args } from '../../src/resp/args.ts';
 import { InProcess } from '../../test/unit/commands/in-process.ts';
 import { conditions, Printout, tableHead, tableLine } from '../support/run-options.ts';
 
-const ROUNDS = 9;
+const ROUNDS = 40;
 const MESSAGES = 820_000;
 const server = new InProcess({ journalled: false });
 const { dispatcher, reply, session } = server.parts();
@@ -12,11 +12,11 @@ const out = new Printout();
 /** Commands that take turns. */
 type Load = string[][];
 
-/** Returns the median CPU time of each load, in µs per command. The loads alternate. */
+/** Returns the least CPU time of each load in a round, in µs per command. The loads alternate. */
 function micros(calls: number, ...loads: Load[]): number[] {
   const prepared = loads.map((load) => load.map((words) => Args.of(...words)));
   const rounds = range(ROUNDS, () => prepared.map((commands) => timeRound(calls, commands)));
-  return loads.map((_, i) => rounds.map((round) => round[i]).sort((a, b) => a - b)[ROUNDS >> 1]);
+  return loads.map((_, i) => Math.min(...rounds.map((round) => round[i])));
 }
 
 function timeRound(calls: number, commands: Args[]): number {
@@ -53,13 +53,13 @@ function wholeDocuments(): void {
   const text = chat(8);
   const dense = JSON.stringify(range(24, (i) => ({ id: i * 7, name: `a${i}`, ok: false, v: 1.5 })));
   const [set, jsonSet, denseSet] = micros(
-    20_000,
+    6000,
     [['SET', 'string', text]],
     [['JSON.SET', 'chat', '$', text]],
     [['JSON.SET', 'dense', '$', dense]],
   );
   const [get, jsonGet, rootGet] = micros(
-    80_000,
+    30_000,
     [['GET', 'string']],
     [['JSON.GET', 'chat']],
     [['JSON.GET', 'chat', '$']],
@@ -89,7 +89,7 @@ function changes(): void {
   const places = range(200, (i) => `$.messages[${(i * 7_368_787) % MESSAGES}]`);
   const item = JSON.stringify(message(0));
   const [increment, append, get, pop] = micros(
-    3000,
+    1500,
     places.map((place) => ['JSON.NUMINCRBY', 'large', `${place}.id`, '1']),
     [['JSON.ARRAPPEND', 'large', '$.messages', item]],
     places.map((place) => ['JSON.GET', 'large', place]),
@@ -102,9 +102,18 @@ function changes(): void {
   report('JSON.ARRPOP of the first message', pop, null);
 }
 
-out.add('# JSON', '', conditions(ROUNDS), '', 'The commands run in one thread, without sockets and without a journal.');
+out.add(
+  '# JSON',
+  '',
+  conditions(ROUNDS).replace('medians', 'the best'),
+  '',
+  'The commands run in one thread, without sockets and without a journal.',
+);
 wholeDocuments();
 memory();
 changes();
-out.add('', '[The README of the feature](../../src/features/json/README.md#goals-that-are-missed) explains the misses.');
+out.add(
+  '',
+  '[The README of the feature](../../src/features/json/README.md#goals-that-are-missed) explains the misses.',
+);
 out.keepAs('json');

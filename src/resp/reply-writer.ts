@@ -197,6 +197,17 @@ export class ReplyWriter {
     this.endLine(this.pos + length);
   }
 
+  /** Works like `bulk`, with one more byte before the bytes and one behind them. */
+  bulkBetween(first: number, bytes: Buffer, start: number, end: number, last: number): void {
+    const length = end - start + 2;
+    if (this.pos + length + HEADER_BYTES > this.limit && !this.grow(length + HEADER_BYTES)) return;
+    this.header(DOLLAR, length);
+    this.buf[this.pos] = first;
+    copyInto(this.buf, this.pos + 1, bytes, start, end - start);
+    this.buf[this.pos + length - 1] = last;
+    this.endLine(this.pos + length);
+  }
+
   /**
    * Works like `bulk`, for callers that also have a DataView of the memory of `bytes`, with the same offsets. It is four times as fast for 32 to 128
    * bytes.

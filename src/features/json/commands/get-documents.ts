@@ -7,7 +7,7 @@ import { JsonError } from '../json-error.ts';
 import { LEGACY_ROOT } from '../path/parse-path.ts';
 import type { Path } from '../path/path-syntax.ts';
 import { firstMatch, visitMatches } from '../path/select-values.ts';
-import { TEXT, textStart } from '../store/blocks.ts';
+import { TEXT } from '../store/blocks.ts';
 import { documentsOf } from '../store/documents.ts';
 import type { JsonValue } from '../store/json-value.ts';
 import { isDocument, openRoot } from '../stored-documents.ts';
@@ -30,25 +30,38 @@ const MAX_PATHS = 4096;
 const MAX_TEXT_BYTES = 2 ** 30;
 const NO_BYTES = Buffer.alloc(0);
 const LAYOUT_OPTIONS = ['indent', 'newline', 'space'] as const;
+/** The two paths of the whole document. */
+const DOT = 46;
+const DOLLAR = 36;
+
+interface Request {
+  /** The paths by their argument, which is their name in a reply for several. */
+  readonly paths: Map<string, Path>;
+  readonly layout: Layout | null;
+}
 
 export function jsonGet(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  const isPlain = args.count === 2 || (args.count === 3 && args.length(2) === 1 && args.buf[args.starts[2]] === 46);
-  const request = isPlain ? null : readRequest(args);
+  const path = args.count === 2 ? DOT : args.count === 3 && args.length(2) === 1 ? args.buf[args.starts[2]] : 0;
+  const request = path === DOT || path === DOLLAR ? null : readRequest(args);
   const entry = documentEntry(ctx, ctx.findRead(1));
   if (entry === 0) return reply.null();
   const { ks } = ctx;
   const block = ks.structure(entry);
+  if (request !== null) return replySelected(openRoot(ks, block, commandWork(ctx)), request, reply);
   const docs = documentsOf(ks);
-  if (request === null && docs.word(block, TEXT.references) === 0)
-    return reply.bulk(ks.arena.buf[block >>> 26], textStart(block), textStart(block) + docs.word(block, TEXT.bytes));
-  const root = openRoot(ks, block, commandWork(ctx));
-  let text: Text = request === null ? root.copy() : selectedText(root, request.paths);
-  if (request?.layout) text = formatText(text, request.layout, (bytes) => spendOutput(root, bytes));
+  const isOneBlock = docs.word(block, TEXT.references) === 0;
+  const { buf, start, end } = isOneBlock ? docs.text(block) : openRoot(ks, block, commandWork(ctx)).copy();
+  if (path === DOT) reply.bulk(buf, start, end);
+  else reply.bulkBetween(OPEN_ARRAY, buf, start, end, CLOSE_ARRAY);
+}
+
+function replySelected(root: JsonValue, { paths, layout }: Request, reply: ReplyWriter): void {
+  let text = selectedText(root, paths);
+  if (layout !== null) text = formatText(text, layout, (bytes) => spendOutput(root, bytes));
   reply.bulk(text.buf, text.start, text.end);
 }
 
-/** The paths are keyed by their argument as compact text, which is their name in a reply for several. */
-function readRequest(args: Args): { paths: Map<string, Path>; layout: Layout | null } {
+function readRequest(args: Args): Request {
   const paths = new Map<string, Path>();
   let layout: Layout | null = null;
   for (let arg = 2; arg < args.count; arg++) {

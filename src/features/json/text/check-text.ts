@@ -3,6 +3,7 @@
  * and the digits of numbers stay. Text that is compact already, as that of JSON.stringify, is not copied.
  */
 import { isUtf8 } from 'node:buffer';
+import { LastView } from '../../../../native-free-shm/bytes.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/half-siphash.ts';
 import { JsonError } from '../json-error.ts';
 import { ESCAPED, encodeString, MAX_DEPTH, type Text } from './compact-text.ts';
@@ -47,6 +48,7 @@ class OpenValues {
   }
 }
 
+const views = new LastView();
 let reused: OpenValues | null = null;
 
 /** Returns the compact form of buf[start, end), which may be these very bytes. Throws JsonError with the line and column of a mistake. */
@@ -90,34 +92,38 @@ class TextCheck {
 
   constructor(buf: Buffer, start: number, end: number, hasher: HalfSipHash, open: OpenValues) {
     this.buf = buf;
-    this.view = new DataView(buf.buffer, buf.byteOffset, buf.length);
+    this.view = views.of(buf);
     this.open = open;
     this.start = this.copied = this.at = start;
     this.end = end;
     this.hasher = hasher;
   }
 
-  /** Checks values until it has passed `bytes` bytes. Returns true if there are more. */
+  /** Checks values until it has passed `bytes` bytes. Returns true if there are more. It tests for white space itself, because the compiler does not inline so many calls. */
   step(bytes: number): boolean {
+    const { buf, end } = this;
     const { firstMembers } = this.open;
     const limit = this.at + bytes;
     let { at, level } = this;
     while (at <= limit) {
-      if (level > 0 && firstMembers[level - 1] !== ARRAY) at = this.name(this.space(at));
-      at = this.space(at);
-      const first = this.peek(at);
+      if (level > 0 && firstMembers[level - 1] !== ARRAY) at = this.name(at);
+      if (at < end && buf[at] <= 32) at = this.space(at);
+      const first = at < end ? buf[at] : END;
       if (first === 34) at = this.string(at + 1);
       else if ((first | 32) !== 123) at = this.scalar(at, first);
       else {
-        this.begin(at, level, first);
-        at = this.space(at + 1);
+        at = this.begin(at, level, first);
         if (this.peek(at) !== first + 2) {
           level++;
           continue;
         }
         at++;
       }
-      for (at = this.space(at); level > 0 && this.peek(at) !== 44; at = this.space(at + 1)) this.close(at, --level);
+      while (at === end || buf[at] !== 44) {
+        if (at < end && buf[at] <= 32) at = this.space(at);
+        if (level === 0 || this.peek(at) === 44) break;
+        this.close(at++, --level);
+      }
       if (level === 0) break;
       at++;
     }
@@ -147,11 +153,8 @@ class TextCheck {
     return this.out;
   }
 
-  private space(at: number): number {
-    return this.buf[at] > 32 ? at : this.dropSpace(at);
-  }
-
-  private dropSpace(from: number): number {
+  /** Leaves out white space, if there is any. */
+  private space(from: number): number {
     let at = from;
     for (let byte = this.peek(at); byte === 32 || byte === 10 || byte === 13 || byte === 9; ) byte = this.peek(++at);
     if (at > from) this.replace(from, at);
@@ -171,12 +174,13 @@ class TextCheck {
     return at + word.length;
   }
 
-  /** Notes that an array or object begins at `at`. */
-  private begin(at: number, level: number, opener: number): void {
+  /** Reads the opening bracket of an array or object. */
+  private begin(at: number, level: number, opener: number): number {
     if (level === MAX_DEPTH) this.fail('recursion limit exceeded', at);
     if (level >= this.depth) this.depth = level + 1;
     this.open.firstMembers[level] = opener === 91 ? ARRAY : this.members;
     this.open.escapes[level] = this.escapes;
+    return this.peek(at + 1) > 32 ? at + 1 : this.space(at + 1);
   }
 
   /** Checks that the array or object of this level ends at `at`. */
@@ -194,18 +198,26 @@ class TextCheck {
 
   /** Reads the name of a member, and its colon. */
   private name(start: number): number {
-    const { buf, open } = this;
-    if (this.peek(start) !== 34) this.fail('key must be a string', start);
+    const { buf, end, open } = this;
+    if (this.peek(start) !== 34) start = this.expect(start, 34, 'key must be a string');
     const member = this.members++;
     if (member === open.starts.length) open.growMembers();
     open.starts[member] = start - this.copied + (this.out === null ? 0 : this.out.end);
-    let end = this.string(start + 1);
     let mark = 0;
-    for (let at = start + 1; at < end - 1; at++) mark = (Math.imul(mark, 31) + buf[at]) | 0;
+    let at = start + 1;
+    // Most names have only plain ASCII characters, and are read once.
+    for (; at < end && buf[at] > 34 && buf[at] < 128 && buf[at] !== 92; at++)
+      mark = (Math.imul(mark, 31) + buf[at]) | 0;
+    if (this.peek(at) !== 34)
+      for (const quote = this.string(at) - 1; at < quote; at++) mark = (Math.imul(mark, 31) + buf[at]) | 0;
     open.marks[member] = mark;
-    end = this.space(end);
-    if (this.peek(end) !== 58) this.fail('expected `:`', end);
-    return end + 1;
+    return this.peek(at + 1) === 58 ? at + 2 : this.expect(at + 1, 58, 'expected `:`') + 1;
+  }
+
+  /** Returns the offset of `byte`, which must come next, perhaps after white space. */
+  private expect(from: number, byte: number, error: string): number {
+    const at = this.space(from);
+    return this.peek(at) === byte ? at : this.fail(error, at);
   }
 
   private mayHaveEqualNames(first: number): boolean {

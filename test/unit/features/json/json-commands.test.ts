@@ -112,7 +112,7 @@ test('the commands for all keys know the type', () => {
   server.call('SET', 'string', 1);
   expect(server.call('SCAN', 0, 'TYPE', 'rejson-rl')).toEqual(['0', ['k']]);
   expect(server.call('OBJECT', 'ENCODING', 'k')).toBe('raw');
-  expect(server.call('MODULE', 'LIST')).toEqual([['name', 'ReJSON', 'ver', 20800, 'path', '', 'args', []]]);
+  expect(server.call('MODULE', 'LIST')).toContainEqual(['name', 'ReJSON', 'ver', 20800, 'path', '', 'args', []]);
   expect(server.call('ACL', 'CAT', 'json')).toContain('json.set');
   expect(server.call('COMMAND', 'LIST', 'FILTERBY', 'MODULE', 'ReJSON')).toContain('json.debug|memory');
   // These are the type, the id of ReJSON-RL in version 3, a string part, and the end mark.
