@@ -45,6 +45,8 @@ export class CodeLoads {
 export class StepRun {
   /** The result of the steps, once `advance` has returned DONE. */
   result: unknown;
+  /** The time of its earlier slices, which counts for the slow log and the statistics. */
+  spentMs = 0;
   private readonly executor: Executor;
   private readonly command: Command;
   private readonly args: Args;

@@ -285,7 +285,9 @@ export class WaitingCommands {
       transaction === null
         ? this.runAlone(item, priority)
         : transactions.run(item.session!, item.command, true, priority);
-    if (outcome === DONE) timing.endWaited(item.command, item.args, began, this.clientOf(item));
+    if (outcome === DONE)
+      timing.endWaited(item.command, item.args, began - (item.steps?.spentMs ?? 0), this.clientOf(item));
+    else if (item.steps !== null) item.steps.spentMs += timing.now() - began;
     if (priority && !latchPriority.requested()) this.prioritized = null;
     return outcome;
   }
