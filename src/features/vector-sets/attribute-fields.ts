@@ -108,6 +108,7 @@ class Reader {
   }
 
   skipValue(): boolean {
+    if (this.peek() === '"') return (this.at = closingQuote(this.text, this.at) + 1) > 0;
     if (this.peek() !== '[' && this.peek() !== '{') return this.scalar() !== undefined;
     const { text } = this;
     for (let depth = 0; this.at < text.length; ) {

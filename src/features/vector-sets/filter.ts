@@ -7,6 +7,7 @@ export const MAX_FILTER_BYTES = 256 * 1024;
 /** The work for one element cannot be interrupted, so it has a limit. A unit is about a nanosecond. */
 const MAX_WORK = 2 ** 27;
 const WORK_PER_VALUE = 10;
+const WORK_PER_TEXT = 100;
 const SHOWN_BYTES = 128;
 
 interface Operator {
@@ -34,7 +35,10 @@ function areEqual(a: Value, b: Value): boolean {
 
 function isIn(a: Value, b: Value): boolean {
   if (typeof b === 'string') return typeof a === 'string' && b.includes(a);
-  return Array.isArray(b) && b.some((item) => areEqual(a, item));
+  if (!Array.isArray(b)) return false;
+  // A long text must not be read as a number again for each item.
+  const number = a === null ? null : toNumber(a);
+  return b.some((item) => areEqual(typeof item === 'string' ? a : number, item));
 }
 
 const numeric = (precedence: number, apply: (a: number, b: number) => number | boolean): Operator => ({
@@ -50,7 +54,12 @@ const IN: Operator = { precedence: 3, apply: isIn };
 const POWER = numeric(6, (a, b) => a ** b);
 const NOT: Operator = { precedence: 7, apply: (_, b) => !isTrue(b) };
 const BINARY: Readonly<Record<string, Operator>> = {
-  ...{ or: OR, '||': OR, and: AND, '&&': AND, in: IN, '**': POWER },
+  or: OR,
+  '||': OR,
+  and: AND,
+  '&&': AND,
+  in: IN,
+  '**': POWER,
   '==': { precedence: 3, apply: areEqual },
   '!=': { precedence: 3, apply: (a, b) => !areEqual(a, b) },
   '<': numeric(3, (a, b) => a < b),
@@ -165,7 +174,12 @@ class Compiler {
 /** Returns the work of comparing a value once. Each string in a list may have to be read as a number. */
 function weight(value: Value): number {
   if (Array.isArray(value)) return value.reduce((sum: number, item) => sum + weight(item), WORK_PER_VALUE);
-  return WORK_PER_VALUE + (typeof value === 'string' ? value.length : 0);
+  return typeof value === 'string' ? WORK_PER_TEXT + value.length : WORK_PER_VALUE;
+}
+
+function workOf(operator: Operator, a: Value, b: Value): number {
+  const searchesText = operator === IN && typeof a === 'string' && typeof b === 'string';
+  return weight(a) + weight(b) + (searchesText ? (a.length * b.length) / WORK_PER_VALUE : 0);
 }
 
 export class Filter {
@@ -191,7 +205,7 @@ export class Filter {
       else {
         const b = stack.pop() as Value;
         const a = instruction === NOT ? 0 : (stack.pop() as Value);
-        this.work += instruction === IN ? (weight(a) * weight(b)) / WORK_PER_VALUE : weight(a) + weight(b);
+        this.work += workOf(instruction, a, b);
         if (this.work > MAX_WORK)
           throw new VectorSetError('ERR FILTER needs too much work for the attributes of one element');
         stack.push(Number(instruction.apply(a, b)));

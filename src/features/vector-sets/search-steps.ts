@@ -7,7 +7,7 @@ import type { CommandContext } from '../../engine/api/command-context.ts';
 import { inOnePiece, NO_LATCH, type Steps } from '../../engine/api/command-steps.ts';
 import { type OpenSet, openSet, VectorSetError } from './set-access.ts';
 import { type SearchRequest, SimilaritySearch } from './similarity-search.ts';
-import { TYPE_VECTOR_SET } from './vector-sets.ts';
+import { ROOT, TYPE_VECTOR_SET } from './vector-sets.ts';
 
 const STEP_MICROS = 400;
 /** A search begins again when its key has another set. After this many beginnings the handler runs it in one piece, so that it ends. */
@@ -22,10 +22,13 @@ export type RequestReader = (ctx: CommandContext, set: OpenSet, heap: HeapAccoun
 interface Outcome {
   /** The set that was searched (VectorSets.identity). */
   readonly identity: number;
+  /** Its ROOT.changes when the search began. */
+  readonly changes: number;
   readonly found: SimilaritySearch | VectorSetError | null;
 }
 
 const identityOf = ({ sets, root }: OpenSet): number => sets.identity(root);
+const changesOf = ({ sets, root }: OpenSet): number => sets.word(root, ROOT.changes);
 
 /** Returns the set of the command's key, or null. A step of a read records nothing, so it leaves an expired key to the handler. */
 function peekSet(ctx: CommandContext): OpenSet | null {
@@ -43,10 +46,11 @@ function* searchSet(
   readRequest: RequestReader,
 ): Steps<Outcome | null> {
   const identity = identityOf(first);
+  const changes = changesOf(first);
   const heap = new HeapAccount(budget);
   try {
     const request = readRequest(ctx, first, heap);
-    if (request === null) return { identity, found: null };
+    if (request === null) return { identity, changes, found: null };
     const search = new SimilaritySearch(first, request, heap);
     for (let set: OpenSet | null = first; !search.scanStep(set, STEP_MICROS); ) {
       yield ctx.shardOfArg[1];
@@ -54,10 +58,10 @@ function* searchSet(
       if (set === null || identityOf(set) !== identity) return null;
     }
     while (!search.sortStep(STEP_MICROS)) yield NO_LATCH;
-    return { identity, found: search };
+    return { identity, changes, found: search };
   } catch (error) {
     if (!(error instanceof VectorSetError)) throw error;
-    return { identity, found: error };
+    return { identity, changes, found: error };
   } finally {
     heap.release(heap.bytes);
   }
@@ -74,6 +78,14 @@ export function* searchSteps(ctx: CommandContext, readRequest: RequestReader): S
   return null;
 }
 
+/** Returns the result of the command's steps, unless there is none or it is out of date. */
+function usableOutcome(ctx: CommandContext, set: OpenSet): Outcome | null {
+  const outcome = ctx.stepsResult as Outcome | null | undefined;
+  if (outcome?.identity !== identityOf(set)) return null;
+  // A client with CLIENT TRACKING keeps the reply until the next change, so the reply must show all earlier ones.
+  return outcome.changes === changesOf(set) || ctx.session!.tracking === null ? outcome : null;
+}
+
 /**
  * Returns the complete search of the running command, or null if there is no set or nothing to search for. Without a result of the steps, as in
  * transactions, scripts and snapshots of connections, it searches now. Throws a VectorSetError.
@@ -81,9 +93,7 @@ export function* searchSteps(ctx: CommandContext, readRequest: RequestReader): S
 export function finishedSearch(ctx: CommandContext, readRequest: RequestReader): SimilaritySearch | null {
   const set = openSet(ctx, ctx.findRead(1));
   if (set === null) return null;
-  const earlier = ctx.stepsResult as Outcome | null | undefined;
-  const { found } =
-    earlier?.identity === identityOf(set) ? earlier : inOnePiece(searchSet(ctx, set, () => set, readRequest))!;
+  const { found } = usableOutcome(ctx, set) ?? inOnePiece(searchSet(ctx, set, () => set, readRequest))!;
   if (found instanceof VectorSetError) throw found;
   return found;
 }

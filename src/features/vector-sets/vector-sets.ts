@@ -26,8 +26,24 @@ export const TYPE_VECTOR_SET = 10;
 export const MAX_TEXT_BYTES = 0xfffffe;
 
 export const ROOT = {
-  ...{ dimensions: 0, inputDimensions: 1, quantization: 2, links: 3, storedBytes: 4 },
-  ...{ names: 5, rows: 6, owners: 7, usedRows: 8, firstFreeRow: 9, attributes: 10, thread: 11, serial: 12 },
+  dimensions: 0,
+  inputDimensions: 1,
+  quantization: 2,
+  links: 3,
+  storedBytes: 4,
+  names: 5,
+  rows: 6,
+  owners: 7,
+  usedRows: 8,
+  /** The first free row + 1, or 0. */
+  firstFreeRow: 9,
+  /** The number of elements with attributes. */
+  attributes: 10,
+  /** These two make the identity. */
+  thread: 11,
+  serial: 12,
+  /** It differs after each change of an element. */
+  changes: 13,
 } as const;
 export const ELEMENT = { nameBytes: 0, row: 1, attributes: 2 } as const;
 export const ELEMENT_HEADER_BYTES = 12;
@@ -173,6 +189,7 @@ export class VectorSets implements ValueKind, TieBreak {
     stored.copy(this.stored(root, element));
     decode(shape, stored, 0, unit);
     this.rows.set(this.word(root, ROOT.rows), this.word(element, ELEMENT.row), unit);
+    this.countChange(root);
   }
 
   /** Replaces the attributes of an element. Null removes them. */
@@ -186,6 +203,7 @@ export class VectorSets implements ValueKind, TieBreak {
     if (old !== 0) this.release(root, old);
     this.setWord(element, ELEMENT.attributes, block);
     this.setWord(root, ROOT.attributes, this.word(root, ROOT.attributes) + Number(block !== 0) - Number(old !== 0));
+    this.countChange(root);
   }
 
   /** Removes an element. Allocates nothing. */
@@ -300,6 +318,10 @@ export class VectorSets implements ValueKind, TieBreak {
   private release(root: number, block: number): void {
     this.countBytes(root, -this.arena.blockBytes(block));
     this.arena.release(block);
+  }
+
+  private countChange(root: number): void {
+    this.setWord(root, ROOT.changes, this.word(root, ROOT.changes) + 1);
   }
 
   private countBytes(root: number, change: number): void {

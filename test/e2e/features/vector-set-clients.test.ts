@@ -1,11 +1,15 @@
 /** Programs use vector sets through typed methods, with the rights, events and memory limit of any other type. */
-
+import { fileURLToPath } from 'node:url';
 import { Redis } from '@upstash/redis';
 import { createClient } from 'redis-6';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { createServer } from '../../../src/embedded/embedded-server.ts';
+import { run } from '../../support/run-program.ts';
+import { referenceProgram } from '../../support/server-command.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { type HttpServer, HttpServers } from '../http/http-server.ts';
 
+const python = referenceProgram('redis-py-7', 'python');
 const servers = new HttpServers();
 let server: HttpServer;
 beforeAll(async () => {
@@ -39,6 +43,28 @@ test.each([2, 3] as const)('node-redis 6 in RESP%i', async (resp) => {
   expect(await client.vRem(key, 'east')).toBe(true);
   expect(await client.vRandMember(key)).toBe('north');
   client.destroy();
+});
+
+test.skipIf(python === null).each(['2', '3'])('redis-py in RESP%s', async (resp) => {
+  const script = fileURLToPath(new URL('./redis-py-vector-sets.py', import.meta.url));
+  const { stdout, stderr } = await run(python!, [script, String(server.process.port), resp]);
+  expect(stderr).toBe('');
+  expect(stdout).toBe('ok\n');
+});
+
+// With a thread of its own, the program's thread is attached to the server like any other thread.
+test.each([false, true])('server.db, with ownThread: %s', async (ownThread) => {
+  await using embedded = await createServer({ port: false, ownThread });
+  const { db } = embedded;
+  expect(db.vadd('v', 'east', { values: [2, 0], noquant: true, setattr: '{"n":1}' })).toBe(true);
+  expect(db.vadd('v', 'north', { fp32: Buffer.from(Float32Array.of(0, 1).buffer), noquant: true })).toBe(true);
+  expect(db.vsim('v', { values: [0, 1], withscores: true })).toEqual({ north: 1, east: 0.5 });
+  expect(db.vsim('v', { ele: 'north', filter: '.n == 1' })).toEqual(['east']);
+  expect(db.vlinks('v', 'east')).toEqual([['north']]);
+  expect([db.vemb('v', 'east'), db.vgetattr('v', 'east'), db.vcard('v')]).toEqual([[2, 0], '{"n":1}', 2]);
+  expect(db.vrange('v', '-', '+')).toEqual(['east', 'north']);
+  expect(db.vrem('v', 'east')).toBe(true);
+  expect([db.vismember('v', 'east'), db.vrandmember('v')]).toEqual([false, 'north']);
 });
 
 test('REST', async () => {

@@ -28,6 +28,12 @@ const VALUES: Record<string, (string | number)[][]> = {
   ],
   smallSorted: [['ZADD', 'k', 1, 'a', 2.5, 'b', '-inf', 'c']],
   sorted: [['ZADD', 'k', 1, 'a'.repeat(70), 2.5, 'b']],
+  vectors: [
+    ['VADD', 'k', 'VALUES', 2, 1, -2, 'a', 'SETATTR', '{"n":1}'],
+    ['VADD', 'k', 'VALUES', 2, 3, 1, 'b'],
+  ],
+  exactVectors: [['VADD', 'k', 'REDUCE', 2, 'VALUES', 3, 1, -2, 4, 'a', 'NOQUANT']],
+  binaryVectors: [['VADD', 'k', 'VALUES', 3, 1, -2, 4, 'a', 'BIN']],
   stream: [
     ['XADD', 'k', '1-1', 'a', 1],
     ['XADD', 'k', '1-2', 'a', 2],
@@ -86,6 +92,10 @@ describe('corrupted payloads', () => {
     }
     const again = Buffer.from(server.run('DUMP', 'k'), 'latin1');
     expect(server.run('DEBUG', 'DIGEST-VALUE', 'k')).not.toMatch(/internal error/);
+    if (server.run('TYPE', 'k') === '+vectorset\r\n')
+      expect(server.run('VSIM', 'k', 'ELE', 'a', 'WITHSCORES') + server.run('VEMB', 'k', 'a')).not.toMatch(
+        /internal error|nan|inf/,
+      );
     const copy = again.subarray(again.indexOf('\r\n') + 2, again.length - 2);
     expect(server.run('RESTORE', 'copy', 0, copy)).toBe('+OK\r\n');
     expect(server.run('DEBUG', 'DIGEST-VALUE', 'copy')).toBe(server.run('DEBUG', 'DIGEST-VALUE', 'k'));

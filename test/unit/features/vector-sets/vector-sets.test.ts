@@ -24,8 +24,12 @@ function liveBytes(server: InProcess): number {
 }
 
 /** Runs a command of a second client, and calls `between` after each step but the last. Returns the reply and the number of steps. */
-function inSteps(server: InProcess, words: string, between: (step: number) => void): { reply: Reply; steps: number } {
-  const session = server.connect();
+function inSteps(
+  server: InProcess,
+  words: string,
+  between: (step: number) => void,
+  session = server.connect(),
+): { reply: Reply; steps: number } {
   let reply: Reply | undefined;
   const complete = (bytes: Buffer): void => {
     reply = decodeReply(Buffer.from(bytes));
@@ -101,6 +105,32 @@ describe('a search of a large set', () => {
     }
   });
 
+  test.each([
+    ['VREM v e0', ['e1', 'e2']],
+    ['VSETATTR v e1 {}', ['e0', 'e2']],
+    ['VADD v VALUES 2 0 1 e0 NOQUANT', ['e1', 'e2']],
+  ])('shows %s between its steps to a client that caches the reply', (change, first) => {
+    const firstOf = (session = server.connect()): string[] => {
+      renew();
+      const write = (step: number) => step === 4 && server.run(...change.split(' '));
+      return (inSteps(server, `${ALL} FILTER .n>=0`, write, session).reply as string[]).slice(0, 2);
+    };
+    expect(firstOf()).toEqual(['e0', 'e1']);
+    const caching = server.connect();
+    expect(server.runAs(caching, 'CLIENT', 'TRACKING', 'ON')).toBe('+OK\r\n');
+    expect(firstOf(caching)).toEqual(first);
+    server.runAs(caching, 'CLIENT', 'TRACKING', 'OFF');
+  });
+
+  test('is in the slow log with the time of all its steps', () => {
+    renew();
+    server.run('CONFIG', 'SET', 'slowlog-log-slower-than', 0);
+    const { steps } = inSteps(server, ALL, () => {});
+    const [[, , micros, [name]]] = call(server, 'SLOWLOG', 'GET', 1) as [number, number, number, string[]][];
+    expect(name).toBe('VSIM');
+    expect(micros).toBeGreaterThan(steps * 1000);
+  });
+
   test('finds the few elements that a filter leaves, and the true neighbours', () => {
     expect(call(server, 'VSIM', 'filled', 'ELE', 'e0', 'FILTER', '.n % 900 == 1', 'FILTER-EF', 1)).toEqual([
       'e1',
@@ -129,6 +159,29 @@ describe('a set', () => {
     expect(liveBytes(fill(server, 'v', 499)) - empty).toBeLessThan(full * 1.1);
     server.run('DEL', 'v');
     expect(liveBytes(server)).toBe(empty);
+  });
+
+  test('takes the most dimensions, and refuses sizes that it cannot have before it allocates', () => {
+    const server = new InProcess();
+    const blob = (dimensions: number): Buffer => Buffer.from(new Float32Array(dimensions).fill(1).buffer);
+    const HUGE = '9223372036854775807';
+    expect(call(server, 'VADD', 'v', 'FP32', blob(65536), 'a')).toBe(1);
+    expect(call(server, 'VSIM', 'v', 'FP32', blob(65536), 'COUNT', HUGE)).toEqual(['a']);
+    expect(call(server, 'VRANDMEMBER', 'v', HUGE)).toEqual(['a']);
+    expect(call(server, 'VRANGE', 'v', '-', '+', HUGE)).toEqual(['a']);
+    const refused: [Word[], string][] = [
+      [['VADD', 'w', 'FP32', blob(65537), 'a'], 'invalid vector'],
+      [['VADD', 'w', 'VALUES', HUGE, 1, 'a'], 'invalid vector'],
+      [['VADD', 'w', 'REDUCE', HUGE, 'VALUES', 1, 1, 'a'], 'invalid vector'],
+      [['VADD', 'w', 'VALUES', 1, 1, Buffer.alloc(2 ** 24)], 'longer than'],
+      [['VSETATTR', 'v', 'a', Buffer.alloc(2 ** 24)], 'longer than'],
+      [['VRANDMEMBER', 'v', `-${HUGE}`], 'longer than'],
+      [['VSIM', 'v', 'VALUES', 1, 'nan'], 'invalid vector'],
+      [['VSIM', 'v', 'ELE', 'a', 'EPSILON', 'nan'], 'invalid EPSILON'],
+      [['VSIM', 'v', 'ELE', 'a', 'FILTER', '1+'.repeat(2 ** 18)], 'longer than'],
+    ];
+    for (const [words, error] of refused) expect(server.run(...words)).toMatch(new RegExp(`^-ERR .*${error}`));
+    expect(call(server, 'KEYS', '*')).toEqual(['v']);
   });
 
   test('refuses numbers that are not finite, and takes all others', () => {
@@ -168,5 +221,6 @@ describe('a filter', () => {
       ),
     ).toBe(true);
     expect(() => matches('.s in .s', `{"s":"${'a'.repeat(100_000)}"}`)).toThrow('too much work');
+    expect(matches('.s in .list', `{"s":"${'0'.repeat(100_000)}7","list":[${'1,'.repeat(100_000)}7]}`)).toBe(true);
   });
 });
