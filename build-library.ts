@@ -78,7 +78,7 @@ async function chunksOf(input: Record<string, string>, plugin: Plugin, isForProg
     transform: { target: 'node22.12', define: { 'import.meta.filename': '""' } },
     external: (id) => id.startsWith('node:') || REQUIRED_FILES.includes(id) || peers.includes(id.split('/')[0]),
     makeAbsoluteExternalsRelative: false,
-    plugins: isForProgram ? [plugin, BUILTINS_WITHOUT_REQUIRE] : [plugin],
+    plugins: isForProgram ? [plugin, BUILTINS_WITHOUT_REQUIRE, LAZY_CODE_AT_ONCE] : [plugin],
   });
   const { output } = await build.generate({
     ...{ format: 'cjs', exports: 'named', esModule: false, strict: true, dynamicImportInCjs: false },
@@ -110,6 +110,16 @@ function withoutPaths(page: readonly BuiltFile[]): Plugin {
 const BUILTINS_WITHOUT_REQUIRE: Plugin = {
   name: 'builtins without require',
   renderChunk: (code) => ({ code: code.replaceAll('require("node:', 'process.getBuiltinModule("node:'), map: null }),
+};
+
+/** A synchronous call of `server.db` cannot wait for the promise that the bundler makes of `import()`. See LazyCode. */
+const LAZY_CODE_AT_ONCE: Plugin = {
+  name: 'lazy code at once',
+  renderChunk(code) {
+    const changed = code.replaceAll(/(LazyCode\(\(\) => )Promise\.resolve\(\)\.then\(\(\) => /g, '$1(');
+    if (/new [\w$.]*LazyCode\((?!\(\) => \(require)/.test(changed)) throw new Error('A LazyCode has an unknown form');
+    return { code: changed, map: null };
+  },
 };
 
 /**

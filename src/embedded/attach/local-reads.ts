@@ -50,11 +50,9 @@ const UNUSUAL_STATES = READ_GATE_BITS | STATE.asyncLoading | STATE.shuttingDown;
 const SPINS = 500;
 
 /** Returns true if an attached thread tries to run the command itself. */
-export function runsLocally({ flagBits, run, session, fullName, spec }: Command): boolean {
-  // A read without keys, such as a query or the read of a cursor, needs latches.
-  if (spec.keys.length === 0) return false;
-  // Here its steps would run in one piece, and all writers of the shard would wait.
-  if (spec.steps !== undefined) return false;
+export function runsLocally({ flagBits, run, session, fullName, spec, hasSteps }: Command): boolean {
+  // Work in steps is too long for one raised flag. Indexes and cursors, which have no keys, change when they are read.
+  if (hasSteps || (spec.module !== undefined && spec.keys.length === 0)) return false;
   return (flagBits & FLAG.readonly) !== 0 && run !== null && session === null && !NEEDS_MORE_THAN_KEYS.test(fullName);
 }
 

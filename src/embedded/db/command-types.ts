@@ -5,7 +5,7 @@
 import { CORE_RESULTS } from '../../commands/command-results.ts';
 import { type CommandDocArgument, FLAG } from '../../engine/api/spec.ts';
 import { blocksOnRequest } from './command-forms.ts';
-import { isCount, isOneWord, nameInPair, type Parameter, type Signature } from './signature.ts';
+import { isCount, isOneWord, isOpenBlock, nameInPair, type Parameter, type Signature } from './signature.ts';
 import { allSignatures } from './typed-methods.ts';
 
 const PREAMBLE = `/** The methods of \`server.db\`. Generated from the command table (command-types.ts): do not edit. */
@@ -27,6 +27,7 @@ function elementType(argument: CommandDocArgument): string {
   if (type === 'double') return 'Double';
   if (inner === undefined) return 'Value';
   if (type === 'block' && isCount(inner[0], inner[1])) return listType(inner[1]);
+  if (isOpenBlock(argument)) return 'Value | readonly Value[]';
   if (type === 'block') return `readonly [${inner.map((one) => `${nameOf(one)}: ${elementType(one)}`).join(', ')}]`;
   if (!isOneWord(argument)) return 'readonly Value[]';
   return inner.every(({ token }) => token !== undefined) ? inner.map(({ token }) => `'${token}'`).join(' | ') : 'Value';
@@ -53,7 +54,7 @@ function nameOf({ name }: { name: string }): string {
 function formsOf(signature: Signature, parameter: Parameter, isOptional: boolean): string[] {
   const { argument } = parameter;
   const whole = `${nameOf(parameter)}${isOptional ? '?' : ''}: ${typeOf(argument)}`;
-  if (argument.multiple !== true || argument.type === 'oneof') return [whole];
+  if (argument.multiple !== true || argument.type === 'oneof' || isOpenBlock(argument)) return [whole];
   if (argument.type === 'block')
     return [whole, argument.arguments!.map((one) => `${uniqueName(signature, one)}: ${elementType(one)}`).join(', ')];
   return signature.hasRest ? [`...${nameOf(parameter)}: ${elementType(argument)}[]`, whole] : [whole];

@@ -2,7 +2,7 @@
 import { isUint8Array } from 'node:util/types';
 import type { CommandDocArgument } from '../../engine/api/spec.ts';
 import { skeinError } from '../errors.ts';
-import { isCount, nameInPair, type Signature } from './signature.ts';
+import { isCount, isOpenBlock, nameInPair, type Signature } from './signature.ts';
 
 type Options = Record<string, unknown>;
 
@@ -54,8 +54,8 @@ function splitArguments(signature: Signature, given: readonly unknown[]): { valu
   return { values, options };
 }
 
-function widthOf({ type, arguments: inner }: CommandDocArgument): number {
-  return type === 'block' ? inner!.length : 1;
+function widthOf(argument: CommandDocArgument): number {
+  return argument.type === 'block' && !isOpenBlock(argument) ? argument.arguments!.length : 1;
 }
 
 function grouped(words: unknown[], width: number): unknown[] {
@@ -105,11 +105,11 @@ function addElement(words: unknown[], argument: CommandDocArgument, value: unkno
   if (argument.type === 'block' && isCount(inner![0], inner![1])) {
     const countAt = words.push(0) - 1;
     words[countAt] = addList(words, inner![1], value, signature);
-  } else if (argument.type === 'block') {
+  } else if (argument.type === 'block' && !isOpenBlock(argument)) {
     if (!Array.isArray(value) || value.length !== inner!.length)
       throw invalid(signature, `takes [${inner!.map(({ name }) => name).join(', ')}] for ${argument.name}`);
     for (const word of value) words.push(word);
-  } else if (argument.type === 'oneof' && Array.isArray(value)) for (const word of value) words.push(word);
+  } else if (inner !== undefined && Array.isArray(value)) for (const word of value) words.push(word);
   else words.push(value);
 }
 

@@ -111,12 +111,19 @@ export function isOneWord({ arguments: choices }: CommandDocArgument): boolean {
 
 /** Returns true if the argument is the number of elements in the `next` one. */
 export function isCount({ name, type }: CommandDocArgument, next: CommandDocArgument | undefined): boolean {
-  return type === 'integer' && name.startsWith('num') && next?.multiple === true;
+  return type === 'integer' && /^(num|count$)/.test(name) && next?.multiple === true;
+}
+
+/** Returns true for a block whose number of words varies, such as a field of FT.CREATE. A method takes its words as they are. */
+export function isOpenBlock({ type, arguments: inner }: CommandDocArgument): boolean {
+  if (type !== 'block' || isCount(inner![0], inner![1])) return false;
+  return inner!.some(({ optional, multiple }) => optional === true || multiple === true);
 }
 
 /** Returns which element of a repeated pair is the name if the pairs are given as an object, or -1 if they cannot be. */
-export function nameInPair({ type, arguments: inner }: CommandDocArgument): number {
-  if (type !== 'block' || inner!.length !== 2) return -1;
+export function nameInPair(argument: CommandDocArgument): number {
+  const { type, arguments: inner } = argument;
+  if (type !== 'block' || inner!.length !== 2 || isOpenBlock(argument)) return -1;
   return inner!.findIndex((one) => one.type === 'key' || one.type === 'string');
 }
 

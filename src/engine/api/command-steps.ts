@@ -1,4 +1,5 @@
 /** Long work of a command, in steps between which other commands run (CommandSpec.steps), and code that is loaded on demand. */
+import { isPromise } from 'node:util/types';
 import type { CommandContext } from './command-context.ts';
 
 /**
@@ -21,20 +22,27 @@ export function inOnePiece<Result>(steps: Steps<Result>): Result {
   }
 }
 
-/** A module that a thread imports when it first needs it. */
+/**
+ * A module that a thread imports when it first needs it. The argument must be written as `() => import('./code.ts')`: in the library for programs
+ * that becomes a `require` (build-library.ts), because a synchronous call cannot wait for a promise.
+ */
 export class LazyCode<Module> {
   /** It is null until the module has loaded. */
   module: Module | null = null;
   private loading: Promise<void> | null = null;
-  private readonly importModule: () => Promise<Module>;
+  private readonly importModule: () => Module | Promise<Module>;
 
-  constructor(importModule: () => Promise<Module>) {
+  constructor(importModule: () => Module | Promise<Module>) {
     this.importModule = importModule;
   }
 
+  /** If the module needs no promise, it is there when this returns. */
   load(): Promise<void> {
-    return (this.loading ??= this.importModule().then((module) => {
-      this.module = module;
-    }));
+    return (this.loading ??= this.loadOnce());
+  }
+
+  private async loadOnce(): Promise<void> {
+    const imported = this.importModule();
+    this.module = isPromise(imported) ? await imported : imported;
   }
 }

@@ -26,8 +26,10 @@ export class CodeLoads {
   has(code: LazyCode<unknown>): boolean {
     if (code.module !== null) return true;
     if (this.loading.has(code)) return false;
+    const loaded = code.load();
+    if (code.module !== null) return true;
     this.loading.add(code);
-    code.load().then(() => {
+    loaded.then(() => {
       this.loading.delete(code);
       this.wake();
     }, this.fail);

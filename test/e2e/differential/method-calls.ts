@@ -2,7 +2,7 @@
  * Makes random calls of the typed methods of `server.db`, each together with the command that it must mean. The words come straight from the
  * command table, as the fuzzer's do, so they do not depend on the code that encodes the call.
  */
-import { isCount, nameInPair, type Signature } from '../../../src/embedded/db/signature.ts';
+import { isCount, isOpenBlock, nameInPair, type Signature } from '../../../src/embedded/db/signature.ts';
 import type { CommandDocArgument } from '../../../src/engine/api/spec.ts';
 import { poolOf, valueFrom } from '../fuzz/argument-values.ts';
 import type { Payloads, Words } from '../fuzz/sample-keys.ts';
@@ -61,7 +61,7 @@ export class CallMaker {
   /** Returns the value of a parameter in one of the ways in which it can be written. */
   private spelled(argument: CommandDocArgument): unknown[] {
     const value = this.values.get(argument);
-    if (argument.multiple !== true || value === undefined || argument.type === 'oneof') return [value];
+    if (argument.multiple !== true || value === undefined || argument.type === 'oneof' || isOpenBlock(argument)) return [value];
     const list = value as unknown[][];
     if (this.choice.chance(0.5)) return [list];
     if (list.length === 1 || (this.signature.hasRest && argument.type !== 'block')) return list.flat();
@@ -101,7 +101,9 @@ export class CallMaker {
     const { type, arguments: inner } = argument;
     if (type === 'pure-token') return true;
     if (type === 'block') {
+      const start = this.words.length;
       const values = this.addAll(inner!);
+      if (isOpenBlock(argument)) return this.words.slice(start).map(asValue);
       return isCount(inner![0], inner![1]) ? values[0] : values;
     }
     if (type === 'oneof') {
