@@ -51,7 +51,7 @@ const LONG_RUNS: NamedRuns = {
   ],
   threads: [
     'attached threads: 10,000 terminations in the middle of calls, races with socket clients, and random commands',
-    `TERMINATIONS=10000 THREAD_RACE_ROUNDS=50 ATTACHED_RUNS=1000 LOCAL_READ_ROUNDS=100 ${vitest('e2e/attach', 'unit/embedded/attach')}`,
+    `TERMINATIONS=10000 THREAD_RACE_ROUNDS=50 MOVING_MEMORY_ROUNDS=50 ATTACHED_RUNS=1000 LOCAL_READ_ROUNDS=100 ${vitest('e2e/attach', 'unit/embedded/attach')}`,
   ],
   'node-versions': [
     'clients and a Raft group on each supported version of Node.js',

@@ -1,9 +1,11 @@
 /** Runs the requests of an attached thread's `Db`: reads in this thread if it can, everything else on the server's. */
 import type { MessagePort } from 'node:worker_threads';
+import { SettingsStore } from '../../config/settings-store.ts';
 import type { CommandRunner, LeasedConnection } from '../db/command-runner.ts';
 import { ConnectionPool } from '../db/connection-pool.ts';
 import { replyValue } from '../db/reply-values.ts';
 import type { Request } from '../db/request.ts';
+import { checkSize, SMALL_BYTES } from '../db/request-size.ts';
 import { checkStack } from '../db/stack-check.ts';
 import type { SharedClock } from '../shared-clock.ts';
 import { BlockingConnection } from './blocking-connection.ts';
@@ -53,10 +55,15 @@ export class AttachedRunner implements CommandRunner {
   run(request: Request): unknown {
     checkStack(request);
     const attachment = this.attached;
+    if (request.end > SMALL_BYTES) this.checkSize(request);
     const reads = (attachment.reads ??= this.readsOf(attachment));
     const { command } = request;
     if (command === null || !reads.run(command, request.args, request.db)) return this.runOnServer(attachment, request);
     return replyValue(reads.reply.buf, 0, request.wantsBuffers);
+  }
+
+  private checkSize(request: Request): void {
+    checkSize(request, new SettingsStore(this.attached.admission.settings));
   }
 
   private readsOf({ admission, link }: Attachment): LocalReads {
@@ -67,7 +74,7 @@ export class AttachedRunner implements CommandRunner {
     const { link } = attachment;
     const name = request.command?.fullName;
     this.clock.beforeReading?.();
-    // The server may have closed the connection since the last call, for the setting `timeout` or CLIENT KILL.
+    // The server may have closed the connection since the last call, for CLIENT KILL or a limit.
     link.channels.poll();
     if (name === 'unwatch') this.isWatching = false;
     if (attachment.connection?.isClosed !== false) {
@@ -82,6 +89,7 @@ export class AttachedRunner implements CommandRunner {
   /** Reads go to the server, too, because they must not overtake the writes that were called before them. */
   async runAsync(request: Request, signal?: AbortSignal): Promise<unknown> {
     const { link, pool } = this.attached;
+    if (request.end > SMALL_BYTES) this.checkSize(request);
     this.clock.beforeReading?.();
     return pool.runAsync(request, signal).finally(link.hold());
   }

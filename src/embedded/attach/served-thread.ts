@@ -1,5 +1,6 @@
 /** The server's end of the link to one attached thread. Each channel is an ordinary connection, so all rules for clients apply to it. */
 import { Doorbell } from '../../../native-free-shm/doorbell.ts';
+import type { Connection } from '../../server/net/connection.ts';
 import { SinkSocket } from '../../server/net/local-socket.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { makeOwnClient } from '../db/own-client.ts';
@@ -16,6 +17,9 @@ export class ServedThread {
   private readonly name: string;
   private readonly channels: Channels;
   private readonly bell: { ring(): void };
+  /** The latest requests, all of one connection. They run as one batch, which shares a write to the journal and a wake-up of the thread. */
+  private gathered: Buffer[] = [];
+  private gatheredFor: Connection | null = null;
 
   /** CLIENT LIST shows `name` for the thread's connections. */
   constructor(worker: WorkerThread, slot: SlotMemory, name: string) {
@@ -39,7 +43,9 @@ export class ServedThread {
   /** Runs what the thread has sent. Returns true if there is more. */
   poll(): boolean {
     this.reads.poll();
-    return this.channels.poll();
+    const more = this.channels.poll();
+    this.runGathered();
+    return more;
   }
 
   /** Closes the connections of a dead thread. A request or transaction of which only a part has come never runs. */
@@ -50,6 +56,22 @@ export class ServedThread {
 
   wake(): void {
     this.bell.ring();
+  }
+
+  private gather(connection: Connection, bytes: Buffer): void {
+    if (connection !== this.gatheredFor) this.runGathered();
+    this.gatheredFor = connection;
+    // The ring uses its bytes again, and a connection may keep the buffer that it is given, or write into it.
+    this.gathered.push(Buffer.from(bytes));
+  }
+
+  private runGathered(): void {
+    const { gathered, gatheredFor } = this;
+    if (gatheredFor === null) return;
+    this.gathered = [];
+    this.gatheredFor = null;
+    const bytes = gathered.length === 1 ? gathered[0] : Buffer.concat(gathered);
+    gatheredFor.onBytes(bytes, 0, bytes.length);
   }
 
   private connect(channel: Channel): void {
@@ -68,10 +90,12 @@ export class ServedThread {
     session.name = this.name;
     worker.clientRecords.describe(session.record, { name: this.name });
     channel.listener = {
-      // A connection may keep the buffer that it is given, or write into it.
-      onBytes: (buf, start, end) => void connection.onBytes(Buffer.from(buf.subarray(start, end)), 0, end - start),
+      onBytes: (buf, start, end) => this.gather(connection, buf.subarray(start, end)),
       onSent: (bytes) => socket.taken(bytes),
-      onClosed: () => connection.close(),
+      onClosed: () => {
+        this.runGathered();
+        connection.close();
+      },
     };
   }
 }

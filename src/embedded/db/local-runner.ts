@@ -36,6 +36,7 @@ import { LoopUpkeep } from './loop-upkeep.ts';
 import { makeOwnClient } from './own-client.ts';
 import { replyValue } from './reply-values.ts';
 import type { Request } from './request.ts';
+import { checkSize, SMALL_BYTES } from './request-size.ts';
 import { checkStack } from './stack-check.ts';
 
 /** A call gives up if it could not begin within this time. */
@@ -43,9 +44,8 @@ const MAX_WAIT_MS = 5000;
 /** A call that waits tries this often before it begins to sleep between the attempts. */
 const EAGER_ATTEMPTS = 16;
 const SLEEP_MS = 0.1;
-/** No limit on the size of commands is below this. */
-const SMALL_BYTES = 64 * 1024;
 const MINUS = 45;
+const INTERRUPTED = 'UNKNOWN The server is too busy to finish the command. Some of its steps may have run';
 
 const sleeper = new Int32Array(new SharedArrayBuffer(4));
 
@@ -55,7 +55,7 @@ export class LocalRunner implements CommandRunner {
   private readonly upkeep: LoopUpkeep;
   private readonly pool: ConnectionPool;
   private readonly databases: number;
-  /** Null before the first call, and after the server has closed it (CLIENT KILL, `timeout`). */
+  /** Null before the first call, and after the server has closed it (CLIENT KILL, a limit). */
   private connection: Connection | null = null;
   /** A reply that has come through the outbox. */
   private answer: Buffer | null = null;
@@ -79,7 +79,7 @@ export class LocalRunner implements CommandRunner {
   }
 
   async runAsync(request: Request, signal?: AbortSignal): Promise<unknown> {
-    if (request.end > SMALL_BYTES) this.checkSize(request);
+    if (request.end > SMALL_BYTES) checkSize(request, this.worker.settings);
     return this.pool.runAsync(request, signal);
   }
 
@@ -91,7 +91,7 @@ export class LocalRunner implements CommandRunner {
     const { worker } = this;
     checkStack(request);
     if (this.isRunning || this.host.hasEnded || worker.executor.ctx.inScript) throw this.unusableError();
-    if (request.end > SMALL_BYTES) this.checkSize(request);
+    if (request.end > SMALL_BYTES) checkSize(request, this.worker.settings);
     if (request.db >= this.databases) throw replyError('ERR DB index is out of range');
     this.isRunning = true;
     try {
@@ -236,30 +236,53 @@ export class LocalRunner implements CommandRunner {
   /** Waits for a command that is parked, or whose reply the outbox holds. Returns the reply. */
   private awaitReply(session: Session): Buffer {
     const { worker } = this;
-    const beganMs = worker.host.clock.uptimeMs();
+    const { uptimeMs } = worker.host.clock;
+    const slicesBefore = worker.dispatcher.slices;
+    let waitsSinceMs = uptimeMs();
     for (let attempt = 0; ; attempt++) {
-      if (session.parked && worker.access.latches.some((latch) => latch.holder() === ACCEPTOR))
-        throw this.giveUp(this.unusableError());
-      this.guarded(() => {
-        this.upkeep.run();
-        this.upkeep.serveOthers();
-      });
-      const { answer } = this;
-      this.answer = null;
+      const { slices } = worker.dispatcher;
+      const answer = this.takeAnswer(session);
       if (answer !== null) return answer;
-      if (session.peer === null && worker.durability.syncFailed())
-        throw replyError('UNKNOWN The disk has failed, so the outcome of the call is not known');
-      if (session.peer === null) throw this.closedError();
-      // These states end only when the event loop turns.
-      const bits = session.parked ? worker.access.stateBits() : 0;
-      if ((bits & PAUSE_BITS) !== 0) throw this.giveUp(mustWait('clients are paused'));
-      if ((bits & STATE.briefLoad) !== 0) throw this.giveUp(replyError(LOADING));
-      // A write that has run cannot be taken back. It waits only for a write to a file that another thread has begun.
-      const mayGiveUp = session.parked || this.connection!.output.heldOutputs[0]?.wrote === false;
-      if (mayGiveUp && worker.host.clock.uptimeMs() - beganMs > MAX_WAIT_MS)
-        throw this.giveUp(mustWait(`the server has been busy for ${MAX_WAIT_MS} ms`));
+      // A command that runs in steps is not waiting, however long it takes.
+      if (worker.dispatcher.slices !== slices) {
+        waitsSinceMs = uptimeMs();
+        attempt = 0;
+      }
+      const obstacle = this.obstacleOf(session, uptimeMs() - waitsSinceMs);
+      if (obstacle !== null) {
+        const { hasSteps, isWrite } = worker.executor.commands.byId[session.lastCommand];
+        const mayHaveChanged = hasSteps && isWrite && worker.dispatcher.slices !== slicesBefore;
+        throw this.giveUp(mayHaveChanged ? replyError(INTERRUPTED) : obstacle);
+      }
       if (attempt >= EAGER_ATTEMPTS) Atomics.wait(sleeper, 0, 0, SLEEP_MS);
     }
+  }
+
+  /** Does the event loop's work once. Returns the reply, or null if it has not come. Throws if it never will. */
+  private takeAnswer(session: Session): Buffer | null {
+    const { access, durability } = this.worker;
+    if (session.parked && access.latches.some((latch) => latch.holder() === ACCEPTOR))
+      throw this.giveUp(this.unusableError());
+    this.guarded(() => {
+      this.upkeep.run();
+      this.upkeep.serveOthers();
+    });
+    const { answer } = this;
+    this.answer = null;
+    if (answer !== null || session.peer !== null) return answer;
+    if (!durability.syncFailed()) throw this.closedError();
+    throw replyError('UNKNOWN The disk has failed, so the outcome of the call is not known');
+  }
+
+  /** Returns the error with which a call gives up after it has waited for `waitedMs`, or null if it goes on waiting. */
+  private obstacleOf(session: Session, waitedMs: number): Error | null {
+    // These states end only when the event loop turns.
+    const bits = session.parked ? this.worker.access.stateBits() : 0;
+    if ((bits & PAUSE_BITS) !== 0) return mustWait('clients are paused');
+    if ((bits & STATE.briefLoad) !== 0) return replyError(LOADING);
+    // A write that has run cannot be taken back. It waits only for a write to a file that another thread has begun.
+    const mayGiveUp = session.parked || this.connection!.output.heldOutputs[0]?.wrote === false;
+    return mayGiveUp && waitedMs > MAX_WAIT_MS ? mustWait(`the server has been busy for ${MAX_WAIT_MS} ms`) : null;
   }
 
   /** Takes back the command that waits, as the end of any client does. Returns `error`. */
@@ -290,18 +313,6 @@ export class LocalRunner implements CommandRunner {
     ctx.db = db;
     noteWaits(ctx, durability.journals, command, args, router.keyArgs, keys, waits);
     return waits.includes(1);
-  }
-
-  /** Applies the limits that the parser applies to other clients. */
-  private checkSize({ args, end }: Request): void {
-    const { bulkBytes, queryBytes } = this.worker.limits;
-    const refuse = (text: string): never => {
-      throw skeinError('SKEIN_OUT_OF_RANGE', text);
-    };
-    if (args.count > MAX_CLIENT_ARGUMENTS) refuse(`A command can have at most ${MAX_CLIENT_ARGUMENTS} arguments`);
-    if (end > queryBytes) refuse('The request is larger than client-query-buffer-limit');
-    for (let i = 0; i < args.count; i++)
-      if (args.length(i) > bulkBytes) refuse('An argument is larger than proto-max-bulk-len');
   }
 
   private guarded(run: () => void): void {

@@ -36,6 +36,9 @@ export class Request {
   end = 0;
   /** The number of commands, and so of replies. */
   frames = 0;
+  /** The max number of words in a command, and the max size of a word. Short words may be left out of that. */
+  mostWords = 0;
+  longestWordBytes = 0;
   /** The arguments of the last command. */
   readonly args = new Args();
   /** The only command. It is null for a transaction and for an unknown command. */
@@ -65,9 +68,10 @@ export class Request {
     if (name === this.firstName && count === this.firstCount && this.frames === 1) {
       this.end = this.firstEnd;
       this.args.count = 1;
+      this.longestWordBytes = 0;
       return;
     }
-    this.end = this.frames = 0;
+    this.clear();
     this.beginFrame(count);
     this.add(name);
     this.firstName = name;
@@ -77,7 +81,7 @@ export class Request {
 
   /** Forgets all commands. */
   clear(): void {
-    this.end = this.frames = this.firstCount = 0;
+    this.end = this.frames = this.firstCount = this.mostWords = this.longestWordBytes = 0;
   }
 
   /** Appends a whole command. Throws like `add`. */
@@ -104,6 +108,7 @@ export class Request {
     args.count = 0;
     args.frameStart = this.end;
     this.frames++;
+    this.mostWords = Math.max(this.mostWords, count);
     this.end = this.header(STAR, count);
   }
 
@@ -133,6 +138,7 @@ export class Request {
     const bytes = buf.utf8Write(text, start, buf.length - start);
     // The text is not ASCII, and its header may need another digit.
     if (bytes !== expected) buf.write(text, (start = this.header(DOLLAR, bytes)));
+    this.longestWordBytes = Math.max(this.longestWordBytes, bytes);
     this.endWord(start, start + bytes);
   }
 
@@ -146,6 +152,7 @@ export class Request {
     this.reserve(length + HEADER_BYTES);
     const start = this.header(DOLLAR, length);
     this.buf.set(word, start);
+    this.longestWordBytes = Math.max(this.longestWordBytes, length);
     this.endWord(start, start + length);
   }
 

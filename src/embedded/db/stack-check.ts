@@ -2,23 +2,25 @@
  * Commands run on the stack of the program that calls them. An overflow inside of one would leave a latch taken or data half changed, and end the
  * server. So a call that has too little stack left must fail before it begins.
  *
- * Filling the stack to measure it takes microseconds. But V8 checks on entry to a function that all of its variables would fit, also in optimized
- * code that has dropped them, because it may have to return to the interpreter. So a function with many unused variables is a check that costs
+ * Filling the stack to measure it takes microseconds. But V8 checks on entry to a function that its whole frame would fit, also in optimized
+ * code that needs none of it, because it may have to return to the interpreter. So a function with a huge frame is a check that costs
  * a few nanoseconds. server-db.test.ts shows that it works before and after optimization.
  */
 import { runInThisContext } from 'node:vm';
 import type { Request } from './request.ts';
 
-/** 64 KiB of stack. V8 itself needs 40 KiB to compile a function at its first call. */
-const VARIABLES = 8192;
+/**
+ * The frame has 160 KiB, which some of V8's compilers count twice. A command on a JSON document of the max depth needs 120 KiB, with the 40 KiB
+ * that V8 itself needs to compile a function at its first call.
+ */
+const FRAME_WORDS = 20 * 1024;
 
 /** Returns a function that throws V8's RangeError unless there is enough stack for a command. */
 function compileCheck(): (request: Request) => void {
-  const names = Array.from({ length: VARIABLES }, (_, i) => `v${i}`).join();
-  // Variables that are never mentioned get no space. The call never runs, so optimized code has a way back to the interpreter there.
-  return runInThisContext(
-    `(function (request) { var ${names}; if (request.end < 0) request.clear(); return; ${names}; })`,
-  );
+  // The arguments of a call that cannot be reached get space in the frame but no code, and compile much faster than variables.
+  const frame = `do return; while (request(${'0,'.repeat(FRAME_WORDS)}));`;
+  // The first call never runs, so optimized code has a way back to the interpreter there.
+  return runInThisContext(`(function (request) { if (request.end < 0) request.clear(); ${frame} })`);
 }
 
 let check: ReturnType<typeof compileCheck> | null = null;

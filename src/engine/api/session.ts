@@ -257,6 +257,8 @@ export class Session implements Listener {
 
   /** The setting `timeout` applies. */
   get mayTimeOut(): boolean {
+    // The server's own clients, such as the program around an embedded server, never leave a dead connection behind.
+    if (this.user === this.server.users.server) return false;
     return !this.parked && !this.isSubscriber && this.stateList.every((state) => state.mayTimeOut);
   }
 

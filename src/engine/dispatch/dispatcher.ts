@@ -463,6 +463,11 @@ export class Dispatcher {
     return PARKED;
   }
 
+  /** See WaitingCommands.slices. */
+  get slices(): number {
+    return this.waiting.slices;
+  }
+
   // ---- other workers
 
   /** This worker owes the others nothing, and expects nothing from them. */

@@ -97,6 +97,8 @@ function refuseWaiting({ command, build }: WaitingCommand, facts: GateFacts, bit
 }
 
 export class WaitingCommands {
+  /** Counts the slices of work after which a long command has returned to the event loop. */
+  slices = 0;
   private readonly parts: WaitingCommandsParts;
   private readonly reads: ReadTracking;
   private items: WaitingCommand[] = [];
@@ -325,7 +327,7 @@ export class WaitingCommands {
       ? executor.executeWaiting(item.command, item.args, reply, item.db, item.noTouch, priority)
       : continueBuild(executor, item.build, priority);
     executor.ctx.build = null;
-    if (outcome === GATE) item.attempts = 0;
+    if (outcome === GATE) this.endSlice(item);
     return outcome;
   }
 
@@ -345,13 +347,18 @@ export class WaitingCommands {
       reply.error(exceptionError(command.fullName, error));
       return DONE;
     }
-    if (outcome === GATE) item.attempts = 0;
+    if (outcome === GATE) this.endSlice(item);
     if (outcome !== DONE) return outcome;
     executor.router.route(command, args, db);
     executor.ctx.stepsResult = item.steps.result;
     outcome = executor.executeWaiting(command, args, reply, db, item.noTouch, priority);
     executor.ctx.stepsResult = undefined;
     return outcome;
+  }
+
+  private endSlice(item: WaitingCommand): void {
+    item.attempts = 0;
+    this.slices++;
   }
 
   private setThrottled(item: WaitingCommand, throttled: boolean): void {

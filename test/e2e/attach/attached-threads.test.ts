@@ -118,6 +118,22 @@ test.each(['disabled', 'swapdb'] as const)(
   },
 );
 
+test('calls with promises that arrive together run as one batch, in their order', async () => {
+  const { server, thread } = await start();
+  const reads = (): number => Number(/total_reads_processed:(\d+)/.exec(String(server.db.call('INFO')))![1]);
+  await thread.run((db) => db.async.del('n'));
+  const [words, before] = [sharedWords(1), reads()];
+  const counts = thread.run((db, words) => {
+    const calls = Array.from({ length: 100 }, () => db.async.incr('n'));
+    Atomics.store(words, 0, 1);
+    Atomics.notify(words, 0);
+    return Promise.all(calls);
+  }, words);
+  Atomics.wait(words, 0, 0, 60_000);
+  expect(await counts).toEqual(Array.from({ length: 100 }, (_, i) => i + 1));
+  expect(reads()).toBe(before + 1);
+});
+
 test('a killed connection is replaced, but a transaction does not outlive its watch', async () => {
   const { server, thread } = await start();
   const words = sharedWords(1);

@@ -7,6 +7,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import type { Db } from '../../../../src/embedded/db/db-api.ts';
 import { createServer } from '../../../../src/embedded/embedded-server.ts';
 import type { ServerOptions, SkeinServer } from '../../../../src/embedded/program-api.ts';
+import type { SharedClock } from '../../../../src/embedded/shared-clock.ts';
 import type { WorkerThread } from '../../../../src/server/worker/worker-thread.ts';
 import { RespClient } from '../../../support/resp-client.ts';
 import { waitUntil } from '../../../support/wait-until.ts';
@@ -140,6 +141,45 @@ describe('limits', () => {
       expect(recurse).toThrow(RangeError);
       expect(db.hget('h', 'n')).toBe(String(done));
     }
+  });
+
+  test('the last call that the stack allows can work on the deepest document', async () => {
+    const { db } = await start({ port: false });
+    const deep = `${'{"a":'.repeat(126)}1${`,"b":"${'x'.repeat(3000)}"}`.repeat(126)}`;
+    const atStackEnd = (call: () => unknown): unknown => {
+      try {
+        return atStackEnd(call);
+      } catch (error) {
+        if (error instanceof RangeError) return call();
+        throw error;
+      }
+    };
+    expect(atStackEnd(() => db.jsonSet('j', '$', deep))).toBe('OK');
+    expect(atStackEnd(() => db.copy('j', 'copy'))).toBe(1);
+    expect(atStackEnd(() => db.jsonMerge('copy', '$', deep.replace('1', '2')))).toBe('OK');
+    expect(atStackEnd(() => db.del('j', 'copy'))).toBe(2);
+  });
+
+  test.each([false, true])('a request that is too large fails no other, with ownThread: %s', async (ownThread) => {
+    const { db } = await start({ port: false, ownThread, 'proto-max-bulk-len': '1mb' });
+    const long = Buffer.alloc(2 ** 20 + 1);
+    const tooLarge = withCode('SKEIN_OUT_OF_RANGE');
+    for (const call of [() => db.get(long), () => db.multi().set('k', long).incr('n').exec()])
+      expect(call).toThrow(tooLarge);
+    const calls = [db.async.set('k', long), db.async.multi().set('k', long).incr('n').exec(), db.async.incr('n')];
+    expect(await Promise.all(calls.map((call) => call.catch((error) => error)))).toEqual([tooLarge, tooLarge, 1]);
+  });
+
+  test('the setting timeout closes idle clients, but not those of the program', async () => {
+    const server = await start({ timeout: 10 });
+    const { db } = server;
+    const results = await db.async.watch('k', async (multi) => {
+      await (await RespClient.connect(server.port)).call('CLIENT', 'SETNAME', 'outsider');
+      await server.clock.advance(60_000);
+      await waitUntil('the client is closed', () => !String(db.call('CLIENT', 'LIST')).includes('outsider'));
+      return multi.incr('k').exec();
+    });
+    expect(results).toEqual([1]);
   });
 });
 
@@ -307,6 +347,19 @@ describe('without a turn of the event loop', () => {
     );
     db.restore('copy', 0, db.buffers.dump('s')!);
     expect(db.scard('copy')).toBe(100_000);
+  });
+
+  test('a command in steps may take longer than a call may wait', async () => {
+    const server = await start({ port: false });
+    const { db } = server;
+    for (let i = 0; i < 1000; i++) db.hset(`item:${i}`, 'n', i);
+    // Only in the package does a synchronous call load the code of search. The example of the guide shows that.
+    await db.async.ftCreate('items', [['n', 'NUMERIC']], { prefix: 'item:' });
+    const time = workerOf(server).host.clock as SharedClock;
+    let nowMs = server.clock.now();
+    time.beforeReading = () => time.write((nowMs += 1000), true, true);
+    expect([db.ftDropindex('items', { dd: true }), db.dbsize()]).toEqual(['OK', 0]);
+    time.beforeReading = null;
   });
 });
 
