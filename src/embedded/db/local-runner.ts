@@ -250,9 +250,9 @@ export class LocalRunner implements CommandRunner {
       }
       const obstacle = this.obstacleOf(session, uptimeMs() - waitsSinceMs);
       if (obstacle !== null) {
-        const { hasSteps, isWrite } = worker.executor.commands.byId[session.lastCommand];
-        const mayHaveChanged = hasSteps && isWrite && worker.dispatcher.slices !== slicesBefore;
-        throw this.giveUp(mayHaveChanged ? replyError(INTERRUPTED) : obstacle);
+        const begun =
+          worker.dispatcher.slices === slicesBefore ? null : worker.executor.commands.byId[session.lastCommand];
+        throw this.giveUp(begun?.hasSteps && begun.isWrite ? replyError(INTERRUPTED) : obstacle);
       }
       if (attempt >= EAGER_ATTEMPTS) Atomics.wait(sleeper, 0, 0, SLEEP_MS);
     }

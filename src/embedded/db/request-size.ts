@@ -10,7 +10,8 @@ export const SMALL_BYTES = 64 * 1024;
 /** Throws SKEIN_OUT_OF_RANGE if the request, or one of its commands, is too large. */
 export function checkSize({ end, mostWords, longestWordBytes }: Request, settings: SettingsStore): void {
   if (mostWords > MAX_CLIENT_ARGUMENTS) refuse(`A command can have at most ${MAX_CLIENT_ARGUMENTS} arguments`);
-  if (end > settings.number('client-query-buffer-limit')) refuse('The request is larger than client-query-buffer-limit');
+  if (end > settings.number('client-query-buffer-limit'))
+    refuse('The request is larger than client-query-buffer-limit');
   if (longestWordBytes > settings.number('proto-max-bulk-len')) refuse('An argument is larger than proto-max-bulk-len');
 }
 

@@ -24,7 +24,8 @@ function read(db: Db, words: Int32Array, fillers: number, elements: number): voi
   while (Atomics.load(words, 0) === 0) {
     const keys = Array.from({ length: 50 }, () => `filler ${Math.floor(Math.random() * fillers)}`);
     for (const [i, value] of db.mget(keys).entries())
-      if (value !== null && value !== keys[i].padEnd(200, keys[i])) throw new Error(`${keys[i]} has the value ${value}`);
+      if (value !== null && value !== keys[i].padEnd(200, keys[i]))
+        throw new Error(`${keys[i]} has the value ${value}`);
     checkAll('the hash', db.hvals('hash'));
     checkAll('the list', db.lrange('list', 0, -1));
     const scores = db.zrange('scores', 0, -1, { withscores: true }).map(([, score]) => score);

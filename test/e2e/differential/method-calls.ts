@@ -61,7 +61,8 @@ export class CallMaker {
   /** Returns the value of a parameter in one of the ways in which it can be written. */
   private spelled(argument: CommandDocArgument): unknown[] {
     const value = this.values.get(argument);
-    if (argument.multiple !== true || value === undefined || argument.type === 'oneof' || isOpenBlock(argument)) return [value];
+    if (argument.multiple !== true || value === undefined || argument.type === 'oneof' || isOpenBlock(argument))
+      return [value];
     const list = value as unknown[][];
     if (this.choice.chance(0.5)) return [list];
     if (list.length === 1 || (this.signature.hasRest && argument.type !== 'block')) return list.flat();
