@@ -11,6 +11,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { allSignatures } from '../../../src/embedded/db/typed-methods.ts';
 import { createServer } from '../../../src/embedded/embedded-server.ts';
 import type { SkeinServer } from '../../../src/embedded/program-api.ts';
+import { SEARCH_CODE } from '../../../src/features/search/search-call.ts';
 import { seedOf } from '../../support/property-seed.ts';
 import { type Reply, ReplyError } from '../../support/reply-reader.ts';
 import { RespClient } from '../../support/resp-client.ts';
@@ -36,6 +37,8 @@ let client: RespClient;
 let payloads: Payloads;
 
 beforeAll(async () => {
+  // Only in the package can a synchronous call load it.
+  await SEARCH_CODE.load();
   server = await createServer({ databases: DATABASES, shards: 2 });
   await server.clock.freeze();
   client = await RespClient.connect(server.port, 3);
