@@ -3,7 +3,7 @@ import net from 'node:net';
 import type { SecureContext } from 'node:tls';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { tlsLibrary } from './tls-library.ts';
-import { readClientMaterial } from './tls-material.ts';
+import { namesAuthorities, readClientMaterial } from './tls-material.ts';
 
 export interface DialOptions {
   /** With `true`, the certificates are read now. A context avoids reading them for each of many connections. */
@@ -31,7 +31,7 @@ export function dial(
   if (tls === false) return net.connect(address, onConnect);
   const material = tls === true ? readClientMaterial(settings) : { secureContext: tls };
   // Public authorities sign for anybody, so without an authority of the operator's choice the name must fit.
-  if ('ca' in material && material.ca.length === 0) {
+  if (tls === true && !namesAuthorities(settings)) {
     const servername = net.isIP(host) === 0 ? host : undefined;
     return tlsLibrary().connect({ ...address, ...material, ca: undefined, servername }, onConnect);
   }

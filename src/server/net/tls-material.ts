@@ -106,11 +106,16 @@ function accepted(material: TlsMaterial, title: string): TlsMaterial {
   }
 }
 
+/** Returns true if the operator has chosen whom to trust. A directory counts even while it is empty, so that nobody is trusted then. */
+export function namesAuthorities(settings: SettingsStore): boolean {
+  return settings.text('tls-ca-cert-file') !== '' || settings.text('tls-ca-cert-dir') !== '';
+}
+
 /** Returns the certificates of the authorities, or null if the settings name none. */
 function readAuthorities(settings: SettingsStore): string[] | null {
+  if (!namesAuthorities(settings)) return null;
   const file = settings.path('tls-ca-cert-file');
   const directory = settings.path('tls-ca-cert-dir');
-  if (file === '' && directory === '') return null;
   try {
     const paths = file === '' ? [] : [file];
     // The TLS library finds a certificate by the hash of its subject, which is its name here.
