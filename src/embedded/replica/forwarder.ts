@@ -22,7 +22,7 @@ export const MAX_CALLS = 100_000;
 export const MAX_BYTES = 64 * 2 ** 20;
 /** The bound for blocking commands and watches, which each take one of the master's connections. */
 export const MAX_OWN_CONNECTIONS = 256;
-/** The max number of such connections that are kept for the next blocking command. */
+/** The max number of such connections that are kept for the next blocking command or watch. */
 const MAX_IDLE = 4;
 
 export interface ForwardedRequest extends SentRequest {

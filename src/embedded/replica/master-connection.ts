@@ -33,22 +33,37 @@ export function connectionError(master: string, reason: string): CodedError {
   return skeinError('SKEIN_MASTER_UNREACHABLE', `The master ${address} cannot be reached: ${reason}`);
 }
 
-/** Connects to `first` (`host port`), or to its master if it is a replica. Rejects with the errors of `connectionError`, or SKEIN_NOT_MASTER. */
+/**
+ * Connects to `first` (`host port`), or to its master if it is a replica. Rejects with the errors of `connectionError`, with SKEIN_NOT_MASTER, or
+ * with the reply to SELECT.
+ */
 export async function connectToMaster(access: MasterAccess, first: string, db: number): Promise<MasterConnection> {
+  const notMaster = (reason: string): CodedError =>
+    skeinError('SKEIN_NOT_MASTER', `${first.replace(' ', ':')} is a replica, and ${reason}`);
+  let followedId = '';
   for (let address = first, hops = 0; hops <= MAX_HOPS && !address.startsWith('? '); hops++) {
-    let connection: MasterConnection | undefined;
-    try {
-      connection = new MasterConnection(access, address, db);
-      const { follows } = await connection.position();
-      if (follows === null) return connection;
-      address = follows;
-    } catch (error) {
-      throw connectionError(address, (error as Error).message);
-    } finally {
-      if (connection?.isMaster === false) connection.close();
-    }
+    const { connection, position } = await connectTo(access, address, db);
+    // The replica's address for its master, such as 127.0.0.1, may lead to another server from here. A follower in a Raft group has no id.
+    const isStranger = followedId !== '' && followedId !== position.id && followedId !== position.previousId;
+    if (position.follows === null && !isStranger) return connection;
+    connection.close();
+    if (isStranger) throw notMaster(`the server at its master's address ${address.replace(' ', ':')} has other data`);
+    address = position.follows!;
+    followedId = position.id;
   }
-  throw skeinError('SKEIN_NOT_MASTER', `${first.replace(' ', ':')} is a replica, and leads to no master`);
+  throw notMaster('leads to no master');
+}
+
+async function connectTo(access: MasterAccess, address: string, db: number) {
+  let connection: MasterConnection | undefined;
+  try {
+    connection = new MasterConnection(access, address, db);
+    return { connection, position: await connection.position() };
+  } catch (error) {
+    connection?.close();
+    const { message } = error as Error;
+    throw message.startsWith('ERR DB index') ? error : connectionError(address, message);
+  }
 }
 
 export class MasterConnection {

@@ -6,6 +6,8 @@ import type { ReplicaOptions } from './replica-api.ts';
 const DEFAULT_PORT = 6379;
 const DEFAULT_TIMEOUT_MS = 10_000;
 const MAX_TIMEOUT_MS = 2 ** 31 - 1;
+const HOST_AND_PORT = /^[^/]+\s[^/]+$/;
+const PASSWORD_SETTING = /^(master|primary)auth(-file)?$/i;
 
 /** The defaults of an embedded replica that differ from those of other servers. */
 const DEFAULTS: ServerSettings = {
@@ -34,7 +36,9 @@ export function replicaPlanOf(given: ServerSettings, options: ReplicaOptions | u
   if (typeof waitForSync !== 'boolean') throw invalid('The option replica.waitForSync must be true or false');
   if (!isTimeout(timeout)) throw invalid(`The option replica.timeout must be between 1 and ${MAX_TIMEOUT_MS} ms`);
   const defined = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
-  const settings = { ...DEFAULTS, ...defined, ...(String(master).includes('://') && urlSettings(master)) };
+  const settings = { ...DEFAULTS, ...defined, ...(!HOST_AND_PORT.test(master) && urlSettings(master)) };
+  // A port would give every program on the machine the protected data, and by CONFIG GET the password.
+  if (Object.keys(settings).some((name) => PASSWORD_SETTING.test(name))) settings.port ??= false;
   return { settings, timeoutMs: timeout };
 }
 

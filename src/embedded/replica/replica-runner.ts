@@ -58,14 +58,22 @@ export class ReplicaRunner implements CommandRunner {
     let listening: LeasedConnection | null = null;
     let watching: Lease | null = null;
     let isClosed = false;
+    /** True while the last request is a transaction that has its reply. EXEC ends all watches. */
+    let isReusable = false;
+    let unanswered = 0;
     return {
       subscribe: (request, count, receiver) => (listening ??= this.local.lease(db)).subscribe(request, count, receiver),
       runAsync: async (request, signal) => {
         if (isClosed) throw skeinError('SKEIN_INVALID_STATE', 'The transaction has not run, because watch() has ended');
-        return this.master.forward(copyOf(request), signal, (watching ??= this.master.lease(db)));
+        const isTransaction = request.frames > 1;
+        isReusable = false;
+        unanswered++;
+        const result = await this.master.forward(copyOf(request), signal, (watching ??= this.master.lease(db)));
+        isReusable = --unanswered === 0 && isTransaction;
+        return result;
       },
       close() {
-        if (!isClosed) watching?.release(false);
+        if (!isClosed) watching?.release(isReusable);
         isClosed = true;
         listening?.close();
       },

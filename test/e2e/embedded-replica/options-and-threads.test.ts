@@ -1,8 +1,10 @@
 /** The ways to name a master, and an embedded replica in other threads. */
-import { afterAll, afterEach, expect, test } from 'vitest';
+import { dirname } from 'node:path';
+import tls from 'node:tls';
+import { afterAll, afterEach, expect, onTestFinished, test } from 'vitest';
 import type { ServerOptions } from '../../../src/embedded/program-api.ts';
 import { freePort } from '../../support/free-port.ts';
-import { FILES, tlsOptions } from '../../support/tls-server.ts';
+import { AUTHORITY, FILES, tlsOptions } from '../../support/tls-server.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { endThreads, removeThreadFile, TestThread } from '../attach/test-thread.ts';
 import { startProxy, startReplica, startServer } from './replica-setup.ts';
@@ -15,6 +17,7 @@ test.each<ServerOptions>([
   { replicaof: 'redis://user:secret@host/3' },
   { replicaof: 'redis://user:secret%@host' },
   { replicaof: 'redis://user:secret@' },
+  { replicaof: 'user:secret@host:6379' },
   { replicaof: 'host 6379', replica: { timeout: 0 } },
   { replicaof: 'host 6379', replica: { wait: true } as never },
   { replica: {} },
@@ -33,14 +36,73 @@ test('createServer() rejects if the master is not there, or wants a password', a
 });
 
 test('rediss:// needs no certificate of its own, and trusts only a known authority', async () => {
-  const tls = await tlsOptions();
-  await startServer({ ...tls, 'tls-auth-clients': false });
-  const url = `rediss://127.0.0.1:${tls['tls-port']}`;
+  const options = await tlsOptions();
+  await startServer({ ...options, 'tls-auth-clients': false });
+  const url = `rediss://127.0.0.1:${options['tls-port']}`;
   const { db } = await startReplica(url, { 'tls-ca-cert-file': FILES.authority.cert });
   expect([await db.async.incr('count'), db.get('count')]).toEqual([1, '1']);
   const refusal = { code: 'SKEIN_MASTER_UNREACHABLE', message: expect.stringMatching(/certificate/i) };
   await expect(startReplica(url)).rejects.toMatchObject(refusal);
   await expect(startReplica(url, { 'tls-ca-cert-file': FILES.stranger.cert })).rejects.toMatchObject(refusal);
+});
+
+test('a public authority counts only with the right name, and only if the settings name no authority', async () => {
+  const { getCACertificates, setDefaultCACertificates } = tls;
+  const before = getCACertificates('default');
+  onTestFinished(() => setDefaultCACertificates(before));
+  setDefaultCACertificates([AUTHORITY.cert]);
+  const options = await tlsOptions();
+  await startServer({ ...options, 'tls-auth-clients': false, bind: '127.0.0.1 127.0.0.2' });
+  const [named, unnamed] = [1, 2].map((last) => `rediss://127.0.0.${last}:${options['tls-port']}`);
+  expect(await (await startReplica(named)).db.async.incr('count')).toBe(1);
+  // A failed assertion must not print a server, which is too large for that.
+  const link = (url: string, given = {}) =>
+    startReplica(url, given).then(({ replica }) => replica.status().link, String);
+  expect(await link(unnamed)).toContain('does not match');
+  expect(await link(unnamed, { 'tls-ca-cert-file': FILES.authority.cert })).toBe('up');
+  // No file in this directory has the name of a hash, so it has no authority.
+  expect(await link(named, { 'tls-ca-cert-dir': dirname(FILES.stranger.cert) })).toContain('certificate');
+});
+
+test('the password of the master is not shown on a port that nobody has asked for', async () => {
+  const [open, locked] = [await startServer(), await startServer({ requirepass: 'secret' })];
+  const hasPort = async (options: ServerOptions) => (await startServer(options)).port !== 0;
+  expect(await hasPort({ replicaof: locked.url })).toBe(false);
+  expect(await hasPort({ replicaof: `127.0.0.1 ${locked.port}`, masterauth: 'secret' })).toBe(false);
+  expect([await hasPort({ replicaof: locked.url, port: 0 }), await hasPort({ replicaof: open.url })]).toEqual([
+    true,
+    true,
+  ]);
+});
+
+test('writes find the master behind a replica, but not a stranger at its address', async () => {
+  const [master, stranger] = [await startServer(), await startServer()];
+  const proxy = await startProxy(master.port);
+  const middle = await startReplica(proxy.port, { port: 0 });
+  const { db } = await startReplica(middle.server.port);
+  expect([await db.async.incr('count'), db.get('count'), master.db.get('count')]).toEqual([1, '1', '1']);
+  // An address such as 127.0.0.1 leads elsewhere from another machine. The link of the middle stays.
+  proxy.target = stranger.port;
+  await expect(db.select(1).async.incr('count')).rejects.toMatchObject({ code: 'SKEIN_NOT_MASTER' });
+  expect(stranger.db.select(1).dbsize()).toBe(0);
+});
+
+test('a database that the master lacks is not reported as a failure of the network', async () => {
+  const { db } = await startReplica((await startServer()).port);
+  await expect(db.select(99).async.set('key', 1)).rejects.toMatchObject({ code: 'ERR' });
+});
+
+test('watches use a connection again, unless it still watches keys', async () => {
+  const master = await startServer();
+  const { db } = await startReplica(master.port);
+  const connections = () => Number(/connections_received:(\d+)/.exec(String(master.db.call('INFO', 'stats')))![1]);
+  const count = () => db.async.watch('count', (transaction) => transaction.incr('count').exec());
+  await count();
+  const before = connections();
+  expect([await count(), await count(), connections()]).toEqual([[2], [3], before]);
+  await db.async.watch('other', () => {});
+  master.db.set('other', 1);
+  expect(await count()).toEqual([4]);
 });
 
 test.each([false, true])(
