@@ -1,15 +1,15 @@
 /**
  * `npm run bench -- embedded-replica`: an HTTP service under autocannon. It reads an embedded replica of Redis 8.8, or asks that Redis for each
- * request. Writes bench/results/embedded-replica.md.
+ * request. Takes about 90 s, and writes bench/results/embedded-replica.md.
  *
- *   --rounds 5    --seconds 2    --products 20000
+ *   --rounds 5    --seconds 0.8    --products 20000
  */
-import { type ChildProcess, execFile, fork } from 'node:child_process';
+import { type ChildProcess, fork } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { parseArgs, promisify } from 'node:util';
-import { PROJECT_DIRECTORY } from '../../../test/support/server-command.ts';
+import { parseArgs } from 'node:util';
 import { ServerProcess } from '../../../test/support/server-process.ts';
 import { peers } from '../../support/peers.ts';
 import { cpuMs } from '../../support/process-use.ts';
@@ -20,7 +20,7 @@ import { builtPackage } from './stores.ts';
 const { values: options } = parseArgs({
   options: {
     rounds: { type: 'string', default: '5' },
-    seconds: { type: 'string', default: '2' },
+    seconds: { type: 'string', default: '0.8' },
     products: { type: 'string', default: '20000' },
   },
 });
@@ -40,6 +40,18 @@ interface Service {
   readonly pid: number;
   readonly port: number;
 }
+
+/** The part of autocannon that is used here. The package has no types. */
+type Autocannon = (options: { url: string; connections: number; duration: number; sampleInt: number }) => Promise<{
+  requests: { total: number };
+  duration: number;
+  non2xx: number;
+  errors: number;
+}>;
+
+const autocannon: Autocannon = createRequire(import.meta.url)('autocannon');
+/** A run ends with the first sample after its time. */
+const SAMPLE_MS = 50;
 
 const children: ChildProcess[] = [];
 
@@ -64,12 +76,10 @@ function startService(name: string, args: string[]): Promise<Service> {
 }
 
 async function measure(service: Service, redis: ServerProcess, load: (typeof LOADS)[number]): Promise<Stats> {
-  const program = join(PROJECT_DIRECTORY, 'node_modules/autocannon/autocannon.js');
   const url = `http://127.0.0.1:${service.port}${load.route}`;
-  const args = [program, '--json', '-c', `${load.connections}`, '-d', options.seconds, url];
+  const run = { url, connections: load.connections, duration: Number(options.seconds), sampleInt: SAMPLE_MS };
   const [serviceMs, redisMs] = [cpuMs(service.pid), cpuMs(redis.pid)];
-  const { stdout } = await promisify(execFile)(process.execPath, args);
-  const { requests, duration, non2xx, errors } = JSON.parse(stdout);
+  const { requests, duration, non2xx, errors } = await autocannon(run);
   if (non2xx + errors > 0) throw new Error(`${service.name}: ${non2xx} wrong answers, ${errors} errors`);
   return {
     perSecond: requests.total / duration,
