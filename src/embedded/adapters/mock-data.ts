@@ -9,14 +9,14 @@ export type Words = readonly Word[];
 const ELEMENTS_PER_COMMAND = 1000;
 
 /**
- * Returns commands that replace the keys of `data`. An array is a list, a Set is a set, a Map of `{ score }` is a sorted set, any other object
+ * Returns commands that replace the keys of `data`. An array is a list, a Set is a set, a Map of `{ score }` is a sorted set, a plain object
  * is a hash, and the rest are strings. Throws a TypeError for anything else.
  */
 export function commandsOfData(data: Readonly<Record<string, unknown>>, keyPrefix: string): Words[] {
   const commands: Words[] = [];
   for (const [name, value] of Object.entries(data)) {
     const key = keyPrefix + name;
-    if (typeof value !== 'object' || value === null || isUint8Array(value)) {
+    if (!isCollection(value)) {
       commands.push(['SET', key, wordOf(value, name)]);
       continue;
     }
@@ -28,6 +28,13 @@ export function commandsOfData(data: Readonly<Record<string, unknown>>, keyPrefi
     }
   }
   return commands;
+}
+
+/** An object such as a Date has no fields, and would be an empty hash. */
+function isCollection(value: unknown): value is object {
+  return (
+    Array.isArray(value) || isSet(value) || isMap(value) || Object.prototype.toString.call(value) === '[object Object]'
+  );
 }
 
 /** Returns the command that fills a collection, and the arguments for each of its elements. */

@@ -25,13 +25,13 @@ export class MockServer {
   /** The server, once nothing waits for its start. */
   private running: SkeinServer | null = null;
   private readonly streams = new Set<Duplex>();
-  /** The commands that wait for the start. */
-  private readonly early: [db: number, commands: readonly Words[]][] = [];
+  /** The calls of `prepare` that wait for the start. */
+  private readonly early: ((server: SkeinServer) => void)[] = [];
 
   /** `onEnd` is called when the server has ended, for example by SHUTDOWN. */
   constructor(onEnd: () => void) {
     this.started = startInThisThread({ port: false, clock: 'fake-timers' }, { letsProcessEnd: true }).then((server) => {
-      for (const [db, commands] of this.early.splice(0)) runAll(server, db, commands);
+      for (const run of this.early.splice(0)) run(server);
       this.endWithJest(server);
       return (this.running = server);
     });
@@ -39,10 +39,17 @@ export class MockServer {
     this.started.then(({ closed }) => closed).then(onEnd, onEnd);
   }
 
-  /** Runs commands before any that a client sends from now on. */
-  prepare(db: number, commands: readonly Words[]): void {
-    if (this.running === null) this.early.push([db, commands]);
-    else runAll(this.running, db, commands);
+  /** Runs commands before any that a client sends from now on. `onError` gets the error of the first one that fails. */
+  prepare(db: number, commands: readonly Words[], onError: (error: unknown) => void): void {
+    const run = (server: SkeinServer): void => {
+      try {
+        for (const words of commands) server.db.select(db).call(words);
+      } catch (error) {
+        onError(error);
+      }
+    };
+    if (this.running === null) this.early.push(run);
+    else run(this.running);
   }
 
   async setKeyspaceEvents(classes: string): Promise<void> {
@@ -74,8 +81,4 @@ export class MockServer {
 
 function hasJestEnded(): boolean {
   return typeof jest !== 'undefined' && jest.isEnvironmentTornDown?.() === true;
-}
-
-function runAll(server: SkeinServer, db: number, commands: readonly Words[]): void {
-  for (const words of commands) server.db.select(db).call(words);
 }

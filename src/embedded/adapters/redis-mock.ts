@@ -3,7 +3,7 @@
  *
  * In a test the name 'ioredis' stands for this module itself. So ioredis is imported by the paths of its files, which no mock replaces.
  */
-import type { Command, Redis as RealRedis, RedisOptions } from 'ioredis';
+import type { Callback, Command, Redis as RealRedis, RedisOptions } from 'ioredis';
 import redisModule from 'ioredis/built/Redis.js';
 import { CallOrder } from './call-order.ts';
 import { connectorClass } from './ioredis-connector.ts';
@@ -24,6 +24,7 @@ export function defaultOf<T>(imported: T | { default: T }): T {
 interface Overridden {
   parseOptions(...args: unknown[]): void;
   sendCommand(command: Command, stream?: unknown): unknown;
+  connect(callback?: Callback<void>): Promise<void>;
   disconnect(reconnect?: boolean): void;
 }
 
@@ -36,9 +37,15 @@ const HANDSHAKE = new Set(['hello', 'auth', 'select', 'client', 'info', 'readonl
 
 const orders = new Map<string, CallOrder>();
 
+function isOpen(status: RealRedis['status']): boolean {
+  return status === 'connecting' || status === 'connect' || status === 'ready';
+}
+
 export class RedisMock extends Redis {
-  /** This is only declared, because a field would be emptied after the constructor of ioredis has used it. */
+  /** These are only declared, because a field would be emptied after the constructor of ioredis has used it. */
   declare private order: CallOrder;
+  /** True from `quit` or `disconnect` until the connection has closed. */
+  declare private isClosing: boolean | undefined;
 
   static createClient(...args: unknown[]): RedisMock {
     return new RedisMock(...args);
@@ -54,7 +61,9 @@ export class RedisMock extends Redis {
     this.order = orders.get(address) ?? new CallOrder();
     orders.set(address, this.order);
     const server = mockServerAt(address);
-    server.prepare(db ?? 0, commands);
+    // Nobody listens yet, and the error must not reach the calls of other clients.
+    const report = (error: unknown): void => void Promise.resolve().then(() => this.silentEmit('error', error));
+    this.order.run(() => server.prepare(db ?? 0, commands, report));
     const configured = notifyKeyspaceEvents ? server.setKeyspaceEvents(notifyKeyspaceEvents) : Promise.resolve();
     // The client reports the error when it connects.
     configured.catch(() => {});
@@ -64,6 +73,8 @@ export class RedisMock extends Redis {
       ...{ data: undefined, notifyKeyspaceEvents: undefined },
       // ioredis-mock is connected from the start, and lets everybody in.
       ...{ enableOfflineQueue: true, username: undefined, password: undefined },
+      // There is no round trip to save, and it would wait for timers that tests replace.
+      enableAutoPipelining: false,
     });
   }
 
@@ -72,8 +83,15 @@ export class RedisMock extends Redis {
     // A client that reconnects holds up nobody, and has its own queue.
     if (status === 'connecting' && this.status !== 'reconnecting') this.order.noteConnecting(this);
     else if (status !== 'connect') this.order.noteSettled(this);
+    if (!isOpen(status)) this.isClosing = false;
     this.status = status;
     void Promise.resolve().then(() => this.emit(status, detail));
+  }
+
+  /** ioredis refuses to connect until the old connection has closed. In ioredis-mock that takes no time. */
+  override connect(callback?: Callback<void>): Promise<void> {
+    if (!this.isClosing) return super.connect(callback);
+    return new Promise((resolve) => this.once('end', () => resolve(super.connect(callback))));
   }
 
   override sendCommand(command: Command, stream?: unknown): unknown {
@@ -81,6 +99,7 @@ export class RedisMock extends Redis {
     if (this.status === 'connect' && !stream && HANDSHAKE.has(name)) return super.sendCommand(command);
     // The command rejects if the client cannot connect.
     if (this.status === 'wait') this.connect().catch(() => {});
+    if (name === 'quit' && !stream) this.isClosing = isOpen(this.status);
     this.order.run(() => {
       try {
         super.sendCommand(command, stream);
@@ -95,8 +114,9 @@ export class RedisMock extends Redis {
 
   override disconnect(reconnect = false): void {
     // A failed handshake asks to reconnect, and must not wait for itself.
-    if (reconnect) super.disconnect(true);
-    else this.order.run(() => super.disconnect());
+    if (reconnect) return super.disconnect(true);
+    this.isClosing = isOpen(this.status);
+    this.order.run(() => super.disconnect());
   }
 
   get connected(): boolean {

@@ -74,7 +74,11 @@ test('the socket for node-redis is private, and goes with its server', async () 
   expect(existsSync(directory)).toBe(false);
 });
 
-test('a delayed job of BullMQ comes due with the fake timers', async () => {
+// The second way also fires the timer by which a worker gives up its blocking command, and connects again.
+test.each<[string, (ms: number) => unknown]>([
+  ['setSystemTime', (ms) => vi.setSystemTime(Date.now() + ms)],
+  ['advanceTimersByTime', (ms) => vi.advanceTimersByTime(ms)],
+])('a delayed job of BullMQ comes due with %s', async (_, advance) => {
   vi.useFakeTimers();
   const connection = ioredisOptions(server);
   const errors: Error[] = [];
@@ -86,7 +90,7 @@ test('a delayed job of BullMQ comes due with the fake timers', async () => {
   const client = new Redis5(connection);
   while (!(await client.info('clients')).includes('blocked_clients:1'));
   expect(await queue.getDelayedCount()).toBe(1);
-  vi.setSystemTime(dueMs);
+  advance(3_600_000);
   expect(await completed).toBe(dueMs);
   await Promise.all([worker.close(), queue.close(), client.quit()]);
   expect(errors).toEqual([]);

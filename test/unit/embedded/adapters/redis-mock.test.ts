@@ -126,6 +126,28 @@ const SAME: Record<string, [Scenario, unknown]> = {
     },
     ['1', '2'],
   ],
+  'data comes after a flush that is not awaited': [
+    async (create) => (await Promise.all([create().flushall(), create({ data: { k: 'v' } }).get('k')]))[1],
+    'v',
+  ],
+  'connect() right after quit() or disconnect()': [
+    async (create) => {
+      const redis = create({ data: { k: 'v' } });
+      await redis.quit();
+      await redis.connect();
+      redis.disconnect();
+      await redis.connect();
+      return redis.get('k');
+    },
+    'v',
+  ],
+  'auto-pipelining under fake timers': [
+    (create) => {
+      vi.useFakeTimers();
+      return create({ enableAutoPipelining: true }).set('k', 'v');
+    },
+    'OK',
+  ],
   'a write just before disconnect()': [
     async (create) => {
       const redis = create();
@@ -243,7 +265,16 @@ test('data of any size is loaded, and data that Redis cannot store is refused at
   const redis = new SkeinMock({ data: { list: Array.from({ length: 2500 }, (_, i) => i) } });
   expect([await redis.llen('list'), await redis.lindex('list', -1)]).toEqual([2500, '2499']);
   expect(() => new SkeinMock({ data: { user: { address: {} } } })).toThrow('in the key user');
+  expect(() => new SkeinMock({ data: { since: new Date() } })).toThrow('in the key since');
   redis.disconnect();
+});
+
+test('data for a database that does not exist fails only its own client', async () => {
+  const wrong = new SkeinMock({ port: 7003, db: 16, data: { k: 'v' } }).on('error', () => {});
+  const other = new SkeinMock(7003);
+  const [[error], pong] = await Promise.all([once(wrong, 'error'), other.ping()]);
+  expect([error.message, pong]).toEqual(['ERR DB index is out of range', 'PONG']);
+  for (const client of [wrong, other]) client.disconnect();
 });
 
 test('a duplicate of a cluster is a cluster', () => {
