@@ -14,6 +14,7 @@ const VIEWS: readonly [address: string, sign: string][] = [
   ['keys', 'Choose a key to see its value.'],
   ['keys?key=text', 'Format JSON'],
   ['keys?key=hash', '1 field'],
+  ['search?key=index', 'Try a query'],
   ['console', 'Run'],
 ];
 
@@ -32,6 +33,7 @@ describeWith([CHROMIUM], 'the dashboard is accessible', () => {
     const client = await started.server.connect();
     await client.must('SET', 'text', '{"a":1}', 'EX', 1000);
     await client.must('HSET', 'hash', 'field', 'value');
+    await client.must('FT.CREATE', 'index', 'SCHEMA', 'field', 'TEXT');
     await client.must('RPUSH', 'list', 'a');
     await client.must('SADD', 'set', 'a');
     await client.must('ZADD', 'zset', 1, 'a');

@@ -9,7 +9,7 @@ import { rolldown } from 'rolldown';
 
 const PAGE = join(import.meta.dirname, 'page');
 /** The style sheets, in the order in which they apply. */
-const STYLES = ['base', 'frame', 'controls', 'charts', 'overview', 'keys', 'system', 'console'];
+const STYLES = ['base', 'frame', 'controls', 'charts', 'overview', 'keys', 'system', 'search', 'console'];
 
 export interface PageFile {
   readonly name: string;

@@ -8,6 +8,7 @@ import type { LiveState } from './live-stats.ts';
 import type { Session } from './login-session.ts';
 import { useObserved } from './observable.ts';
 import { Overview } from './overview.tsx';
+import { SearchView } from './search-view.tsx';
 import { CommandError, type NotReady } from './server-api.ts';
 import { ThemeChoice } from './theme-choice.tsx';
 import { TopologyView } from './topology-view.tsx';
@@ -25,6 +26,7 @@ const TABS: readonly { view: View; name: string; icon: string }[] = [
     icon: 'M12 3c1 4 6 6 6 11a6 6 0 0 1-12 0c0-2 1-3 2-4 0 2 1 3 2 3 1-3 0-6 2-10z',
   },
   { view: 'keys', name: 'Keys', icon: 'M4 6h16M4 12h16M4 18h10' },
+  { view: 'search', name: 'Search', icon: 'M4 10a6 6 0 1 0 12 0 6 6 0 1 0-12 0M15 15l5 5' },
   { view: 'console', name: 'Console', icon: 'M4 6l6 6-6 6M12 18h8' },
 ];
 
@@ -86,6 +88,7 @@ function CurrentView({ session, route }: { session: Session; route: Route }) {
   if (route.view === 'clients') return <ClientsView api={session.api} />;
   if (route.view === 'hot-spots') return <HotSpots session={session} />;
   if (route.view === 'keys') return <KeyBrowser session={session} route={route} />;
+  if (route.view === 'search') return <SearchView api={session.api} chosen={route.key} />;
   if (route.view === 'console') return <ConsoleView log={session.console} />;
   return <Overview live={session.live} />;
 }

@@ -5,12 +5,13 @@
 import { type Bytes, bytesOfText, textOfBytes } from './byte-string.ts';
 import { Observable } from './observable.ts';
 
-export const VIEWS = ['overview', 'topology', 'clients', 'hot-spots', 'keys', 'console'] as const;
+export const VIEWS = ['overview', 'topology', 'clients', 'hot-spots', 'keys', 'search', 'console'] as const;
 export type View = (typeof VIEWS)[number];
 
 export interface Route {
   readonly view: View;
   readonly db: number;
+  /** In the view of search it is the name of an index. */
   readonly key: Bytes | null;
 }
 
