@@ -45,6 +45,8 @@ export class SearchCall {
   /** KeyIndex.resets of each shard, from the moment when the call first used it. */
   readonly resets: number[] = [];
   readonly uptimeMs: () => number;
+  /** The time that counts for TIMEOUT: that of the call's own work, without waits for latches and for the build of the index. */
+  spentMs = 0;
   private reservedBytes = 0;
 
   constructor(ctx: CommandContext, words: Words, index: IndexDefinition, id: number, uptimeMs: () => number) {
@@ -53,6 +55,11 @@ export class SearchCall {
     this.index = index;
     this.id = id;
     this.uptimeMs = uptimeMs;
+  }
+
+  /** Throws SearchError if the call has used up its timeout, which is 0 for none. */
+  checkTimeout(timeoutMs: number): void {
+    if (timeoutMs !== 0 && this.spentMs > timeoutMs) throw new SearchError('Timeout limit was reached');
   }
 
   /** Reserves bytes of the heap until the call ends. Throws SearchError if there are too few. */

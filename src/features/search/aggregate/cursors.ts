@@ -14,8 +14,11 @@ export const CURSOR_SHARD = 0;
 export const MAX_CURSORS = 512;
 /** The rows of all cursors together take at most this much. */
 const MAX_CURSOR_BYTES = 256 * 2 ** 20;
+/** They also take at most this share of maxmemory. Otherwise a user who may only read could evict all keys, or stop all writes. */
+const MAX_MEMORY_SHARE = 0.1;
 /** A read ends with the page that brings it to this size, because it copies under the latch. */
 const MAX_READ_BYTES = 4 * 2 ** 20;
+const NO_ROOM = 'OOM there is no room for the cursor';
 const SLOT = {
   id: 0,
   indexId: 1,
@@ -69,6 +72,13 @@ export class Cursors {
     return this.slots((id) => id !== 0);
   }
 
+  /** Returns the id of the index of each cursor that has not expired. */
+  indexIds(): number[] {
+    return this.all()
+      .filter((cursor) => cursor[SLOT.expiryMs] > this.nowMs)
+      .map((cursor) => cursor[SLOT.indexId]);
+  }
+
   /** Returns a cursor that has not expired, and renews its timeout. */
   find(id: number): Cursor | undefined {
     const [cursor] = this.slots((other) => other === id && id !== 0, 1);
@@ -77,16 +87,17 @@ export class Cursors {
     return cursor;
   }
 
-  /** Adds a cursor that will get `bytes` of pages. Throws SearchError if there is no room. */
-  open(facts: CursorFacts, bytes: number): void {
+  /** Adds a cursor that will get `bytes` of pages. `maxmemory` is 0 for none. Throws SearchError if there is no room. */
+  open(facts: CursorFacts, bytes: number, maxmemory: number): void {
     const { memory } = this;
     this.sweep(() => true);
     const all = this.all();
     if (all.length === MAX_CURSORS) throw new SearchError(`Too many cursors: at most ${MAX_CURSORS} can be open`);
-    if (all.reduce((sum, cursor) => sum + cursor[SLOT.bytes], bytes) > MAX_CURSOR_BYTES)
+    const maxBytes = Math.min(MAX_CURSOR_BYTES, maxmemory * MAX_MEMORY_SHARE || MAX_CURSOR_BYTES);
+    if (all.reduce((sum, cursor) => sum + cursor[SLOT.bytes], bytes) > maxBytes)
       throw new SearchError('OOM the open cursors need too much memory');
     if (memory.cursorRoot === 0) {
-      this.reserve(TABLE_BYTES);
+      if (!memory.arena.reserve(TABLE_BYTES)) throw new SearchError(NO_ROOM);
       memory.cursorRoot = memory.arena.allocateZeroed(TABLE_BYTES);
     }
     const [cursor] = this.slots((id) => id === 0, 1);
@@ -95,19 +106,18 @@ export class Cursors {
     cursor[SLOT.expiryMs] = this.nowMs + facts.idleMs;
   }
 
-  private reserve(bytes: number): void {
-    if (!this.memory.arena.reserve(bytes)) throw new SearchError('OOM there is no room for the cursor');
-  }
-
   private header(block: number): Buffer {
     return this.memory.arena.bytesOf(block, HEADER_BYTES);
   }
 
-  /** Throws SearchError if there is no memory. */
+  /** If there is no memory, it frees the cursor and throws SearchError. */
   append(cursor: Cursor, page: Buffer): void {
     const { arena } = this.memory;
     const end = HEADER_BYTES + page.length;
-    this.reserve(end);
+    if (!arena.reserve(end)) {
+      this.clear(cursor);
+      throw new SearchError(NO_ROOM);
+    }
     const block = arena.allocate(end);
     const bytes = arena.bytesOf(block, end);
     bytes.writeInt32LE(0, BLOCK.next);

@@ -222,12 +222,14 @@ class Parser {
     if (name === 'matched_terms') throw new SearchError('The function matched_terms is not supported');
     const known = FUNCTIONS.get(name);
     if (known === undefined) throw new SearchError(`Unknown function name '${name}'`);
-    const [[min, max, run], { allowance }] = [known, this];
+    const [[min, max, run, workOf], { allowance }] = [known, this];
     const args = this.arguments(name, min, max);
     return (row) => {
       const values = args.map((argument) => argument(row));
       for (const value of values) allowance.spend(4 * valueBytes(value));
-      return run(...values);
+      const result = run(...values);
+      if (workOf !== undefined) allowance.spend(workOf(...values));
+      return result;
     };
   }
 

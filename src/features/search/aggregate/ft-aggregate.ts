@@ -29,7 +29,6 @@ export function* ftAggregate(call: SearchCall): Steps {
   const stages = planStages(request, { index, given, allowance, parameter, random32: call.ctx.random32 });
   const encoder = new RowEncoder(reply.resp, allowance);
   const pipeline = new Pipeline(stages, allowance, (row) => encoder.add(row));
-  const endMs = call.uptimeMs() + (options.timeoutMs || Number.POSITIVE_INFINITY);
 
   const fields = [...request.loads]
     .filter(([, source]) => source !== KEY_PROPERTY)
@@ -37,10 +36,14 @@ export function* ftAggregate(call: SearchCall): Steps {
   const found = new FoundRows(allowance, rowMaker(call, request, given));
   const wanted = { fields, loadsAll: request.loadsAll, withScores: request.addsScores };
   const search = eachHit(call, query, wanted, (hit) => found.add(hit));
-  for (const shard of runPipeline(search, found, pipeline, request.countsAll)) {
-    if (call.uptimeMs() > endMs) throw new SearchError('Timeout limit was reached');
+  // Between the steps of the search, the rows that it has found pass the pipeline without a latch.
+  for (const shard of search) {
+    yield* timed(call, query.timeoutMs, pipeline.feed(found.take()));
+    if (pipeline.isSatisfied && !request.countsAll) break;
     yield shard;
   }
+  yield* timed(call, query.timeoutMs, pipeline.feed(found.take()));
+  yield* timed(call, query.timeoutMs, pipeline.finish());
   yield* replyRows(call, encoder, pipeline.total, request.cursor);
 }
 
@@ -70,17 +73,15 @@ class FoundRows {
   }
 }
 
-/** Runs the steps of the search, and between them, without a latch, passes the rows that it has found through the pipeline. */
-function* runPipeline(search: Steps, found: FoundRows, pipeline: Pipeline, countsAll: boolean): Steps {
-  for (const shard of search) {
+/** Releases the latch, and runs steps that need none. Their time counts for the timeout of the call. */
+function* timed(call: SearchCall, timeoutMs: number, steps: Steps): Steps {
+  for (let isDone = false; !isDone; ) {
     yield NO_LATCH;
-    yield* pipeline.feed(found.take());
-    if (pipeline.isSatisfied && !countsAll) break;
-    yield shard;
+    call.checkTimeout(timeoutMs);
+    const beganMs = call.uptimeMs();
+    isDone = steps.next().done === true;
+    call.spentMs += call.uptimeMs() - beganMs;
   }
-  yield NO_LATCH;
-  yield* pipeline.feed(found.take());
-  yield* pipeline.finish();
 }
 
 /** Returns the function that makes the row of a hit. Distances and NUMERIC fields become numbers. */
@@ -133,7 +134,8 @@ function* storeCursor(
   const cursors = (): Cursors => new Cursors(ctx.spaces[CURSOR_SHARD].index!, call.uptimeMs());
   const bytes = pages.reduce((sum, page) => sum + page.length, 0);
   yield CURSOR_SHARD;
-  cursors().open({ id, indexId: call.id, resp: call.reply.resp, count, total, idleMs }, bytes);
+  const maxmemory = ctx.session!.server.settings.number('maxmemory');
+  cursors().open({ id, indexId: call.id, resp: call.reply.resp, count, total, idleMs }, bytes, maxmemory);
   for (const [i, page] of pages.entries()) {
     if (i > 0) yield CURSOR_SHARD;
     const cursor = cursors().find(id);

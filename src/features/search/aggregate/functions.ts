@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer';
 import { distanceMeters } from '../../../storage/types/geo-hash.ts';
 import { SearchError } from '../search-error.ts';
-import { asNumber, asText, isList, type Value } from './row-values.ts';
+import { asNumber, asText, ENTRY_BYTES, isList, type Value } from './row-values.ts';
 import { dayOfYear, formatTime, ISO_FORMAT, parseTime } from './time-texts.ts';
 
 /** The longest text that `format` makes. */
@@ -16,7 +16,18 @@ export type ExpressionFunction = readonly [
   minArguments: number,
   maxArguments: number,
   run: (...args: Value[]) => Value,
+  /** Returns the work of a call that can take longer than reading its arguments. */
+  workOf?: (...args: Value[]) => number,
 ];
+
+/**
+ * Returns a part of a text. V8 makes a slice that keeps the whole text alive, while the Allowance counts only the part. So a short part of a
+ * long text is copied.
+ */
+function partOf(text: string, start: number, end: number): string {
+  const part = text.slice(start, end);
+  return text.length - part.length > ENTRY_BYTES ? Buffer.from(part, 'latin1').toString('latin1') : part;
+}
 
 function ofNumber(run: (n: number) => number): ExpressionFunction {
   return [1, 1, (value) => run(asNumber(value) ?? Number.NaN)];
@@ -64,12 +75,16 @@ function contains(whole: Value, part: Value): number {
   return count;
 }
 
+function searchWork(whole: Value, part: Value): number {
+  return (asText(whole, 'contains').length * asText(part, 'contains').length) / 8;
+}
+
 /** A negative offset counts from the end, and a negative count leaves out that many bytes at the end. */
 function substr(value: Value, offset: Value, count: Value): string {
   const text = asText(value, 'substr');
   const [from, length] = [Math.trunc(numberFor(offset, 'substr')), Math.trunc(numberFor(count, 'substr'))];
   const start = from < 0 ? text.length + from : from;
-  return start < 0 ? '' : text.slice(start, length < 0 ? length : start + length);
+  return start < 0 ? '' : partOf(text, start, length < 0 ? length : start + length);
 }
 
 function format(pattern: Value, ...args: Value[]): string {
@@ -103,7 +118,7 @@ function split(value: Value, separators: Value = ',', stripped: Value = ' '): st
     let end = next;
     while (start < end && strips[text.charCodeAt(start)] === 1) start++;
     while (start < end && strips[text.charCodeAt(end - 1)] === 1) end--;
-    if (start < end) parts.push(text.slice(start, end));
+    if (start < end) parts.push(partOf(text, start, end));
     if (parts.length > MAX_PARTS) throw new SearchError(`The result of split has more than ${MAX_PARTS} parts`);
   }
   return parts;
@@ -128,7 +143,7 @@ export const FUNCTIONS: ReadonlyMap<string, ExpressionFunction> = new Map(
     upper: changingCase((text) => text.toUpperCase()),
     lower: changingCase((text) => text.toLowerCase()),
     startswith: [2, 2, (text, start) => Number(asText(text, 'startswith').startsWith(asText(start, 'startswith')))],
-    contains: [2, 2, contains],
+    contains: [2, 2, contains, searchWork],
     strlen: [1, 1, (text) => asText(text, 'strlen').length],
     substr: [3, 3, substr],
     format: [1, 256, format],

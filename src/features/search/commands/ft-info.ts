@@ -1,5 +1,6 @@
 /** FT.INFO and FT.TAGVALS. Both wait until the index has all writes, as a query does. */
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { CURSOR_SHARD, Cursors, MAX_CURSORS } from '../aggregate/cursors.ts';
 import type { Field, IndexDefinition } from '../definitions/schema.ts';
 import { tagSpace } from '../index/contents.ts';
 import { PART, PART_F64 } from '../index/index-part.ts';
@@ -28,6 +29,8 @@ export function* ftInfo(call: SearchCall): Steps {
     sums.keyBytes += table.bytes(part.get(PART.keys));
     for (const { number } of index.fields) sums.vectorBytes += part.rowsOf(number) && rows.bytes(part.rowsOf(number));
   }
+  yield CURSOR_SHARD;
+  const cursors = new Cursors(call.ctx.spaces[CURSOR_SHARD].index!, call.uptimeMs()).indexIds();
   const counts = {
     ...{ num_docs: sums.documents, max_doc_id: sums.numbers, num_terms: sums.terms, num_records: sums.postings },
     ...{ inverted_sz_mb: (sums.postings * POSTING_BYTES) / MIB, vector_index_sz_mb: sums.vectorBytes / MIB },
@@ -49,7 +52,12 @@ export function* ftInfo(call: SearchCall): Steps {
   replyNumbers(reply, { bytes_collected: 0 });
   reply.simple('cursor_stats');
   reply.map(4);
-  replyNumbers(reply, { global_idle: 0, global_total: 0, index_capacity: 0, index_total: 0 });
+  replyNumbers(reply, {
+    global_idle: cursors.length,
+    global_total: cursors.length,
+    index_capacity: MAX_CURSORS,
+    index_total: cursors.filter((id) => id === call.id).length,
+  });
   if (!index.hasOwnStopWords) return;
   reply.simple('stopwords_list');
   reply.bulkTexts([...index.stopWords]);

@@ -8,7 +8,7 @@ import { SCAN_END, VectorScan } from '../../vectors/vector-scan.ts';
 import { type IndexPart, PART } from '../index/index-part.ts';
 import { STEP_MS } from '../index/shard-indexes.ts';
 import type { SearchCall, Steps } from '../search-call.ts';
-import { notSupported, SearchError } from '../search-error.ts';
+import { notSupported } from '../search-error.ts';
 import { Binder, type Matcher } from './matchers.ts';
 import { currentPart, nextStep } from './open-part.ts';
 import { Scorer } from './scores.ts';
@@ -60,8 +60,6 @@ export class ShardWalk {
   private boundChanges = Number.NaN;
   /** The numbers of the matches of this step whose keys have changed. */
   private readonly stale: number[] = [];
-  /** The time that the steps have taken. Waiting for latches and for the index to be built does not count. */
-  private spentMs = 0;
 
   constructor(call: SearchCall, query: Query, sink: MatchSink, withScores: boolean) {
     if (withScores && query.otherScorer !== null) throw notSupported(`the scorer ${query.otherScorer}`);
@@ -95,7 +93,7 @@ export class ShardWalk {
   private step(from: number, end: number): number {
     const { call, query, part, scanned } = this;
     const beganMs = call.uptimeMs();
-    if (query.timeoutMs !== 0 && this.spentMs > query.timeoutMs) throw new SearchError('Timeout limit was reached');
+    call.checkTimeout(query.timeoutMs);
     this.bind();
     const scans = scanned !== null && this.matcher.size * ROWS_PER_DISTANCE > part.get(PART.documents);
     const next = scans ? this.scanVectors(scanned, from, end) : this.testCandidates(from, end);
@@ -106,7 +104,7 @@ export class ShardWalk {
       if (doc !== 0 && this.matcher.test(doc)) this.sink.add(this, doc);
     }
     this.sink.endStep(this);
-    this.spentMs += call.uptimeMs() - beganMs;
+    call.spentMs += call.uptimeMs() - beganMs;
     return next;
   }
 
