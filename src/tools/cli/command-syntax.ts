@@ -72,7 +72,7 @@ export function missingArguments(list: readonly Argument[], words: readonly stri
     const next = Math.max(0, found);
     const argument = missing[next];
     const later = missing.toSpliced(next, 1);
-    do at += wordsOf(argument, words[at]);
+    do at += countedWords(argument, words[at + 1]) ?? wordsOf(argument, words[at]);
     while (argument.isMultiple && at < words.length && !later.some((one) => hasToken(one, words[at])));
     // Another repetition may follow.
     if (argument.isMultiple && at >= words.length) break;
@@ -92,6 +92,12 @@ function beginsWith(argument: Argument, word: string): boolean {
   const { type, token, parts } = argument;
   if (token !== '' || hasToken(argument, word)) return hasToken(argument, word);
   return type === 'oneof' || type === 'block' ? parts.some((part) => beginsWith(part, word)) : true;
+}
+
+/** Returns the number of words in a list such as `PREFIX 2 a b`, whose second word is `count`. Returns null for other arguments. */
+function countedWords({ type, token, parts }: Argument, count = ''): number | null {
+  const isCounted = type === 'block' && token !== '' && parts[0].type === 'integer' && parts[1]?.isMultiple;
+  return isCounted && /^\d+$/.test(count) ? 2 + Number(count) * wordsOf(parts[1], '') : null;
 }
 
 /** Returns the number of words that the argument takes if it begins with `word`. */

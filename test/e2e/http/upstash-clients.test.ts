@@ -42,6 +42,32 @@ test('base64 responses, and scripts', async () => {
   expect(await encoded.createScript<string[]>('return {KEYS[1], ARGV[1]}').exec(['k'], ['v'])).toEqual(['k', 'v']);
 });
 
+test('search and aggregation, with a cursor that later requests read', async () => {
+  const run = (line: string, ...more: string[]) => redis.exec<unknown[]>(line.split(' ').concat(more) as [string]);
+  const schema = '$.name AS name TEXT $.city AS city TAG $.price AS price NUMERIC';
+  const vector = '$.look AS look VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2';
+  expect(await run(`FT.CREATE shoes ON JSON PREFIX 1 shoe: SCHEMA ${schema} ${vector}`)).toBe('OK');
+  const shoes = [
+    { name: 'Grüne boots', city: 'Oslo', price: 20, look: [1, 0] },
+    { name: 'Red boots', city: 'Rome', price: 15, look: [0, 1] },
+    { name: 'Sandals', city: 'Rome', price: 30, look: [1, 1] },
+  ];
+  for (const [i, shoe] of shoes.entries()) await redis.json.set(`shoe:${i}`, '$', shoe);
+  expect(await run('FT.SEARCH shoes grüne')).toEqual([1, 'shoe:0', ['$', shoes[0]]]);
+  await expect(run('FT.SEARCH shoes @price:[')).rejects.toThrow('Syntax error');
+
+  const steps = 'GROUPBY 1 @city REDUCE SUM 1 @price AS sum SORTBY 1 @city';
+  const [first, id] = await run(`FT.AGGREGATE shoes * ${steps} WITHCURSOR COUNT 1`);
+  expect(first).toEqual([2, ['city', 'Oslo', 'sum', 20]]);
+  expect(await run(`FT.CURSOR READ shoes ${id}`)).toEqual([[2, ['city', 'Rome', 'sum', 45]], 0]);
+
+  // Upstash's client sends only text, so a vector needs a request of one's own.
+  const base64 = Buffer.from(Float32Array.of(0, 2).buffer).toString('base64');
+  const body = ['FT.SEARCH', 'shoes', '*=>[KNN 1 @look $v]', 'NOCONTENT', 'PARAMS', 2, 'v', { base64 }, 'DIALECT', 2];
+  const nearest = await server.ask('/', { headers: { Authorization: 'Bearer secret' }, body });
+  expect(nearest.json).toEqual({ result: [1, 'shoe:1'] });
+});
+
 test('a client reads its own writes', async () => {
   // The client sends the sync token of its last response, which would tell a replica how far it must have caught up.
   const first = await server.ask('/', {

@@ -38,7 +38,7 @@ export function* ftAggregate(call: SearchCall): Steps {
   const search = eachHit(call, query, wanted, (hit) => found.add(hit));
   // Between the steps of the search, the rows that it has found pass the pipeline without a latch.
   for (const shard of search) {
-    yield* timed(call, query.timeoutMs, pipeline.feed(found.take()));
+    if (found.hits.length > 0) yield* timed(call, query.timeoutMs, pipeline.feed(found.take()));
     if (pipeline.isSatisfied && !request.countsAll) break;
     yield shard;
   }
@@ -49,7 +49,7 @@ export function* ftAggregate(call: SearchCall): Steps {
 
 /** The hits that wait for the release of the latch under which they were found. */
 class FoundRows {
-  private readonly hits: Hit[] = [];
+  readonly hits: Hit[] = [];
   private bytes = 0;
   private readonly allowance: Allowance;
   private readonly toRow: (hit: Hit) => Row;

@@ -93,12 +93,14 @@ function Result({ question, page, onAsk }: ResultProps) {
         <p role="status">
           {end === offset ? 'Nothing found.' : `${offset + 1} to ${end} of ${wholeNumber(page.total)}`}
         </p>
-        <button type="button" disabled={offset === 0} onClick={turn(-PAGE_ROWS)}>
-          Previous
-        </button>
-        <button type="button" disabled={!hasMore} onClick={turn(PAGE_ROWS)}>
-          Next
-        </button>
+        <div class="buttons">
+          <button type="button" disabled={offset === 0} onClick={turn(-PAGE_ROWS)}>
+            Previous
+          </button>
+          <button type="button" disabled={!hasMore} onClick={turn(PAGE_ROWS)}>
+            Next
+          </button>
+        </div>
       </header>
       {end === offset ? null : <Rows page={page} />}
     </div>

@@ -28,7 +28,7 @@ export function SearchView({ api, chosen }: { api: ServerApi; chosen: Bytes | nu
         {info === null || !names?.length ? null : (
           <dl class="facts">
             <Fact name="Memory">{shortBytes(info.number('search_used_memory_indexes'))}</Fact>
-            <Fact name="Keys that wait">{wholeNumber(info.number('search_pending_keys'))}</Fact>
+            <Fact name="Keys to index">{wholeNumber(info.number('search_pending_keys'))}</Fact>
           </dl>
         )}
         <ul>
