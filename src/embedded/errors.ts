@@ -39,9 +39,9 @@ export function skeinError(code: ErrorCode, message: string, options?: ErrorOpti
   return Object.assign(new CODES[code](message, options), { code });
 }
 
-/** Returns the error for an error reply, given without its `-` and its line end. The code is the first word. */
+/** Returns the error for an error reply, given without its `-` and its line end. The code is the first word if that is one, and otherwise ERR. */
 export function replyError(text: string): CodedError {
-  return Object.assign(new Error(text), { code: text.split(' ', 1)[0] });
+  return Object.assign(new Error(text), { code: /^[A-Z][A-Z\d_]+(?= |$)/.exec(text)?.[0] ?? 'ERR' });
 }
 
 /** Returns the error for the URL of a server without a port. With an empty URL, clients would connect to whatever listens on port 6379. */

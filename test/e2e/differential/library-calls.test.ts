@@ -49,7 +49,10 @@ afterAll(() => server.close());
 /** Returns a reply from the socket in the form of `comparable`. */
 function expected(reply: Reply, asBuffers: boolean): unknown {
   const utf8 = (text: string): string => Buffer.from(text, 'latin1').toString();
-  if (reply instanceof ReplyError) return { code: reply.message.split(' ')[0], message: utf8(reply.message) };
+  if (reply instanceof ReplyError) {
+    const [first] = reply.message.split(' ');
+    return { code: /^[A-Z][A-Z\d_]+$/.test(first) ? first : 'ERR', message: utf8(reply.message) };
+  }
   if (Array.isArray(reply)) return reply.map((one) => expected(one, asBuffers));
   if (reply instanceof Map)
     return Object.fromEntries([...reply].map(([name, value]) => [utf8(String(name)), expected(value, asBuffers)]));
@@ -132,6 +135,7 @@ function literal(value: unknown, isResult: boolean): string {
   if (typeof value === 'number') return '1';
   if (typeof value === 'bigint') return '1n';
   if (Buffer.isBuffer(value)) return 'Buffer.alloc(0)';
+  if (value instanceof Error) return 'new Error()';
   if (typeof value === 'string') return /^[A-Z]+\d?$/.test(value) ? `'${value}'` : "''";
   if (Array.isArray(value)) return `[${value.slice(0, 8).map((one) => literal(one, isResult))}]`;
   if (typeof value !== 'object' || value === null) return String(value);

@@ -82,6 +82,20 @@ describe('values', () => {
     expect(db.dbsize()).toBe(0);
   });
 
+  test('the code of an error that has none is ERR, and not its first word', async () => {
+    const { db } = await start({ port: false });
+    const codes = {
+      'MY_CODE2 text': 'MY_CODE2',
+      'Unknown index name': 'ERR',
+      'IDX: no such index': 'ERR',
+      'A text': 'ERR',
+    };
+    for (const [message, code] of Object.entries(codes))
+      expect(() => db.eval('return { err = ARGV[1] }', [], message)).toThrow(
+        expect.objectContaining({ code, message }),
+      );
+  });
+
   test('lists can be long, and iterators find all of them', async () => {
     const { db } = await start({ port: false });
     const members = Array.from({ length: 200_000 }, (_, i) => `m${i}`);
