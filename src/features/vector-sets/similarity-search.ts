@@ -13,7 +13,8 @@ const MAX_DISTANCE = 2;
 /** The heap that a hit takes besides its texts. */
 const HIT_BYTES = 200;
 const NANOS = { filter: 500, hit: 1000 } as const;
-const SORTED_PER_MICRO = 1;
+/** Taking a hit out of a heap of a million takes this long. */
+const MICROS_PER_SORTED_HIT = 4;
 
 export interface SearchRequest {
   /** A stored vector (stored-vector.ts): as in Redis, the query is quantized like the elements. Only the constructor reads it. */
@@ -73,7 +74,7 @@ export class SimilaritySearch implements ScanVisitor {
 
   /** Sorts for about `micros` microseconds after the scan, and needs no latch. Returns true when `hits` is complete. */
   sortStep(micros: number): boolean {
-    for (let left = micros * SORTED_PER_MICRO; left > 0 && this.best.size > 0; left--)
+    for (let left = micros / MICROS_PER_SORTED_HIT; left > 0 && this.best.size > 0; left--)
       this.hits.push(this.best.takeFarthest() as Similar);
     return this.best.size === 0;
   }
