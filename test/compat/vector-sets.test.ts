@@ -12,7 +12,7 @@ import { waitUntil } from '../support/wait-until.ts';
 
 const REDIS = referenceServer('redis-8.8');
 const SEED = seedOf('VECTOR_SEED');
-const COMMANDS = Number(process.env['VECTOR_COMMANDS'] ?? 1500);
+const COMMANDS = Number(process.env['VECTOR_COMMANDS'] ?? 1000);
 const choice = new SeededChoice(SEED);
 
 /** Redis computes with float32. That can also round a number of Q8 the other way, by a 127th of the greatest. */
@@ -29,9 +29,9 @@ const GRAPH_FACTS = /^(max-level|vset-uid|hnsw-max-node-uid)$/;
 const OPERANDS = `.n .n .n .s .t .list .none .text 0 1 2 -1 2.5 1e1 "a" 'ab' "2" "" null [1,2,"a"] []`.split(' ');
 const OPERATORS = '+ - * / % ** == == != < <= > >= and && or || in in'.split(' ');
 
-/** Each line has its words between blanks; `_` is an empty word. */
+/** Commands with their words between blanks; `_` is an empty word. VLINKS of an element is not here, because Redis draws its layers at random. */
 const FIXED = `SET s x;VADD q VALUES 3 1 2 -3.3 a;VADD q VALUES 3 3 2 1 b SETATTR {"x":1};VADD q VALUES 3 0 0 0 z SETATTR _;VGETATTR q z;VEMB q z
-  VEMB q z RAW;VEMB q a RAW;VEMB q a x;VADD b VALUES 3 1 0 -3 a BIN;VEMB b a RAW;VLINKS q a x;VLINKS q no;VLINKS no a;VLINKS b a;TYPE q
+  VEMB q z RAW;VEMB q a RAW;VEMB q a x;VADD b VALUES 3 1 0 -3 a BIN;VEMB b a RAW;VLINKS q a x;VLINKS q no;VLINKS no a;TYPE q
   OBJECT ENCODING q;VADD q VALUES 3 1 2 3 c NOQUANT;VADD q VALUES 3 1 2 3 c M 5;VADD q VALUES 2 1 2 c;VADD q REDUCE 2 VALUES 3 1 2 3 c
   VADD r REDUCE 2 VALUES 4 1 0 0 0 a;VADD r VALUES 2 1 1 c;VADD r REDUCE 3 VALUES 4 1 0 0 0 a;VADD r REDUCE 2 VALUES 3 1 0 0 a;VSIM r VALUES 3 1 1 1
   VSIM r VALUES 2 1 1;VADD e REDUCE 5 VALUES 1 1 a;VADD e REDUCE 0 VALUES 1 1 a;VADD e VALUES 0 a b;VADD e VALUES 2 1 2;VADD e VALUES 3 1 2

@@ -37,7 +37,7 @@ const LONG_RUNS: NamedRuns = {
   ],
   differential: [
     'random commands and Lua programs against the reference servers',
-    `DIFFERENTIAL_RUNS=1500 LUA_PROGRAMS=10000 ${vitest('e2e/differential')}`,
+    `DIFFERENTIAL_RUNS=1500 LUA_PROGRAMS=10000 VECTOR_COMMANDS=100000 ${vitest('e2e/differential', 'compat/vector-sets')}`,
   ],
   versions: [
     'CLIENT ONCE, snapshots of connections and histories',
