@@ -3,6 +3,7 @@
  * used only if `allUnderstand` says so. docs/internals/formats.md lists the versions.
  *
  * Invariant 1: the leader of region 0 raises the version only while every member, also every learner, has announced it on an open link.
+ *              A new group has the version of its founder.
  * Invariant 2: the version counts as soon as it is in the log, like the members. From then on the node refuses older programs.
  */
 import type { Members } from './core/raft-types.ts';
@@ -10,7 +11,7 @@ import type { Members } from './core/raft-types.ts';
 /** Programs of this version announce nothing. */
 export const FIRST_VERSION = 1;
 /** The highest version that this program understands. */
-export const OWN_VERSION = 2;
+export const OWN_VERSION = 3;
 
 /** Returns the version of a group, given the members of its region 0. */
 export function versionOf(members: Members): number {

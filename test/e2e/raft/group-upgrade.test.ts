@@ -14,8 +14,34 @@ const PRESENT = planted([]);
 const earlierMain = process.env['EARLIER_SKEIN'];
 const EARLIER = earlierMain
   ? { ...PRESENT, command: { ...SKEIN, args: [earlierMain] } }
-  : planted([{ file: 'src/features/raft/group-version.ts', text: 'OWN_VERSION = 2', replacement: 'OWN_VERSION = 1' }]);
+  : planted([{ file: 'src/features/raft/group-version.ts', text: 'OWN_VERSION = 3', replacement: 'OWN_VERSION = 1' }]);
 const OPTIONS = { ...PATIENT, 'raft-election-timeout': 1500 };
+
+/** It begins like the value of a module, and has no checksum. */
+const MODULE_PAYLOAD = '\x07x\x0b\0\0\0\0\0\0\0\0\x01';
+const NEWER_WRITES = [
+  ['JSON.SET', 'doc', '$', '1'],
+  ['BF.ADD', 'filter', 'a'],
+  ['VADD', 'vectors', 'VALUES', '1', '1', 'a'],
+  ['FT.CREATE', 'index', 'SCHEMA', 'f', 'TAG'],
+  ['RESTORE', 'copy', '0', MODULE_PAYLOAD],
+];
+
+/** Tries each write that an earlier program cannot apply in a pipeline, a transaction and a script. */
+async function expectOnlyOlderWrites(leader: ServerProcess): Promise<void> {
+  const notYet = errorLike(/TRYAGAIN .*until the group has version 3/);
+  const client = await leader.connect();
+  for (const words of NEWER_WRITES) {
+    const pipeline = [['SET', words[1], 1], ['DEL', words[1]], words, words];
+    expect(await Promise.all(pipeline.map((one) => client.call(...one)))).toEqual(['OK', 1, notYet, notYet]);
+    const transaction = [['MULTI'], ['SET', 'a', 2], words, ['EXEC']];
+    expect((await Promise.all(transaction.map((one) => client.call(...one)))).at(-1)).toEqual(notYet);
+    expect(await client.call('EVAL', 'return redis.call(unpack(ARGV))', 1, words[1], ...words)).toEqual(notYet);
+  }
+  expect(await client.call('JSON.GET', 'doc')).toBeNull();
+  expect(await client.call('DBSIZE')).toBe(1);
+  client.close();
+}
 
 test('the version rises when the last member is upgraded, and then keeps the earlier program out', async () => {
   const first = await group.add(OPTIONS, EARLIER);
@@ -25,27 +51,30 @@ test('the version rises when the last member is upgraded, and then keeps the ear
   const firstId = (await raftInfo(first))['raft_node_id'];
   await group.until('the older member', async () => (await raftInfo(second))['raft_older_members'] === firstId);
   expect(await ask(first, 'SET', 'a', 1)).toBe('OK');
-  expect(await raftInfo(second)).toMatchObject({ raft_group_version: '1', raft_node_version: '2' });
+  expect(await raftInfo(second)).toMatchObject({ raft_group_version: '1', raft_node_version: '3' });
   expect(await ask(second, 'ACL', 'SETUSER', 'ann')).toEqual(errorLike(/^TRYAGAIN .*until the group has version 2/));
   expect(await raftInfo(second)).toMatchObject({ raft_election_timeout_ms: '1500' });
+  await expectOnlyOlderWrites(second);
 
   await first.kill();
   const upgraded = await group.restart(first, PRESENT);
-  await group.until('version 2', async () =>
-    (await Promise.all(group.running.map(raftInfo))).every((info) => info['raft_group_version'] === '2'),
+  await group.until('version 3', async () =>
+    (await Promise.all(group.running.map(raftInfo))).every((info) => info['raft_group_version'] === '3'),
   );
   expect(await ask(upgraded, 'GET', 'a')).toBe('1');
   expect(await ask(second, 'ACL', 'SETUSER', 'ann')).toBe('OK');
+  expect(await ask(second, 'JSON.SET', 'doc', '$', '1')).toBe('OK');
+  expect(await ask(second, 'RESTORE', 'copy', 0, MODULE_PAYLOAD)).toEqual(errorLike(/^ERR DUMP payload/));
   await group.until('the new timeout', async () => (await raftInfo(second))['raft_election_timeout_ms'] === '2000');
 
   const skeinOptions = { ...CALM, 'raft-join': `127.0.0.1:${second.port}`, 'raft-port': await freePort() };
   const joiner = await ServerProcess.spawn({ ...EARLIER, skeinOptions });
   try {
-    await group.until('the refusal', () => /the group has version 2, but node \d+ knows only/.test(joiner.log()));
+    await group.until('the refusal', () => /the group has version 3, but node \d+ knows only/.test(joiner.log()));
   } finally {
     await joiner.remove();
   }
   expect(await raftInfo(second)).toMatchObject({ raft_voters: '2', raft_learners: '0' });
   await upgraded.kill();
-  await expect(group.restart(upgraded, EARLIER)).rejects.toThrow('it has format 2');
+  await expect(group.restart(upgraded, EARLIER)).rejects.toThrow('it has format 3');
 });

@@ -11,7 +11,8 @@ import { STATE } from '../../../storage/shard/shared-memory.ts';
 import { MODE, type RaftWords } from '../raft-memory.ts';
 import { LINK_STATE } from '../relayed.ts';
 import { DataReplies } from './data-replies.ts';
-import { HERE, RegionGate, SEVERAL_REGIONS } from './region-gate.ts';
+import { mayBeNewer, refuseNewerTransaction, refuseNewerWrite, takesNewerWrites } from './newer-writes.ts';
+import { HERE, isWellFormed, RegionGate, SEVERAL_REGIONS } from './region-gate.ts';
 
 const NOT_LEADER = 'CLUSTERDOWN This node does not lead the region';
 const NO_SPACE = 'NOSPACE The disks of the group are full. Delete keys, or free space on a majority of the members';
@@ -46,7 +47,10 @@ export class RaftPlacement extends Placement {
   }
 
   arrive(session: Session, command: Command | null, args: Args, bits: number): Verdict {
-    return this.relay === null ? RUN : this.relay.take(session, command, args, bits);
+    const verdict = this.relay === null ? RUN : this.relay.take(session, command, args, bits);
+    // While the bit is clear, this node leads all shards, and `admit` is not called.
+    const isAdmitted = verdict === RUN && (bits & STATE.raft) === 0 && command !== null;
+    return isAdmitted ? this.admitByVersion(session, command, args) : verdict;
   }
 
   override admit(session: Session, command: Command, args: Args, bits: number): Verdict {
@@ -54,9 +58,15 @@ export class RaftPlacement extends Placement {
     // While the process starts, or a script of this thread runs, the usual gate refuses.
     if ((bits & (STATE.raft | STATE.loading)) !== STATE.raft || ctx.inScript) return RUN;
     const region = this.gate.admit(session, command, args);
-    if (region === HERE) return RUN;
+    if (region === HERE) return this.admitByVersion(session, command, args);
     if (region !== SEVERAL_REGIONS && this.relay !== null) return this.relay.retry(session, command, args);
     return dispatcher.refuse(session, command, region === SEVERAL_REGIONS ? ERR.CROSS_REGION : NOT_LEADER);
+  }
+
+  private admitByVersion(session: Session, command: Command, args: Args): Verdict {
+    if (takesNewerWrites(this.raft) || !isWellFormed(session, command, args)) return RUN;
+    const refusal = command.runsTransaction ? refuseNewerTransaction(session.multi!) : refuseNewerWrite(command, args);
+    return refusal === null ? RUN : this.engine.dispatcher.refuse(session, command, refusal);
   }
 
   resume(session: Session, command: Command, args: Args, bits: number): Verdict {
@@ -65,6 +75,14 @@ export class RaftPlacement extends Placement {
 
   beginBatch({ states: { raft } }: Session): boolean {
     return raft === undefined || (raft.relayed === null && raft.linkState !== LINK_STATE.refused);
+  }
+
+  override admitsBatch(_session: Session, command: Command): boolean {
+    return takesNewerWrites(this.raft) || !mayBeNewer(command);
+  }
+
+  override checkScriptCall(_session: Session, command: Command, args: Args): string | null {
+    return takesNewerWrites(this.raft) ? null : refuseNewerWrite(command, args);
   }
 
   override refuseGrowth(): string | null {

@@ -19,6 +19,7 @@ import { TOP_MANIFEST } from '../../../storage/files/data-set.ts';
 import { raftDirectory } from '../../../storage/files/raft-directory.ts';
 import { findRedisJournal } from '../../../storage/files/redis-files.ts';
 import type { NodeId } from '../core/raft-types.ts';
+import { OWN_VERSION } from '../group-version.ts';
 import { EXCLUDED_BY_RAFT } from '../raft-settings.ts';
 import { prepareNewDirectory } from '../store/file-store.ts';
 import {
@@ -91,7 +92,7 @@ async function findNode(
   if (founds) {
     const node = newNodeId();
     const nodes = [{ id: node, ...ownAddress(settings), isVoter: true }];
-    return new RaftNode(directory, newIdentity(settings, node), { nodes });
+    return new RaftNode(directory, newIdentity(settings, node), { nodes, version: OWN_VERSION });
   }
   const { users, ...joined } = await joinGroup(host, settings, (group) => checkFit(given, group), log);
   const identity = { ...joined, salt: random32() };
@@ -111,7 +112,8 @@ async function findAmongPeers(
   const data = findOldData(settings);
   const check = (group: GroupFacts) => checkFit(given, group);
   const result = await searchPeers({ host, settings, node, hasData: data !== undefined, check, log });
-  if (result.kind === 'found') return new RaftNode(directory, newIdentity(settings, node), result.members);
+  if (result.kind === 'found')
+    return new RaftNode(directory, newIdentity(settings, node), { ...result.members, version: OWN_VERSION });
   if (result.kind === 'refuse-data')
     throw new RaftStartError(
       `A node that joins gets the data of its group, but there is other data: ${data}. Move it away. ` +

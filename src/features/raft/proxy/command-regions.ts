@@ -1,9 +1,7 @@
 /** Finds the region whose leader a command needs. */
 
 import { type Command, usesData } from '../../../engine/api/command.ts';
-import { mayRun } from '../../../engine/api/permission.ts';
 import type { Session } from '../../../engine/api/session.ts';
-import { refuseToSubscriber } from '../../../engine/dispatch/gate.ts';
 import { Args } from '../../../resp/args.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { slotOf } from '../../../storage/keyspace/slot.ts';
@@ -14,16 +12,6 @@ import { MODE, type RaftWords, READ_MODE } from '../raft-memory.ts';
 import { redirectsByMoved } from '../raft-settings.ts';
 import { ROUTE } from './command-routes.ts';
 import type { LeaderRequests } from './leader-requests.ts';
-
-/** Returns false if the dispatcher of this node will refuse the command, or queue it. */
-export function isWellFormed(session: Session, command: Command, args: Args): boolean {
-  const { multi, user } = session;
-  if (command.isContainer || !command.arityFits(args.count)) return false;
-  if (command.runsTransaction ? multi === null || multi.aborted : multi !== null) return false;
-  if (!session.authenticated && !session.server.users.isOpen) return false;
-  if (session.isSubscriber && refuseToSubscriber(session, command) !== null) return false;
-  return mayRun(user, command, args, session.db);
-}
 
 export class CommandRegions {
   /** True if the setting raft-redirect is `moved`. */

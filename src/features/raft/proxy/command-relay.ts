@@ -17,7 +17,8 @@ import { dataAgeMs, isReachable, leaderOf, openRegions, ownId } from '../group-v
 import { raftClient } from '../raft-client.ts';
 import { MODE, type RaftWords, READ_MODE, STATUS } from '../raft-memory.ts';
 import { LINK_STATE } from '../relayed.ts';
-import { CommandRegions, isWellFormed } from './command-regions.ts';
+import { isWellFormed } from '../data/region-gate.ts';
+import { CommandRegions } from './command-regions.ts';
 import { mayLeaveInTransaction, ROUTE, routeOf } from './command-routes.ts';
 import { GroupChanges } from './group-changes.ts';
 import { NO_LEADER, SNAPSHOT_LOST, WATCH_LOST } from './leader-requests.ts';
