@@ -127,6 +127,10 @@ function configGet(_session: Session, args: Args, reply: ReplyWriter): void {
   }
 }
 
+function subcommandsOf(name: string, since: string, summary: string, subcommands: CommandSpec[]): CommandSpec {
+  return { ...container('search', name, since, summary, subcommands), module: SEARCH_MODULE.name };
+}
+
 export const SEARCH_COMMANDS: readonly CommandSpec[] = [
   definer(
     'ft.create',
@@ -191,7 +195,7 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
   query('ft.aggregate', -3, (code) => code.ftAggregate, 'Filters, groups and sorts the documents that match a query.', [
     ...[INDEX, text('query'), optional(several(text('step-or-option')))],
   ]),
-  container('search', 'ft.cursor', '1.1.0', 'The cursors of FT.AGGREGATE.', [
+  subcommandsOf('ft.cursor', '1.1.0', 'The cursors of FT.AGGREGATE.', [
     cursorCommand('read', -4, cursorRead, 'Returns the next rows of a cursor.', [option('COUNT', integer('count'))]),
     cursorCommand('del', 4, cursorDel, 'Deletes a cursor.', []),
     helpCommand(
@@ -210,7 +214,7 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
     ),
   ]),
   query('ft.tagvals', 3, (code) => code.ftTagvals, 'Returns all tags of a field.', [INDEX, text('field')]),
-  container('search', 'ft.config', '1.0.0', 'The fixed options of search.', [
+  subcommandsOf('ft.config', '1.0.0', 'The fixed options of search.', [
     family('get', '1.0.0', 3, ['module'], [], {
       ...{ summary: 'Returns options of search.', complexity: 'O(1)', arguments: [text('option')], session: configGet },
     }),

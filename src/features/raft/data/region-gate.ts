@@ -8,13 +8,13 @@
 
 import { type Command, REACH, usesData } from '../../../engine/api/command.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
+import { mayRun } from '../../../engine/api/permission.ts';
 import type { Session } from '../../../engine/api/session.ts';
 import { FLAG } from '../../../engine/api/spec.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
+import { refuseToSubscriber } from '../../../engine/dispatch/gate.ts';
 import { flagsWithScript } from '../../../engine/dispatch/script-flags.ts';
 import type { ShardRouter } from '../../../engine/dispatch/shard-router.ts';
-import { mayRun } from '../../../engine/api/permission.ts';
-import { refuseToSubscriber } from '../../../engine/dispatch/gate.ts';
 import { Args } from '../../../resp/args.ts';
 import { sessionKey } from '../../../storage/keyspace/own-keys.ts';
 import { followerServes } from '../follower-reads.ts';
