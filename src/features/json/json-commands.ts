@@ -94,11 +94,18 @@ const grow = commandsWith(['write', 'denyoom'], WRITTEN_KEY);
 const change = commandsWith(['write'], WRITTEN_KEY);
 
 const READS = [
-  read('json.get', -2, jsonGet, 'Returns the values at one or more paths as JSON.', [
-    KEY,
-    ...['indent', 'newline', 'space'].map((name) => option(name.toUpperCase(), text(name))),
-    optional(several(PATH)),
-  ]),
+  read(
+    'json.get',
+    -2,
+    jsonGet,
+    'Returns the values at one or more paths as JSON.',
+    [
+      KEY,
+      ...['indent', 'newline', 'space'].map((name) => option(name.toUpperCase(), text(name))),
+      optional(several(PATH)),
+    ],
+    { isQuick: true },
+  ),
   read('json.mget', -3, jsonMget, 'Returns the values at a path in several documents.', [several(KEY), PATH], {
     keys: [{ ...READ_KEY, find: { kind: 'range', last: -2, step: 1, limit: 0 } }],
   }),
@@ -128,6 +135,7 @@ const NUMBER = [KEY, PATH, double('value')];
 
 const WRITES = [
   grow('json.set', -4, jsonSet, 'Sets a document, or the values at a path.', [KEY, PATH, VALUE, CONDITION], {
+    isQuick: true,
     payloadArg: 3,
     payloadSource: (args) => new LongValue(args),
   }),

@@ -61,6 +61,7 @@ test.skipIf(python === null).each(['2', '3'])('redis-py in RESP%s', async (resp)
   const { stdout, stderr } = await run(python!, [script, String(server.process.port), resp]);
   expect(stderr).toBe('');
   expect(JSON.parse(stdout)).toEqual([
+    ...[true, true, true, true, [3], [expect.toBeOneOf([1, '1'])]],
     ...[true, [[3], null], [2], [3], [2], [2], [2], [3], [3], [1], [['a']], [1], ['[', 0, 1], true, true, 1, 1, 1],
     { list: [0, 1], text: 'éx', on: true, more: {} },
   ]);

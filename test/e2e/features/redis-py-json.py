@@ -7,13 +7,13 @@ import redis
 
 warnings.simplefilter('ignore', DeprecationWarning)
 docs = redis.Redis(port=int(sys.argv[1]), protocol=int(sys.argv[2]), decode_responses=True).json()
-docs.set('py', '$', {'list': [1], 'text': 'é', 'n': 2**53 + 1, 'on': False})
-docs.mset([('py:other', '$', {'n': 1})])
-docs.merge('py', '$', {'more': {'a': 1}})
-docs.numincrby('py', '$.n', 2)
-docs.nummultby('py:other', '$.n', 3)
-docs.arrpop('py', '$.list')
 print(json.dumps([
+    docs.set('py', '$', {'list': [1], 'text': 'é', 'n': 2**53 + 1, 'on': False}),
+    docs.mset([('py:other', '$', {'n': 1})]),
+    docs.merge('py', '$', {'more': {'a': 1}}),
+    docs.numincrby('py', '$.n', 2) == [2**53 + 3],
+    docs.nummultby('py:other', '$.n', 3),
+    docs.arrpop('py', '$.list'),
     docs.get('py', '.n') == 2**53 + 3,
     docs.mget(['py:other', 'py:none'], '$.n'),
     docs.arrappend('py', '$.list', 1, 2),

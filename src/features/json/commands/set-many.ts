@@ -104,13 +104,22 @@ function prepare(ctx: CommandContext, change: KeyChange, work: Work): void {
     if (change.root === 0 && change.args.length > 1) useDocument(openRoot(ks, ks.structure(change.entry), work).copy());
     const root = change.root === 0 ? ks.structure(change.entry) : change.root;
     const plan = new ChangePlan(ks, root);
-    planSet(plan, openRoot(ks, root, work), path, text, null);
+    withinStack(() => planSet(plan, openRoot(ks, root, work), path, text, null));
     if (change.root === 0) change.plan = plan;
     else {
       reserveMemory(ks, plan.addNeed(new MemoryNeed()));
       change.root = plan.apply();
       plan.cleanUp();
     }
+  }
+}
+
+/** Planning changes nothing, but the documents of earlier keys are allocated already. So any other error than a JsonError would end the process. */
+function withinStack(plan: () => void): void {
+  try {
+    plan();
+  } catch (error) {
+    throw error instanceof RangeError ? new JsonError(`ERR the path cannot be followed: ${error.message}`) : error;
   }
 }
 

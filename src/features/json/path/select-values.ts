@@ -10,6 +10,8 @@ import { matchesPattern } from './patterns.ts';
 const MAX_MATCHES = 2 ** 20;
 /** A command keeps this much for each match: a result, and entries in lists and sets. */
 const HEAP_BYTES_PER_MATCH = 128;
+/** A filter can begin at `$` again, so the depth of the document does not bound the stack. What a master has run must fit the stack of each replay. */
+const MAX_NESTING = 160;
 
 /** Visits the matches in their order, and returns true if the visitor has ended that. Throws JsonError when the work of `root` is spent. */
 export function visitMatches(root: JsonValue, segments: readonly Segment[], visit: Visitor): boolean {
@@ -41,6 +43,7 @@ function collect(values: JsonValue[], value: JsonValue): void {
 /** Methods that take a visitor return true if it has ended the loop. */
 class Selection {
   private readonly root: JsonValue;
+  private nesting = 0;
 
   constructor(root: JsonValue) {
     this.root = root;
@@ -48,6 +51,14 @@ class Selection {
 
   follow(value: JsonValue, segments: readonly Segment[], at: number, visit: Visitor): boolean {
     if (at === segments.length) return visit(value) === true;
+    if (++this.nesting > MAX_NESTING)
+      throw new JsonError(`ERR the path and its filters pass more than ${MAX_NESTING} levels`);
+    const isEnded = this.followSegment(value, segments, at, visit);
+    this.nesting--;
+    return isEnded;
+  }
+
+  private followSegment(value: JsonValue, segments: readonly Segment[], at: number, visit: Visitor): boolean {
     const next: Visitor = (child) => this.follow(child, segments, at + 1, visit);
     for (const selector of segments[at].selectors) if (this.select(value, selector, next)) return true;
     if (!segments[at].isDeep) return false;

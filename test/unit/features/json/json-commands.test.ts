@@ -1,6 +1,7 @@
 /** The replies and records of the JSON commands, as RedisJSON's documentation and the tests of its clients give them. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { parsePath } from '../../../../src/features/json/path/parse-path.ts';
+import { JsonValue } from '../../../../src/features/json/store/json-value.ts';
 import { documentBytes, selectValues } from '../../../../src/features/json/stored-documents.ts';
 import { bytesOf } from '../../../../src/features/json/text/compact-text.ts';
 import { JsonServer } from './json-server.ts';
@@ -134,6 +135,17 @@ test('JSON.MSET makes all changes or none, and each record concerns one shard', 
   expect([server.digest(), server.liveBytes(), server.effects()]).toEqual([...before, []]);
 });
 
+test('JSON.MSET changes nothing if the stack is too short for a path, as in a deep script', () => {
+  const server = new JsonServer();
+  server.call('JSON.SET', 'k', '$', '{"a":1}');
+  const before = [server.digest(), server.liveBytes()];
+  vi.spyOn(JsonValue.prototype, 'member').mockImplementationOnce(() => {
+    throw new RangeError('Maximum call stack size exceeded');
+  });
+  expect(server.call('JSON.MSET', 'new', '$', '1', 'k', '$.a', '2')).toMatch(/^-ERR the path cannot be followed/);
+  expect([server.digest(), server.liveBytes()]).toEqual(before);
+});
+
 test('a long value is built before its command runs, and freed if that is refused', () => {
   const server = new JsonServer();
   const long = JSON.stringify(Array.from({ length: 20_000 }, (_, id) => ({ id })));
@@ -199,6 +211,8 @@ test('hostile documents and paths get errors', () => {
   for (const command of ['JSON.GET', 'JSON.DEL', 'JSON.RESP'])
     expect(server.call(command, 'k', '$..*..*..*..*..*')).toMatch(/^-ERR the path needs too much work/);
   expect(server.call('JSON.GET', 'k', '$..[?$..[?$..[?$..x]]]')).toMatch(/^-ERR the path needs too much work/);
+  const restarting = `$${'[0]'.repeat(100)}[?$${'[0]'.repeat(100)}]`;
+  expect(server.call('JSON.MSET', 'new', '$', '1', 'k', restarting, '1')).toMatch(/more than 160 levels/);
   expect(server.call('JSON.GET', 'k', 'INDENT', ' '.repeat(1e6))).toMatch(/^-ERR the reply would be longer/);
   expect(server.call('JSON.GET', 'k', `$[?${'('.repeat(30_000)}`)).toMatch(/more than 32 levels/);
   expect(server.call('JSON.GET', 'k', `$${'.a'.repeat(30_000)}`)).toMatch(/more than 256 segments/);
