@@ -3,7 +3,7 @@ import { Args } from '../../src/resp/args.ts';
 import { InProcess } from '../../test/unit/commands/in-process.ts';
 import { conditions, Printout, tableHead, tableLine } from '../support/run-options.ts';
 
-const ROUNDS = 40;
+const ROUNDS = 300;
 const MESSAGES = 820_000;
 const server = new InProcess({ journalled: false });
 const { dispatcher, reply, session } = server.parts();
@@ -12,7 +12,10 @@ const out = new Printout();
 /** Commands that take turns. */
 type Load = string[][];
 
-/** Returns the least CPU time of each load in a round, in µs per command. The loads alternate. */
+/**
+ * Returns the time of each load in its best round, in µs per command. The loads alternate. Rounds are so short that some are not interrupted, and
+ * too short for the clock of CPU time, which may tick every 4 ms.
+ */
 function micros(calls: number, ...loads: Load[]): number[] {
   const prepared = loads.map((load) => load.map((words) => Args.of(...words)));
   const rounds = range(ROUNDS, () => prepared.map((commands) => timeRound(calls, commands)));
@@ -20,15 +23,15 @@ function micros(calls: number, ...loads: Load[]): number[] {
 }
 
 function timeRound(calls: number, commands: Args[]): number {
-  const before = process.threadCpuUsage();
+  const before = performance.now();
   for (let i = 0; i < calls; i++) {
     reply.rewind(0);
     dispatcher.dispatch(session, commands[i % commands.length]);
   }
-  const { user, system } = process.threadCpuUsage(before);
+  const ms = performance.now() - before;
   if (reply.buf[0] === '-'.charCodeAt(0)) throw new Error(reply.buf.toString('latin1', 0, reply.pos));
   reply.rewind(0);
-  return (user + system) / calls;
+  return (1000 * ms) / calls;
 }
 
 function section(title: string, note: string): void {
@@ -53,13 +56,13 @@ function wholeDocuments(): void {
   const text = chat(8);
   const dense = JSON.stringify(range(24, (i) => ({ id: i * 7, name: `a${i}`, ok: false, v: 1.5 })));
   const [set, jsonSet, denseSet] = micros(
-    6000,
+    800,
     [['SET', 'string', text]],
     [['JSON.SET', 'chat', '$', text]],
     [['JSON.SET', 'dense', '$', dense]],
   );
   const [get, jsonGet, rootGet] = micros(
-    30_000,
+    4000,
     [['GET', 'string']],
     [['JSON.GET', 'chat']],
     [['JSON.GET', 'chat', '$']],
@@ -89,7 +92,7 @@ function changes(): void {
   const places = range(200, (i) => `$.messages[${(i * 7_368_787) % MESSAGES}]`);
   const item = JSON.stringify(message(0));
   const [increment, append, get, pop] = micros(
-    1500,
+    200,
     places.map((place) => ['JSON.NUMINCRBY', 'large', `${place}.id`, '1']),
     [['JSON.ARRAPPEND', 'large', '$.messages', item]],
     places.map((place) => ['JSON.GET', 'large', place]),

@@ -56,12 +56,13 @@ const WRITTEN_KEY = oneKey(1, 'RW', 'access', 'update');
 
 /** A path with `$` gives an array, and a legacy path one value. */
 const PER_MATCH = 'number | null | (number | null)[]';
+const NUMBERS = '(number | bigint | null)[]';
 /** The types that the methods of `server.db` return. */
 const RESULTS: Readonly<Record<string, string | undefined>> = {
   ...{ 'json.get': 'S | null', 'json.mget': '(S | null)[]', 'json.arrpop': 'S | null | (S | null)[]' },
   ...{ 'json.set': "'OK' | null", 'json.merge': "'OK' | null", 'json.mset': "'OK'" },
   ...{ 'json.del': 'number', 'json.forget': 'number', 'json.clear': 'number' },
-  ...{ 'json.numincrby': '(number | null)[]', 'json.nummultby': '(number | null)[]' },
+  ...{ 'json.numincrby': NUMBERS, 'json.nummultby': NUMBERS },
   ...{ 'json.strlen': PER_MATCH, 'json.arrlen': PER_MATCH, 'json.objlen': PER_MATCH, 'json.arrindex': PER_MATCH },
   ...{
     'json.strappend': PER_MATCH,

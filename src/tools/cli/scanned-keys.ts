@@ -32,6 +32,7 @@ const MEASURES: Readonly<Record<string, readonly [command: string, unit: string]
   zset: ['ZCARD', 'members'],
   stream: ['XLEN', 'entries'],
   'ReJSON-RL': ['MEMORY USAGE', 'bytes'],
+  'MBbloom--': ['BF.CARD', 'items'],
   vectorset: ['VCARD', 'elements'],
 };
 

@@ -16,6 +16,7 @@ import {
   commandWork,
   documentEntry,
   JSON_EVENT,
+  missingPath,
   pathArgument,
   reserveMemory,
   valueArgument,
@@ -105,6 +106,8 @@ function prepare(ctx: CommandContext, change: KeyChange, work: Work): void {
     const root = change.root === 0 ? ks.structure(change.entry) : change.root;
     const plan = new ChangePlan(ks, root);
     withinStack(() => planSet(plan, openRoot(ks, root, work), path, text, null));
+    // JSON.SET answers this with null, but here the reply is one for all keys. A record must not fail for what its writer has accepted.
+    if (plan.isEmpty && !ctx.isRecord) throw missingPath(path);
     if (change.root === 0) change.plan = plan;
     else {
       reserveMemory(ks, plan.addNeed(new MemoryNeed()));

@@ -132,6 +132,7 @@ test('JSON.MSET makes all changes or none, and each record concerns one shard', 
   ).toEqual(['JSON.MSET {a} $ {"x":1} {a} $.y 2', 'JSON.MSET {b} $ [1,2,3,4,5]']);
   const before = [server.digest(), server.liveBytes()];
   expect(server.call('JSON.MSET', '{b}', '$[0]', '0', '{a}', '$', '[1,2,3,4,5]', '{a}', '$[7]', '1')).toMatch(/^-ERR/);
+  expect(server.call('JSON.MSET', '{b}', '$[0]', '0', '{a}', '$.no.z', '1')).toBe("-ERR Path '$.no.z' does not exist");
   expect([server.digest(), server.liveBytes(), server.effects()]).toEqual([...before, []]);
 });
 
