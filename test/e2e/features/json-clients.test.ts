@@ -1,4 +1,5 @@
-/** Client libraries use JSON through their own typed methods. */
+/** Client libraries use JSON through their own typed methods, and Redis's checker reads its files. */
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Redis } from '@upstash/redis';
 import { createClient } from 'redis-6';
@@ -9,6 +10,7 @@ import { waitUntil } from '../../support/wait-until.ts';
 import { type HttpServer, HttpServers } from '../http/http-server.ts';
 
 const python = referenceProgram('redis-py-7', 'python');
+const checker = referenceProgram('redis-8.8', 'redis-check-rdb');
 const servers = new HttpServers();
 let server: HttpServer;
 beforeAll(async () => {
@@ -81,4 +83,17 @@ test('@upstash/redis over REST, and the keyspace events of its changes', async (
   await waitUntil('the last event has come', () => events.includes('json.del'));
   expect(events).toEqual(['json.set', 'json.numincrby', 'json.arrappend', 'json.del']);
   await subscriber.close();
+});
+
+test.skipIf(checker === null)("Redis's own checker reads documents and filters to their end", async () => {
+  const client = await connect(3);
+  await client.flushAll();
+  await client.json.set('short', '$', new Array(50).fill('text'));
+  await client.json.set('long', '$', new Array(5000).fill('text'));
+  await client.bf.add('filter', 'item');
+  await client.sendCommand(['SAVE']);
+  const { dir } = await client.configGet('dir');
+  await client.close();
+  const { stdout } = await run(checker!, [join(dir, 'dump.rdb')]);
+  expect(stdout).toMatch(/RDB looks OK.*3 keys read/s);
 });

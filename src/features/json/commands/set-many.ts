@@ -3,6 +3,7 @@
  * takes the place of the original.
  */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
+import { isRangeError } from '../../../env/thrown.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { JsonError } from '../json-error.ts';
@@ -122,7 +123,7 @@ function withinStack(plan: () => void): void {
   try {
     plan();
   } catch (error) {
-    throw error instanceof RangeError ? new JsonError(`ERR the path cannot be followed: ${error.message}`) : error;
+    throw isRangeError(error) ? new JsonError(`ERR the path cannot be followed: ${error.message}`) : error;
   }
 }
 

@@ -211,7 +211,8 @@ test('hostile documents and paths get errors', () => {
   expect(server.call('JSON.SET', 'k', '$[0][0]', nested(127))).toMatch(/^-ERR recursion limit/);
   for (const command of ['JSON.GET', 'JSON.DEL', 'JSON.RESP'])
     expect(server.call(command, 'k', '$..*..*..*..*..*')).toMatch(/^-ERR the path needs too much work/);
-  expect(server.call('JSON.GET', 'k', '$..[?$..[?$..[?$..x]]]')).toMatch(/^-ERR the path needs too much work/);
+  server.call('JSON.SET', 'shallow', '$', nested(38));
+  expect(server.call('JSON.GET', 'shallow', '$..[?$..[?$..[?$..x]]]')).toMatch(/^-ERR the path needs too much work/);
   const restarting = `$${'[0]'.repeat(100)}[?$${'[0]'.repeat(100)}]`;
   expect(server.call('JSON.MSET', 'new', '$', '1', 'k', restarting, '1')).toMatch(/more than 160 levels/);
   expect(server.call('JSON.GET', 'k', 'INDENT', ' '.repeat(1e6))).toMatch(/^-ERR the reply would be longer/);

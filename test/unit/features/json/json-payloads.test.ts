@@ -1,12 +1,7 @@
-/** Documents in DUMP payloads and files: the form of Redis Stack, hostile payloads, and the steps in which a long one is read. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+/** Documents in DUMP payloads: the form of Redis Stack, hostile payloads, and the steps in which a long one is read. */
+import { expect, test } from 'vitest';
 import { PayloadBuild } from '../../../../src/storage/keyspace/payload-build.ts';
 import { RdbWriter } from '../../../../src/storage/types/rdb-writer.ts';
-import { run } from '../../../support/run-program.ts';
-import { referenceProgram } from '../../../support/server-command.ts';
 import { JsonServer } from './json-server.ts';
 
 /** The type of a module's value, the id of ReJSON-RL in version 3, and the mark of a string part. */
@@ -14,7 +9,6 @@ const HEAD = '078145e25238df912c0305';
 const END = '00';
 /** The RDB version of Redis Stack 7.2. */
 const VERSION = 11;
-const redis = referenceProgram('redis-8.8', 'redis-server');
 
 const hex = (text: string): string => Buffer.from(text).toString('hex');
 const longLength = (length: number): string => `80${length.toString(16).padStart(8, '0')}`;
@@ -51,23 +45,6 @@ test('the text may have each form in which Redis saves a string', () => {
     expect(server.call('RESTORE', 'k', 0, sealed(HEAD, ...parts, END), 'REPLACE')).toBe('OK');
     expect(server.call('JSON.GET', 'k')).toBe(text);
   }
-});
-
-test.skipIf(redis === null)("Redis's own checker reads the values to their end", async () => {
-  const server = new JsonServer();
-  server.call('JSON.SET', 'short', '$', JSON.stringify(new Array(50).fill('text')));
-  server.call('JSON.SET', 'long', '$', JSON.stringify(new Array(5000).fill('text')));
-  server.call('BF.ADD', 'filter', 'item');
-  const entries = ['short', 'long', 'filter'].flatMap((key) => {
-    const payload = dump(server, key);
-    return [payload.subarray(0, 1), Buffer.of(key.length), Buffer.from(key), payload.subarray(1, -10)];
-  });
-  const directory = mkdtempSync(join(tmpdir(), 'skein-json-'));
-  onTestFinished(() => rmSync(directory, { recursive: true }));
-  const file = join(directory, 'dump.rdb');
-  writeFileSync(file, Buffer.concat([Buffer.from('REDIS0011'), ...entries, Buffer.of(0xff), Buffer.alloc(8)]));
-  const { stdout } = await run(redis!.replace(/server$/, 'check-rdb'), [file]);
-  expect(stdout).toMatch(/RDB looks OK.*3 keys read/s);
 });
 
 test('a payload cannot make a document that is longer than the limit', () => {
