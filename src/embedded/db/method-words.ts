@@ -104,7 +104,8 @@ function addElement(words: unknown[], argument: CommandDocArgument, value: unkno
   const inner = argument.arguments;
   if (argument.type === 'block' && isCount(inner![0], inner![1])) {
     const countAt = words.push(0) - 1;
-    words[countAt] = addList(words, inner![1], value, signature);
+    const elements = addList(words, inner![1], value, signature);
+    words[countAt] = inner![0].name === 'nargs' ? words.length - countAt - 1 : elements;
   } else if (argument.type === 'block' && !isOpenBlock(argument)) {
     if (!Array.isArray(value) || value.length !== inner!.length)
       throw invalid(signature, `takes [${inner!.map(({ name }) => name).join(', ')}] for ${argument.name}`);

@@ -109,9 +109,9 @@ export function isOneWord({ arguments: choices }: CommandDocArgument): boolean {
   return choices!.every((one) => one.type === 'pure-token' || (one.token === undefined && one.arguments === undefined));
 }
 
-/** Returns true if the argument is the number of elements in the `next` one. */
+/** Returns true if the argument is the number of elements in the `next` one, or as `nargs` that of its words. */
 export function isCount({ name, type }: CommandDocArgument, next: CommandDocArgument | undefined): boolean {
-  return type === 'integer' && /^(num|count$)/.test(name) && next?.multiple === true;
+  return type === 'integer' && /^(num|count$|nargs$)/.test(name) && next?.multiple === true;
 }
 
 /** Returns true for a block whose number of words varies, such as a field of FT.CREATE. A method takes its words as they are. */

@@ -1,17 +1,13 @@
 /** The table of the search commands. `since` is the version of RediSearch, as in Redis. */
 import { helpCommand } from '../../commands/server/help-command.ts';
 import type { Session } from '../../engine/api/session.ts';
-import type { CommandDocArgument, CommandSpec, DataHandler, FlagName } from '../../engine/api/spec.ts';
+import type { CommandDocArgument, CommandSpec, DataHandler, FlagName, ResultType } from '../../engine/api/spec.ts';
 import {
-  block,
+  COUNT_OPTION,
   commandFamily,
   container,
   integer,
-  oneOf,
-  option,
-  optional,
   optionalToken,
-  several,
   text,
   token,
 } from '../../engine/api/spec-parts.ts';
@@ -40,24 +36,23 @@ import {
   SEARCH_CODE,
   type SearchCode,
 } from './search-call.ts';
+import {
+  AGGREGATE_ARGUMENTS,
+  AGGREGATE_RESULT,
+  CREATE_ARGUMENTS,
+  CURSOR_RESULT,
+  FIELDS,
+  INDEX,
+  INFO_RESULT,
+  SEARCH_ARGUMENTS,
+  SEARCH_RESULT,
+} from './search-syntax.ts';
 
 export const SEARCH_MODULE = { name: 'search', version: 21000, needsAllKeys: true };
 
 const family = commandFamily('search', 'search');
-const INDEX = text('index');
 const ALIAS = text('alias');
 const IN_STEPS = { code: SEARCH_CODE, runsOnClientThread: true } as const;
-const counted = (word: string, name: string): CommandDocArgument =>
-  option(word, block(word.toLowerCase(), integer('count'), several(text(name))));
-const FIELDS = several(
-  block(
-    'field',
-    text('identifier'),
-    option('AS', text('attribute')),
-    oneOf('type', token('TEXT'), token('TAG'), token('NUMERIC'), token('GEO'), token('VECTOR')),
-    optional(several(text('option'))),
-  ),
-);
 
 function definer(
   name: string,
@@ -81,10 +76,11 @@ function query(
   pick: (code: SearchCode) => QueryCommand,
   summary: string,
   args: CommandDocArgument[],
+  result: ResultType,
   unknown = (index: string): string => `${index}: no such index`,
 ): CommandSpec {
   return family(name, '1.0.0', arity, ['readonly', 'module'], [], {
-    ...{ summary, arguments: args, reach: 'all', module: SEARCH_MODULE.name, ...IN_STEPS },
+    ...{ summary, arguments: args, result, reach: 'all', module: SEARCH_MODULE.name, ...IN_STEPS },
     complexity: 'O(N) for N documents, in steps',
     ...queryHandlers(pick, unknown),
   });
@@ -97,11 +93,12 @@ function cursorCommand(
   run: DataHandler,
   summary: string,
   more: CommandDocArgument[],
+  result: ResultType,
 ): CommandSpec {
   return family(name, '1.1.0', arity, ['readonly', 'noscript', 'module'], [], {
     ...{ summary, arguments: [INDEX, integer('cursor-id'), ...more], complexity: 'O(N) for N rows' },
     ...{ reach: 'chosen', shardChoice: () => CURSOR_SHARD, runsOnClientThread: true },
-    ...{ run: replyingErrors(run), module: SEARCH_MODULE.name },
+    ...{ run: replyingErrors(run), result, module: SEARCH_MODULE.name },
   });
 }
 
@@ -132,24 +129,10 @@ function subcommandsOf(name: string, since: string, summary: string, subcommands
 }
 
 export const SEARCH_COMMANDS: readonly CommandSpec[] = [
-  definer(
-    'ft.create',
-    -5,
-    ['denyoom'],
-    ftCreate,
-    'Creates an index of hashes or JSON documents.',
-    [
-      INDEX,
-      option('ON', oneOf('data-type', token('HASH'), token('JSON'))),
-      counted('PREFIX', 'prefix'),
-      counted('STOPWORDS', 'word'),
-      option('TEMPORARY', integer('seconds')),
-      optionalToken('SKIPINITIALSCAN'),
-      token('SCHEMA'),
-      FIELDS,
-    ],
-    { ...IN_STEPS, steps: createSteps },
-  ),
+  definer('ft.create', -5, ['denyoom'], ftCreate, 'Creates an index of hashes or JSON documents.', CREATE_ARGUMENTS, {
+    ...IN_STEPS,
+    steps: createSteps,
+  }),
   definer('ft.alter', -6, ['denyoom'], ftAlter, 'Adds fields to an index.', [
     ...[INDEX, token('SCHEMA'), token('ADD'), FIELDS],
   ]),
@@ -171,33 +154,34 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
     ...{ summary: 'Returns the names of all indexes.', complexity: 'O(N) for N indexes', result: 'S[]' },
     ...{ reach: 'all', run: ftList, module: SEARCH_MODULE.name },
   }),
-  query('ft.search', -3, (code) => code.ftSearch, 'Returns the documents that match a query.', [
-    INDEX,
-    text('query'),
-    ...['NOCONTENT', 'VERBATIM', 'WITHSCORES', 'WITHSORTKEYS'].map((word) => optionalToken(word)),
-    counted('INKEYS', 'name'),
-    counted('INFIELDS', 'field'),
-    counted('RETURN', 'field'),
-    option('SORTBY', block('sortby', text('field'), optional(oneOf('order', token('ASC'), token('DESC'))))),
-    option('LIMIT', block('limit', integer('offset'), integer('num'))),
-    option('TIMEOUT', integer('milliseconds')),
-    counted('PARAMS', 'name-or-value'),
-    option('DIALECT', integer('dialect')),
-  ]),
+  query(
+    'ft.search',
+    -3,
+    (code) => code.ftSearch,
+    'Returns the documents that match a query.',
+    SEARCH_ARGUMENTS,
+    SEARCH_RESULT,
+  ),
   query(
     'ft.info',
     2,
     (code) => code.ftInfo,
     'Describes an index.',
     [INDEX],
+    INFO_RESULT,
     (index) => `Unknown index name: ${index} not found`,
   ),
-  query('ft.aggregate', -3, (code) => code.ftAggregate, 'Filters, groups and sorts the documents that match a query.', [
-    ...[INDEX, text('query'), optional(several(text('step-or-option')))],
-  ]),
+  query(
+    'ft.aggregate',
+    -3,
+    (code) => code.ftAggregate,
+    'Filters, groups and sorts the documents that match a query.',
+    AGGREGATE_ARGUMENTS,
+    AGGREGATE_RESULT,
+  ),
   subcommandsOf('ft.cursor', '1.1.0', 'The cursors of FT.AGGREGATE.', [
-    cursorCommand('read', -4, cursorRead, 'Returns the next rows of a cursor.', [option('COUNT', integer('count'))]),
-    cursorCommand('del', 4, cursorDel, 'Deletes a cursor.', []),
+    cursorCommand('read', -4, cursorRead, 'Returns the next rows of a cursor.', [COUNT_OPTION], CURSOR_RESULT),
+    cursorCommand('del', 4, cursorDel, 'Deletes a cursor.', [], "'OK'"),
     helpCommand(
       'FT.CURSOR',
       '1.1.0',
@@ -213,7 +197,7 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
       ],
     ),
   ]),
-  query('ft.tagvals', 3, (code) => code.ftTagvals, 'Returns all tags of a field.', [INDEX, text('field')]),
+  query('ft.tagvals', 3, (code) => code.ftTagvals, 'Returns all tags of a field.', [INDEX, text('field')], 'S[]'),
   subcommandsOf('ft.config', '1.0.0', 'The fixed options of search.', [
     family('get', '1.0.0', 3, ['module'], [], {
       ...{ summary: 'Returns options of search.', complexity: 'O(1)', arguments: [text('option')], session: configGet },

@@ -96,8 +96,8 @@ function beginsWith(argument: Argument, word: string): boolean {
 
 /** Returns the number of words in a list such as `PREFIX 2 a b`, whose second word is `count`. Returns null for other arguments. */
 function countedWords({ type, token, parts }: Argument, count = ''): number | null {
-  const isCounted = type === 'block' && token !== '' && parts[0].type === 'integer' && parts[1]?.isMultiple;
-  return isCounted && /^\d+$/.test(count) ? 2 + Number(count) * wordsOf(parts[1], '') : null;
+  const isCounted = type === 'block' && token !== '' && parts[0].name === 'nargs';
+  return isCounted && /^\d+$/.test(count) ? 2 + Number(count) : null;
 }
 
 /** Returns the number of words that the argument takes if it begins with `word`. */

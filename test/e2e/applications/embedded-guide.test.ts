@@ -46,6 +46,7 @@ const OUTPUT: Record<string, string> = {
   'library.mjs': "hello\n{ name: 'Ada', visits: '1' }\n",
   'search.mjs': "[ 'shoe:1' ]\n[ 'shoe:2' ]\n",
   'retrieval.mjs': 'Answer from this text: A refund takes five days.\nQuestion: When do I get my refund?\n',
+  'search-methods.mjs': "shoe:2 Blue boots\n{ sum: '200' }\n",
   'bloom.mjs': 'true false [ true, false ]\n',
   'vector-sets.mjs': "[ 'Alien', 'Arrival' ]\n[ 'Arrival', 'Amelie' ]\n",
   'promises.mjs': 'news hello\n',

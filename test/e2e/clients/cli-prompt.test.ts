@@ -69,6 +69,16 @@ describeWith(['python3'], 'skein cli on a terminal', () => {
     expect(await program.type(' k\r', '(nil)\n')).not.toContain('key');
   });
 
+  test('completes and runs the commands of search', async () => {
+    const program = await open();
+    await program.type('ft.cr\t', 'ft.create');
+    await program.type(' shoes ', '[ON HASH|JSON] [PREFIX nargs');
+    await program.type('prefix 1 shoe: schema name text\r', 'OK\n');
+    await program.type('hset shoe:1 name "red boots"\r', '(integer) 1\n');
+    await program.type('ft.search shoes "@name:(red boot)"\r', '2) "shoe:1"\n3) 1) "name"\n   2) "red boots"\n');
+    await program.type('ft.dropindex shoes dd\r', 'OK\n');
+  });
+
   test('Ctrl-C interrupts a blocked command, then exits the program', async () => {
     const program = await open();
     await program.type('blpop none 0\r', '\n');

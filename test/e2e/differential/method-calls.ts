@@ -80,6 +80,7 @@ export class CallMaker {
     const values: unknown[] = [];
     for (const [i, argument] of all.entries()) {
       if (!isCount(argument, all[i + 1])) values.push(this.add(argument, i > 0 && isCount(all[i - 1], argument)));
+      else if (argument.name === 'nargs') this.words.push(String(this.repeats * (all[i + 1].arguments?.length ?? 1)));
       else this.words.push(...(argument.token === undefined ? [] : [argument.token]), String(this.repeats));
     }
     return values;
@@ -110,7 +111,7 @@ export class CallMaker {
     if (type === 'oneof') {
       const start = this.words.length;
       this.add(this.choice.one(inner!));
-      return argument.multiple ? this.words.slice(start) : this.words[start];
+      return argument.multiple ? this.words.slice(start).map(asValue) : this.words[start];
     }
     const word = this.wordOf(argument);
     this.words.push(word);

@@ -121,7 +121,7 @@ export class CommandGenerator {
     if (argument.type === 'oneof') return this.wordsOf(choice.one(argument.arguments!), context);
     if (argument.type === 'block') return argument.arguments!.flatMap((part) => this.wordsOf(part, context));
     if (argument.type === 'key') return [this.anyKey(context.type)];
-    if (argument.name.startsWith('num')) return [String(context.repeats)];
+    if (/^(num|nargs)/.test(argument.name)) return [String(context.repeats)];
     if (argument.name === 'sha1') return [payloads.scriptSha];
     if (argument.name === 'serialized-value')
       return [command.spec.group === 'scripting' ? payloads.libraries : this.payload(context)];

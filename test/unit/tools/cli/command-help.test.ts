@@ -10,6 +10,9 @@ beforeAll(() => {
   help = new CommandHelp(parser.next()!);
 });
 
+const FIELD = 'identifier [AS attribute] TEXT|TAG|NUMERIC|GEO|VECTOR [option [option ...]]';
+const FIELDS = `${FIELD} [${FIELD} ...]`;
+
 test.each([
   ['copy', 'source destination [DB destination-db] [REPLACE]'],
   ['copy a', 'destination [DB destination-db] [REPLACE]'],
@@ -21,6 +24,9 @@ test.each([
   ['lpop l 3', ''],
   ['expire k 10 nx', ''],
   ['config set port 1', 'parameter value [parameter value ...]'],
+  ['ft.create i on json prefix 2 a b stopwords 0', `[TEMPORARY seconds] [SKIPINITIALSCAN] SCHEMA ${FIELDS}`],
+  ['ft.create i prefix 3 a b c schema', FIELDS],
+  ['ft.cursor read i', 'cursor-id [COUNT count]'],
   ['client', ''],
   ['nothing', ''],
   ['', ''],
@@ -40,4 +46,20 @@ test('help for a command, its subcommands, a group, an unknown topic and no topi
   expect(help.text(['@hyperloglog'])).toContain('  PFCOUNT key [key ...]\n');
   expect(help.text(['nothing'])).toBe("There is no help for 'nothing'.\n");
   expect(help.text([])).toContain('help <command>');
+});
+
+test('the commands of search have help, hints and completion', () => {
+  expect(help.completions('ft.a')).toEqual([
+    'ft.aggregate',
+    'ft.aliasadd',
+    'ft.aliasdel',
+    'ft.aliasupdate',
+    'ft.alter',
+  ]);
+  expect(help.completions('FT.CURSOR R')).toEqual(['FT.CURSOR READ']);
+  expect(help.text(['@search'])).toContain('  FT.DROPINDEX index [DD]\n');
+  expect(help.text(['ft.aggregate'])).toContain('|GROUPBY nargs property [property ...] [REDUCE function nargs arg');
+  const hint = help.hint('ft.search i * return 2 a b params 2 v x dialect 2'.split(' '));
+  expect(hint).toContain('[LIMIT offset num]');
+  expect(hint).not.toMatch(/RETURN|PARAMS|DIALECT/);
 });

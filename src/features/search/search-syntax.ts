@@ -1,0 +1,107 @@
+/** The arguments and results of the search commands, for COMMAND DOCS, the help of clients, and the methods of `server.db`. */
+import type { CommandDocArgument, ResultType } from '../../engine/api/spec.ts';
+import {
+  block,
+  COUNT_OPTION,
+  integer,
+  oneOf,
+  option,
+  optional,
+  optionalToken,
+  several,
+  text,
+  token,
+} from '../../engine/api/spec-parts.ts';
+
+export const INDEX = text('index');
+
+const after = (word: string, argument: CommandDocArgument): CommandDocArgument => ({ ...argument, token: word });
+const counted = (word: string, element: CommandDocArgument, ...more: CommandDocArgument[]): CommandDocArgument =>
+  after(word, block(word.toLowerCase(), integer('nargs'), several(element), ...more));
+const list = (word: string, name: string): CommandDocArgument => optional(counted(word, text(name)));
+const LIMIT = after('LIMIT', block('limit', integer('offset'), integer('num')));
+const ORDER = optional(oneOf('order', token('ASC'), token('DESC')));
+
+export const FIELDS = several(
+  block(
+    'field',
+    text('identifier'),
+    option('AS', text('attribute')),
+    oneOf('type', token('TEXT'), token('TAG'), token('NUMERIC'), token('GEO'), token('VECTOR')),
+    optional(several(text('option'))),
+  ),
+);
+
+export const CREATE_ARGUMENTS = [
+  INDEX,
+  option('ON', oneOf('data-type', token('HASH'), token('JSON'))),
+  list('PREFIX', 'prefix'),
+  list('STOPWORDS', 'word'),
+  option('TEMPORARY', integer('seconds')),
+  optionalToken('SKIPINITIALSCAN'),
+  token('SCHEMA'),
+  FIELDS,
+];
+
+const QUERY_OPTIONS = [
+  optionalToken('VERBATIM'),
+  option('TIMEOUT', integer('milliseconds')),
+  optional(counted('PARAMS', block('parameter', text('name'), text('value')))),
+  option('DIALECT', integer('dialect')),
+];
+
+export const SEARCH_ARGUMENTS = [
+  INDEX,
+  text('query'),
+  ...['NOCONTENT', 'WITHSCORES', 'WITHSORTKEYS'].map((word) => optionalToken(word)),
+  list('INKEYS', 'name'),
+  list('INFIELDS', 'field'),
+  list('RETURN', 'field'),
+  option('SORTBY', block('sortby', text('field'), ORDER)),
+  optional(LIMIT),
+  ...QUERY_OPTIONS,
+];
+
+const REDUCE = block('reduce', text('function'), integer('nargs'), several(text('arg')), option('AS', text('name')));
+const STEP = oneOf(
+  'steps',
+  counted('LOAD', text('field')),
+  counted('GROUPBY', text('property'), { ...several(option('REDUCE', REDUCE)), multipleToken: true }),
+  counted('SORTBY', block('key', text('property'), ORDER), option('MAX', integer('rows'))),
+  after('APPLY', block('apply', text('expression'), after('AS', text('name')))),
+  after('FILTER', text('expression')),
+  LIMIT,
+);
+
+export const AGGREGATE_ARGUMENTS = [
+  INDEX,
+  text('query'),
+  optional(several(STEP)),
+  optionalToken('ADDSCORES'),
+  optionalToken('WITHCOUNT'),
+  optional(block('cursor', token('WITHCURSOR'), COUNT_OPTION, option('MAXIDLE', integer('milliseconds')))),
+  ...QUERY_OPTIONS,
+];
+
+const resultsOf = (row: string): string =>
+  `{ total_results: number; results: { ${row}; values: [] }[]; attributes: []; format: 'STRING'; warning: [] }`;
+const HIT = 'id: S; score?: number; sortkey?: S | null';
+const ROWS = resultsOf('extra_attributes: Record<string, Reply<S>>');
+
+export const SEARCH_RESULT: ResultType = {
+  nocontent: resultsOf(HIT),
+  otherwise: resultsOf(`${HIT}; extra_attributes: Record<string, S>`),
+};
+export const CURSOR_RESULT = `[rows: ${ROWS}, cursorId: number]`;
+export const AGGREGATE_RESULT: ResultType = { withcursor: CURSOR_RESULT, otherwise: ROWS };
+
+const FIELD_INFO = '{ identifier: S; attribute: S; type: S; flags: S[]; [option: string]: Reply<S> }';
+export const INFO_RESULT = `{ ${[
+  'index_name: S',
+  "index_definition: { key_type: 'HASH' | 'JSON'; prefixes: S[]; default_score: number }",
+  `attributes: ${FIELD_INFO}[]`,
+  'num_docs: number',
+  'num_terms: number',
+  'hash_indexing_failures: number',
+  '[name: string]: Reply<S>',
+].join('; ')} }`;
