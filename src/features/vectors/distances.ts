@@ -18,10 +18,11 @@ const MAX_SAFE_SQUARES = 1e120;
 export function readVector(buf: Uint8Array, start: number, type: NumberType, vector: Float64Array): boolean {
   const count = vector.length;
   const view = new DataView(buf.buffer, buf.byteOffset + start, count * NUMBER_BYTES[type]);
-  if (type === 'FLOAT32') for (let i = 0; i < count; i++) vector[i] = view.getFloat32(i << 2, true);
-  else for (let i = 0; i < count; i++) vector[i] = view.getFloat64(i << 3, true);
-  for (let i = 0; i < count; i++) if (!Number.isFinite(vector[i])) return false;
-  return true;
+  // Zero times a number is NaN exactly if the number is not finite.
+  let zero = 0;
+  if (type === 'FLOAT32') for (let i = 0; i < count; i++) zero += 0 * (vector[i] = view.getFloat32(i << 2, true));
+  else for (let i = 0; i < count; i++) zero += 0 * (vector[i] = view.getFloat64(i << 3, true));
+  return zero === 0;
 }
 
 export function product(a: Float64Array, b: Float64Array): number {

@@ -1,5 +1,4 @@
 /** Rounds a vector to small integers, and measures what that loses. */
-import { largestMagnitude } from './distances.ts';
 
 /** A vector with a greater squared length is not rounded, because its scale and error might not fit a float32. Scans then use its true distance. */
 export const MAX_ROUNDED_SQUARES = 1e60;
@@ -14,9 +13,15 @@ export interface Rounding {
 /** Below this, a float32 loses digits. */
 const MIN_SCALE = 2 ** -126;
 
-/** Writes integers from -maxCode to maxCode into `codes`, from index `at` on. */
-export function round(vector: Float64Array, maxCode: number, codes: Int8Array | Int16Array, at: number): Rounding {
-  const scale = Math.max(MIN_SCALE, Math.fround(largestMagnitude(vector) / maxCode));
+/** Writes integers from -maxCode to maxCode into `codes`, from index `at` on. `largest` is the largest magnitude in the vector. */
+export function round(
+  vector: Float64Array,
+  largest: number,
+  maxCode: number,
+  codes: Int8Array | Int16Array,
+  at: number,
+): Rounding {
+  const scale = Math.max(MIN_SCALE, Math.fround(largest / maxCode));
   const factor = 1 / scale;
   let squares = 0;
   for (let i = 0; i < vector.length; i++) {

@@ -1,7 +1,7 @@
 /** Vectors by row number, rounded to int8, in the blocks of an arena (row-layout.ts). The owner chooses the numbers, and keeps the true vectors. */
 import type { Arena } from '../../../native-free-shm/arena.ts';
 import type { BlockMover } from '../../../native-free-shm/block-mover.ts';
-import { MAX_DIMENSIONS, METRICS, type Metric, normalize, product } from './distances.ts';
+import { MAX_DIMENSIONS, METRICS, type Metric, normalize } from './distances.ts';
 import { MAX_ROUNDED_SQUARES, round, roundedUp } from './rounding.ts';
 import {
   BLOCK,
@@ -164,14 +164,19 @@ export class VectorRows {
     const dimensions = point.length;
     const centre = this.centre(root);
     const centred = scratch.subarray(dimensions, 2 * dimensions);
-    let centreProduct = 0;
+    let [centreProduct, plainSquares, centredSquares, plainLargest, centredLargest] = [0, 0, 0, 0, 0];
+    // One loop does it all, because each pass over the numbers is a tenth of the time of indexing.
     for (let i = 0; i < dimensions; i++) {
-      centred[i] = point[i] - centre[i];
-      centreProduct += centred[i] * centre[i];
+      const plain = point[i];
+      const difference = plain - centre[i];
+      centred[i] = difference;
+      centreProduct += difference * centre[i];
+      plainSquares += plain * plain;
+      centredSquares += difference * difference;
+      if (Math.abs(plain) > plainLargest) plainLargest = Math.abs(plain);
+      if (Math.abs(difference) > centredLargest) centredLargest = Math.abs(difference);
     }
     const samples = this.word(root, ROOT.samples);
-    const plainSquares = product(point, point);
-    const centredSquares = product(centred, centred);
     // The shorter difference has the smaller error. So a centre that outliers have spoilt does no harm.
     const isCentred = samples === CENTRE_SAMPLES && centredSquares < plainSquares;
     const squares = isCentred ? centredSquares : plainSquares;
@@ -182,7 +187,8 @@ export class VectorRows {
       return;
     }
     const codes = new Int8Array(view.buffer, view.byteOffset + at + ROW.codes, dimensions);
-    const { scale, error } = round(isCentred ? centred : point, MAX_ROW_CODE, codes, 0);
+    const largest = isCentred ? centredLargest : plainLargest;
+    const { scale, error } = round(isCentred ? centred : point, largest, MAX_ROW_CODE, codes, 0);
     const productTerm = isCentred ? -centreProduct : 0;
     view.setFloat32(at + ROW.scale, scale, true);
     view.setFloat32(at + ROW.error, roundedUp(error), true);

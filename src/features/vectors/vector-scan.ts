@@ -9,7 +9,7 @@
  * The kernel gives q'·r for the rounded q' and r. By the inequality of Cauchy and Schwarz it is off by at most
  * |q'| × (error of r) + (error of q') × (|r| + error of r). So a row is left out only if it is certainly too far.
  */
-import { distance, type Metric, normalize, product } from './distances.ts';
+import { distance, largestMagnitude, type Metric, normalize, product } from './distances.ts';
 import { type Kernel, maxQueryCodeFor, queryCodesFor, threadKernel } from './kernel.ts';
 import { MAX_ROUNDED_SQUARES, round } from './rounding.ts';
 import { BLOCK_HEADER_BYTES, KIND, ROW, rowBytesFor, rowsPerBlockFor } from './row-layout.ts';
@@ -27,7 +27,7 @@ const NANOS = { block: 100, row: 15, code: 0.12, codeInJavaScript: 1.5, visit: 5
 export const SCAN_END = -1;
 
 export interface ScanVisitor {
-  /** Rows whose distance is certainly greater are left out. It is read for each row, so `visit` may lower it. */
+  /** Rows whose distance is certainly greater are left out. It is read again after each visit, so `visit` may lower it. */
   readonly limit: number;
   /** A cheap filter, which is asked before any arithmetic, also for rows without a vector. */
   includes?(row: number): boolean;
@@ -50,6 +50,7 @@ interface RoundedQuery {
 /** One query. It can scan any number of tables with its metric and dimensions, and keeps no handle between steps. */
 export class VectorScan {
   private readonly metric: Metric;
+  private readonly isL2: boolean;
   private readonly query: Float64Array;
   private readonly kernel: Kernel;
   private readonly codes: Int16Array;
@@ -63,6 +64,7 @@ export class VectorScan {
   /** `query` has only finite numbers, and must not change afterwards. */
   constructor(metric: Metric, query: Float64Array, kernel: Kernel = threadKernel()) {
     this.metric = metric;
+    this.isL2 = metric === 'L2';
     this.query = query;
     this.kernel = kernel;
     this.codes = new Int16Array(2 * queryCodesFor(query.length));
@@ -115,14 +117,16 @@ export class VectorScan {
     kernel.multiply(rows.arena.buf[segment], at, end - first, rowBytes);
     const nanosPerCode = kernel.fallbackReason === null ? NANOS.code : NANOS.codeInJavaScript;
     this.nanosLeft -= NANOS.block + (end - first) * (NANOS.row + rowBytes * nanosPerCode);
+    let { limit } = to;
     for (let row = first; row < end; row++, at += rowBytes) {
       const kind = view.getInt32(at + ROW.kind, true);
       if (kind === KIND.empty) continue;
       const query = kind === KIND.plain ? this.plain : this.centred;
       // A bound that is NaN, because an error is infinite, excludes nothing.
-      if (this.lowerBound(query, view, at, kernel.products[row - first]) > to.limit) continue;
+      if (this.lowerBound(query, view, at, kernel.products[row - first]) > limit) continue;
       this.nanosLeft -= to.visit(row) + NANOS.visit + this.query.length * NANOS.visitedNumber;
       if (this.nanosLeft <= 0) return row + 1;
+      limit = to.limit;
     }
     return end;
   }
@@ -133,8 +137,7 @@ export class VectorScan {
     const estimate = codeProduct * query.scale * view.getFloat32(at + ROW.scale, true);
     const maxProduct = estimate + query.length * error + query.error * (length + error);
     const rest = query.base + view.getFloat64(at + ROW.term, true);
-    if (this.metric === 'L2')
-      return rest - 2 * maxProduct - SLACK * (query.length + length) * (query.length + length) - MIN_SLACK;
+    if (this.isL2) return rest - 2 * maxProduct - SLACK * (query.length + length) * (query.length + length) - MIN_SLACK;
     return rest - maxProduct - SLACK * (1 + (query.length + query.originLength) * (length + query.originLength));
   }
 
@@ -156,8 +159,14 @@ export class VectorScan {
     const squares = product(difference, difference);
     if (squares > MAX_ROUNDED_SQUARES)
       return { base: 0, scale: 0, error: Number.POSITIVE_INFINITY, length: 0, originLength: 0 };
-    const { scale, error } = round(difference, maxQueryCodeFor(origin.length), this.codes, at);
-    const base = this.metric === 'L2' ? squares : 1 - originProduct;
+    const { scale, error } = round(
+      difference,
+      largestMagnitude(difference),
+      maxQueryCodeFor(origin.length),
+      this.codes,
+      at,
+    );
+    const base = this.isL2 ? squares : 1 - originProduct;
     return { base, scale, error, length: Math.sqrt(squares), originLength: Math.sqrt(product(origin, origin)) };
   }
 }

@@ -3,7 +3,7 @@ import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { CURSOR_SHARD, Cursors, MAX_CURSORS } from '../aggregate/cursors.ts';
 import type { Field, IndexDefinition } from '../definitions/schema.ts';
 import { tagSpace } from '../index/contents.ts';
-import { PART, PART_F64 } from '../index/index-part.ts';
+import { type IndexPart, PART, PART_F64 } from '../index/index-part.ts';
 import { currentPart, nextStep } from '../query/open-part.ts';
 import { NO_LATCH, type SearchCall, type Steps } from '../search-call.ts';
 import { SearchError } from '../search-error.ts';
@@ -11,13 +11,14 @@ import { SearchError } from '../search-error.ts';
 const MIB = 2 ** 20;
 const TAGS_PER_STEP = 1024;
 const TAG_BYTES = 80;
-/** A term of a document takes this much in its block and in the postings. */
-const POSTING_BYTES = 12;
+/** A term of a document takes about this much in its block and in the postings. */
+const POSTING_BYTES = 9;
 
 /** Clients read this reply by position, so the names and their order are those of Redis. What Skein does not have is 0. */
 export function* ftInfo(call: SearchCall): Steps {
   const { index, reply } = call;
   const sums = { documents: 0, numbers: 0, terms: 0, postings: 0, failures: 0, vectorBytes: 0, keyBytes: 0 };
+  let failure: ReturnType<IndexPart['lastFailure']> = null;
   for (let shard = 0; shard < call.ctx.shards; shard++) {
     const part = yield* currentPart(call, shard);
     const { dictionary, rows, table } = part.tools;
@@ -25,6 +26,7 @@ export function* ftInfo(call: SearchCall): Steps {
     sums.numbers += part.get(PART.end);
     sums.terms += dictionary.count(part.get(PART.dictionary));
     sums.postings += part.getDouble(PART_F64.postings);
+    failure ??= part.lastFailure(call.ctx.nowMs);
     sums.failures += part.failures;
     sums.keyBytes += table.bytes(part.get(PART.keys));
     for (const { number } of index.fields) sums.vectorBytes += part.rowsOf(number) && rows.bytes(part.rowsOf(number));
@@ -44,7 +46,7 @@ export function* ftInfo(call: SearchCall): Steps {
     ...{ offsets_per_term_avg: 0, offset_bits_per_record_avg: 0, hash_indexing_failures: sums.failures },
     ...{ indexing: 0, percent_indexed: 1 },
   };
-  reply.map(6 + Object.keys(counts).length + +index.hasOwnStopWords);
+  reply.map(7 + Object.keys(counts).length + +index.hasOwnStopWords);
   replyDefinition(reply, index);
   replyNumbers(reply, counts);
   reply.simple('gc_stats');
@@ -58,9 +60,15 @@ export function* ftInfo(call: SearchCall): Steps {
     index_capacity: MAX_CURSORS,
     index_total: cursors.filter((id) => id === call.id).length,
   });
-  if (!index.hasOwnStopWords) return;
-  reply.simple('stopwords_list');
-  reply.bulkTexts([...index.stopWords]);
+  if (index.hasOwnStopWords) {
+    reply.simple('stopwords_list');
+    reply.bulkTexts([...index.stopWords]);
+  }
+  reply.simple('Index Errors');
+  reply.map(3);
+  replyNumbers(reply, { 'indexing failures': sums.failures });
+  for (const text of ['last indexing error', failure?.error, 'last indexing error key', failure?.key])
+    reply.bulkText(text ?? 'N/A');
 }
 
 function replyNumbers(reply: ReplyWriter, numbers: Readonly<Record<string, number>>): void {

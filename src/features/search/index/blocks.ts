@@ -32,6 +32,10 @@ export class Blocks {
     return this.arena.buf[block >>> 26];
   }
 
+  viewOf(block: number): DataView {
+    return this.arena.view[block >>> 26];
+  }
+
   startOf(block: number): number {
     return (block & OFFSET_MASK) << 4;
   }

@@ -22,6 +22,9 @@ const SPACE_BYTES = 2;
 /** The number by which the tree is ordered has this many bytes of the key. */
 const ORDER_BYTES = 6;
 
+/** All dictionaries of a thread use it for the keys that fit. */
+const SHORT_KEY = Buffer.allocUnsafeSlow(4096);
+
 export class Dictionary extends Blocks {
   readonly postings: Postings;
   private readonly hasher: HalfSipHash;
@@ -29,7 +32,7 @@ export class Dictionary extends Blocks {
   private readonly ordered: OrderedTree;
   private readonly stems: OrderedTree;
   /** The key that is looked for is key[0, keyBytes). */
-  private key = Buffer.allocUnsafeSlow(256);
+  private key = SHORT_KEY;
   private keyBytes = 0;
   private probedTerm = 0;
 
@@ -56,9 +59,9 @@ export class Dictionary extends Blocks {
     return this.table.count(this.word(root, ROOT.table));
   }
 
-  /** Returns the term, or 0. */
-  find(root: number, space: number, text: string): number {
-    this.setKey(space, text);
+  /** Returns the term for text[start, end), or 0. */
+  find(root: number, space: number, text: string, start = 0, end = text.length): number {
+    this.setKey(space, text, start, end);
     const { key, keyBytes } = this;
     return this.table.find(this.word(root, ROOT.table), this.hasher.hash(key, 0, keyBytes), key, 0, keyBytes);
   }
@@ -66,7 +69,9 @@ export class Dictionary extends Blocks {
   /** Adds a term that is absent. Returns 0 if there is no memory. It must get a document, or be passed to `dropIfUnused`. */
   add(root: number, space: number, text: string): number {
     const { arena, ordered, stems, table } = this;
-    const [tableRoot, orderedRoot, stemsRoot] = [ROOT.table, ROOT.ordered, ROOT.stems].map((at) => this.word(root, at));
+    const tableRoot = this.word(root, ROOT.table);
+    const orderedRoot = this.word(root, ROOT.ordered);
+    const stemsRoot = this.word(root, ROOT.stems);
     const bytes = KEY_AT + SPACE_BYTES + text.length;
     const growth =
       table.growthBytes(tableRoot, 1) + ordered.growthBytes(1, orderedRoot) + stems.growthBytes(1, stemsRoot);
@@ -171,13 +176,13 @@ export class Dictionary extends Blocks {
     return this.hasher.hash(bytesOfText(text), 0, text.length) | 0;
   }
 
-  private setKey(space: number, text: string): void {
-    this.keyBytes = SPACE_BYTES + text.length;
-    if (this.keyBytes > this.key.length) this.key = Buffer.allocUnsafeSlow(2 * this.keyBytes);
-    const { key } = this;
+  private setKey(space: number, text: string, start = 0, end = text.length): void {
+    this.keyBytes = SPACE_BYTES + end - start;
+    const key = this.keyBytes > SHORT_KEY.length ? Buffer.allocUnsafeSlow(this.keyBytes) : SHORT_KEY;
+    this.key = key;
     key[0] = space >> 8;
     key[1] = space;
-    for (let i = 0; i < text.length; i++) key[SPACE_BYTES + i] = text.charCodeAt(i);
+    for (let i = start; i < end; i++) key[SPACE_BYTES + i - start] = text.charCodeAt(i);
   }
 
   private orderOfKey(): number {

@@ -2,19 +2,21 @@
  * The block of an indexed document. It has all that a query asks about it, so postings only have to say where to look.
  *
  *   | hash of the key | key bytes | number | words of its text | Float64: next expiry | terms | numbers | key, padded to 8 bytes |
- *   | for each number, two Float64: field, value |  for each term and field, ascending by handle: term, then field and count in 16 bits each |
+ *   | for each number, two Float64: field, value | for each term and field, ascending: the term | for each of these, 16 bits: count and field |
  *   | only for JSON, for each vector: field, and the handle of a block with its numbers; then -1 |
  *
+ * The word `terms` also says how many of the 16 bits the field takes. A count ends at what the others can hold: 4,095 with 16 fields, 63 with 1,024.
  * A key that cannot be indexed has a block with the length FAILED, and no terms or numbers.
  */
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import { Blocks } from './blocks.ts';
+import type { TermCounts } from './term-counts.ts';
 
 const DOC = { hash: 0, keyBytes: 1, number: 2, length: 3, terms: 6, numbers: 7 } as const;
 const EXPIRY = 2;
 export const KEY_AT = 32;
 export const FAILED = -1;
-const MAX_COUNT = 0xffff;
+const FIELD_BITS_AT = 24;
 
 /** A key, as a range of bytes, with its hash. */
 export interface Key {
@@ -30,36 +32,39 @@ export interface DocumentParts {
   readonly length: number;
   readonly expiry: number;
   readonly numbers: readonly number[];
-  /** Triples of term, field and count, in any order. */
-  readonly terms: readonly number[];
+  readonly terms: TermCounts;
+  /** The number of fields in the schema. */
+  readonly fields: number;
   /** Pairs of field and block. */
   readonly vectors: readonly number[];
 }
 
 export function documentBytes(key: Key, numberPairs: number, terms: number, vectors: number): number {
-  return KEY_AT + ((key.end - key.start + 7) & ~7) + numberPairs * 16 + terms * 8 + vectors * 8 + 4;
+  return KEY_AT + ((key.end - key.start + 7) & ~7) + numberPairs * 16 + ((terms * 6 + 3) & ~3) + vectors * 8 + 4;
 }
 
 export class Documents extends Blocks {
-  create(key: Key, { number, length, expiry, numbers, terms, vectors }: DocumentParts): number {
-    const termCount = terms.length / 3;
-    const doc = this.arena.allocate(documentBytes(key, numbers.length / 2, termCount, vectors.length / 2));
+  create(key: Key, { number, length, expiry, numbers, terms, fields, vectors }: DocumentParts): number {
+    const fieldBits = 32 - Math.clz32(fields - 1);
+    const doc = this.arena.allocate(documentBytes(key, numbers.length / 2, terms.size, vectors.length / 2));
     this.setWord(doc, DOC.hash, key.hash);
     this.setWord(doc, DOC.keyBytes, key.end - key.start);
     this.setWord(doc, DOC.number, number);
     this.setWord(doc, DOC.length, length);
     this.setDouble(doc, EXPIRY, expiry);
-    this.setWord(doc, DOC.terms, termCount);
+    this.setWord(doc, DOC.terms, terms.size | (fieldBits << FIELD_BITS_AT));
     this.setWord(doc, DOC.numbers, numbers.length / 2);
     copyInto(this.bufferOf(doc), this.startOf(doc) + KEY_AT, key.buf, key.start, key.end - key.start);
     const numbersAt = this.numbersAt(doc);
     for (let i = 0; i < numbers.length; i++) this.setDouble(doc, numbersAt + i, numbers[i]);
-    let at = this.termsAt(doc);
-    for (const i of byHandle(terms)) {
-      const first = (i % 2 ** 21) * 3;
-      this.setWord(doc, at++, terms[first]);
-      this.setWord(doc, at++, (terms[first + 1] << 16) | Math.min(terms[first + 2], MAX_COUNT));
-    }
+    const view = this.viewOf(doc);
+    const first = this.startOf(doc) + 4 * this.termsAt(doc);
+    terms.eachInOrder((position, rank) => {
+      const count = Math.min(terms.counts[position], 0xffff >> fieldBits);
+      view.setInt32(first + 4 * rank, terms.terms[position], true);
+      view.setUint16(first + 4 * terms.size + 2 * rank, (count << fieldBits) | terms.fields[position], true);
+    });
+    let at = this.vectorsAt(doc);
     for (const word of vectors) this.setWord(doc, at++, word);
     this.setWord(doc, at, -1);
     return doc;
@@ -125,26 +130,49 @@ export class Documents extends Blocks {
     return 2 * this.numbersEnd(doc);
   }
 
+  termCount(doc: number): number {
+    return this.word(doc, DOC.terms) & ((1 << FIELD_BITS_AT) - 1);
+  }
+
   termsEnd(doc: number): number {
-    return this.termsAt(doc) + 2 * this.word(doc, DOC.terms);
+    return this.termsAt(doc) + this.termCount(doc);
+  }
+
+  /** Returns the field of the term in word `at`. */
+  fieldAt(doc: number, at: number): number {
+    return this.detailsAt(doc, at) & ((1 << (this.word(doc, DOC.terms) >> FIELD_BITS_AT)) - 1);
+  }
+
+  /** Returns how often that field has the term. */
+  countAt(doc: number, at: number): number {
+    return this.detailsAt(doc, at) >> (this.word(doc, DOC.terms) >> FIELD_BITS_AT);
+  }
+
+  private detailsAt(doc: number, at: number): number {
+    const first = this.termsAt(doc);
+    return this.viewOf(doc).getUint16(this.startOf(doc) + 4 * (first + this.termCount(doc)) + 2 * (at - first), true);
+  }
+
+  private vectorsAt(doc: number): number {
+    return this.termsEnd(doc) + ((this.termCount(doc) + 1) >> 1);
   }
 
   /** Returns the index of the first word with this term or a later one. */
   seekTerm(doc: number, term: number): number {
     const first = this.termsAt(doc);
     let low = 0;
-    for (let high = this.word(doc, DOC.terms); low < high; ) {
+    for (let high = this.termCount(doc); low < high; ) {
       const middle = (low + high) >> 1;
-      if (this.word(doc, first + 2 * middle) < term) low = middle + 1;
+      if (this.word(doc, first + middle) < term) low = middle + 1;
       else high = middle;
     }
-    return first + 2 * low;
+    return first + low;
   }
 
   /** Visits each term once, also if several fields have it. */
   eachTerm(doc: number, visit: (term: number) => void): void {
     const end = this.termsEnd(doc);
-    for (let at = this.termsAt(doc), last = 0; at < end; last = this.word(doc, at), at += 2)
+    for (let at = this.termsAt(doc), last = 0; at < end; last = this.word(doc, at++))
       if (this.word(doc, at) !== last) visit(this.word(doc, at));
   }
 
@@ -155,20 +183,13 @@ export class Documents extends Blocks {
 
   /** Returns the block with the numbers of a JSON document's vector, or 0. */
   vectorOf(doc: number, field: number): number {
-    for (let at = this.termsEnd(doc); this.word(doc, at) >= 0; at += 2)
+    for (let at = this.vectorsAt(doc); this.word(doc, at) >= 0; at += 2)
       if (this.word(doc, at) === field) return this.word(doc, at + 1);
     return 0;
   }
 
   release(doc: number): void {
-    for (let at = this.termsEnd(doc); this.word(doc, at) >= 0; at += 2) this.arena.release(this.word(doc, at + 1));
+    for (let at = this.vectorsAt(doc); this.word(doc, at) >= 0; at += 2) this.arena.release(this.word(doc, at + 1));
     this.arena.release(doc);
   }
-}
-
-/** Returns a number for each triple, in the order of the terms. Its low 21 bits are the position of the triple, which MAX_INDEXED_BYTES keeps below that. */
-function byHandle(terms: readonly number[]): Float64Array {
-  const order = new Float64Array(terms.length / 3);
-  for (let i = 0; i < order.length; i++) order[i] = (terms[3 * i] + 2 ** 31) * 2 ** 21 + i;
-  return order.sort();
 }

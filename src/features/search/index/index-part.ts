@@ -16,8 +16,10 @@ import type { Field, IndexDefinition } from '../definitions/schema.ts';
 import { Blocks } from './blocks.ts';
 import { Contents, LONGITUDE } from './contents.ts';
 import { Dictionary } from './dictionary.ts';
+import { DocumentTerms } from './document-terms.ts';
 import { Documents, documentBytes, FAILED, KEY_AT, type Key } from './documents.ts';
 import { isBadValue, KeyReader, typeOfKeys } from './key-reader.ts';
+import type { TermCounts } from './term-counts.ts';
 
 export const PART = {
   next: 0,
@@ -39,8 +41,8 @@ export const PART = {
   state: 10,
   /** It changes with each change of a document. */
   changes: 11,
-  /** It changes when a term comes or goes. */
-  termChanges: 12,
+  /** The number of the key that was last found unfit, plus 1. */
+  lastFailed: 12,
   fieldCount: 13,
   /** Two words for each field: the root of its tree of numbers, and that of its rows of vectors. Each is 0 until it is needed. */
   fields: 22,
@@ -51,9 +53,9 @@ export const PART_STATE = { building: 0, ready: 1, incomplete: 2 } as const;
 /** `slots` is one block, which limits the documents of a part to 8 million. */
 const MAX_SLOT_WORDS = 2 ** 24 - 2 ** 16;
 /** What is kept of a key that cannot be indexed. It needs a number, because it may become valid when a field expires. */
-const NOTHING: Indexed = { terms: [], numbers: [], vectors: new Map(), length: FAILED };
+const NOTHING: Indexed = { texts: [], numbers: [], vectors: new Map() };
 
-type Indexed = Pick<Contents, 'terms' | 'numbers' | 'vectors' | 'length'>;
+type Indexed = Pick<Contents, 'texts' | 'numbers' | 'vectors'>;
 
 /** The structures that all parts of a shard share in one thread. */
 export class PartTools extends Blocks {
@@ -143,6 +145,26 @@ export class IndexPart {
     return this.tools.table.count(this.get(PART.keys)) - this.get(PART.documents);
   }
 
+  /** Returns the key that was last found unfit for the index, and why. Returns null if it has been repaired or deleted since. */
+  lastFailure(nowMs: number): { key: string; error: string } | null {
+    const { docs, ks } = this.tools;
+    const doc = this.get(PART.lastFailed) && this.slotAt(this.get(PART.lastFailed) - 1);
+    const entry = doc !== 0 && docs.lengthOf(doc) === FAILED ? this.entryOf(doc) : 0;
+    if (entry === 0 || ks.typeOf(entry) !== typeOfKeys(this.index)) return null;
+    const contents = this.read(new KeyReader(ks, entry, nowMs));
+    return contents instanceof Error ? { key: docs.keyText(doc), error: contents.message } : null;
+  }
+
+  /** Returns the contents of a key, or why it cannot be indexed. */
+  private read(reader: KeyReader): Contents | Error {
+    try {
+      return new Contents(this.index, reader);
+    } catch (error) {
+      if (isBadValue(error)) return error;
+      throw error;
+    }
+  }
+
   treeOf(field: number): number {
     return this.get(PART.fields + 2 * field);
   }
@@ -200,13 +222,8 @@ export class IndexPart {
     const reader = entry !== 0 && ks.typeOf(entry) === typeOfKeys(this.index) ? new KeyReader(ks, entry, nowMs) : null;
     const expiry = reader?.nextExpiry() ?? 0;
     if (reader === null || expiry === 0) return this.remove(this.find(key));
-    let contents = NOTHING;
-    try {
-      contents = new Contents(this.index, reader);
-    } catch (error) {
-      if (!isBadValue(error)) throw error;
-    }
-    if (this.put(key, contents, expiry)) return;
+    const contents = this.read(reader);
+    if (this.put(key, contents instanceof Error ? NOTHING : contents, expiry)) return;
     this.remove(this.find(key));
     this.set(PART.state, PART_STATE.incomplete);
   }
@@ -229,18 +246,24 @@ export class IndexPart {
 
   /** Returns false, and changes no document, if there is no memory. */
   private put(key: Key, contents: Indexed, expiry: number): boolean {
-    const { arena, docs, table } = this.tools;
+    const { arena, dictionary, docs, table } = this.tools;
     const old = this.find(key);
-    const terms: number[] = [];
-    if (!this.addTerms(contents, terms) || !arena.reserve(...this.growthBytes(key, contents, terms))) {
-      for (const term of new Set(terms.filter((_, i) => i % 3 === 0))) this.dropIfUnused(term);
+    const root = this.get(PART.dictionary);
+    const {
+      counts: terms,
+      words,
+      isComplete,
+    } = new DocumentTerms(dictionary, root, this.index.stopWords, contents.texts);
+    if (!isComplete || !arena.reserve(...this.growthBytes(key, contents, terms))) {
+      for (const term of new Set(terms.terms.subarray(0, terms.size))) dictionary.dropIfUnused(root, term);
       return false;
     }
     const number = old === 0 ? this.takeNumber() : docs.numberOf(old);
     const vectors = this.putVectors(number, contents);
     const doc = docs.create(key, {
       number,
-      length: contents.length,
+      length: contents === NOTHING ? FAILED : words,
+      fields: this.index.fields.length,
       expiry,
       numbers: contents.numbers,
       terms,
@@ -254,40 +277,23 @@ export class IndexPart {
     this.link(doc, old);
     this.tools.setWord(this.get(PART.slots), 2 * number, doc);
     if (old !== 0) docs.release(old);
-    return true;
-  }
-
-  /** Finds or creates the terms, and appends them to `out` as DocumentParts has them. Returns false if there is no memory. */
-  private addTerms(contents: Indexed, out: number[]): boolean {
-    const { dictionary } = this.tools;
-    const root = this.get(PART.dictionary);
-    for (const { space, field, counts } of contents.terms) {
-      for (const [text, count] of counts) {
-        let term = dictionary.find(root, space, text);
-        if (term === 0) {
-          term = dictionary.add(root, space, text);
-          if (term === 0) return false;
-          this.set(PART.termChanges, this.get(PART.termChanges) + 1);
-        }
-        out.push(term, field, count);
-      }
-    }
+    if (contents === NOTHING) this.set(PART.lastFailed, number + 1);
     return true;
   }
 
   /** Returns what `put` may allocate: the sum, and the largest block. */
-  private growthBytes(key: Key, contents: Indexed, terms: readonly number[]): [number, number] {
+  private growthBytes(key: Key, contents: Indexed, terms: TermCounts): [number, number] {
     const { dictionary, table, tree } = this.tools;
     const end = this.get(PART.end) + 1;
     if (2 * end > MAX_SLOT_WORDS) return [2 ** 40, 2 ** 40];
     const { numbers, vectors } = contents;
     const slotsBytes =
       2 * end > this.tools.capacity(this.get(PART.slots)) ? Math.min(12 * end + 4, 4 * MAX_SLOT_WORDS) : 0;
-    const ownBytes = documentBytes(key, numbers.length / 2, terms.length / 3, vectors.size);
+    const ownBytes = documentBytes(key, numbers.length / 2, terms.size, vectors.size);
     let bytes = slotsBytes + ownBytes + table.growthBytes(this.get(PART.keys), 1);
     bytes += tree.growthBytes(1) + this.numberTreesBytes(numbers);
-    for (let i = 0; i < terms.length; i += 3)
-      bytes += dictionary.postings.growthBytes(dictionary.postingsOf(terms[i]), end);
+    for (let i = 0; i < terms.size; i++)
+      bytes += dictionary.postings.growthBytes(dictionary.postingsOf(terms.terms[i]), end);
     for (const { length } of vectors.values())
       bytes += VectorRows.createBytes(length) + VectorRows.maxGrowthBytes(length, end) + length * 8;
     return [bytes, Math.min(bytes, Math.max(slotsBytes, ownBytes, end, 2 ** 20))];
@@ -370,16 +376,10 @@ export class IndexPart {
     docs.eachTerm(doc, (term) => {
       if (next !== 0 && docs.hasTerm(next, term)) return;
       dictionary.setPostings(term, dictionary.postings.remove(dictionary.postingsOf(term), docs.numberOf(doc)));
-      this.dropIfUnused(term);
+      dictionary.dropIfUnused(this.get(PART.dictionary), term);
     });
     this.eachTreeKey(doc, (at, key) => void tree.remove(this.get(at), key));
     this.addToTotals(doc, -1);
-  }
-
-  private dropIfUnused(term: number): void {
-    if (this.tools.dictionary.postingsOf(term) !== 0) return;
-    this.tools.dictionary.dropIfUnused(this.get(PART.dictionary), term);
-    this.set(PART.termChanges, this.get(PART.termChanges) + 1);
   }
 
   /** Visits what a document has in trees: the word of PART with the tree, and the key. It sets the probe. */
@@ -397,7 +397,7 @@ export class IndexPart {
     this.set(PART.changes, this.get(PART.changes) + 1);
     if (docs.lengthOf(doc) === FAILED) return;
     this.set(PART.documents, this.get(PART.documents) + sign);
-    const terms = (docs.termsEnd(doc) - docs.termsAt(doc)) / 2;
+    const terms = docs.termCount(doc);
     tools.setDouble(block, PART_F64.totalLength, this.getDouble(PART_F64.totalLength) + sign * docs.lengthOf(doc));
     tools.setDouble(block, PART_F64.postings, this.getDouble(PART_F64.postings) + sign * terms);
   }

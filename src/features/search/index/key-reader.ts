@@ -21,7 +21,7 @@ const VALUE_BYTES = 16;
 export class BadValue extends Error {}
 
 /** Returns true for the errors of `values` and `vector` that are due to the document. A JSON path may need too much work. */
-export function isBadValue(error: unknown): boolean {
+export function isBadValue(error: unknown): error is Error {
   return error instanceof BadValue || error instanceof JsonError;
 }
 

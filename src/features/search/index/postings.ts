@@ -1,59 +1,63 @@
 /**
  * Sets of document numbers. A set is a handle that may change with each addition and removal; 0 is the empty set.
  *
- *   list        | count | ascending numbers … |
- *   directory   | -count | a list, or 0, for each range of RANGE numbers … |
+ *   list        | count, and the bit WIDE | ascending numbers of 16 bits, or with WIDE of 32 … |
+ *   directory   | -count | a list, or 0, for each range of numbers … |        these lists have the offsets in their range
  *
  * A list that outgrows MAX_LIST becomes a directory, so a change moves at most a few KiB.
  */
 import { Blocks } from './blocks.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 const RANGE_BITS = 11;
 const MAX_LIST = 1 << RANGE_BITS;
+const WIDE = 1 << 30;
+const MAX_NARROW = 0xffff;
+const HEADER_BYTES = 4;
+
+/** Returns the bytes of a number in a list with this first word. */
+const widthOf = (header: number): number => (header >= WIDE ? 4 : 2);
+
+function numberAt(view: DataView, at: number, width: number): number {
+  return width === 2 ? view.getUint16(at, true) : view.getInt32(at, true);
+}
 
 export class Postings extends Blocks {
   count(set: number): number {
-    return set === 0 ? 0 : Math.abs(this.word(set, 0));
+    const header = this.headerOf(set);
+    return header < 0 ? -header : header & ~WIDE;
   }
 
   /** Returns the most bytes that one `add` allocates if all numbers are below `end`. */
   growthBytes(set: number, end: number): number {
-    const count = set === 0 ? 0 : this.word(set, 0);
-    if (count >= 0 && count < MAX_LIST) return 8 * count + 32;
+    if (this.isShortList(set)) return 8 * this.count(set) + 32;
     const directoryBytes = 16 * ((end >> RANGE_BITS) + 2);
-    return count < 0 ? directoryBytes + 8 * MAX_LIST : 4 * directoryBytes + 64 * MAX_LIST;
+    return this.headerOf(set) < 0 ? directoryBytes + 8 * MAX_LIST : 4 * directoryBytes + 64 * MAX_LIST;
   }
 
   /** Adds a number that is not in the set. */
   add(set: number, number: number): number {
-    const count = set === 0 ? 0 : this.word(set, 0);
-    if (count >= 0 && count < MAX_LIST) return this.addToList(set, number);
-    return this.addToDirectory(count < 0 ? set : this.split(set), number);
+    if (this.isShortList(set)) return this.addToList(set, number);
+    return this.addToDirectory(this.headerOf(set) < 0 ? set : this.split(set), number);
   }
 
   /** Removes a number that is in the set. It allocates nothing. */
   remove(set: number, number: number): number {
-    const count = this.word(set, 0);
-    if (count > 0) return this.removeFromList(set, number);
+    const header = this.word(set, 0);
+    if (header > 0) return this.removeFromList(set, number);
     const slot = 1 + (number >> RANGE_BITS);
-    this.setWord(set, slot, this.removeFromList(this.word(set, slot), number));
-    this.setWord(set, 0, count + 1);
-    if (count < -1) return set;
+    this.setWord(set, slot, this.removeFromList(this.word(set, slot), number % MAX_LIST));
+    this.setWord(set, 0, header + 1);
+    if (header < -1) return set;
     this.arena.release(set);
     return 0;
   }
 
   /** Appends the numbers in [from, to) to `out`. */
   collect(set: number, from: number, to: number, out: number[]): void {
-    if (set === 0) return;
-    const count = this.word(set, 0);
-    if (count < 0) {
-      const end = Math.min(this.capacity(set), 2 + ((to - 1) >> RANGE_BITS));
-      for (let slot = 1 + (from >> RANGE_BITS); slot < end; slot++) this.collect(this.word(set, slot), from, to, out);
-      return;
-    }
-    for (let at = this.position(set, from); at <= count && this.word(set, at) < to; at++) out.push(this.word(set, at));
+    if (this.headerOf(set) >= 0) return this.collectList(set, 0, from, to, out);
+    const end = Math.min(this.capacity(set) - 1, 1 + ((to - 1) >> RANGE_BITS));
+    for (let range = from >> RANGE_BITS; range < end; range++)
+      this.collectList(this.word(set, 1 + range), range << RANGE_BITS, from, to, out);
   }
 
   release(set: number): void {
@@ -63,40 +67,91 @@ export class Postings extends Blocks {
     this.arena.release(set);
   }
 
-  /** Returns the word of a list that has the first number which is not less than this one. */
+  private headerOf(set: number): number {
+    return set === 0 ? 0 : this.word(set, 0);
+  }
+
+  private isShortList(set: number): boolean {
+    const header = this.headerOf(set);
+    return header >= 0 && (header & ~WIDE) < MAX_LIST;
+  }
+
+  /** Returns the byte of its segment at which a list ends. */
+  private endOf(list: number, header: number): number {
+    return this.startOf(list) + HEADER_BYTES + (header & ~WIDE) * widthOf(header);
+  }
+
+  private collectList(list: number, base: number, from: number, to: number, out: number[]): void {
+    if (list === 0) return;
+    const view = this.viewOf(list);
+    const header = this.word(list, 0);
+    const width = widthOf(header);
+    for (let at = this.position(list, from - base), end = this.endOf(list, header); at < end; at += width) {
+      const number = base + numberAt(view, at, width);
+      if (number >= to) return;
+      out.push(number);
+    }
+  }
+
+  /** Returns the byte of its segment at which a list has the first number that is not less than this one. */
   private position(list: number, number: number): number {
-    const words = this.arena.i32[list >>> 26];
-    const base = (list & OFFSET_MASK) << 2;
-    let low = 1;
-    let high = words[base] + 1;
-    if (words[base + high - 1] < number) return high;
+    const view = this.viewOf(list);
+    const header = this.word(list, 0);
+    const width = widthOf(header);
+    const first = this.startOf(list) + HEADER_BYTES;
+    let high = header & ~WIDE;
+    let low = high > 0 && numberAt(view, first + (high - 1) * width, width) < number ? high : 0;
     while (low < high) {
       const middle = (low + high) >> 1;
-      if (words[base + middle] < number) low = middle + 1;
+      if (numberAt(view, first + middle * width, width) < number) low = middle + 1;
       else high = middle;
     }
-    return low;
+    return first + low * width;
   }
 
   private addToList(old: number, number: number): number {
-    const count = this.count(old);
-    const list = count + 2 > this.capacity(old) ? this.resized(old, count + (count >> 2) + 4) : old;
-    const words = this.arena.i32[list >>> 26];
-    const base = (list & OFFSET_MASK) << 2;
-    const at = base + this.position(list, number);
-    if (at <= base + count) words.copyWithin(at + 1, at, base + count + 1);
-    words[at] = number;
-    words[base] = count + 1;
+    const before = this.headerOf(old);
+    const header = number > MAX_NARROW ? before | WIDE : before;
+    const width = widthOf(header);
+    const bytes = HEADER_BYTES + ((header & ~WIDE) + 1) * width;
+    const fits = header === before && bytes <= 4 * this.capacity(old);
+    const list = fits ? old : this.moved(old, header, bytes + (bytes >> 2));
+    const at = this.position(list, number);
+    const end = this.endOf(list, header);
+    if (at < end) this.bufferOf(list).copy(this.bufferOf(list), at + width, at, end);
+    if (width === 2) this.viewOf(list).setUint16(at, number, true);
+    else this.viewOf(list).setInt32(at, number, true);
+    this.setWord(list, 0, header + 1);
+    return list;
+  }
+
+  /** Moves the numbers of a list, which may be 0, to a new block with this first word. */
+  private moved(old: number, header: number, bytes: number): number {
+    const list = this.arena.allocate(bytes);
+    this.setWord(list, 0, header);
+    if (old === 0) return list;
+    const count = header & ~WIDE;
+    if (header === this.word(old, 0)) {
+      const words = (count * widthOf(header) + 3) >> 2;
+      for (let at = 1; at <= words; at++) this.setWord(list, at, this.word(old, at));
+    } else {
+      const first = this.startOf(old) + HEADER_BYTES;
+      for (let i = 0; i < count; i++) this.setWord(list, 1 + i, numberAt(this.viewOf(old), first + 2 * i, 2));
+    }
+    this.arena.release(old);
     return list;
   }
 
   private removeFromList(list: number, number: number): number {
-    const words = this.arena.i32[list >>> 26];
-    const base = (list & OFFSET_MASK) << 2;
-    const at = base + this.position(list, number);
-    if (words[at] !== number) throw new Error(`postings: ${number} is not in its list`);
-    words.copyWithin(at, at + 1, base + words[base] + 1);
-    if (--words[base] > 0) return list;
+    const header = this.word(list, 0);
+    const width = widthOf(header);
+    const at = this.position(list, number);
+    const end = this.endOf(list, header);
+    if (at === end || numberAt(this.viewOf(list), at, width) !== number)
+      throw new Error(`postings: ${number} is not in its list`);
+    if (at + width < end) this.bufferOf(list).copy(this.bufferOf(list), at, at + width, end);
+    this.setWord(list, 0, header - 1);
+    if ((header & ~WIDE) > 1) return list;
     this.arena.release(list);
     return 0;
   }
@@ -104,16 +159,17 @@ export class Postings extends Blocks {
   private addToDirectory(old: number, number: number): number {
     const slot = 1 + (number >> RANGE_BITS);
     const directory = slot < this.capacity(old) ? old : this.resized(old, 2 * slot + 2);
-    this.setWord(directory, slot, this.addToList(this.word(directory, slot), number));
+    this.setWord(directory, slot, this.addToList(this.word(directory, slot), number % MAX_LIST));
     this.setWord(directory, 0, this.word(directory, 0) - 1);
     return directory;
   }
 
   private split(list: number): number {
-    const count = this.word(list, 0);
-    let directory = this.resized(0, 2 + (this.word(list, count) >> RANGE_BITS));
-    for (let at = 1; at <= count; at++) directory = this.addToDirectory(directory, this.word(list, at));
+    const numbers: number[] = [];
+    this.collectList(list, 0, 0, Number.POSITIVE_INFINITY, numbers);
     this.arena.release(list);
+    let directory = this.resized(0, 2 + (numbers.at(-1)! >> RANGE_BITS));
+    for (const number of numbers) directory = this.addToDirectory(directory, number);
     return directory;
   }
 }

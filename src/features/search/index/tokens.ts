@@ -12,8 +12,11 @@ export const IS_WORD_BYTE = Uint8Array.from(
   (_, byte) => +/[\w\x80-\xff]/.test(String.fromCharCode(byte)),
 );
 
+/** Gets a word or tag, which is text[start, end). */
+export type TermVisitor = (text: string, start: number, end: number) => void;
+
 /** Visits the words of a text in lower case, with the stop words. A backslash makes the next character part of the word. */
-export function eachWord(original: string, visit: (word: string) => void): void {
+export function eachWordRange(original: string, visit: TermVisitor): void {
   const text = lowerCase(original);
   for (let at = 0; at < text.length; at++) {
     const start = at;
@@ -25,8 +28,16 @@ export function eachWord(original: string, visit: (word: string) => void): void 
       hasEscape = true;
       at++;
     }
-    if (at > start) visit(hasEscape ? unescaped(text.slice(start, at)) : text.slice(start, at));
+    if (hasEscape) {
+      const word = unescaped(text.slice(start, at));
+      visit(word, 0, word.length);
+    } else if (at > start) visit(text, start, at);
   }
+}
+
+/** Works like `eachWordRange`, with a string for each word. */
+export function eachWord(original: string, visit: (word: string) => void): void {
+  eachWordRange(original, (text, start, end) => visit(text.slice(start, end)));
 }
 
 export function unescaped(text: string): string {

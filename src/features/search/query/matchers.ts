@@ -24,6 +24,9 @@ export interface TermMatcher extends Matcher {
   frequency(doc: number): number;
 }
 
+/** Says whether an occurrence of a wanted term in a field is a match. */
+type Counts = (term: number, field: number) => boolean;
+
 const UNKNOWN = Number.POSITIVE_INFINITY;
 /** Beyond these sizes a prefix or a range does not say where to look, because each step would read all of it. */
 const MAX_EXPANSIONS = 512;
@@ -163,23 +166,26 @@ export class Binder {
     };
   }
 
-  /** `counts` says whether an occurrence of one of the terms in a field is a match. Terms that are 0 are left out. */
-  private ofTerms(found: readonly number[], counts: (term: number, field: number) => boolean): TermMatcher {
+  /** Terms that are 0 are left out. */
+  private ofTerms(found: readonly number[], counts: Counts): TermMatcher {
     const { docs, dictionary } = this.part.tools;
     const terms = new Set(found);
     terms.delete(0);
     const list = [...terms];
-    const matcher = this.byTerms((term, field) => terms.has(term) && counts(term, field));
+    const matcher = this.byTerms((term) => terms.has(term), counts);
     const hasOne = (doc: number): boolean => {
       const end = docs.termsEnd(doc);
       for (const term of list)
-        for (let at = docs.seekTerm(doc, term); at < end && docs.word(doc, at) === term; at += 2)
-          if (counts(term, docs.word(doc, at + 1) >>> 16)) return true;
+        for (let at = docs.seekTerm(doc, term); at < end && docs.word(doc, at) === term; at++)
+          if (counts(term, docs.fieldAt(doc, at))) return true;
       return false;
     };
     const weigh = (doc: number): number => {
+      const end = docs.termsEnd(doc);
       let sum = 0;
-      for (const term of list) sum += this.weighed(doc, docs.seekTerm(doc, term), term, counts);
+      for (const term of list)
+        for (let at = docs.seekTerm(doc, term); at < end && docs.word(doc, at) === term; at++)
+          sum += this.weighed(doc, at, counts);
       return sum;
     };
     return {
@@ -192,46 +198,48 @@ export class Binder {
     };
   }
 
-  /** Sums the occurrences that count from word `at` on: those of one term, or with 0 all. */
-  private weighed(doc: number, at: number, only: number, counts: (term: number, field: number) => boolean): number {
+  /** Returns the occurrences of the term in word `at` times the weight of their field, or 0 if they do not count. */
+  private weighed(doc: number, at: number, counts: Counts): number {
     const { docs } = this.part.tools;
-    let sum = 0;
-    for (const end = docs.termsEnd(doc); at < end && (only === 0 || docs.word(doc, at) === only); at += 2) {
-      const packed = docs.word(doc, at + 1);
-      if (counts(docs.word(doc, at), packed >>> 16))
-        sum += (packed & 0xffff) * this.part.index.fields[packed >>> 16].weight;
-    }
-    return sum;
+    const field = docs.fieldAt(doc, at);
+    return counts(docs.word(doc, at), field) ? docs.countAt(doc, at) * this.part.index.fields[field].weight : 0;
   }
 
   /** Returns a matcher that looks at all terms of a document. */
-  private byTerms(counts: (term: number, field: number) => boolean): TermMatcher {
+  private byTerms(isWanted: (term: number) => boolean, counts: Counts): TermMatcher {
     const { docs } = this.part.tools;
     const test = (doc: number): boolean => {
-      for (let at = docs.termsAt(doc), end = docs.termsEnd(doc); at < end; at += 2)
-        if (counts(docs.word(doc, at), docs.word(doc, at + 1) >>> 16)) return true;
+      for (let at = docs.termsAt(doc), end = docs.termsEnd(doc); at < end; at++)
+        if (isWanted(docs.word(doc, at)) && counts(docs.word(doc, at), docs.fieldAt(doc, at))) return true;
       return false;
     };
-    return { ...testing(test), frequency: (doc) => this.weighed(doc, docs.termsAt(doc), 0, counts) };
+    const frequency = (doc: number): number => {
+      let sum = 0;
+      for (let at = docs.termsAt(doc), end = docs.termsEnd(doc); at < end; at++)
+        if (isWanted(docs.word(doc, at))) sum += this.weighed(doc, at, counts);
+      return sum;
+    };
+    return { ...testing(test), frequency };
   }
 
   private pattern({ space, scope, prefix, fits }: PatternNode): TermMatcher {
     const { dictionary } = this.part.tools;
     const terms = dictionary.withPrefix(this.part.get(PART.dictionary), space, prefix, MAX_EXPANSIONS);
+    const counts: Counts = (_term, field) => isIn(scope, field);
     if (terms.length < MAX_EXPANSIONS) {
       const fitting = terms.filter((term) => fits(dictionary.textOf(term)));
-      return this.ofTerms(fitting, (_term, field) => isIn(scope, field));
+      return this.ofTerms(fitting, counts);
     }
     const known = new Map<number, boolean>();
-    return this.byTerms((term, field) => {
+    return this.byTerms((term) => {
       let isMatch = known.get(term);
       if (isMatch === undefined) {
         if (known.size * this.bound.size >= MAX_REMEMBERED_TERMS) known.clear();
         isMatch = dictionary.spaceOf(term) === space && fits(dictionary.textOf(term));
         known.set(term, isMatch);
       }
-      return isMatch && isIn(scope, field);
-    });
+      return isMatch;
+    }, counts);
   }
 
   private range({ field, min, max, excludesMin, excludesMax }: RangeNode): Matcher {

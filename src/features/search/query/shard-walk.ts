@@ -157,16 +157,16 @@ export class ShardWalk {
     const root = part.rowsOf(field.number);
     if (root === 0) return end;
     this.scan ??= new VectorScan(field.vector!.metric, vector);
-    const next = this.scan.step(part.tools.rows, root, from, STEP_MS * 1000, {
-      get limit() {
-        return range === null ? sink.limit : range.radius;
-      },
-      visit: (row) => {
+    const visitor = {
+      limit: range?.radius ?? sink.limit,
+      visit: (row: number): number => {
         const before = stale.length;
         this.consider(row);
+        visitor.limit = range?.radius ?? sink.limit;
         return stale.length > before ? REINDEX_NANOS : HIT_NANOS;
       },
-    });
+    };
+    const next = this.scan.step(part.tools.rows, root, from, STEP_MS * 1000, visitor);
     return next === SCAN_END ? end : next;
   }
 }

@@ -121,6 +121,12 @@ test('a value that cannot be indexed keeps its document out, and the write succe
     2,
     3,
   ]);
+  server.line('DEL p:2 p:4');
+  server.call('HSET', 'p:1', 'price', 'none');
+  expect(infoOf(server, 'Index Errors')).toEqual([
+    ...['indexing failures', 1, 'last indexing error', 'Invalid numeric value in the field price'],
+    ...['last indexing error key', 'p:1'],
+  ]);
   server.call('HDEL', 'p:1', 'price');
   expect(server.keys('red|w99999')).toEqual(['p:1', 'p:5']);
 });
