@@ -164,18 +164,7 @@ export class VectorRows {
     const dimensions = point.length;
     const centre = this.centre(root);
     const centred = scratch.subarray(dimensions, 2 * dimensions);
-    let [centreProduct, plainSquares, centredSquares, plainLargest, centredLargest] = [0, 0, 0, 0, 0];
-    // One loop does it all, because each pass over the numbers is a tenth of the time of indexing.
-    for (let i = 0; i < dimensions; i++) {
-      const plain = point[i];
-      const difference = plain - centre[i];
-      centred[i] = difference;
-      centreProduct += difference * centre[i];
-      plainSquares += plain * plain;
-      centredSquares += difference * difference;
-      if (Math.abs(plain) > plainLargest) plainLargest = Math.abs(plain);
-      if (Math.abs(difference) > centredLargest) centredLargest = Math.abs(difference);
-    }
+    const { centreProduct, plainSquares, centredSquares, plainLargest, centredLargest } = subtract(point, centre, centred);
     const samples = this.word(root, ROOT.samples);
     // The shorter difference has the smaller error. So a centre that outliers have spoilt does no harm.
     const isCentred = samples === CENTRE_SAMPLES && centredSquares < plainSquares;
@@ -273,4 +262,25 @@ export class VectorRows {
 /** Returns the bytes of a directory that has room for twice as many blocks as `index` needs. */
 function directoryBytesFor(index: number): number {
   return Math.max(MIN_DIRECTORY_BYTES, index * 8);
+}
+
+/** Writes `point` minus `centre` to `centred`, and measures both. One loop does it all, because each pass is a tenth of the time of indexing. */
+function subtract(point: Float64Array, centre: Float32Array, centred: Float64Array) {
+  let centreProduct = 0;
+  let plainSquares = 0;
+  let centredSquares = 0;
+  let plainLargest = 0;
+  let centredLargest = 0;
+  for (let i = 0, end = point.length; i < end; i++) {
+    const plain = point[i];
+    const origin = centre[i];
+    const difference = plain - origin;
+    centred[i] = difference;
+    centreProduct += difference * origin;
+    plainSquares += plain * plain;
+    centredSquares += difference * difference;
+    if (Math.abs(plain) > plainLargest) plainLargest = Math.abs(plain);
+    if (Math.abs(difference) > centredLargest) centredLargest = Math.abs(difference);
+  }
+  return { centreProduct, plainSquares, centredSquares, plainLargest, centredLargest };
 }
