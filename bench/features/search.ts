@@ -1,12 +1,53 @@
-/** The goals of search: CPU time without sockets, memory, and the longest step. `node bench/features/search.ts [vectors|text|tags]` runs one part. */
+/**
+ * The goals of search: CPU time and memory without sockets, and how long a GET waits at a real server.
+ *
+ *   node bench/features/search.ts [vectors|text|tags|pauses]
+ */
 import { SeededChoice } from '../../test/e2e/differential/seeded-choice.ts';
+import type { RespClient } from '../../test/support/resp-client.ts';
+import { ServerGroup } from '../../test/support/server-process.ts';
+import { pauseFor, waitUntil } from '../../test/support/wait-until.ts';
 import { SearchServer } from '../../test/unit/features/search/search-server.ts';
+import { Probe, percentile } from '../support/reply-times.ts';
+import { bundledSkein, conditions, Printout, tableHead, tableLine } from '../support/run-options.ts';
 
+type Words = (string | number | Buffer)[];
+
+const ROUNDS = 5;
+const MAX_PAUSE_MS = 5;
+const VECTOR_FIELD = 'v VECTOR FLAT 6 TYPE FLOAT32 DIM 768 DISTANCE_METRIC COSINE';
 const random = new SeededChoice(1);
+const out = new Printout();
 const range = <Item>(length: number, item: (i: number) => Item): Item[] => Array.from({ length }, (_, i) => item(i));
+const letter = (): string => String.fromCharCode(random.between(97, 122));
+const WORDS = range(30_000, (rank) => range(2 + Math.round(Math.log(rank + 2) / 1.6), letter).join(''));
 
-function report(what: string, value: number, goal: number): void {
-  console.log(`${what.padEnd(56)} ${value.toFixed(2).padStart(8)}  goal ${goal}${value > goal ? '  MISSED' : ''}`);
+/** The words follow Zipf's law, as those of a language do. */
+function randomText(bytes: number): string {
+  let text = '';
+  while (text.length < bytes - 3) text += `${WORDS[Math.floor(WORDS.length ** random.fraction()) - 1]} `;
+  return text;
+}
+
+function randomVector(): Buffer {
+  const numbers = new Float32Array(768);
+  for (let i = 0; i < numbers.length; i++) numbers[i] = random.fraction() - 0.5;
+  return Buffer.from(numbers.buffer);
+}
+
+const nearest = (): Words => [
+  ...['FT.SEARCH', 'i', '*=>[KNN 10 @v $b]', 'RETURN', 1, '__v_score', 'PARAMS', 2, 'b', randomVector(), 'DIALECT', 2],
+];
+
+const verdict = (value: number, goal: number | null): string =>
+  goal === null ? '' : `${goal}${value > goal ? ', missed' : ''}`;
+
+function section(title: string): void {
+  out.add('', `## ${title}`, '', tableHead(['', 'measured', 'goal']));
+}
+
+function report(what: string, value: number, goal: number | null = null): void {
+  out.add(tableLine([what, value.toFixed(2), verdict(value, goal)]));
 }
 
 /** Returns the CPU time of `work`, in µs. */
@@ -18,69 +59,129 @@ function micros(work: () => unknown): number {
 }
 
 /** Returns the least CPU time per query of several rounds, in ms. */
-function queryMs(server: SearchServer, calls: number, words: (i: number) => (string | number | Buffer)[]): number {
+function queryMs(server: SearchServer, calls: number, words: (i: number) => Words): number {
   const queries = range(calls, words);
   const round = (): void => {
     for (const query of queries)
       if (!Array.isArray(server.call(...query))) throw new Error(String(server.call(...query)));
   };
-  return Math.min(...range(5, () => micros(round))) / calls / 1000;
+  return Math.min(...range(ROUNDS, () => micros(round))) / calls / 1000;
 }
 
-/** Creates an index over the keys so far. Returns the µs and the KB per key, and reports how long the steps held a latch. */
-function build(server: SearchServer, schema: string, keys: number): [number, number] {
+/** Builds the index of all keys so far anew. Returns the µs and the KB per key. */
+function build(server: SearchServer, schema: string): [number, number] {
+  server.line('FT.DROPINDEX i');
+  server.indexBytes();
   server.line(`FT.CREATE i SCHEMA ${schema}`);
-  const steps: number[] = [];
-  let bytes = 0;
-  const spent = micros(() => (bytes = server.indexBytes((ms) => steps.push(ms))));
-  steps.sort((a, b) => b - a);
-  report(`  steps of the build: the longest of ${steps.length}, ms`, steps[0], 5);
-  report('  steps of the build: the 99.9th percentile, ms', steps[Math.floor(steps.length / 1000)], 5);
-  return [spent / keys, bytes / keys / 1000];
+  const keys = Number(server.call('DBSIZE'));
+  return [micros(() => server.indexBytes()) / keys, server.indexBytes() / keys / 1000];
 }
 
 const newServer = (): SearchServer => new SearchServer({ shards: 8, journalled: false, arenaBytes: 2 ** 31 });
 
 function vectors(): void {
-  const vector = (): Buffer => Buffer.from(new Float32Array(768).map(() => random.fraction() - 0.5).buffer);
+  section('Vectors of 768 numbers in hashes');
   const server = newServer();
-  const nearest = (): (string | number | Buffer)[] => [
-    ...['FT.SEARCH', 'i', '*=>[KNN 10 @v $b]', 'RETURN', 1, '__v_score', 'PARAMS', 2, 'b', vector(), 'DIALECT', 2],
-  ];
-  for (let n = 0; n < 20_000; n++) server.call('HSET', `k${n}`, 'v', vector());
-  const [time, size] = build(server, 'v VECTOR FLAT 6 TYPE FLOAT32 DIM 768 DISTANCE_METRIC COSINE', 20_000);
-  report('indexing a vector of 768 numbers, µs', time, 20);
-  report('indexing a vector of 768 numbers, KB', size, 0.9);
-  report('KNN 10 among 20,000, ms', queryMs(server, 40, nearest), 3);
-  for (let n = 20_000; n < 100_000; n++) server.call('HSET', `k${n}`, 'v', vector());
-  server.indexBytes();
-  report('KNN 10 among 100,000, ms', queryMs(server, 10, nearest), 15);
+  for (const keys of [20_000, 100_000]) {
+    for (let n = Number(server.call('DBSIZE')); n < keys; n++) server.call('HSET', `k${n}`, 'v', randomVector());
+    const [time, size] = build(server, VECTOR_FIELD);
+    const among = `among ${keys.toLocaleString('en')}`;
+    report(`indexing one ${among}, µs`, time, 20);
+    report(`indexing one ${among}, KB`, size, 0.9);
+    report(`KNN 10 ${among}, ms`, queryMs(server, 1e6 / keys, nearest), keys === 20_000 ? 3 : 15);
+  }
 }
 
-/** The words follow Zipf's law, as those of a language do. */
 function text(): void {
-  const letter = (): string => String.fromCharCode(random.between(97, 122));
-  const words = range(30_000, (rank) => range(2 + Math.round(Math.log(rank + 2) / 1.6), letter).join(''));
+  section('Texts of 1 KB, from 30,000 words');
   const server = newServer();
-  for (let n = 0; n < 20_000; n++) {
-    const body = range(260, () => words[Math.floor(words.length ** random.fraction()) - 1]).join(' ');
-    server.call('HSET', `k${n}`, 'body', body.slice(0, body.lastIndexOf(' ', 1000)));
+  for (const keys of [20_000, 100_000]) {
+    for (let n = Number(server.call('DBSIZE')); n < keys; n++) server.call('HSET', `k${n}`, 'body', randomText(1000));
+    const [time, size] = build(server, 'body TEXT');
+    const among = `among ${keys.toLocaleString('en')}`;
+    report(`indexing one ${among}, µs`, time, 100);
+    report(`indexing one ${among}, KB`, size, 1.5);
+    const query = (i: number): Words => ['FT.SEARCH', 'i', `${WORDS[100 + i]} ${WORDS[10]}`];
+    report(`two common words ${among}, ms`, queryMs(server, 30, query));
   }
-  const [time, size] = build(server, 'body TEXT', 20_000);
-  report('indexing 1 KB of text, µs', time, 100);
-  report('indexing 1 KB of text, KB', size, 1.5);
-  const ms = queryMs(server, 100, (i) => ['FT.SEARCH', 'i', `${words[100 + i]} ${words[10]}`]);
-  console.log(`two words among 20,000 texts: ${ms.toFixed(2)} ms`);
 }
 
 function tags(): void {
+  section('A million hashes with a tag and a number');
   const server = newServer();
   for (let n = 0; n < 1_000_000; n++)
     server.call('HSET', `k${n}`, 't', `tag${n % 10_000}`, 'n', random.between(0, 1e6));
-  const [time, size] = build(server, 't TAG n NUMERIC', 1_000_000);
-  console.log(`indexing a tag and a number: ${time.toFixed(2)} µs, ${Math.round(size * 1000)} bytes`);
-  const ms = queryMs(server, 1000, (i) => ['FT.SEARCH', 'i', `@t:{tag${i}}`, 'SORTBY', 'n']);
-  report('a tag with 100 hits among a million, SORTBY, ms', ms, 0.3);
+  const [time, size] = build(server, 't TAG n NUMERIC');
+  report('indexing one, µs', time);
+  report('indexing one, KB', size);
+  const query = (i: number): Words => ['FT.SEARCH', 'i', `@t:{tag${i}}`, 'SORTBY', 'n'];
+  report('a tag with 100 hits, SORTBY, ms', queryMs(server, 1000, query), 0.3);
 }
 
-for (const part of [vectors, text, tags]) if ((process.argv[2] ?? part.name) === part.name) part();
+async function repeat(clients: readonly RespClient[], words: () => Words): Promise<void> {
+  const endMs = performance.now() + 1500;
+  await Promise.all(
+    clients.map(async (client) => {
+      while (performance.now() < endMs) await client.must(...words());
+    }),
+  );
+}
+
+/** With one worker, GET shares its thread with all the work. */
+async function pauses(): Promise<void> {
+  out.add(
+    '',
+    '## GET at a server with one worker, in ms',
+    '',
+    'It has 20,000 hashes with a vector and 1 KB of text.',
+    '',
+  );
+  out.add(tableHead(['during', '99th percentile', 'longest', 'goal']));
+  const servers = new ServerGroup();
+  try {
+    const server = await servers.start({ command: await bundledSkein(), skeinOptions: { workers: 1, shards: 8 } });
+    const clients = await Promise.all(range(16, () => server.connect()));
+    const [client] = clients;
+    const during = async (what: string, work: () => Promise<unknown>, goal: number | null = MAX_PAUSE_MS) => {
+      const probe = new Probe(await server.connect(), (turn) => ['GET', `other${turn}`]);
+      await work();
+      await probe.stop();
+      const [most, longest] = [0.99, 1].map((share) => percentile(probe.times, share));
+      out.add(tableLine([what, most.toFixed(1), longest.toFixed(1), verdict(longest, goal)]));
+    };
+    const write = (n: number): Words => ['HSET', `k${n}`, 'v', randomVector(), 'body', randomText(1000)];
+    for (let n = 0; n < 20_000; n += 500) await client.pipeline(range(500, (i) => write(n + i)));
+    const create = (): Promise<unknown> =>
+      client.pipeline([`FT.CREATE i SCHEMA body TEXT ${VECTOR_FIELD}`.split(' '), ['FT.INFO', 'i']]);
+    const isFreed = async () =>
+      /indexes:0\r\nsearch_used_memory_indexes:0/.test(String(await client.must('INFO', 'search')));
+    await during('nothing', () => pauseFor(1500), null);
+    await during('the first build, which loads and compiles the code', create, null);
+    await during('FT.DROPINDEX', () => client.must('FT.DROPINDEX', 'i').then(() => waitUntil('free memory', isFreed)));
+    await during('a build', create);
+    await during('KNN', () => repeat([client], nearest));
+    await during('KNN from 16 clients', () => repeat(clients, nearest));
+    const texts = [WORDS[0], `"${WORDS[0]} ${WORDS[1]}"`, `%%${WORDS[500]}%%`, `*${WORDS[9]}`];
+    await during('words, phrases and patterns', () => repeat([client], () => ['FT.SEARCH', 'i', random.one(texts)]));
+    const long = randomText(2 ** 20);
+    await during('the indexing of a text of 1 MiB', () =>
+      client.pipeline([
+        ['HSET', 'long', 'body', long],
+        ['FT.INFO', 'i'],
+      ]),
+    );
+  } finally {
+    await servers.removeAll();
+  }
+}
+
+out.add('# Search', '', conditions(ROUNDS).replace(/medians.*/, `queries are the best of ${ROUNDS} rounds.`), '');
+out.add(
+  'Except in the last table, commands run in one thread with 8 shards, without sockets and without a journal, and CPU time counts.',
+);
+for (const part of [vectors, text, tags, pauses]) if ((process.argv[2] ?? part.name) === part.name) await part();
+out.add(
+  '',
+  '[The README of the feature](../../src/features/search/README.md#goals-that-are-missed) explains the misses.',
+);
+out.keepAs('search');

@@ -7,7 +7,7 @@ import { BUSY, DONE, GATE, type Verdict } from '../api/verdict.ts';
 import type { Executor } from './executor.ts';
 
 /** The steps of one command return to the event loop after this time. */
-const SLICE_MS = 1;
+export const SLICE_MS = 1;
 
 /** The code that this thread is loading. */
 export class CodeLoads {

@@ -35,7 +35,7 @@ import type { RingTransport } from './ring-transport.ts';
 import { flagsWithScript } from './script-flags.ts';
 import type { Scripts } from './scripts.ts';
 import { routeError, SEVERAL_SHARDS } from './shard-router.ts';
-import { StepRun } from './stepped-commands.ts';
+import { SLICE_MS, StepRun } from './stepped-commands.ts';
 import { execRefused, type Transactions } from './transactions.ts';
 
 /** A command requests priority after this number of failed attempts. */
@@ -161,14 +161,31 @@ export class WaitingCommands {
   retry(): void {
     const { readyKeys, latchPriority } = this.parts;
     if (readyKeys.isUnsettled) this.serveBlockedClients();
-    if (this.items.length > 0) {
-      const { items } = this;
-      this.items = [];
-      for (const item of items) if (!this.attempt(item)) this.items.push(item);
-    }
+    if (this.items.length > 0) this.attemptAll();
     // A request for priority cannot be withdrawn before its time has come.
     if (this.prioritized === null && !this.parts.executor.latching.keepsPriority && latchPriority.mine())
       latchPriority.end();
+  }
+
+  /** Commands in steps share one slice and take turns, so other clients wait no longer for many of them than for one. */
+  private attemptAll(): void {
+    const { server, transport } = this.parts;
+    const { items } = this;
+    const hadTurn: WaitingCommand[] = [];
+    let endMs = Number.POSITIVE_INFINITY;
+    this.items = [];
+    for (const item of items) {
+      if (!item.command.hasSteps || item === this.prioritized) {
+        if (!this.attempt(item)) this.items.push(item);
+      } else if (server.uptimeMs() < endMs) {
+        endMs = Math.min(endMs, server.uptimeMs() + SLICE_MS);
+        if (!this.attempt(item)) hadTurn.push(item);
+      } else {
+        this.items.push(item);
+        transport.pollAgain();
+      }
+    }
+    for (const item of hadTurn) this.items.push(item);
   }
 
   /** Serves blocked clients that need latches of several shards. */

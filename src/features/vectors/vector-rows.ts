@@ -164,7 +164,11 @@ export class VectorRows {
     const dimensions = point.length;
     const centre = this.centre(root);
     const centred = scratch.subarray(dimensions, 2 * dimensions);
-    const { centreProduct, plainSquares, centredSquares, plainLargest, centredLargest } = subtract(point, centre, centred);
+    const { centreProduct, plainSquares, centredSquares, plainLargest, centredLargest } = subtract(
+      point,
+      centre,
+      centred,
+    );
     const samples = this.word(root, ROOT.samples);
     // The shorter difference has the smaller error. So a centre that outliers have spoilt does no harm.
     const isCentred = samples === CENTRE_SAMPLES && centredSquares < plainSquares;

@@ -1,4 +1,5 @@
 /** What an index keeps of one document, read from its key. */
+import { createHash } from 'node:crypto';
 import { isValidPoint } from '../../../storage/types/geo-hash.ts';
 import type { Field, IndexDefinition } from '../definitions/schema.ts';
 import { numberOf } from '../words.ts';
@@ -11,6 +12,10 @@ export const MISSING_SPACE = 1;
 export const tagSpace = (field: Field): number => 2 + field.number;
 /** A GEO field has the latitude under its number, and right behind it the longitude under this one. */
 export const LONGITUDE = -1;
+
+/** A document with long texts has their digest under this number. */
+export const DIGEST = -2;
+const MIN_DIGESTED_BYTES = 2048;
 
 /** The texts of one field, which are split into terms when they are indexed. */
 export interface FieldTexts {
@@ -25,6 +30,8 @@ export class Contents {
   readonly numbers: number[] = [];
   /** The vectors by the number of their field. They are valid until the next document is read. */
   readonly vectors = new Map<number, Float64Array>();
+  /** It is NaN without one, and so equals no other. */
+  digest = Number.NaN;
   private dimensions = 0;
 
   /** Throws BadValue. */
@@ -35,6 +42,20 @@ export class Contents {
       if (!isThere && field.flags.has('INDEXMISSING'))
         this.texts.push({ space: MISSING_SPACE, field, texts: [String(field.number)] });
     }
+  }
+
+  /** Adds the digest of long texts to the numbers, so that a change of other fields need not split them again. `salt` must be secret. */
+  addDigest(salt: number): void {
+    let bytes = 0;
+    for (const { texts } of this.texts) for (const text of texts) bytes += text.length;
+    if (bytes < MIN_DIGESTED_BYTES) return;
+    const hash = createHash('sha1').update(String(salt));
+    for (const { space, field, texts } of this.texts) {
+      hash.update(`;${space},${field.number},${texts.map(({ length }) => length)}:`);
+      hash.update(texts.join(''), 'latin1');
+    }
+    this.digest = hash.digest().readUIntLE(0, 6);
+    this.numbers.push(DIGEST, this.digest);
   }
 
   private addVector(field: Field, reader: KeyReader): boolean {

@@ -32,7 +32,8 @@ export interface DocumentParts {
   readonly length: number;
   readonly expiry: number;
   readonly numbers: readonly number[];
-  readonly terms: TermCounts;
+  /** The terms, or a block of the same part whose terms are copied. */
+  readonly terms: TermCounts | number;
   /** The number of fields in the schema. */
   readonly fields: number;
   /** Pairs of field and block. */
@@ -46,24 +47,28 @@ export function documentBytes(key: Key, numberPairs: number, terms: number, vect
 export class Documents extends Blocks {
   create(key: Key, { number, length, expiry, numbers, terms, fields, vectors }: DocumentParts): number {
     const fieldBits = 32 - Math.clz32(fields - 1);
-    const doc = this.arena.allocate(documentBytes(key, numbers.length / 2, terms.size, vectors.length / 2));
+    const termCount = typeof terms === 'number' ? this.termCount(terms) : terms.size;
+    const doc = this.arena.allocate(documentBytes(key, numbers.length / 2, termCount, vectors.length / 2));
     this.setWord(doc, DOC.hash, key.hash);
     this.setWord(doc, DOC.keyBytes, key.end - key.start);
     this.setWord(doc, DOC.number, number);
     this.setWord(doc, DOC.length, length);
     this.setDouble(doc, EXPIRY, expiry);
-    this.setWord(doc, DOC.terms, terms.size | (fieldBits << FIELD_BITS_AT));
+    this.setWord(doc, DOC.terms, termCount | (fieldBits << FIELD_BITS_AT));
     this.setWord(doc, DOC.numbers, numbers.length / 2);
     copyInto(this.bufferOf(doc), this.startOf(doc) + KEY_AT, key.buf, key.start, key.end - key.start);
     const numbersAt = this.numbersAt(doc);
     for (let i = 0; i < numbers.length; i++) this.setDouble(doc, numbersAt + i, numbers[i]);
-    const view = this.viewOf(doc);
     const first = this.startOf(doc) + 4 * this.termsAt(doc);
-    terms.eachInOrder((position, rank) => {
-      const count = Math.min(terms.counts[position], 0xffff >> fieldBits);
-      view.setInt32(first + 4 * rank, terms.terms[position], true);
-      view.setUint16(first + 4 * terms.size + 2 * rank, (count << fieldBits) | terms.fields[position], true);
-    });
+    if (typeof terms !== 'number') writeTerms(this.viewOf(doc), first, terms, fieldBits);
+    else
+      copyInto(
+        this.bufferOf(doc),
+        first,
+        this.bufferOf(terms),
+        this.startOf(terms) + 4 * this.termsAt(terms),
+        6 * termCount,
+      );
     let at = this.vectorsAt(doc);
     for (const word of vectors) this.setWord(doc, at++, word);
     this.setWord(doc, at, -1);
@@ -169,16 +174,17 @@ export class Documents extends Blocks {
     return first + low;
   }
 
-  /** Visits each term once, also if several fields have it. */
-  eachTerm(doc: number, visit: (term: number) => void): void {
-    const end = this.termsEnd(doc);
-    for (let at = this.termsAt(doc), last = 0; at < end; last = this.word(doc, at++))
-      if (this.word(doc, at) !== last) visit(this.word(doc, at));
-  }
-
-  hasTerm(doc: number, term: number): boolean {
-    const at = this.seekTerm(doc, term);
-    return at < this.termsEnd(doc) && this.word(doc, at) === term;
+  /** Visits the terms that `doc` has and `other` lacks, each once, also if several fields have it. Either block may be 0. */
+  eachTermNotIn(doc: number, other: number, visit: (term: number) => void): void {
+    if (doc === 0) return;
+    const otherEnd = other && this.termsEnd(other);
+    let otherAt = other && this.termsAt(other);
+    for (let at = this.termsAt(doc), end = this.termsEnd(doc), last = 0; at < end; at++) {
+      const term = this.word(doc, at);
+      while (otherAt < otherEnd && this.word(other, otherAt) < term) otherAt++;
+      if (term !== last && (otherAt === otherEnd || this.word(other, otherAt) !== term)) visit(term);
+      last = term;
+    }
   }
 
   /** Returns the block with the numbers of a JSON document's vector, or 0. */
@@ -192,4 +198,12 @@ export class Documents extends Blocks {
     for (let at = this.vectorsAt(doc); this.word(doc, at) >= 0; at += 2) this.arena.release(this.word(doc, at + 1));
     this.arena.release(doc);
   }
+}
+
+function writeTerms(view: DataView, first: number, terms: TermCounts, fieldBits: number): void {
+  terms.eachInOrder((position, rank) => {
+    const count = Math.min(terms.counts[position], 0xffff >> fieldBits);
+    view.setInt32(first + 4 * rank, terms.terms[position], true);
+    view.setUint16(first + 4 * terms.size + 2 * rank, (count << fieldBits) | terms.fields[position], true);
+  });
 }

@@ -14,12 +14,11 @@ import { NUMBER_BYTES } from '../../vectors/distances.ts';
 import { VectorRows } from '../../vectors/vector-rows.ts';
 import type { Field, IndexDefinition } from '../definitions/schema.ts';
 import { Blocks } from './blocks.ts';
-import { Contents, LONGITUDE } from './contents.ts';
+import { Contents, DIGEST, LONGITUDE } from './contents.ts';
 import { Dictionary } from './dictionary.ts';
 import { DocumentTerms } from './document-terms.ts';
-import { Documents, documentBytes, FAILED, KEY_AT, type Key } from './documents.ts';
+import { type DocumentParts, Documents, documentBytes, FAILED, KEY_AT, type Key } from './documents.ts';
 import { isBadValue, KeyReader, typeOfKeys } from './key-reader.ts';
-import type { TermCounts } from './term-counts.ts';
 
 export const PART = {
   next: 0,
@@ -53,9 +52,9 @@ export const PART_STATE = { building: 0, ready: 1, incomplete: 2 } as const;
 /** `slots` is one block, which limits the documents of a part to 8 million. */
 const MAX_SLOT_WORDS = 2 ** 24 - 2 ** 16;
 /** What is kept of a key that cannot be indexed. It needs a number, because it may become valid when a field expires. */
-const NOTHING: Indexed = { texts: [], numbers: [], vectors: new Map() };
+const NOTHING: Indexed = { texts: [], numbers: [], vectors: new Map(), digest: Number.NaN };
 
-type Indexed = Pick<Contents, 'texts' | 'numbers' | 'vectors'>;
+type Indexed = Pick<Contents, 'texts' | 'numbers' | 'vectors' | 'digest'>;
 
 /** The structures that all parts of a shard share in one thread. */
 export class PartTools extends Blocks {
@@ -223,6 +222,7 @@ export class IndexPart {
     const expiry = reader?.nextExpiry() ?? 0;
     if (reader === null || expiry === 0) return this.remove(this.find(key));
     const contents = this.read(reader);
+    if (!(contents instanceof Error)) contents.addDigest(key.hash);
     if (this.put(key, contents instanceof Error ? NOTHING : contents, expiry)) return;
     this.remove(this.find(key));
     this.set(PART.state, PART_STATE.incomplete);
@@ -235,7 +235,8 @@ export class IndexPart {
     const { docs, table, rows } = tools;
     const number = docs.numberOf(doc);
     table.remove(this.get(PART.keys), docs.keyOf(doc).hash, doc);
-    this.unlink(doc, 0);
+    this.changePostings(doc, 0);
+    this.unlink(doc);
     for (const field of this.index.fields)
       if (this.rowsOf(field.number) !== 0) rows.delete(this.rowsOf(field.number), number);
     tools.setWord(this.get(PART.slots), 2 * number, 0);
@@ -246,54 +247,65 @@ export class IndexPart {
 
   /** Returns false, and changes no document, if there is no memory. */
   private put(key: Key, contents: Indexed, expiry: number): boolean {
-    const { arena, dictionary, docs, table } = this.tools;
+    const { arena, dictionary, docs } = this.tools;
     const old = this.find(key);
+    if (old !== 0 && docs.firstNumber(old, DIGEST) === contents.digest) {
+      if (!arena.reserve(...this.growthBytes(key, contents, docs.termCount(old), 0))) return false;
+      this.install(key, old, contents, { length: docs.lengthOf(old), expiry, terms: old });
+      return true;
+    }
     const root = this.get(PART.dictionary);
     const {
       counts: terms,
       words,
       isComplete,
     } = new DocumentTerms(dictionary, root, this.index.stopWords, contents.texts);
-    if (!isComplete || !arena.reserve(...this.growthBytes(key, contents, terms))) {
+    let postingsBytes = 0;
+    for (let i = 0, end = this.get(PART.end) + 1; i < terms.size; i++)
+      postingsBytes += dictionary.postings.growthBytes(dictionary.postingsOf(terms.terms[i]), end);
+    if (!isComplete || !arena.reserve(...this.growthBytes(key, contents, terms.size, postingsBytes))) {
       for (const term of new Set(terms.terms.subarray(0, terms.size))) dictionary.dropIfUnused(root, term);
       return false;
     }
-    const number = old === 0 ? this.takeNumber() : docs.numberOf(old);
-    const vectors = this.putVectors(number, contents);
-    const doc = docs.create(key, {
-      number,
-      length: contents === NOTHING ? FAILED : words,
-      fields: this.index.fields.length,
-      expiry,
-      numbers: contents.numbers,
-      terms,
-      vectors,
-    });
-    if (old === 0) table.insert(this.get(PART.keys), key.hash, doc);
-    else {
-      table.replace(this.get(PART.keys), key.hash, old, doc);
-      this.unlink(old, doc);
-    }
-    this.link(doc, old);
-    this.tools.setWord(this.get(PART.slots), 2 * number, doc);
-    if (old !== 0) docs.release(old);
-    if (contents === NOTHING) this.set(PART.lastFailed, number + 1);
+    this.install(key, old, contents, { length: contents === NOTHING ? FAILED : words, expiry, terms });
     return true;
   }
 
+  /** Creates the block of a document, in place of `old` if that is not 0. The memory is reserved. */
+  private install(
+    key: Key,
+    old: number,
+    contents: Indexed,
+    { length, expiry, terms }: Pick<DocumentParts, 'length' | 'expiry' | 'terms'>,
+  ): void {
+    const { docs, table } = this.tools;
+    const number = old === 0 ? this.takeNumber() : docs.numberOf(old);
+    const vectors = this.putVectors(number, contents);
+    const { numbers } = contents;
+    const doc = docs.create(key, { number, length, expiry, numbers, terms, fields: this.index.fields.length, vectors });
+    if (terms !== old) this.changePostings(old, doc);
+    if (old === 0) table.insert(this.get(PART.keys), key.hash, doc);
+    else {
+      table.replace(this.get(PART.keys), key.hash, old, doc);
+      this.unlink(old);
+      docs.release(old);
+    }
+    this.link(doc);
+    this.tools.setWord(this.get(PART.slots), 2 * number, doc);
+    if (length === FAILED) this.set(PART.lastFailed, number + 1);
+  }
+
   /** Returns what `put` may allocate: the sum, and the largest block. */
-  private growthBytes(key: Key, contents: Indexed, terms: TermCounts): [number, number] {
-    const { dictionary, table, tree } = this.tools;
+  private growthBytes(key: Key, contents: Indexed, terms: number, postingsBytes: number): [number, number] {
+    const { table, tree } = this.tools;
     const end = this.get(PART.end) + 1;
     if (2 * end > MAX_SLOT_WORDS) return [2 ** 40, 2 ** 40];
     const { numbers, vectors } = contents;
     const slotsBytes =
       2 * end > this.tools.capacity(this.get(PART.slots)) ? Math.min(12 * end + 4, 4 * MAX_SLOT_WORDS) : 0;
-    const ownBytes = documentBytes(key, numbers.length / 2, terms.size, vectors.size);
-    let bytes = slotsBytes + ownBytes + table.growthBytes(this.get(PART.keys), 1);
+    const ownBytes = documentBytes(key, numbers.length / 2, terms, vectors.size);
+    let bytes = slotsBytes + ownBytes + postingsBytes + table.growthBytes(this.get(PART.keys), 1);
     bytes += tree.growthBytes(1) + this.numberTreesBytes(numbers);
-    for (let i = 0; i < terms.size; i++)
-      bytes += dictionary.postings.growthBytes(dictionary.postingsOf(terms.terms[i]), end);
     for (const { length } of vectors.values())
       bytes += VectorRows.createBytes(length) + VectorRows.maxGrowthBytes(length, end) + length * 8;
     return [bytes, Math.min(bytes, Math.max(slotsBytes, ownBytes, end, 2 ** 20))];
@@ -353,14 +365,24 @@ export class IndexPart {
     return block;
   }
 
-  /** Adds a document to the postings and trees, but not to the postings that its `old` block is in. */
-  private link(doc: number, old: number): void {
-    const { docs, dictionary, tree } = this.tools;
-    const number = docs.numberOf(doc);
-    docs.eachTerm(doc, (term) => {
-      if (old === 0 || !docs.hasTerm(old, term))
-        dictionary.setPostings(term, dictionary.postings.add(dictionary.postingsOf(term), number));
+  /** Moves a document from the postings of its `old` block to those of its `next` one. Either may be 0. */
+  private changePostings(old: number, next: number): void {
+    const { docs, dictionary } = this.tools;
+    const { postings } = dictionary;
+    const number = docs.numberOf(old || next);
+    docs.eachTermNotIn(old, next, (term) => {
+      dictionary.setPostings(term, postings.remove(dictionary.postingsOf(term), number));
+      dictionary.dropIfUnused(this.get(PART.dictionary), term);
     });
+    docs.eachTermNotIn(next, old, (term) =>
+      dictionary.setPostings(term, postings.add(dictionary.postingsOf(term), number)),
+    );
+  }
+
+  /** Adds a document to the trees and the totals. */
+  private link(doc: number): void {
+    const { docs, tree } = this.tools;
+    const number = docs.numberOf(doc);
     this.eachTreeKey(doc, (at, key) => {
       if (this.get(at) === 0) this.set(at, tree.create());
       // An array may have a number twice.
@@ -370,15 +392,8 @@ export class IndexPart {
     this.addToTotals(doc, 1);
   }
 
-  /** Reverses `link`, but leaves the document in the postings that its `next` block needs. */
-  private unlink(doc: number, next: number): void {
-    const { docs, dictionary, tree } = this.tools;
-    docs.eachTerm(doc, (term) => {
-      if (next !== 0 && docs.hasTerm(next, term)) return;
-      dictionary.setPostings(term, dictionary.postings.remove(dictionary.postingsOf(term), docs.numberOf(doc)));
-      dictionary.dropIfUnused(this.get(PART.dictionary), term);
-    });
-    this.eachTreeKey(doc, (at, key) => void tree.remove(this.get(at), key));
+  private unlink(doc: number): void {
+    this.eachTreeKey(doc, (at, key) => void this.tools.tree.remove(this.get(at), key));
     this.addToTotals(doc, -1);
   }
 

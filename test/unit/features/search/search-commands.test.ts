@@ -1,4 +1,5 @@
 import { describe, expect, test, vi } from 'vitest';
+import { Dictionary } from '../../../../src/features/search/index/dictionary.ts';
 import { indexesOf } from '../../../../src/features/search/index/shard-indexes.ts';
 import { blobOf, SearchServer } from './search-server.ts';
 
@@ -129,6 +130,20 @@ test('a value that cannot be indexed keeps its document out, and the write succe
   ]);
   server.call('HDEL', 'p:1', 'price');
   expect(server.keys('red|w99999')).toEqual(['p:1', 'p:5']);
+});
+
+test('a long text is not split again when only other fields change', () => {
+  const server = shop(1);
+  server.call('HSET', 'p:4', 'name', 'long '.repeat(1000), 'price', 1);
+  expect(server.keys('long @price:[1 1]')).toEqual(['p:4']);
+  const find = vi.spyOn(Dictionary.prototype, 'find');
+  for (const line of ['HINCRBY p:4 price 1', 'EXPIRE p:4 100']) server.line(line);
+  server.indexBytes();
+  const lookups = find.mock.calls.length;
+  find.mockRestore();
+  expect([lookups, server.keys('long @price:[2 2]')]).toEqual([0, ['p:4']]);
+  server.call('HSET', 'p:4', 'name', `${'long '.repeat(999)}last `);
+  expect(server.keys('last')).toEqual(['p:4']);
 });
 
 test('many documents, whose numbers are used again', () => {

@@ -40,8 +40,10 @@ export function createIndex(isJson: boolean): string[] {
 function randomFields(random: SeededChoice, isJson: boolean): [string, unknown][] {
   const tags = some(random, TAGS, 3);
   const vector = randomVector(random).slice(random.chance(1 / 30) ? 1 : 0);
+  // A long text is not split again when only other fields change.
+  const padding = ' '.repeat(random.one([0, 0, 3000]));
   const fields = {
-    ...{ title: some(random, WORDS, 2).join(' '), body: some(random, WORDS, 6).join(', '), other: 'x' },
+    ...{ title: some(random, WORDS, 2).join(' '), body: some(random, WORDS, 6).join(', ') + padding, other: 'x' },
     ...{ tags: isJson ? tags : tags.join(','), n: random.chance(1 / 30) ? 'none' : random.between(0, 19) },
     ...{ place: `${random.between(0, 3)},0`, v: isJson ? vector : blobOf(vector) },
   };
