@@ -53,6 +53,8 @@ export class SharedClock implements Clock {
 
   private read(): Float64Array {
     this.beforeReading?.();
+    // An atomic load is a call. A thread that has heard of a change, by any message or lock, sees it with a plain one, too.
+    if (this.version[0] === this.wordsVersion) return this.words;
     const version = Atomics.load(this.version, 0);
     if (version === this.wordsVersion || version % 2 !== 0) return this.words;
     const words = this.shared.slice();

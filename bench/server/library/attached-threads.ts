@@ -8,7 +8,7 @@ import { alternate, type Stats } from '../../support/taking-turns.ts';
 
 const VALUE = 'v'.repeat(64);
 const READ_MS = 400;
-const WRITES = 5000;
+const WRITES = 3000;
 const MIN_SCALING = 1.7;
 
 /** Answers 'read' with its reads per µs, and 'write' and 'write together' with the µs per call. */

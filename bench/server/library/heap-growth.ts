@@ -2,20 +2,20 @@
 import { execFileSync } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { LRUCache } from 'lru-cache';
-import { median } from '../../../src/tools/tune/rounds.ts';
 import { tableHead, tableLine } from '../../support/run-options.ts';
 
 const KEYS = 1_000_000;
 /** The first figures are taken with this many keys, when the code has been compiled. */
 const FEW_KEYS = 1000;
 
+/** Returns the MB of the heap, and the ms of the shortest full collection: other work on the machine only prolongs one. */
 function heapState(): string[] {
   const pauses = Array.from({ length: 9 }, () => {
     const began = performance.now();
     gc!();
     return performance.now() - began;
   });
-  return [(process.memoryUsage().heapUsed / 2 ** 20).toFixed(1), median(pauses).toFixed(1)];
+  return [(process.memoryUsage().heapUsed / 2 ** 20).toFixed(1), Math.min(...pauses).toFixed(1)];
 }
 
 /** Returns the lines of a table. `packagePath` is the file that programs import. */
@@ -30,12 +30,12 @@ if (import.meta.main) {
   const [name, path] = process.argv.slice(2);
   const server = path === undefined ? null : await createRequire(import.meta.url)(path).createServer({ port: false });
   const store = server?.db ?? new LRUCache({ max: KEYS });
-  const fill = (keys: number): void => {
-    for (let i = 0; i < KEYS; i++) store.set(`user:${i % keys}`, Buffer.alloc(64, `${i} `).toString());
+  const fill = (keys: number, calls: number): void => {
+    for (let i = 0; i < calls; i++) store.set(`user:${i % keys}`, Buffer.alloc(64, `${i} `).toString());
   };
-  fill(FEW_KEYS);
+  fill(FEW_KEYS, KEYS / 4);
   const before = heapState();
-  fill(KEYS);
+  fill(KEYS, KEYS);
   console.log(tableLine([name, ...before, ...heapState()]));
   // This also keeps the store alive until here.
   if (store.get('user:0') === undefined) throw new Error('The store has lost a key');

@@ -2,7 +2,7 @@
  * `npm run bench -- library`: what a call of `server.db` takes beside other stores that a Node.js program can use, with JavaScript strings in and
  * out. It measures the package as it is built.
  *
- *   --keys 300000    --rounds 5    --only skein,lru-cache
+ *   --keys 300000    --rounds 15    --only skein,lru-cache
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -15,11 +15,14 @@ import { heapRows } from './heap-growth.ts';
 import { builtPackage, STORES, type Store } from './stores.ts';
 
 const VALUE_BYTES = 64;
+/** Turns are short, so that a change in the machine's speed hits all stores alike. */
+const CALLS_PER_TURN = 60_000;
+const THREAD_ROUNDS = 5;
 
 const { values: options } = parseArgs({
   options: {
     keys: { type: 'string', default: '300000' },
-    rounds: { type: 'string', default: '5' },
+    rounds: { type: 'string', default: '15' },
     only: { type: 'string' },
   },
 });
@@ -34,14 +37,15 @@ function randomKeys(calls: number): string[] {
 
 async function microsPerCall(calls: number, run: (keys: string[]) => unknown): Promise<number> {
   const keys = randomKeys(calls);
-  gc!();
+  // The keys leave the young generation, so that no store pays for moving them.
+  for (let i = 0; i < 2; i++) gc!({ type: 'minor' });
   const began = performance.now();
   await run(keys);
   return ((performance.now() - began) * 1000) / calls;
 }
 
 async function measure(store: Store): Promise<Stats> {
-  const calls = store.isSlow ? count / 20 : count;
+  const calls = store.isSlow ? CALLS_PER_TURN / 30 : CALLS_PER_TURN;
   const get = await microsPerCall(calls, async (keys) => {
     if ((await store.getAll(keys)) !== calls * VALUE_BYTES) throw new Error(`${store.name} has lost values`);
   });
@@ -83,7 +87,14 @@ try {
   for (const [name, { get, set }] of results) out.add(tableLine([name, get.toFixed(2), set.toFixed(2)]));
   out.add('', ...goalLines(new Map(results)));
   if (options.only === undefined) {
-    out.add('', '## Attached threads', '', ...(await attachedRows(path, count, rounds)));
+    out.add(
+      '',
+      '## Attached threads',
+      '',
+      `Medians of ${THREAD_ROUNDS} runs.`,
+      '',
+      ...(await attachedRows(path, count, THREAD_ROUNDS)),
+    );
     out.add('', '## A million keys and the heap', '', ...heapRows(path));
   }
   out.keepAs('library');

@@ -14,7 +14,7 @@ import { peers } from '../../support/peers.ts';
 
 export interface Store {
   readonly name: string;
-  /** A slow store gets a twentieth of the calls. */
+  /** A slow store gets a thirtieth of the calls. */
   readonly isSlow?: boolean;
   /** Sets the keys as fast as it can. */
   fill(keys: string[], values: string[]): unknown;

@@ -34,6 +34,7 @@ import { ConnectionPool } from './connection-pool.ts';
 import { type ByteStream, withCause } from './db-connection.ts';
 import { LoopUpkeep } from './loop-upkeep.ts';
 import { makeOwnClient } from './own-client.ts';
+import { QuietCommands } from './quiet-commands.ts';
 import { replyValue } from './reply-values.ts';
 import type { Request } from './request.ts';
 import { checkSize, SMALL_BYTES } from './request-size.ts';
@@ -54,12 +55,15 @@ export class LocalRunner implements CommandRunner {
   private readonly host: EmbeddedHost;
   private readonly upkeep: LoopUpkeep;
   private readonly pool: ConnectionPool;
+  private readonly quiet: QuietCommands;
   private readonly databases: number;
   /** Null before the first call, and after the server has closed it (CLIENT KILL, a limit). */
   private connection: Connection | null = null;
   /** A reply that has come through the outbox. */
   private answer: Buffer | null = null;
   private isRunning = false;
+  /** True if the last command has gone the short way. */
+  private wasQuiet = false;
   /** True if a connection with watched keys has been closed, so that its transaction must not run. */
   private hasLostWatch = false;
   private isWatching = false;
@@ -70,6 +74,7 @@ export class LocalRunner implements CommandRunner {
     this.worker = worker;
     this.host = host;
     this.upkeep = new LoopUpkeep(worker, acceptor);
+    this.quiet = new QuietCommands(worker);
     this.databases = worker.settings.number('databases');
     const connect = (): ByteStream => {
       if (host.hasEnded) throw this.closedError();
@@ -148,15 +153,15 @@ export class LocalRunner implements CommandRunner {
   }
 
   /** Runs the last command of the request, and returns its reply as a value. */
-  private runOne(session: Session, { args, wantsBuffers }: Request): unknown {
+  private runOne(session: Session, { command, args, wantsBuffers }: Request): unknown {
     const { reply } = this.worker;
     const start = reply.pos;
-    if (!this.dispatch(session, args)) return replyValue(this.awaitReply(session), 0, wantsBuffers);
+    if (!this.dispatch(session, command, args)) return replyValue(this.awaitReply(session), 0, wantsBuffers);
     try {
       return replyValue(reply.buf, start, wantsBuffers);
     } finally {
       reply.rewind(start);
-      this.publish();
+      if (!this.wasQuiet) this.publish();
     }
   }
 
@@ -175,7 +180,9 @@ export class LocalRunner implements CommandRunner {
         throw replyError(`ERR ${reader.error}`);
       }
       const start = reply.pos;
-      const bytes = this.dispatch(session, args) ? reply.buf.subarray(start, reply.pos) : this.awaitReply(session);
+      const bytes = this.dispatch(session, null, args)
+        ? reply.buf.subarray(start, reply.pos)
+        : this.awaitReply(session);
       if (bytes[0] === MINUS) cause ??= replyError(bytes.toString('utf8', 1, bytes.length - 2));
       reply.rewind(start);
     }
@@ -186,18 +193,23 @@ export class LocalRunner implements CommandRunner {
     }
   }
 
-  /** Returns true if the reply is at the end of the reply buffer and may be used. Otherwise `awaitReply` gets it. */
-  private dispatch(session: Session, args: Args): boolean {
+  /**
+   * Returns true if the reply is at the end of the reply buffer and may be used. Otherwise `awaitReply` gets it. `single` is the command, unless it
+   * is unknown or part of a transaction.
+   */
+  private dispatch(session: Session, single: Command | null, args: Args): boolean {
     const { dispatcher, reply, executor } = this.worker;
     const start = reply.pos;
     try {
       args.located = 0;
       reply.resp = 3;
       reply.max = start + this.maxReplyBytes;
-      const verdict = dispatcher.dispatch(session, args);
+      this.wasQuiet = single !== null && this.quiet.run(session, single, args, reply);
+      const verdict = this.wasQuiet ? ANSWERED : dispatcher.dispatch(session, args);
       const fits = !reply.isCut && reply.pos <= reply.max;
       reply.max = Number.POSITIVE_INFINITY;
       if (verdict !== ANSWERED) return false;
+      if (fits && this.wasQuiet) return true;
       if (fits && this.isStored()) {
         executor.batch.clear();
         return true;

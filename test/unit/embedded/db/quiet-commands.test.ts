@@ -1,0 +1,114 @@
+/** The short way of `server.db` is taken when nobody else has to hear of a command, and left as soon as somebody has to. */
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { createServer, startInThisThread } from '../../../../src/embedded/embedded-server.ts';
+import type { ServerOptions } from '../../../../src/embedded/program-api.ts';
+import { RespClient } from '../../../support/resp-client.ts';
+import { waitUntil } from '../../../support/wait-until.ts';
+
+/** Some calls are timed, and go through the dispatcher. Most of this many are not. */
+const CALLS = 100;
+const KEYS = Array.from({ length: CALLS }, (_, i) => `key${i}`);
+
+/** Starts a server whose RPUSH has begun to take the short way. */
+async function start(options: ServerOptions = {}) {
+  const server = await startInThisThread(options);
+  onTestFinished(() => server.close());
+  const { db } = server;
+  const dispatch = vi.spyOn(server['worker'].dispatcher, 'dispatch');
+  await waitUntil('most calls take the short way', () => {
+    dispatch.mockClear();
+    for (let i = 0; i < CALLS; i++) db.rpush('warm', i);
+    db.del('warm');
+    return dispatch.mock.calls.length < CALLS / 2;
+  });
+  dispatch.mockRestore();
+  const pushAll = (): unknown[] =>
+    KEYS.map((key) => {
+      try {
+        return db.rpush(key, 'x');
+      } catch (error) {
+        return (error as { code: string }).code;
+      }
+    });
+  return { server, db, pushAll };
+}
+
+const all = (value: unknown): unknown[] => KEYS.map(() => value);
+
+test('its calls and errors are counted', async () => {
+  const { db, pushAll } = await start();
+  db.mset(KEYS.slice(0, 10).map((key) => [key, 'text'] as const));
+  db.call('CONFIG', 'RESETSTAT');
+  pushAll();
+  const info = db.call('INFO', 'all');
+  expect(info).toMatch(/cmdstat_rpush:calls=100,.*failed_calls=10/);
+  expect(info).toContain('errorstat_WRONGTYPE:count=10');
+  expect(info).toMatch(/total_commands_processed:10[12]\r/);
+});
+
+test('a monitor and a subscriber of events miss no call', async () => {
+  const { server, db, pushAll } = await start();
+  const monitor = await RespClient.connect(server.port);
+  await monitor.call('MONITOR');
+  pushAll();
+  for (const key of KEYS) expect(String(await monitor.nextReply())).toContain(`"${key}"`);
+  monitor.close();
+  await waitUntil('it has left', () => !server['worker'].pushes.log.anyMonitor);
+  await db.async.call('CONFIG', 'SET', 'notify-keyspace-events', 'El');
+  const events = (await db.async.subscribe('__keyevent@0__:rpush'))[Symbol.asyncIterator]();
+  pushAll();
+  for (const key of KEYS) expect((await events.next()).value.message).toBe(key);
+});
+
+test('each call serves a blocked client, and ends a watch', async () => {
+  const { db } = await start();
+  for (const key of KEYS.slice(0, 20)) {
+    const popped = db.async.blpop(key, 0);
+    await waitUntil('it waits', () => String(db.call('INFO', 'clients')).includes('blocked_clients:1'));
+    db.rpush(key, 'x');
+    expect(await popped).toEqual([key, 'x']);
+    expect(db.watch(key, (multi) => db.rpush(key, 'x') && multi.del(key).exec())).toBe(null);
+  }
+});
+
+test('a pause and maxmemory refuse each call', async () => {
+  const { db, pushAll } = await start();
+  await db.async.call('CLIENT', 'PAUSE', 600_000, 'WRITE');
+  expect(pushAll()).toEqual(all('SKEIN_MUST_WAIT'));
+  await db.async.call('CLIENT', 'UNPAUSE');
+  db.set('long', 'x'.repeat(3_000_000));
+  await db.async.call('CONFIG', 'SET', 'maxmemory', '2mb');
+  expect(pushAll()).toEqual(all('OOM'));
+  await db.async.call('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-lru');
+  expect([pushAll(), db.exists('long')]).toEqual([all(1), 0]);
+});
+
+test('a replica that comes later gets each call', async () => {
+  const { server, db, pushAll } = await start({ 'repl-diskless-sync-delay': 0 });
+  await using replica = await createServer({ replicaof: server.url, port: false });
+  pushAll();
+  await waitUntil('the replica has all', () => replica.db.dbsize() === db.dbsize());
+});
+
+test('a journal that is switched on later has each call when it returns', async () => {
+  const dir = mkdtempSync(join(tmpdir(), 'skein-quiet-'));
+  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  const { db } = await start({ dir });
+  await db.async.call('CONFIG', 'SET', 'appendonly', 'yes');
+  const isReady = /aof_enabled:1\r\naof_rewrite_in_progress:0\r\naof_rewrite_scheduled:0/;
+  await waitUntil('the journal is on', () => isReady.test(String(db.call('INFO', 'persistence'))));
+  const files = readdirSync(dir, { recursive: true, withFileTypes: true }).filter((file) => file.isFile());
+  for (const key of KEYS.slice(0, 20)) {
+    db.rpush(key, 'x');
+    expect(files.map((file) => readFileSync(join(file.parentPath, file.name), 'latin1')).join()).toContain(`${key}\r`);
+  }
+});
+
+test('a renamed command stays unknown, however often it runs under its new name', async () => {
+  await using server = await createServer({ port: false, 'rename-command': ['GET FETCH'] });
+  for (let i = 0; i < 20 * CALLS; i++) server.db.call('FETCH', 'key');
+  for (const key of KEYS) expect(() => server.db.get(key)).toThrow('unknown command');
+});
