@@ -97,9 +97,16 @@ function replyHits({ hits, request: { withScores, withAttributes } }: Similarity
 
 export const vsimSteps = (ctx: CommandContext): Steps<unknown> => searchSteps(ctx, readVsim);
 
-export function vsim(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
+/** Without a set the arguments are not checked, as in Redis. But the empty reply has the type that they ask for. */
+function replyNoHits(args: Args, reply: ReplyWriter): void {
+  for (let arg = 4; arg < args.count; arg++)
+    if (args.equalsIgnoreCase(arg, 'withscores') || args.equalsIgnoreCase(arg, 'withattribs')) return reply.map(0);
+  reply.emptyArray();
+}
+
+export function vsim(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const search = finishedSearch(ctx, readVsim);
-  if (search === null) reply.emptyArray();
+  if (search === null) replyNoHits(args, reply);
   else replyHits(search, reply);
 }
 

@@ -60,6 +60,7 @@ test.each([false, true])('server.db, with ownThread: %s', async (ownThread) => {
   expect(db.vadd('v', 'north', { fp32: Buffer.from(Float32Array.of(0, 1).buffer), noquant: true })).toBe(true);
   expect(db.vsim('v', { values: [0, 1], withscores: true })).toEqual({ north: 1, east: 0.5 });
   expect(db.vsim('v', { ele: 'north', filter: '.n == 1' })).toEqual(['east']);
+  expect([db.vsim('none', { ele: 'a' }), db.vsim('none', { ele: 'a', withscores: true })]).toEqual([[], {}]);
   expect(db.vlinks('v', 'east')).toEqual([['north']]);
   expect([db.vemb('v', 'east'), db.vgetattr('v', 'east'), db.vcard('v')]).toEqual([[2, 0], '{"n":1}', 2]);
   expect(db.vrange('v', '-', '+')).toEqual(['east', 'north']);
