@@ -39,10 +39,12 @@ export class LoopUpkeep {
     this.lastWallMs = worker.executor.clockMs;
     this.callsLeft = CALLS_PER_READING;
     const { uptimeMs } = worker.host.clock;
+    const nowMs = uptimeMs();
+    worker.timing.endAlertIfDue(nowMs);
     if (this.dueMs === Number.POSITIVE_INFINITY) {
-      this.dueMs = uptimeMs() + UPKEEP_MS;
+      this.dueMs = nowMs + UPKEEP_MS;
       worker.host.soon(this.noteTurn);
-    } else if (uptimeMs() >= this.dueMs) {
+    } else if (nowMs >= this.dueMs) {
       worker.maintenance.run();
       worker.localExpiries.sweep(worker.executor.clockMs);
       worker.replication.trim();

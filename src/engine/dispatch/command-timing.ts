@@ -257,13 +257,17 @@ export class CommandTiming {
     this.segmentBeganMs = uptimeMs;
   }
 
+  /** A caller that runs commands outside of segments must call this now and then. */
+  endAlertIfDue(uptimeMs: number): void {
+    if (this.alertUntilMs === 0 || uptimeMs < this.alertUntilMs) return;
+    this.alertUntilMs = 0;
+    this.choosePeriods();
+  }
+
   /** Ends the segment and returns the uptime in ms. `id` is the id of its last command if `args` still has that one, otherwise -1. */
   closeSegment(calls: number, id: number, args: Args, client: SlowLogClient): number {
     const now = this.uptimeMs();
-    if (this.alertUntilMs > 0 && now >= this.alertUntilMs) {
-      this.alertUntilMs = 0;
-      this.choosePeriods();
-    }
+    this.endAlertIfDue(now);
     const untimedMs = now - this.segmentBeganMs - this.segmentTimedMs;
     const slowMs = this.slowerThanMicros < 0 ? Number.POSITIVE_INFINITY : this.slowerThanMicros / 1000;
     const lateMs = this.latencyThresholdMs > 0 ? this.latencyThresholdMs : Number.POSITIVE_INFINITY;

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { createServer, startInThisThread } from '../../../../src/embedded/embedded-server.ts';
 import type { ServerOptions } from '../../../../src/embedded/program-api.ts';
+import { Args } from '../../../../src/resp/args.ts';
 import { RespClient } from '../../../support/resp-client.ts';
 import { waitUntil } from '../../../support/wait-until.ts';
 
@@ -47,6 +48,17 @@ test('its calls and errors are counted', async () => {
   expect(info).toMatch(/cmdstat_rpush:calls=100,.*failed_calls=10/);
   expect(info).toContain('errorstat_WRONGTYPE:count=10');
   expect(info).toMatch(/total_commands_processed:10[12]\r/);
+});
+
+test('a slow batch of a client makes the server time every call, but not for ever', async () => {
+  const { server, db } = await start();
+  const { timing } = server['worker'];
+  timing.openSegment(0, server['embeddedHost'].clock.uptimeMs() - 1000);
+  timing.closeSegment(2, -1, new Args(), { addr: '', name: '' });
+  expect(timing['timesAll']).toBe(true);
+  await server.clock.advance(10_000);
+  db.get('key');
+  expect(timing['timesAll']).toBe(false);
 });
 
 test('a monitor and a subscriber of events miss no call', async () => {
