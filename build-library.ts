@@ -106,10 +106,18 @@ function withoutPaths(page: readonly BuiltFile[]): Plugin {
   };
 }
 
+/** Modules of Node.js that a server without files never uses. They must be imported by names, which are then looked up at their first use. */
+const LATE_BUILTINS = /require\(("node:(?:zlib|fs\/promises|child_process)")\)/g;
+const LATE_MODULE =
+  'Object.create(new Proxy({}, { get: (_, name, own) => Object.defineProperty(own, name, { value: require($1)[name] })[name] }))';
+
 /** A bundle in the form of an ES module has no `require`. Lines keep their numbers, so the source map stays true. */
 const BUILTINS_WITHOUT_REQUIRE: Plugin = {
   name: 'builtins without require',
-  renderChunk: (code) => ({ code: code.replaceAll('require("node:', 'process.getBuiltinModule("node:'), map: null }),
+  renderChunk: (code) => ({
+    code: code.replace(LATE_BUILTINS, LATE_MODULE).replaceAll('require("node:', 'process.getBuiltinModule("node:'),
+    map: null,
+  }),
 };
 
 /** A synchronous call of `server.db` cannot wait for the promise that the bundler makes of `import()`. See LazyCode. */

@@ -2,6 +2,7 @@
 /** The entry that stands in redis-server's place. bin/skein.js has checked the version of Node.js. */
 import nodeModule from 'node:module';
 import { startWithNotifySocket } from './env/notify-socket.ts';
+import { THREADS_SHARE_FILES } from './env/runtime.ts';
 
 // Without a listener this signal opens Node's debugger, through which any local user could run code in the process.
 process.on('SIGUSR1', () => {});
@@ -30,6 +31,12 @@ if (process.argv[2] === 'migrate') {
 if (process.argv[2] === 'export') {
   const { runExport } = await import('../workers/data-tools.ts');
   process.exit(await runExport(process.argv.slice(3)));
+}
+if (!THREADS_SHARE_FILES) {
+  process.stderr.write(
+    'The server needs Node.js or Bun: the threads of Deno share no sockets. createServer() works in Deno.\n',
+  );
+  process.exit(1);
 }
 const { libcTunables } = await import('./env/libc-tunables.ts');
 const { privateCompileCache } = await import('./env/compile-cache.ts');
@@ -60,8 +67,7 @@ findModulesByPath(import.meta.filename);
 // The process could not start over. The other threads read the variable when they start.
 if (compileCache !== null) {
   env['NODE_COMPILE_CACHE'] = compileCache;
-  // Deno has no such function, and a cache of its own.
-  nodeModule.enableCompileCache?.(compileCache);
+  nodeModule.enableCompileCache(compileCache);
 }
 const { startServer } = await import('../workers/acceptor.ts');
 await startServer(process.argv.slice(2));

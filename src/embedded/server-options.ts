@@ -12,6 +12,7 @@ import { SETTINGS, type SettingName, settingByName } from '../config/settings-ta
 import { fromByteString, toByteString } from '../config/settings-words.ts';
 import { realDirectory } from '../env/files.ts';
 import { randomHex } from '../env/random.ts';
+import { NO_JOURNAL, THREADS_SHARE_FILES } from '../env/runtime.ts';
 import { skeinError } from './errors.ts';
 import type { ServerSettings } from './server-settings.ts';
 
@@ -68,6 +69,7 @@ export function settingsOf(options: ServerSettings): LoadedSettings {
       'SKEIN_INVALID_OPTION',
       'An embedded server cannot be a node of a cluster: start it as a process, or use cluster-ports',
     );
+  if (values.get('appendonly') === 1 && !THREADS_SHARE_FILES) throw skeinError('SKEIN_UNSUPPORTED_RUNTIME', NO_JOURNAL);
   const keepsFiles = values.get('appendonly') === 1 || values.get('save') !== '';
   if (keepsFiles && !locations.has('dir'))
     throw skeinError('SKEIN_INVALID_OPTION', 'The settings appendonly and save need the setting dir');

@@ -23,10 +23,14 @@ export const STOCK: ServerCommand = { kind: 'stock', program: 'redis-server', ar
 
 export type ReferenceName = 'redis-7.2' | 'redis-8.8' | 'valkey-9.1';
 
+/** Where the scripts of the tests install other programs. */
+export const REFERENCES =
+  process.env['SKEIN_REFERENCES'] ||
+  join(process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'skein-references');
+
 /** Returns the path of a program that test/compat/install-references.sh installs, or null if it is missing. */
 export function referenceProgram(name: ReferenceName | 'redis-py-7' | 'deploy-tools', program: string): string | null {
-  const cache = process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache');
-  const path = join(process.env['SKEIN_REFERENCES'] || join(cache, 'skein-references'), name, 'bin', program);
+  const path = join(REFERENCES, name, 'bin', program);
   return existsSync(path) ? path : null;
 }
 

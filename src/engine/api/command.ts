@@ -154,6 +154,7 @@ export function usesData(command: Command): boolean {
 /** Longest name that fits into the two words of the quick table. */
 const QUICK_BYTES = 8;
 const ONLY_LETTERS = /^[a-z]+$/;
+const NO_NAME = new Uint8Array(0);
 
 /**
  * Finds commands by name, ignoring case, without making a string.
@@ -179,8 +180,8 @@ export class NameTable {
     this.quickCommands = Array.from({ length: size }, () => null);
     this.quickLow = new Int32Array(size);
     this.quickHigh = new Int32Array(size);
-    this.slowCommands = Array.from({ length: size }, () => null);
-    this.slowNames = Array.from({ length: size }, () => new Uint8Array(0));
+    this.slowCommands = this.quickCommands.slice();
+    this.slowNames = new Array(size).fill(NO_NAME);
     for (const command of commands) this.add(command, newNames.get(command) ?? command.spec.name);
   }
 

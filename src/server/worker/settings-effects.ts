@@ -7,6 +7,7 @@ import type { Users } from '../../engine/acl/users.ts';
 import { setHistoryRules } from '../../engine/api/history-rules.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
 import type { Host } from '../../env/host.ts';
+import { NO_JOURNAL, THREADS_SHARE_FILES } from '../../env/runtime.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import type { JournalControl } from '../../storage/journal/journal-control.ts';
 import { type JournalMemory, POLICY } from '../../storage/journal/journal-memory.ts';
@@ -150,6 +151,7 @@ function applyPolicies({ settings, journal }: SettingsTargets): string | null {
 function switchJournal(targets: SettingsTargets): string | null {
   const { host, settings, access, journal, journalMemory, saves, libraries } = targets;
   const isDone = (): boolean => settings.flag('appendonly') === (journal.policy(0) !== POLICY.none);
+  if (!THREADS_SHARE_FILES && !isDone()) return NO_JOURNAL;
   const work = workUnderWay(access.process);
   if ((work === 0 || work === WORK.rewrite) && isDone()) return null;
   const busy = waitForDataSet(access.process, saves);

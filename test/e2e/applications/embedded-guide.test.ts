@@ -32,6 +32,7 @@ const PAGES = [
   'search',
   'json',
   'embedded-replica',
+  'toolchains',
 ];
 const guide = PAGES.map((page) => readFileSync(join(PROJECT_DIRECTORY, `docs/guide/${page}.md`), 'utf8')).join('\n');
 const examples = [...guide.matchAll(/^```js (\S+)\n([\s\S]*?)^```$/gm)].map(([, name, code]) => ({ name, code }));
@@ -51,6 +52,8 @@ const OUTPUT: Record<string, string> = {
   'vector-sets.mjs': "[ 'Alien', 'Arrival' ]\n[ 'Arrival', 'Amelie' ]\n",
   'promises.mjs': 'news hello\n',
   'shop.mjs': '"price":"12","likes":"1"}\n{"name":"Wool","price":"9","likes":"1"}\n{"link":"up"}\n',
+  'one-server.mjs': '1\n',
+  'error-code.mjs': 'SKEIN_START_FAILED\n',
   'options.mjs': 'redis://:secret@127.0.0.1:17001\n',
   'memory-server.mjs': 'string number\n',
   'no-socket.mjs': 'hello hello\n+PONG',

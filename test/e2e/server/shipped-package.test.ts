@@ -4,10 +4,8 @@
  */
 import { spawnSync } from 'node:child_process';
 import {
-  cpSync,
   existsSync,
   globSync,
-  mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
@@ -16,28 +14,14 @@ import {
   symlinkSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join, relative } from 'node:path';
+import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { installPackage, type PackageJson, run } from '../../support/packed-package.ts';
 import { PROJECT_DIRECTORY, type ServerCommand } from '../../support/server-command.ts';
 import { freePort, ServerGroup, type StartOptions } from '../../support/server-process.ts';
 import { TIMEOUT_MS, waitUntil } from '../../support/wait-until.ts';
 import { describeSkein } from '../crash/data-files.ts';
 import { canIsolateNetwork, readmeProgram, runReadmeCommands } from './readme-commands.ts';
-
-interface PackageJson {
-  version: string;
-  bin: { skein: string };
-  dependencies: Record<string, string>;
-  scripts: Record<string, string>;
-}
-
-/** Generated files and the code of tests are not copied, because the package needs neither. */
-const LEFT_OUT = /^(node_modules|dist|data|appendonlydir|\.[^.].*|(test|bench)\/.*\.ts)$/;
-
-function run(program: string, args: readonly string[], cwd: string): void {
-  const { status, stdout, stderr, error } = spawnSync(program, args, { cwd, encoding: 'utf8' });
-  if (status !== 0) throw new Error(`${program} ${args.join(' ')}: ${error?.message ?? stdout + stderr}`);
-}
 
 describeSkein('the package', () => {
   const servers = new ServerGroup();
@@ -48,21 +32,13 @@ describeSkein('the package', () => {
   let start: StartOptions;
 
   beforeAll(() => {
-    const isWanted = (path: string) => !LEFT_OUT.test(relative(PROJECT_DIRECTORY, path));
-    cpSync(PROJECT_DIRECTORY, project, { recursive: true, filter: isWanted });
-    symlinkSync(join(PROJECT_DIRECTORY, 'node_modules'), join(project, 'node_modules'));
-    run('npm', ['pack', '--silent', '--offline', '--pack-destination', home], project);
-    mkdirSync(installed, { recursive: true });
-    const { version, bin, dependencies } = JSON.parse(
-      readFileSync(join(project, 'package.json'), 'utf8'),
-    ) as PackageJson;
-    run('tar', ['-xzf', join(home, `skein-server-${version}.tgz`), '--strip-components=1', '-C', installed], home);
-    for (const name of Object.keys(dependencies))
-      symlinkSync(join(PROJECT_DIRECTORY, 'node_modules', name), join(modules, name));
-    mkdirSync(join(modules, '.bin'));
-    symlinkSync(join(installed, bin.skein), join(modules, '.bin/skein'));
+    installPackage(home);
     rmSync(join(project, 'dist'), { recursive: true });
-    const command: ServerCommand = { kind: 'skein', program: process.execPath, args: [join(installed, bin.skein)] };
+    const command: ServerCommand = {
+      kind: 'skein',
+      program: process.execPath,
+      args: [join(installed, 'bin/skein.js')],
+    };
     start = {
       command,
       options: { appendonly: 'yes', 'enable-debug-command': 'yes' },

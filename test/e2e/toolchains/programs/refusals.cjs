@@ -1,0 +1,9 @@
+/** Starts a server with the options in its argument, turns the journal on, and prints the first error. */
+const { createServer } = require('skein-server');
+
+async function main() {
+  const server = await createServer(JSON.parse(process.argv[2]));
+  await server.db.async.call('CONFIG', 'SET', 'appendonly', 'yes').finally(() => server.close());
+}
+
+main().catch(({ code, message }) => console.log(`${code}: ${message}`));

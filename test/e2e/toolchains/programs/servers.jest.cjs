@@ -1,0 +1,15 @@
+/** Runs under Jest, once in each environment. */
+const { createServer } = require('skein-server');
+const useServers = require('./use-servers.cjs');
+
+test('servers work', () => useServers(createServer), 180_000);
+
+test('an error of the system is recognized, although it comes from another realm', async () => {
+  const server = await createServer();
+  const lines = [];
+  const failing = await createServer({ log: (line) => lines.push(line) });
+  await expect(failing.db.async.call('SAVE')).rejects.toMatchObject({ code: 'ERR' });
+  expect(lines.join('')).toMatch(/no such file or directory/i);
+  await expect(createServer({ port: server.port })).rejects.toMatchObject({ code: 'SKEIN_START_FAILED' });
+  await Promise.all([server.close(), failing.close()]);
+}, 180_000);

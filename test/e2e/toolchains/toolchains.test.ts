@@ -1,0 +1,163 @@
+/**
+ * The packed package under bundlers, other runtimes and Jest. Each runs programs/use-servers.cjs. Bundles run where the package cannot be
+ * found, so they must contain all of it. install-tools.sh installs the programs that are no development dependencies.
+ */
+import { execFile, spawn } from 'node:child_process';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { build } from 'esbuild';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import webpack from 'webpack';
+import { ERROR_CODES } from '../../../src/embedded/errors.ts';
+import { describeWith } from '../../support/describe-with.ts';
+import { installPackage } from '../../support/packed-package.ts';
+import { PROJECT_DIRECTORY, REFERENCES } from '../../support/server-command.ts';
+import { freePort } from '../../support/server-process.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+
+const TOOLS = join(REFERENCES, 'toolchains');
+const [BUN, DENO, NEXT, NODE_20] = ['bun', 'deno', 'next', 'node'].map((name) =>
+  join(TOOLS, 'node_modules/.bin', name),
+);
+const NODE = process.execPath;
+const ENV = { ...process.env, NO_COLOR: '1', NEXT_TELEMETRY_DISABLED: '1', DENO_NO_UPDATE_CHECK: '1' };
+
+const root = realpathSync(mkdtempSync(join(tmpdir(), 'skein-toolchains-')));
+const home = join(root, 'home');
+const bundles = join(root, 'bundles');
+const skein = join(home, 'node_modules/skein-server/bin/skein.js');
+
+beforeAll(() => {
+  installPackage(home);
+  rmSync(join(home, 'project'), { recursive: true });
+  cpSync(join(import.meta.dirname, 'programs'), home, { recursive: true });
+  writeFileSync(join(home, 'package.json'), '{}');
+  mkdirSync(bundles);
+}, 240_000);
+afterAll(() => rmSync(root, { recursive: true, force: true }));
+
+/** Runs a program to its end. `output` has both of its streams. */
+function run(program: string, args: string[], cwd = home): Promise<{ failed: boolean; output: string }> {
+  return new Promise((resolve) =>
+    execFile(program, args, { cwd, env: ENV, timeout: 220_000, killSignal: 'SIGKILL' }, (error, stdout, stderr) =>
+      resolve({ failed: error !== null, output: stdout + stderr }),
+    ),
+  );
+}
+
+const prints = (output: string) => ({ failed: false, output: `${output}\n` });
+
+describe('a bundle', () => {
+  test.each([
+    ['cjs', 'main.cjs', false],
+    ['esm', 'main.mjs', true],
+  ] as const)('of esbuild in the format %s works', async (format, name, minify) => {
+    const outfile = join(bundles, name);
+    const entryPoints = [join(home, 'main.mjs')];
+    const { warnings } = await build({ entryPoints, outfile, format, minify, bundle: true, platform: 'node' });
+    expect(warnings).toEqual([]);
+    expect(await run(NODE, [outfile], bundles)).toEqual(prints('works attaches'));
+  });
+
+  test('of webpack works', async () => {
+    const compiler = webpack({
+      ...{ mode: 'production', target: 'node', context: home, entry: './main.mjs' },
+      output: { path: bundles, filename: 'webpack.cjs' },
+      // The test of esbuild covers minifying, which takes webpack much longer than everything else here.
+      optimization: { minimize: false },
+    });
+    const report = await new Promise((resolve, reject) =>
+      compiler.run((error, stats) => (error ? reject(error) : resolve(stats?.toString('errors-warnings')))),
+    );
+    expect(report).toBe('webpack compiled successfully');
+    expect(await run(NODE, ['webpack.cjs'], bundles)).toEqual(prints('works attaches'));
+  });
+});
+
+describeWith([NEXT], 'Next.js', () => {
+  test('runs servers in a route handler, without any configuration for the package', async () => {
+    // Next.js follows no link out of its root, so the application lies beside it.
+    const app = mkdtempSync(join(TOOLS, 'app-'));
+    onTestFinished(() => rmSync(app, { recursive: true, force: true }));
+    cpSync(join(home, 'node_modules/skein-server'), join(app, 'node_modules/skein-server'), { recursive: true });
+    cpSync(join(home, 'route.mjs'), join(app, 'app/route.js'));
+    cpSync(join(home, 'use-servers.cjs'), join(app, 'use-servers.cjs'));
+    const config = { turbopack: { root: TOOLS }, experimental: { cpus: 1 } };
+    writeFileSync(join(app, 'next.config.mjs'), `export default ${JSON.stringify(config)};`);
+    const built = await run(NODE, [NEXT, 'build'], app);
+    expect(built.failed, built.output).toBe(false);
+    rmSync(join(app, 'node_modules'), { recursive: true });
+
+    const port = String(await freePort());
+    const next = spawn(NODE, [NEXT, 'start', '-H', '127.0.0.1', '-p', port], { cwd: app, env: ENV });
+    onTestFinished(() => void next.kill('SIGKILL'));
+    let output = '';
+    const note = (text: unknown): void => {
+      output += String(text);
+    };
+    next.on('error', note);
+    for (const stream of [next.stdout, next.stderr]) stream.on('data', note);
+    await waitUntil('Next.js to listen', () => output.includes('Ready') || next.exitCode !== null);
+    expect(output).toContain('Ready');
+    expect(await (await fetch(`http://127.0.0.1:${port}/`)).text(), output).toBe('works');
+  });
+});
+
+test.each(['node', 'jsdom'])('Jest with the environment %s runs servers', async (name) => {
+  const modules = join(PROJECT_DIRECTORY, 'node_modules');
+  const config = { testEnvironment: join(modules, `jest-environment-${name}`), testRegex: '\\.jest\\.cjs$' };
+  const args = ['--config', JSON.stringify(config), '--watchman=false', '--cacheDirectory', join(root, 'jest')];
+  const { failed, output } = await run(NODE, [join(modules, 'jest/bin/jest.js'), ...args]);
+  expect(failed, output).toBe(false);
+  expect(output).toContain('2 passed');
+});
+
+describeWith([BUN], 'Bun', () => {
+  test('runs servers, and refuses share()', async () => {
+    expect(await run(BUN, ['main.mjs'])).toEqual(prints('works SKEIN_UNSUPPORTED_RUNTIME'));
+  });
+});
+
+describeWith([DENO], 'Deno', () => {
+  const deno = (...args: string[]) => run(DENO, ['run', '--allow-all', ...args]);
+
+  test('runs servers, and refuses share()', async () => {
+    expect(await deno('main.mjs')).toEqual(prints('works SKEIN_UNSUPPORTED_RUNTIME'));
+  });
+
+  test('refuses a journal, at the start and later', async () => {
+    const atStart = await deno('refusals.cjs', JSON.stringify({ dir: root, appendonly: true }));
+    expect(atStart.output).toMatch(/^SKEIN_UNSUPPORTED_RUNTIME: appendonly does not work in Deno.*use save/);
+    const later = await deno('refusals.cjs', JSON.stringify({ dir: root }));
+    expect(later.output).toMatch(/^ERR: .*appendonly does not work in Deno/);
+  });
+
+  test('refuses the program in one line', async () => {
+    const output = expect.stringMatching(/^The server needs Node\.js.*\n$/);
+    expect(await deno(skein, '--port', '0')).toEqual({ failed: true, output });
+  });
+});
+
+describeWith([NODE_20], 'Node.js 20', () => {
+  test.each([
+    ['import', 'main.mjs'],
+    ['require', 'refusals.cjs'],
+    ['the program', skein],
+  ])('%s names the version that is needed', async (_, file) => {
+    const { failed, output } = await run(NODE_20, [file]);
+    expect(failed).toBe(true);
+    expect(output).toMatch(/Skein needs Node\.js 22\.12 or later; this is 20\./);
+    expect(output.length, output).toBeLessThan(2000);
+  });
+});
+
+test('the permission model without threads refuses the options that need them', async () => {
+  const { output } = await run(NODE, ['--permission', '--allow-fs-read=*', 'refusals.cjs', '{"ownThread":true}']);
+  expect(output).toMatch(/^SKEIN_UNSUPPORTED_RUNTIME: .*--allow-worker\n/);
+});
+
+test('the guide lists every code of an error', () => {
+  const guide = readFileSync(join(PROJECT_DIRECTORY, 'docs/guide/toolchains.md'), 'utf8');
+  expect(Array.from(guide.matchAll(/^\| `(SKEIN_\w+)`/gm), ([, code]) => code).sort()).toEqual(ERROR_CODES.toSorted());
+});
