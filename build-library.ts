@@ -4,7 +4,8 @@
  *
  *   index.cjs, index.mjs   src/embedded/package-entry.ts, for `require` and `import`
  *   <name>.cjs, .mjs       src/embedded/exports/<name>.ts, as `skein-server/<name>`; its types are <name>.d.ts beside it
- *   other .cjs files       the code, of which all exports share one copy. What only `import()` reaches is not read before it is needed
+ *   server-<hash>.cjs      the code that every server runs, of which all exports share one copy; code-cache.cjs loads it faster
+ *   other .cjs files       code that is not read before it is needed: what only `import()` reaches, and late groups (build-late-code.ts)
  *   re2.cjs                regular expressions for JSON paths, which `require` reads when the first one is used
  *   thread-code.cjs        the code of the threads, as text (src/embedded/packed-thread.ts)
  */
@@ -12,6 +13,7 @@ import { globSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { type OutputChunk, type Plugin, rolldown } from 'rolldown';
 import type { BuiltFile } from './build.ts';
+import { CHUNKS_AS_FUNCTIONS, EARLY_CHUNK, lateImports } from './build-late-code.ts';
 import { packageTypes } from './src/embedded/package-types.ts';
 import { buildPage } from './src/features/http/dashboard/page-build.ts';
 
@@ -22,7 +24,12 @@ const EXPORTS = join(PROJECT, 'src/embedded/exports');
 const THREADS = ['embedded', 'journal', 'sync-lane', 'background'];
 
 /** Modules that every embedded server loads. With all that they import they are one file, because each file costs the start time. */
-const ALWAYS_LOADED = /\/(embedded-server|key-moves|replication-main|replication-worker)\.ts$/;
+const ALWAYS_LOADED = [
+  'src/embedded/embedded-server.ts',
+  'src/features/migrate/key-moves.ts',
+  'src/features/replication/replication-main.ts',
+  'src/features/replication/replication-worker.ts',
+].map((path) => join(PROJECT, path));
 
 /** Files that the code names in a call of `require`. */
 const REQUIRED_FILES = ['./thread-code.cjs', './re2.cjs'];
@@ -46,18 +53,21 @@ export async function bundleForPrograms(): Promise<BuiltFile[]> {
     .sort();
   const entries = Object.fromEntries(subpaths.map((name) => [name + INNER, join(EXPORTS, `${name}.ts`)]));
   const withoutFiles = withoutPaths(await buildPage());
-  const [library, threads, [re2]] = await Promise.all([
+  const [library, threads, [re2], [codeCache]] = await Promise.all([
     chunksOf({ [`index${INNER}`]: join(PROJECT, 'src/embedded/package-entry.ts'), ...entries }, withoutFiles, true),
     chunksOf(Object.fromEntries(THREADS.map((name) => [name, join(PROJECT, `workers/${name}.ts`)])), withoutFiles),
     chunksOf({ re2: 're2js' }, withoutFiles),
+    chunksOf({ 'code-cache': join(PROJECT, 'src/embedded/code-cache.ts') }, BUILTINS_WITHOUT_REQUIRE),
   ]);
+  const early = library.find(({ name }) => name === EARLY_CHUNK)!.fileName;
+  const prelude = `${VERSION_CHECK}require('./${codeCache.fileName}').preload(module, '${early}');\n`;
   const threadCode = Object.fromEntries([...threads, re2].map(({ fileName, code }) => [`./${fileName}`, code]));
   const files = [
-    ...library.map(({ fileName, code, isEntry }) => ({ name: fileName, text: isEntry ? VERSION_CHECK + code : code })),
+    ...library.map(({ fileName, code, isEntry }) => ({ name: fileName, text: isEntry ? prelude + code : code })),
     ...library.filter(({ isEntry }) => !isEntry).map((chunk) => sourceMapOf(chunk, '')),
     ...library.filter(({ isEntry }) => isEntry).flatMap(outerFiles),
     ...subpaths.map((name) => ({ name: `${name}.d.ts`, text: readFileSync(join(EXPORTS, `${name}.d.ts`), 'utf8') })),
-    { name: re2.fileName, text: re2.code },
+    ...[re2, codeCache].map(({ fileName, code }) => ({ name: fileName, text: code })),
     { name: 'thread-code.cjs', text: `module.exports = ${JSON.stringify(threadCode)};\n` },
     ...threads.map((chunk) => sourceMapOf(chunk, 'threads/')),
   ];
@@ -78,14 +88,23 @@ async function chunksOf(input: Record<string, string>, plugin: Plugin, isForProg
     transform: { target: 'node22.12', define: { 'import.meta.filename': '""' } },
     external: (id) => id.startsWith('node:') || REQUIRED_FILES.includes(id) || peers.includes(id.split('/')[0]),
     makeAbsoluteExternalsRelative: false,
-    plugins: isForProgram ? [plugin, BUILTINS_WITHOUT_REQUIRE, LAZY_CODE_AT_ONCE] : [plugin],
+    plugins: isForProgram
+      ? [
+          plugin,
+          lateImports(ALWAYS_LOADED),
+          BUILTINS_WITHOUT_REQUIRE,
+          LAZY_CODE_AT_ONCE,
+          SHORT_LINES,
+          CHUNKS_AS_FUNCTIONS,
+        ]
+      : [plugin],
   });
   const { output } = await build.generate({
     ...{ format: 'cjs', exports: 'named', esModule: false, strict: true, dynamicImportInCjs: false },
     ...{ entryFileNames: '[name].cjs', chunkFileNames: '[name]-[hash].cjs' },
     ...{ minify: true, sourcemap: 'hidden', sourcemapExcludeSources: true },
     // The small threads must not load the whole server, so their chunks are left to the bundler.
-    codeSplitting: { groups: isForProgram ? [{ name: 'server', test: ALWAYS_LOADED }] : [] },
+    codeSplitting: { groups: isForProgram ? [{ name: EARLY_CHUNK, test: (id) => ALWAYS_LOADED.includes(id) }] : [] },
   });
   await build.close();
   const chunks = output.filter((part) => part.type === 'chunk');
@@ -107,7 +126,7 @@ function withoutPaths(page: readonly BuiltFile[]): Plugin {
 }
 
 /** Modules of Node.js that a server without files never uses. They must be imported by names, which are then looked up at their first use. */
-const LATE_BUILTINS = /require\(("node:(?:zlib|fs\/promises|child_process)")\)/g;
+const LATE_BUILTINS = /require\(("node:(?:crypto|zlib|fs\/promises|child_process)")\)/g;
 const LATE_MODULE =
   'Object.create(new Proxy({}, { get: (_, name, own) => Object.defineProperty(own, name, { value: require($1)[name] })[name] }))';
 
@@ -128,6 +147,15 @@ const LAZY_CODE_AT_ONCE: Plugin = {
     if (/new [\w$.]*LazyCode\((?!\(\) => \(require)/.test(changed)) throw new Error('A LazyCode has an unknown form');
     return { code: changed, map: null };
   },
+};
+
+/** Node.js prints the line of an uncaught error. The minifier keeps such a comment, and begins a new line at it. */
+const SHORT_LINES: Plugin = {
+  name: 'short lines',
+  renderChunk: (code) => ({
+    code: code.replace(/^(?=(?:async )?function\b|var [\w$]+ = class|\t+throw )/gm, '/*!*/'),
+    map: null,
+  }),
 };
 
 /**

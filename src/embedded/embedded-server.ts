@@ -20,6 +20,7 @@ import { checkCanAttach } from './attach/attach.ts';
 import { AttachedThreads } from './attach/attached-threads.ts';
 import { serverClosed } from './attach/server-link.ts';
 import { ClockEffects } from './clock-effects.ts';
+import type { CachedModule } from './code-cache.ts';
 import { createDb } from './db/create-db.ts';
 import type { Db } from './db/db-api.ts';
 import { LocalRunner } from './db/local-runner.ts';
@@ -46,12 +47,18 @@ export async function createServer(options: ServerOptions = {}): Promise<SkeinSe
   try {
     checkThreadsAllowed(options);
     const server = await (options.ownThread === true ? startThread(options) : startInThisThread(options));
-    if (options.replica?.waitForSync !== false) await awaitFirstSync(server);
+    saveCompiledCode();
+    if (server.replica !== null && options.replica?.waitForSync !== false) await awaitFirstSync(server);
     warnIfUnwatched(server);
     return server;
   } catch (error) {
     throw startError(error);
   }
+}
+
+/** Fills the cache of code-cache.ts, if that has loaded this file. */
+export function saveCompiledCode(): void {
+  if (typeof module === 'object') (module as CachedModule).saveCode?.();
 }
 
 /** What the package itself can choose for a server, beside the options. */

@@ -45,7 +45,9 @@ export async function serveProgram(port: MessagePort, { options, wantsLog, clock
   const log = wantsLog ? (line: string) => send({ kind: 'log', line }) : undefined;
   const end = (error: unknown): void => {
     send({ kind: 'ended', ...errorToSend(error) });
-    port.close();
+    // Deno's port has no `close`. Its thread ends when nothing keeps it alive.
+    if (typeof port.close === 'function') port.close();
+    else port.unref();
   };
   let server: EmbeddedServer;
   try {

@@ -44,6 +44,15 @@ export async function startThread({ log, ownThread: _, clock, ...options }: Serv
   return server;
 }
 
+/** Deno gives a port that a thread has sent only the methods of the web. */
+function addOnMethod(port: MessagePort): void {
+  port.on ??= (event: string, listener: (value: never) => void) => {
+    port.addEventListener(event, listener as () => void);
+    port.start();
+    return port;
+  };
+}
+
 class ThreadServer implements SkeinServer {
   readonly started: Promise<void>;
   readonly closed: Promise<void>;
@@ -78,6 +87,7 @@ class ThreadServer implements SkeinServer {
       else {
         const { program, ...address } = message;
         this.address = address;
+        addOnMethod(program.lifeline);
         this.attached = { runner: new AttachedRunner(program.admission, program.lifeline, time), share: program.share };
         this.replica = attachedReplica(program.admission.replica, time, program.lifeline);
         started.resolve();

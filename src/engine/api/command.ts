@@ -9,15 +9,7 @@ import { CATEGORIES } from '../acl/categories.ts';
 import { KEY_USE } from '../acl/selector.ts';
 import { COMMAND_CAPACITY } from '../stats/command-stats.ts';
 import { HTTP_WORDS } from './http-request.ts';
-import {
-  type CommandSpec,
-  type DataHandler,
-  FLAG,
-  type FlagName,
-  type KeyFlag,
-  type KeySpec,
-  type SessionHandler,
-} from './spec.ts';
+import { type CommandSpec, type DataHandler, FLAG, type KeyFlag, type KeySpec, type SessionHandler } from './spec.ts';
 
 /** Which shards a command latches, as numbers. */
 export const REACH = { keys: 0, all: 1, chosen: 2 } as const;
@@ -95,7 +87,7 @@ export class Command {
     this.ownName = parent === null ? Buffer.from(spec.name.toUpperCase(), 'latin1') : parent.ownName;
     this.arity = spec.arity;
     this.flagBits = spec.flags.reduce((bits, flag) => bits | FLAG[flag], keys.movable ? FLAG.movablekeys : 0);
-    this.categoryBits = categoryBits(spec);
+    this.categoryBits = categoryBits(spec, this.flagBits);
     this.isWrite = (this.flagBits & FLAG.write) !== 0;
     this.handsOut = spec.handsOut === true;
     this.reach = REACH[spec.reach ?? 'keys'];
@@ -177,7 +169,7 @@ export class NameTable {
     while (size < commands.length * 4) size *= 2;
     this.commands = commands;
     this.mask = size - 1;
-    this.quickCommands = Array.from({ length: size }, () => null);
+    this.quickCommands = new Array(size).fill(null);
     this.quickLow = new Int32Array(size);
     this.quickHigh = new Int32Array(size);
     this.slowCommands = this.quickCommands.slice();
@@ -389,22 +381,21 @@ export function keyUseOf(flags: readonly KeyFlag[]): number {
   return (flags.includes('access') ? KEY_USE.read : 0) | (isWritten ? KEY_USE.write : 0);
 }
 
-function categoryBits(spec: CommandSpec): number {
-  const has = (flag: FlagName): boolean => spec.flags.includes(flag);
-  const names = new Set(spec.acl);
-  if (has('write')) names.add('write');
-  if (has('readonly') && !names.has('scripting')) names.add('read');
-  if (has('admin')) names.add('admin').add('dangerous');
-  if (has('pubsub')) names.add('pubsub');
-  names.add(has('fast') ? 'fast' : 'slow');
-  if (has('blocking')) names.add('blocking');
+function categoryBits(spec: CommandSpec, flagBits: number): number {
   let bits = 0;
-  for (const name of names) {
-    const bit = CATEGORIES.indexOf(name);
-    if (bit < 0) throw new Error(`${spec.name}: no ACL category ${name}`);
-    bits |= 1 << bit;
-  }
-  return bits;
+  for (let i = 0; i < spec.acl.length; i++) bits |= categoryBit(spec, spec.acl[i]);
+  if ((flagBits & FLAG.write) !== 0) bits |= categoryBit(spec, 'write');
+  if ((flagBits & FLAG.readonly) !== 0 && !spec.acl.includes('scripting')) bits |= categoryBit(spec, 'read');
+  if ((flagBits & FLAG.admin) !== 0) bits |= categoryBit(spec, 'admin') | categoryBit(spec, 'dangerous');
+  if ((flagBits & FLAG.pubsub) !== 0) bits |= categoryBit(spec, 'pubsub');
+  if ((flagBits & FLAG.blocking) !== 0) bits |= categoryBit(spec, 'blocking');
+  return bits | categoryBit(spec, (flagBits & FLAG.fast) !== 0 ? 'fast' : 'slow');
+}
+
+function categoryBit(spec: CommandSpec, name: string): number {
+  const bit = CATEGORIES.indexOf(name);
+  if (bit < 0) throw new Error(`${spec.name}: no ACL category ${name}`);
+  return 1 << bit;
 }
 
 /** Returns first, last and step of the key arguments, as older clients expect them. `movable` means that they do not describe all keys. */

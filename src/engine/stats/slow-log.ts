@@ -76,9 +76,6 @@ export function slowLogLimits(settings: SettingsStore, length: SettingName): Slo
 /** Allocates the shared memory of an empty slow log. */
 export function createSlowLog(): SlowLogMemory {
   const control = sparseBytes(CONTROL_WORDS * 4 + 8);
-  const words = new Int32Array(control, 0, CONTROL_WORDS);
-  for (let i = 0; i < SLOWLOG_SLOTS; i++) words[FREE_SLOTS + i] = SLOWLOG_SLOTS - 1 - i;
-  words[FREE] = SLOWLOG_SLOTS;
   return { control, slots: sparseBytes(SLOWLOG_SLOTS * SLOT_BYTES) };
 }
 
@@ -111,7 +108,8 @@ export class SlowLog {
     underWordLock(this.words, LOCK, () => {
       this.trim(Math.min(Math.max(maxEntries, 1), SLOWLOG_SLOTS) - 1);
       const { words } = this;
-      const slot = words[FREE_SLOTS + --words[FREE]];
+      // If no slot has been given back, the entries fill the first slots.
+      const slot = words[FREE] === 0 ? words[ENTRIES] : words[FREE_SLOTS + --words[FREE]];
       this.f64[slot * SLOT_DOUBLES] = this.nextId[0]++;
       this.f64[slot * SLOT_DOUBLES + 1] = Math.floor(unixMs / 1000);
       this.f64[slot * SLOT_DOUBLES + 2] = Math.floor(micros);

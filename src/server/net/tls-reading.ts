@@ -12,9 +12,14 @@ interface TlsHandle {
   receive(bytes: Uint8Array): void;
 }
 
-const [BUFFER, CALLBACK] = ['kBuffer', 'kBufferCb'].map((name) =>
-  Object.getOwnPropertySymbols(new net.Socket()).find((symbol) => symbol.description === name),
-);
+/** The keys of a socket's read buffer and of its callback. They are looked up for the first TLS connection. */
+let keys: (symbol | undefined)[] | null = null;
+
+function readingKeys(): (symbol | undefined)[] {
+  return (keys ??= ['kBuffer', 'kBufferCb'].map((name) =>
+    Object.getOwnPropertySymbols(new net.Socket()).find((symbol) => symbol.description === name),
+  ));
+}
 
 /** What `decryptNow` has read so far. */
 let taken: { buf: Buffer; end: number } | null = null;
@@ -31,9 +36,10 @@ function fieldsOf(socket: net.Socket): Record<symbol, unknown> & { _handle: TlsH
 export function decryptInto(socket: net.Socket, buffer: Buffer, onBytes: (bytes: number) => boolean): boolean {
   const fields = fieldsOf(socket);
   const handle = fields._handle;
-  if (BUFFER === undefined || CALLBACK === undefined || handle?.useUserBuffer === undefined) return false;
-  fields[BUFFER] = buffer;
-  fields[CALLBACK] = (bytes: number): boolean => {
+  const [bufferKey, callbackKey] = readingKeys();
+  if (bufferKey === undefined || callbackKey === undefined || handle?.useUserBuffer === undefined) return false;
+  fields[bufferKey] = buffer;
+  fields[callbackKey] = (bytes: number): boolean => {
     if (taken === null) return onBytes(bytes);
     taken.end += record!.copy(taken.buf, taken.end, 0, bytes);
     return true;
@@ -47,7 +53,7 @@ export function decryptInto(socket: net.Socket, buffer: Buffer, onBytes: (bytes:
  * it is: the command that is running has its arguments there.
  */
 export function decryptNow(socket: net.Socket, buf: Buffer): number {
-  const { _handle: handle, [BUFFER!]: readBuffer } = fieldsOf(socket);
+  const { _handle: handle, [readingKeys()[0]!]: readBuffer } = fieldsOf(socket);
   if (handle === null || !Buffer.isBuffer(readBuffer)) return 0;
   cipherBytes ??= Buffer.allocUnsafeSlow(buf.length);
   record ??= Buffer.allocUnsafeSlow(RECORD_BYTES);

@@ -52,6 +52,7 @@ export function slotOf(bytes: Uint8Array, start: number, end: number): number {
 export function createSlotMap(shards: number, isStriped = false): SharedArrayBuffer {
   const memory = new SharedArrayBuffer(SLOTS);
   const map = new Uint8Array(memory);
+  if (shards === 1) return memory;
   for (let slot = 0; slot < SLOTS; slot++) map[slot] = isStriped ? slot % shards : shardOfSlot(slot, shards);
   return memory;
 }

@@ -7,29 +7,17 @@ import { LastView } from '../../../native-free-shm/bytes.ts';
 const POLYNOMIAL = 0x95ac9329ac4bc9b5n;
 const SLICES = 8;
 
+const POLYNOMIAL_LOW = Number(BigInt.asIntN(32, POLYNOMIAL));
+const POLYNOMIAL_HIGH = Number(BigInt.asIntN(32, POLYNOMIAL >> 32n));
+
 const LOW = new Int32Array(SLICES * 256);
 const HIGH = new Int32Array(SLICES * 256);
-for (let byte = 0; byte < 256; byte++) {
-  let crc = BigInt(byte);
-  for (let bit = 0; bit < 8; bit++) crc = crc & 1n ? (crc >> 1n) ^ POLYNOMIAL : crc >> 1n;
-  LOW[byte] = Number(BigInt.asIntN(32, crc));
-  HIGH[byte] = Number(BigInt.asIntN(32, crc >> 32n));
-}
-for (let i = 256; i < SLICES * 256; i++) {
-  const low = LOW[i - 256];
-  const high = HIGH[i - 256];
-  LOW[i] = ((low >>> 8) | (high << 24)) ^ LOW[low & 255];
-  HIGH[i] = (high >>> 8) ^ HIGH[low & 255];
-}
 
 /** POWER_LOW[k], POWER_HIGH[k]: 2^k zero bytes multiply a checksum by this polynomial. */
 const POWERS = 50;
 const POWER_LOW = new Int32Array(POWERS);
 const POWER_HIGH = new Int32Array(POWERS);
-POWER_HIGH[0] = 1 << 23;
-
-const POLYNOMIAL_LOW = Number(BigInt.asIntN(32, POLYNOMIAL));
-const POLYNOMIAL_HIGH = Number(BigInt.asIntN(32, POLYNOMIAL >> 32n));
+let hasTables = false;
 
 /** A running CRC-64 checksum. `update` adds bytes, and `low` and `high` are the halves of the result. */
 export class Crc64 {
@@ -43,6 +31,7 @@ export class Crc64 {
   }
 
   update(bytes: Buffer, start: number, end: number): void {
+    if (!hasTables) fillTables();
     let low = this.low;
     let high = this.high;
     let i = start;
@@ -75,6 +64,7 @@ export class Crc64 {
    * zeros instead of the later parts, and the checksum of the whole is the exclusive or.
    */
   skip(zeros: number): void {
+    if (!hasTables) fillTables();
     for (let k = 0; zeros > 0; k++, zeros = Math.floor(zeros / 2)) {
       if (zeros % 2 === 1) this.multiply(POWER_LOW[k], POWER_HIGH[k]);
     }
@@ -110,11 +100,28 @@ export class Crc64 {
   }
 }
 
-const square = new Crc64();
-for (let k = 1; k < POWERS; k++) {
-  square.low = POWER_LOW[k - 1];
-  square.high = POWER_HIGH[k - 1];
-  square.multiply(square.low, square.high);
-  POWER_LOW[k] = square.low;
-  POWER_HIGH[k] = square.high;
+/** This takes a few milliseconds, which a server without files need not spend at its start. */
+function fillTables(): void {
+  hasTables = true;
+  for (let byte = 0; byte < 256; byte++) {
+    let crc = BigInt(byte);
+    for (let bit = 0; bit < 8; bit++) crc = crc & 1n ? (crc >> 1n) ^ POLYNOMIAL : crc >> 1n;
+    LOW[byte] = Number(BigInt.asIntN(32, crc));
+    HIGH[byte] = Number(BigInt.asIntN(32, crc >> 32n));
+  }
+  for (let i = 256; i < SLICES * 256; i++) {
+    const low = LOW[i - 256];
+    const high = HIGH[i - 256];
+    LOW[i] = ((low >>> 8) | (high << 24)) ^ LOW[low & 255];
+    HIGH[i] = (high >>> 8) ^ HIGH[low & 255];
+  }
+  POWER_HIGH[0] = 1 << 23;
+  const square = new Crc64();
+  for (let k = 1; k < POWERS; k++) {
+    square.low = POWER_LOW[k - 1];
+    square.high = POWER_HIGH[k - 1];
+    square.multiply(square.low, square.high);
+    POWER_LOW[k] = square.low;
+    POWER_HIGH[k] = square.high;
+  }
 }

@@ -27,10 +27,10 @@ const LAST_KEY = SECRET.length - STRIPE_BYTES - 7;
 const BLOCK_KEY = SECRET.length - STRIPE_BYTES;
 const RESULT_KEY = 11;
 
-/** The 64-bit words at each byte of the secret. */
-const KEYS = Array.from({ length: SECRET.length - 7 }, (_, at) => SECRET.readBigUInt64LE(at));
+const SECRET_VIEW = new DataView(SECRET.buffer, SECRET.byteOffset, SECRET.length);
 
-const secret = (at: number): bigint => KEYS[at];
+/** Returns the 64-bit word at a byte of the secret. */
+const secret = (at: number): bigint => SECRET_VIEW.getBigUint64(at, true);
 
 /** Folds the halves of the 128-bit product into one. */
 function foldedProduct(a: bigint, b: bigint): bigint {

@@ -3,7 +3,18 @@
  * found, so they must contain all of it. install-tools.sh installs the programs that are no development dependencies.
  */
 import { execFile, spawn } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  globSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { build } from 'esbuild';
@@ -38,15 +49,63 @@ beforeAll(() => {
 afterAll(() => rmSync(root, { recursive: true, force: true }));
 
 /** Runs a program to its end. `output` has both of its streams. */
-function run(program: string, args: string[], cwd = home): Promise<{ failed: boolean; output: string }> {
+function run(
+  program: string,
+  args: string[],
+  cwd = home,
+  env: NodeJS.ProcessEnv = ENV,
+): Promise<{ failed: boolean; output: string }> {
   return new Promise((resolve) =>
-    execFile(program, args, { cwd, env: ENV, timeout: 220_000, killSignal: 'SIGKILL' }, (error, stdout, stderr) =>
+    execFile(program, args, { cwd, env, timeout: 220_000, killSignal: 'SIGKILL' }, (error, stdout, stderr) =>
       resolve({ failed: error !== null, output: stdout + stderr }),
     ),
   );
 }
 
 const prints = (output: string) => ({ failed: false, output: `${output}\n` });
+
+describe('the first server', () => {
+  test('loads one large file, and further code at its first use', async () => {
+    const { failed, output } = await run(NODE, ['late-code.cjs']);
+    expect(failed, output).toBe(false);
+    const { start, hasCrypto, json } = JSON.parse(output) as { start: string[]; hasCrypto: boolean; json: string[] };
+    expect(start).toContain('server');
+    expect(start.filter((name) => /late|code$/.test(name))).toEqual([]);
+    expect(hasCrypto).toBe(false);
+    expect(json.filter((name) => name.includes('late'))).toEqual(['_late-json']);
+  });
+
+  test('finds the code of every command', async () => {
+    const { failed, output } = await run(NODE, ['all-commands.cjs']);
+    expect(failed, output).toBe(false);
+    const { count, failures } = JSON.parse(output) as { count: number; failures: string[] };
+    expect(failures).toEqual([]);
+    expect(count).toBeGreaterThan(400);
+  });
+
+  test('writes a cache of its code once, and replaces a damaged one', async () => {
+    const cwd = join(root, 'compile-cache');
+    const env = { ...ENV, NODE_COMPILE_CACHE: cwd, NODE_DISABLE_COMPILE_CACHE: undefined };
+    const startOnce = async () => {
+      const { failed, output } = await run(NODE, ['late-code.cjs'], home, env);
+      expect(failed, output).toBe(false);
+      const files = globSync('**/skein-*', { cwd }).map((name) => join(cwd, name));
+      expect(files).toHaveLength(1);
+      const { ino, size } = statSync(files[0]);
+      return { path: files[0], ino, size };
+    };
+    const first = await startOnce();
+    expect(await startOnce()).toEqual(first);
+    truncateSync(first.path, first.size >> 1);
+    expect((await startOnce()).size).toBeGreaterThan(first.size >> 1);
+  });
+});
+
+test('an uncaught error prints no pages of minified code', async () => {
+  const { output } = await run(NODE, ['late-code.cjs', 'fail']);
+  expect(output.slice(-3000)).toContain('not an integer');
+  expect(output.length).toBeLessThan(5000);
+});
 
 describe('a bundle', () => {
   test.each([
@@ -110,7 +169,7 @@ test.each(['node', 'jsdom'])('Jest with the environment %s runs servers', async 
   const args = ['--config', JSON.stringify(config), '--watchman=false', '--cacheDirectory', join(root, 'jest')];
   const { failed, output } = await run(NODE, [join(modules, 'jest/bin/jest.js'), ...args]);
   expect(failed, output).toBe(false);
-  expect(output).toContain('2 passed');
+  expect(output).toContain('3 passed');
 });
 
 describeWith([BUN], 'Bun', () => {
@@ -159,5 +218,7 @@ test('the permission model without threads refuses the options that need them', 
 
 test('the guide lists every code of an error', () => {
   const guide = readFileSync(join(PROJECT_DIRECTORY, 'docs/guide/toolchains.md'), 'utf8');
-  expect(Array.from(guide.matchAll(/^\| `(SKEIN_\w+)`/gm), ([, code]) => code).sort()).toEqual(ERROR_CODES.toSorted());
+  expect(Array.from(guide.matchAll(/(?<=^\| (?:`\w+`, )*)`(SKEIN_\w+)`/gm), ([, code]) => code).sort()).toEqual(
+    ERROR_CODES.toSorted(),
+  );
 });

@@ -13,3 +13,12 @@ test('an error of the system is recognized, although it comes from another realm
   await expect(createServer({ port: server.port })).rejects.toMatchObject({ code: 'SKEIN_START_FAILED' });
   await Promise.all([server.close(), failing.close()]);
 }, 180_000);
+
+test('code that loads after jest.resetModules() belongs to the running server', async () => {
+  jest.resetModules();
+  const server = await require('skein-server').createServer({ port: false });
+  jest.resetModules();
+  await server.db.async.call('FT.CREATE', 'index', 'SCHEMA', 'name', 'TEXT');
+  await expect(server.db.async.call('FT.SEARCH', 'index', '(')).rejects.toThrow(/syntax/i);
+  await server.close();
+}, 180_000);
