@@ -35,6 +35,7 @@ const BENCHMARKS: NamedRuns = {
   ],
   footprint: ['start, memory and idle CPU of the package', 'node build.ts && node bench/server/footprint.ts'],
   'start-time': ['time and CPU of a start', 'node bench/server/start-time.ts'],
+  'first-server': ['CPU and memory of the first createServer()', 'node build.ts && node bench/server/first-server.ts'],
   pause: ['the longest pause while keys are loaded', 'node bench/server/load-pause.ts'],
   blocking: ['from RPUSH to the client that waits in BLPOP', 'node bench/server/blocking-latency.ts'],
   'reads-beside-writes': ['GET under appendfsync always', 'node bench/server/reads-beside-writes.ts'],
