@@ -32,10 +32,11 @@ export interface ScanVisitor {
   /** A cheap filter, which is asked before any arithmetic, also for rows without a vector. */
   includes?(row: number): boolean;
   /**
-   * Gets each row that may be within the limit, to compute its true distance. It must not change the rows or run another scan.
+   * Gets each row that may be within the limit, to compute its true distance. That is at least `lowerBound`, which may be NaN.
+   * It must not change the rows or run another scan.
    * If it can take much longer than a distance does, it returns an estimate of the additional nanoseconds; otherwise 0.
    */
-  visit(row: number): number;
+  visit(row: number, lowerBound: number): number;
 }
 
 /** The query minus one origin, rounded. An infinite error means that it is too long for that. */
@@ -123,8 +124,9 @@ export class VectorScan {
       if (kind === KIND.empty) continue;
       const query = kind === KIND.plain ? this.plain : this.centred;
       // A bound that is NaN, because an error is infinite, excludes nothing.
-      if (this.lowerBound(query, view, at, kernel.products[row - first]) > limit) continue;
-      this.nanosLeft -= to.visit(row) + NANOS.visit + this.query.length * NANOS.visitedNumber;
+      const bound = this.lowerBound(query, view, at, kernel.products[row - first]);
+      if (bound > limit) continue;
+      this.nanosLeft -= to.visit(row, bound) + NANOS.visit + this.query.length * NANOS.visitedNumber;
       if (this.nanosLeft <= 0) return row + 1;
       limit = to.limit;
     }

@@ -116,16 +116,19 @@ export class ShardWalk {
   }
 
   private consider(number: number): void {
-    const { docs, ks } = this.part.tools;
     const doc = this.part.documentAt(number);
     if (doc === 0 || !this.matcher.test(doc)) return;
-    let isStale = docs.expiryOf(doc) <= this.call.ctx.nowMs;
-    if (!isStale && ks.index!.pending !== 0) {
-      const { hash, buf, start, end } = docs.keyOf(doc);
-      isStale = ks.index!.isPending(hash, buf, start, end);
-    }
-    if (isStale) this.stale.push(number);
+    if (this.isStale(doc)) this.stale.push(number);
     else this.sink.add(this, doc);
+  }
+
+  /** Returns true if the key of a document has changed or expired since it was indexed. */
+  private isStale(doc: number): boolean {
+    const { docs, ks } = this.part.tools;
+    if (docs.expiryOf(doc) <= this.call.ctx.nowMs) return true;
+    if (ks.index!.pending === 0) return false;
+    const { hash, buf, start, end } = docs.keyOf(doc);
+    return ks.index!.isPending(hash, buf, start, end);
   }
 
   private testCandidates(from: number, end: number): number {
@@ -153,20 +156,21 @@ export class ShardWalk {
   }
 
   private scanVectors({ field, vector }: VectorQuery, from: number, end: number): number {
-    const { part, range, sink, stale } = this;
+    const { part, range, sink } = this;
     const root = part.rowsOf(field.number);
     if (root === 0) return end;
     this.scan ??= new VectorScan(field.vector!.metric, vector);
-    const visitor = {
-      limit: range?.radius ?? sink.limit,
-      visit: (row: number): number => {
-        const before = stale.length;
-        this.consider(row);
-        visitor.limit = range?.radius ?? sink.limit;
-        return stale.length > before ? REINDEX_NANOS : HIT_NANOS;
+    const limit = (): number => range?.radius ?? sink.limit;
+    const found: { row: number; bound: number }[] = [];
+    const next = this.scan.step(part.tools.rows, root, from, STEP_MS * 1000, {
+      limit: limit(),
+      visit: (row, bound) => {
+        found.push({ row, bound: Number.isNaN(bound) ? -Number.MAX_VALUE : bound });
+        return this.isStale(part.documentAt(row)) ? REINDEX_NANOS : HIT_NANOS;
       },
-    };
-    const next = this.scan.step(part.tools.rows, root, from, STEP_MS * 1000, visitor);
+    });
+    // The most promising rows come first and lower the limit, so most of the others need no true distance.
+    for (const { row, bound } of found.sort((a, b) => a.bound - b.bound)) if (bound <= limit()) this.consider(row);
     return next === SCAN_END ? end : next;
   }
 }
