@@ -16,7 +16,7 @@ export const SEARCH: Feature = {
   commands: SEARCH_COMMANDS,
   missingCommands: [
     [
-      /^ft\.(hybrid|profile|explain(cli)?|spellcheck|dict(add|del|dump)|syn(add|update|dump)|sug(add|get|del|len))$/,
+      /^ft\.(drop|add|m?get|del|hybrid|profile|explain(cli)?|spellcheck|dict(add|del|dump)|syn(add|update|dump)|sug(add|get|del|len))$/,
       'Skein does not have this part of search',
     ],
   ],
