@@ -151,15 +151,15 @@ export class IndexPart {
     const entry = doc !== 0 && docs.lengthOf(doc) === FAILED ? this.entryOf(doc) : 0;
     if (entry === 0 || ks.typeOf(entry) !== typeOfKeys(this.index)) return null;
     const contents = this.read(new KeyReader(ks, entry, nowMs));
-    return contents instanceof Error ? { key: docs.keyText(doc), error: contents.message } : null;
+    return typeof contents === 'string' ? { key: docs.keyText(doc), error: contents } : null;
   }
 
   /** Returns the contents of a key, or why it cannot be indexed. */
-  private read(reader: KeyReader): Contents | Error {
+  private read(reader: KeyReader): Contents | string {
     try {
       return new Contents(this.index, reader);
     } catch (error) {
-      if (isBadValue(error)) return error;
+      if (isBadValue(error)) return error.message;
       throw error;
     }
   }
@@ -222,8 +222,8 @@ export class IndexPart {
     const expiry = reader?.nextExpiry() ?? 0;
     if (reader === null || expiry === 0) return this.remove(this.find(key));
     const contents = this.read(reader);
-    if (!(contents instanceof Error)) contents.addDigest(key.hash);
-    if (this.put(key, contents instanceof Error ? NOTHING : contents, expiry)) return;
+    if (typeof contents !== 'string') contents.addDigest(key.hash);
+    if (this.put(key, typeof contents === 'string' ? NOTHING : contents, expiry)) return;
     this.remove(this.find(key));
     this.set(PART.state, PART_STATE.incomplete);
   }
