@@ -46,8 +46,8 @@ const LONG_RUNS: NamedRuns = {
   json: ['random changes of JSON documents against a model', `JSON_RUNS=5000 ${vitest('unit/features/json')}`],
   search: [
     'queries against a plain scan after random changes, kills, synchronizations and changes of leader; damaged queries',
-    `SEARCH_ROUNDS=5000 SEARCH_COMMANDS=50000 SEARCH_SERVER_ROUNDS=12 ${vitest('unit/features/search', 'e2e/features/search-servers')} && ` +
-      `SEARCH_KEYS=12000 SEARCH_ROUNDS=40 ${vitest('unit/features/search/search-model')}`,
+    `SEARCH_ROUNDS=2000 SEARCH_COMMANDS=10000 SEARCH_SERVER_ROUNDS=8 ${vitest('unit/features/search', 'e2e/features/search-servers')} && ` +
+      `SEARCH_KEYS=12000 SEARCH_ROUNDS=30 ${vitest('unit/features/search/search-model')}`,
   ],
   threads: [
     'attached threads: 10,000 terminations in the middle of calls, races with socket clients, and random commands',

@@ -43,7 +43,7 @@ test.each([
   for (let round = 0; round < ROUNDS; round++) {
     for (let i = random.between(0, 11); i >= 0; i--) server.call(...randomChange(random, isJson));
     if (random.chance(1 / 8)) changeAndUndo(server, random, isJson);
-    if (random.chance(1 / 20)) evictSome(server);
+    if (round % 20 === 10) evictSome(server);
     server.nowMs += random.between(0, 39);
     if (random.chance(1 / 4)) server.indexBytes();
     const queries = Array.from({ length: 6 }, () => randomQuery(random));
