@@ -2,7 +2,7 @@
  * `npm run bench -- embedded-replica`: an HTTP service under autocannon. It reads an embedded replica of Redis 8.8, or asks that Redis for each
  * request. Takes about 90 s, and writes bench/results/embedded-replica.md.
  *
- *   --rounds 5    --seconds 0.8    --products 20000
+ *   --rounds 5    --seconds 0.7    --products 20000
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -20,7 +20,7 @@ import { builtPackage } from './stores.ts';
 const { values: options } = parseArgs({
   options: {
     rounds: { type: 'string', default: '5' },
-    seconds: { type: 'string', default: '0.8' },
+    seconds: { type: 'string', default: '0.7' },
     products: { type: 'string', default: '20000' },
   },
 });
