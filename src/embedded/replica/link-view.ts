@@ -121,7 +121,8 @@ export class LinkView {
 
   /**
    * Resolves when the master's data is here. A master that denies access or cannot be reached is reported at once. Other failures, such as that of
-   * a master that still loads its data, are tried again until the timeout. A sync that makes progress may take any time.
+   * a master that still loads its data, are tried again until the timeout, and at least once: a very large key needs a second sync.
+   * A sync that makes progress may take any time.
    */
   async firstSync(): Promise<void> {
     const { news, timeoutMs } = this;
@@ -131,7 +132,7 @@ export class LinkView {
       if (this.hasData) return true;
       if (news.events.failures === failures) return false;
       failures = news.events.failures;
-      return !isRetrying || this.name === 'stopped' || this.lastError?.code !== 'SKEIN_SYNC_FAILED';
+      return (!isRetrying && failures > 1) || this.name === 'stopped' || this.lastError?.code !== 'SKEIN_SYNC_FAILED';
     };
     for (let inputMs = 0; !(await this.until(isDecided, timeoutMs)); inputMs = this.state.stats().inputMs) {
       isRetrying = false;

@@ -1,7 +1,7 @@
 /** Replication on a worker: the feeds of its replicas, its readers of the change feed, and on worker 0 the link to the master. */
 
 import { NO_SESSION } from '../../engine/api/acceptor-requests.ts';
-import { systemFiles } from '../../env/files.ts';
+import { realDirectory, systemFiles } from '../../env/files.ts';
 import { shardsOf } from '../../server/persistence/load-shares.ts';
 import type { LoadJob } from '../../server/persistence/worker-replay.ts';
 import { underAllLatches } from '../../server/threads/all-latches.ts';
@@ -86,11 +86,12 @@ function messageHandlers(
 }
 
 /** Loads the worker's share of the shards from the snapshot of the master. */
-function* loadSnapshot({ access, loader }: WorkerThread, request: SyncLoadRequest): LoadJob {
+function* loadSnapshot({ access, loader, settings }: WorkerThread, request: SyncLoadRequest): LoadJob {
   const reader = request.share.part;
   const wakeWorker = (worker: number): void => access.wakeWorker(worker);
   const parts = loader.rdbParts(shardsOf(request.share), 0, access.headers[reader]);
-  const outcome = yield* syncLoadSteps(request.source, { ...parts, ...request, reader, wakeWorker });
+  const hasDirectory = realDirectory(settings.path('dir')) !== null;
+  const outcome = yield* syncLoadSteps(request.source, { ...parts, ...request, reader, hasDirectory, wakeWorker });
   yield* loader.waitForDelay();
   return { kind: 'sync-loaded', outcome };
 }

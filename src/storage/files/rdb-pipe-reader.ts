@@ -9,15 +9,15 @@ import { NOT_YET, RdbInput, type SumShare } from './rdb-input.ts';
 
 const NAME = 'The snapshot of the master';
 const BUFFER_BYTES = 256 * 1024;
-/** Each thread holds a whole entry in its buffer. */
-const MAX_ENTRY_BYTES = 128 * 2 ** 20;
+/** Each thread holds a whole entry in its buffer. So a larger one comes through a file, if the server can write one. */
+export const MAX_ENTRY_BYTES = { withFiles: 128 * 2 ** 20, withoutFiles: 2 ** 30 };
 /** The length that is assumed, since the real one is unknown. It limits the tables that a damaged number of keys can create. */
 const ASSUMED_BYTES = 96 * 2 ** 20;
 
 /** Thrown if an entry is too large to be loaded from the socket. The next attempt uses a file. */
 export class EntryTooLargeError extends DamageError {
-  constructor(offset: number) {
-    const errorText = `an entry has more than ${MAX_ENTRY_BYTES} bytes`;
+  constructor(offset: number, maxBytes: number) {
+    const errorText = `an entry has more than ${maxBytes} bytes`;
     super(NAME, offset, errorText, 'The next attempt uses a file.', 'cannot be loaded from the socket');
   }
 }
@@ -35,6 +35,7 @@ export class RdbPipeReader extends RdbInput {
   private readonly pipe: BroadcastPipe;
   private readonly reader: number;
   private readonly freedCapacity: () => void;
+  private readonly maxEntryBytes: number;
   /** True once all bytes of the snapshot have been in the buffer. */
   private hasAll = false;
   private isStarved = false;
@@ -42,11 +43,18 @@ export class RdbPipeReader extends RdbInput {
   private wanted = 0;
 
   /** `reader` is its number in the pipe. `freedCapacity` wakes the writer. */
-  constructor(pipe: BroadcastPipe, reader: number, share: SumShare, freedCapacity: () => void) {
+  constructor(
+    pipe: BroadcastPipe,
+    reader: number,
+    share: SumShare,
+    freedCapacity: () => void,
+    maxEntryBytes = MAX_ENTRY_BYTES.withFiles,
+  ) {
     super(NAME, Buffer.alloc(BUFFER_BYTES), share);
     this.pipe = pipe;
     this.reader = reader;
     this.freedCapacity = freedCapacity;
+    this.maxEntryBytes = maxEntryBytes;
   }
 
   override get bytesLeft(): number {
@@ -81,9 +89,9 @@ export class RdbPipeReader extends RdbInput {
   /** Prepares the buffer for the next attempt. Each attempt has twice the bytes, so a long entry is parsed only a few times. */
   private ensureCapacity(): void {
     const left = this.end - this.pos;
-    if (left >= MAX_ENTRY_BYTES) throw new EntryTooLargeError(this.offset);
+    if (left >= this.maxEntryBytes) throw new EntryTooLargeError(this.offset, this.maxEntryBytes);
     this.isStarved = false;
-    this.wanted = Math.min(left * 2 + 1, MAX_ENTRY_BYTES);
+    this.wanted = Math.min(left * 2 + 1, this.maxEntryBytes);
     this.moveTo(this.wanted > this.buf.length ? Buffer.allocUnsafeSlow(this.wanted) : this.buf);
   }
 

@@ -4,6 +4,7 @@ import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import type { ServerOptions } from '../../../src/embedded/program-api.ts';
 import { MAX_BYTES, MAX_CALLS, MAX_OWN_CONNECTIONS } from '../../../src/embedded/replica/forwarder.ts';
+import { MAX_ENTRY_BYTES } from '../../../src/storage/files/rdb-pipe-reader.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { outcomeOf, startProxy, startReplica, startServer, thrownCode } from './replica-setup.ts';
 
@@ -139,6 +140,13 @@ test.each([
   while (!look()) await setImmediate();
   expect([...seen]).toEqual(expected);
   expect(source.db.call('INFO', 'stats')).toContain(`sync_full:${source === master ? 2 : 1}`);
+});
+
+test('without a directory, a key arrives that other replicas load from a file', async () => {
+  const master = await startServer({ rdbcompression: false, rdbchecksum: false });
+  const bytes = master.db.setrange('large', MAX_ENTRY_BYTES.withFiles, 'end');
+  const { db } = await startReplica(master.port, { rdbchecksum: false });
+  expect([db.strlen('large'), db.getrange('large', -3, -1)]).toEqual([bytes, 'end']);
 });
 
 test('a replica that cannot apply a write says so, and keeps its last state', async () => {

@@ -13,7 +13,12 @@ import {
   rdbLoadSteps,
   WAITS,
 } from '../../../storage/files/rdb-load.ts';
-import { EntryTooLargeError, PipeCutError, RdbPipeReader } from '../../../storage/files/rdb-pipe-reader.ts';
+import {
+  EntryTooLargeError,
+  MAX_ENTRY_BYTES,
+  PipeCutError,
+  RdbPipeReader,
+} from '../../../storage/files/rdb-pipe-reader.ts';
 import type { SyncFailure, SyncLoaded, SyncSource } from '../sync-messages.ts';
 
 const FREED_PER_STEP = 256;
@@ -24,6 +29,8 @@ export interface SyncLoadParts extends RdbLoadParts {
   reader: number;
   /** If true, the memory of dropped keys is freed before the load. */
   freesFirst: boolean;
+  /** False if `dir` does not exist, as in an embedded server without that setting. */
+  hasDirectory: boolean;
   wakeWorker: (worker: number) => void;
 }
 
@@ -50,7 +57,8 @@ function causeOf(error: Error): SyncFailure['cause'] {
 }
 
 function* pipeSteps(pipe: BroadcastPipe, parts: SyncLoadParts): LoadSteps<RdbLoaded> {
-  const reader = new RdbPipeReader(pipe, parts.reader, parts.sumShare, () => parts.wakeWorker(0));
+  const maxBytes = parts.hasDirectory ? MAX_ENTRY_BYTES.withFiles : MAX_ENTRY_BYTES.withoutFiles;
+  const reader = new RdbPipeReader(pipe, parts.reader, parts.sumShare, () => parts.wakeWorker(0), maxBytes);
   const loaded = yield* loadSteps(reader, parts);
   while (!reader.endsHere()) yield WAITS;
   return loaded;
