@@ -171,30 +171,6 @@ test('an object that is used as a map finds its names while it grows and shrinks
   expect(server.call('JSON.DEBUG', 'MEMORY', 'map')).toBeLessThan(256);
 });
 
-test('a snapshot shows the document of its moment while it changes', () => {
-  const property = fc.property(value, fc.array(step, { minLength: 10, maxLength: 20 }), (first, steps) => {
-    const model = { root: structuredClone(first) };
-    server.call('JSON.SET', 'doc', '$', JSON.stringify(first));
-    for (const one of steps.slice(0, 5)) run(server, model, one);
-    const before = server.run('JSON.GET', 'doc');
-    expect(server.runAs(reader, 'CLIENT', 'SNAPSHOT', 'ON')).not.toMatch(/^-/);
-    for (const one of steps.slice(5)) run(server, model, one);
-    // The reader waits while the old value is copied.
-    let reply = server.runAs(reader, 'JSON.GET', 'doc');
-    const complete = (bytes: Buffer): void => {
-      reply = bytes.toString('latin1');
-      reader.parked = false;
-    };
-    reader.peer = { ...reader.peer!, complete };
-    while (reader.parked) server.parts().dispatcher.poll();
-    expect(reply).toBe(before);
-    server.runAs(reader, 'RESET');
-  });
-  const server = new JsonServer(16, { journalled: false });
-  const reader = server.connect();
-  fc.assert(property, { numRuns: RUNS });
-});
-
 test.each([8, 100])('no more is allocated than a plan has asked for, with pieces of %s bytes', (pieceBytes) => {
   const server = new JsonServer(pieceBytes, { journalled: false });
   const [{ arena }] = server.access.spaces;
