@@ -2,7 +2,7 @@
  * Keeps code out of the file that the first `createServer()` must read, because the size of that file is most of its cost. The sources have
  * plain imports. In the library, an import of functions from a late module becomes stubs, and the first call of one loads its group's file.
  *
- * A module stays early if early code imports anything else from it, such as a constant. A late module must have no effect when it is loaded.
+ * A module stays early if early code imports anything else from it, such as a computed constant; plain ones are copied. A late module must have no effect when it is loaded.
  */
 import { readFileSync } from 'node:fs';
 import { basename, dirname, join, relative, sep } from 'node:path';
@@ -11,25 +11,30 @@ import { transformSync } from 'rolldown/utils';
 
 const PROJECT = import.meta.dirname;
 
-/** The late modules, by their paths in src. The capture names the group. Saving stays early, because it must work when no file can be read. */
+/** The late modules, by their paths in src. The capture names the group. */
 const LATE = [
   /^commands\/([a-z-]+)\//,
   /^features\/(?!replication\/)([a-z-]+)\//,
-  /^features\/(replication)\/(?:wait|replication|master\/(?:full-sync|replica-feed)|replica\/(?:sync-run|master-(?:commands|client|handshake)))\.ts/,
   /^engine\/scripting\/compiled-(engine)/,
-  /^server\/net\/(tls|uring)-/,
+];
+
+/**
+ * Only these modules get stubs: tables, and those that make the engine for scripts. Their calls come before the first change of a command, so a
+ * file that cannot be read is only an error reply (rule "half a change ends the process").
+ */
+const WITH_STUBS = [
+  /^(commands|features)\/(?!replication\/).*-(commands|feature|type)\.ts$/,
+  /^server\/.*\/(worker-thread|recorded-scripts)\.ts$/,
 ];
 
 /** These files stay early in any directory, because every server runs them. */
 const EARLY = new Set([
   // GET and SET.
-  ...['string-read', 'string-set', 'string-value'],
+  ...['string-read', 'string-set'],
   // The start of a server.
-  ...['key-usage-setting', 'name-table', 'search-upkeep', 'size-limits-setting', 'tls-reload'],
-  ...['http-sockets', 'link-cache', 'tls-handshakes'],
-  // Early modules call these while they load.
+  ...['search-upkeep', 'http-sockets'],
+  // Tables call these while they load.
   ...['help-command', 'document-access', 'geo-find', 'cluster-topology', 'redirect-options', 'quorum-wait'],
-  ...['sorted-set-arguments', 'sorted-set-inputs', 'stream-group-lookup'],
 ]);
 
 /** The name of the chunk that has the early code. */
@@ -38,33 +43,49 @@ export const EARLY_CHUNK = 'server';
 const GROUP_ID = '\0late-';
 const IMPORT = /^(import|export) (?!type )(?:([^;']*) from )?'(\.[^']*)';/gm;
 
-/** A statement that imports from a late module, and whose names can all be stubs. */
+/** A statement that imports from a late module, and whose names can all be stubs or copies. */
 interface LateImport {
   readonly importer: string;
   readonly statement: string;
   readonly target: string;
   readonly group: string;
   readonly names: readonly { name: string; local: string; isClass: boolean }[];
+  /** The declarations of its plain constants. */
+  readonly copies: string;
 }
 
-function groupOf(path: string): string | undefined {
-  const name = relative(join(PROJECT, 'src'), path).replaceAll(sep, '/');
-  return EARLY.has(basename(path, '.ts')) ? undefined : LATE.map((pattern) => pattern.exec(name)?.[1]).find(Boolean);
+/** Returns the group from which `importer` may take `target` late, if there is one. */
+function groupOf(importer: string, target: string): string | undefined {
+  const [from, to] = [importer, target].map((path) => relative(join(PROJECT, 'src'), path).replaceAll(sep, '/'));
+  if (EARLY.has(basename(target, '.ts')) || !WITH_STUBS.some((pattern) => pattern.test(from))) return undefined;
+  return LATE.map((pattern) => pattern.exec(to)?.[1]).find(Boolean);
 }
 
-/** Returns the names of an import, or null unless each is a function, or a class that the importer only constructs. */
-function stubbedNames(clause: string, importer: string, target: string): LateImport['names'] | null {
+/** Returns the names of an import, or null unless each is a function, a plain constant, or a class that the importer only constructs. */
+function lateParts(clause: string, importer: string, target: string): Pick<LateImport, 'names' | 'copies'> | null {
   if (!clause.startsWith('{')) return null;
   const source = readFileSync(target, 'utf8');
   const names = [];
+  let copies = '';
   for (const part of clause.slice(1, -1).split(',')) {
     const [name, , local = name] = part.trim().split(' ');
     if (name === '' || /^\s*type (?!as )\w/.test(part)) continue;
     const kind = new RegExp(`^export (?:async )?(function|class)\\*? ${name}\\b`, 'm').exec(source)?.[1];
-    if (kind === undefined || (kind === 'class' && !isOnlyConstructed(local, importer))) return null;
-    names.push({ name, local, isClass: kind === 'class' });
+    const value = plainValue(name, source);
+    if (value !== null) copies += `const ${local} = ${value};`;
+    else if (kind === undefined || (kind === 'class' && !isOnlyConstructed(local, importer))) return null;
+    else names.push({ name, local, isClass: kind === 'class' });
   }
-  return names;
+  return { names, copies };
+}
+
+const TEXT = String.raw`(?:'(?:[^'\\\n]|\\.)*'|"(?:[^"\\\n]|\\.)*")`;
+const PLAIN_VALUE = String.raw`\[(?:\s*${TEXT},?)+\s*\]|\{(?:\s*\w+: \d+,?)+\s*\}(?= as const)`;
+
+/** Returns the value of an exported constant on one line, if it is a list of texts (HELP) or an enumeration. */
+function plainValue(name: string, source: string): string | null {
+  const declaration = new RegExp(`^export const ${name}(?:: [^=]+)? = (${PLAIN_VALUE})(?: as const)?;`, 'm');
+  return declaration.exec(source)?.[1].replace(/\n\s*/g, '') ?? null;
 }
 
 function isOnlyConstructed(name: string, importer: string): boolean {
@@ -79,10 +100,10 @@ function findLateImports(roots: readonly string[]): LateImport[] {
   for (const importer of early) {
     for (const [statement, verb, clause = '', path] of readFileSync(importer, 'utf8').matchAll(IMPORT)) {
       const target = join(dirname(importer), path);
-      const group = verb === 'import' ? groupOf(target) : undefined;
-      const names = group === undefined ? null : stubbedNames(clause, importer, target);
-      if (group === undefined || names === null) early.add(target);
-      else found.push({ importer, statement, target, group, names });
+      const group = verb === 'import' ? groupOf(importer, target) : undefined;
+      const parts = group === undefined ? null : lateParts(clause, importer, target);
+      if (group === undefined || parts === null) early.add(target);
+      else found.push({ importer, statement, target, group, ...parts });
     }
   }
   return found.filter(({ target }) => !early.has(target));
@@ -102,7 +123,7 @@ export function lateImports(roots: readonly string[]): Plugin {
       return `var ${local}$; const ${local} = ${stub};`;
     });
     // Lines keep their numbers, so the source map stays true.
-    return stubs.join('') + one.statement.replace(/[^\n]/g, '');
+    return one.copies + stubs.join('') + one.statement.replace(/[^\n]/g, '');
   }
 
   return {

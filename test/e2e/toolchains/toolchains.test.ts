@@ -83,6 +83,10 @@ describe('the first server', () => {
     expect(count).toBeGreaterThan(400);
   });
 
+  test('goes on if a file of its code cannot be read, and tries it again', async () => {
+    expect(await run(NODE, ['lost-files.cjs'])).toEqual(prints('true 0'));
+  });
+
   test('writes a cache of its code once, and replaces a damaged one', async () => {
     const cwd = join(root, 'compile-cache');
     const env = { ...ENV, NODE_COMPILE_CACHE: cwd, NODE_DISABLE_COMPILE_CACHE: undefined };
