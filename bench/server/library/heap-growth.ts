@@ -7,15 +7,17 @@ import { tableHead, tableLine } from '../../support/run-options.ts';
 const KEYS = 1_000_000;
 /** The first figures are taken with this many keys, when the code has been compiled. */
 const FEW_KEYS = 1000;
+/** Few and many keys take turns, so that a change in the machine's speed hits both. */
+const ROUNDS = 2;
 
 /** Returns the MB of the heap, and the ms of the shortest full collection: other work on the machine only prolongs one. */
-function heapState(): string[] {
-  const pauses = Array.from({ length: 9 }, () => {
+function heapState(): number[] {
+  const pauses = Array.from({ length: 5 }, () => {
     const began = performance.now();
     gc!();
     return performance.now() - began;
   });
-  return [(process.memoryUsage().heapUsed / 2 ** 20).toFixed(1), Math.min(...pauses).toFixed(1)];
+  return [process.memoryUsage().heapUsed / 2 ** 20, Math.min(...pauses)];
 }
 
 /** Returns the lines of a table. `packagePath` is the file that programs import. */
@@ -33,10 +35,16 @@ if (import.meta.main) {
   const fill = (keys: number, calls: number): void => {
     for (let i = 0; i < calls; i++) store.set(`user:${i % keys}`, Buffer.alloc(64, `${i} `).toString());
   };
-  fill(FEW_KEYS, KEYS / 4);
-  const before = heapState();
-  fill(KEYS, KEYS);
-  console.log(tableLine([name, ...before, ...heapState()]));
+  const rounds = Array.from({ length: ROUNDS }, () => {
+    if (server === null) store.clear();
+    else store.flushall();
+    fill(FEW_KEYS, KEYS / 4);
+    const before = heapState();
+    fill(KEYS, KEYS);
+    return [...before, ...heapState()];
+  });
+  const least = rounds[0].map((_, column) => Math.min(...rounds.map((round) => round[column])).toFixed(1));
+  console.log(tableLine([name, ...least]));
   // This also keeps the store alive until here.
   if (store.get('user:0') === undefined) throw new Error('The store has lost a key');
   await server?.close();
