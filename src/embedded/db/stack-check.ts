@@ -10,10 +10,10 @@ import { runInThisContext } from 'node:vm';
 import type { Request } from './request.ts';
 
 /**
- * The frame has 160 KiB, which some of V8's compilers count twice. A command on a JSON document of the max depth needs 120 KiB, with the 40 KiB
+ * The frame has 192 KiB, which some of V8's compilers count twice. A command on a JSON document of the max depth needs up to 160 KiB, with the 40 KiB
  * that V8 itself needs to compile a function at its first call.
  */
-const FRAME_WORDS = 20 * 1024;
+const FRAME_WORDS = 24 * 1024;
 
 /** Returns a function that throws V8's RangeError unless there is enough stack for a command. */
 function compileCheck(): (request: Request) => void {
