@@ -93,8 +93,10 @@ export class LocalReads {
     this.settings = new SettingsStore(settings);
     this.settings.onChange(() => this.copySettings(limits, usage));
     // The server does not know a renamed command by the name that the methods use, and has the error for that.
-    const { byId } = commandsNamedBy(COMMANDS, this.settings.text('rename-command'));
-    this.isLocal = byId.map((command) => runsLocally(command) && !(command.parent ?? command).isRenamed);
+    const commands = commandsNamedBy(COMMANDS, this.settings.text('rename-command'));
+    this.isLocal = commands.byId.map(
+      (command) => runsLocally(command) && commands.byName(command.fullName) === command,
+    );
   }
 
   private copySettings(sizeLimits: SizeLimits, usage: KeyUsage): void {

@@ -208,4 +208,6 @@ test('keys that only an attached thread reads survive eviction, also by a loop t
 test('a renamed command is left to the server', async () => {
   const { read } = await start({ 'rename-command': ['KEYS ""'] });
   expect([read('KEYS', '*'), read('DBSIZE')]).toEqual([LEFT_TO_SERVER, 0]);
+  // Another server of the process has its own names.
+  expect((await start()).read('KEYS', '*')).toEqual([]);
 });
