@@ -64,6 +64,8 @@ async function evictSome(client: RespClient): Promise<void> {
     return (await numberIn('evicted_keys')) > before;
   });
   await client.must('CONFIG', 'SET', 'maxmemory', 0);
+  // A later WAIT covers this write, and so all evictions.
+  await client.must('SET', 'other', 'x');
 }
 
 test('kills, rewrites, reloads and replicas', async () => {
