@@ -1,5 +1,5 @@
 /** Indexes follow the data of real servers: through restarts, replicas and changes of leader, and while other clients write. */
-import { afterAll, expect, test } from 'vitest';
+import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { freePort } from '../../support/free-port.ts';
 import { planted } from '../../support/planted-server.ts';
 import { seedOf } from '../../support/property-seed.ts';
@@ -159,6 +159,7 @@ test.each(SHARDS)('with %i shards: eviction, kills and full synchronizations', a
 
 test.each(SHARDS)('with %i shards: the snapshot and the log of a Raft group, and changes of leader', async (shards) => {
   const options = { workers: 1, shards };
+  onTestFinished(() => group.removeAll());
   const nodes = [await group.add(options)];
   let isJson = true;
   const writer = await nodes[0].connect();
@@ -181,11 +182,12 @@ test.each(SHARDS)('with %i shards: the snapshot and the log of a Raft group, and
     if (round % 4 !== 0) continue;
     await nodes[0].kill();
     nodes[0] = await group.restart(nodes[0]);
-    await group.leader();
+    // The other member may still call itself the leader, just before it steps down.
+    const restarted = await nodes[0].connect();
+    await waitUntil('a committed write', async () => (await restarted.call('SET', 'other', 'x')) === 'OK');
   }
   await (await (await group.leader()).connect()).must('FT.DROPINDEX', 'i');
   for (const node of nodes) await untilShown(await node.connect(), /search_used_memory_indexes:0\r/);
-  await group.removeAll();
 });
 
 test.skipIf(REDIS === null)('Redis is a replica of a master with indexes, and gets the deletions of DD', async () => {
