@@ -156,6 +156,7 @@ export class DurabilityFilter implements RecordWriter {
   recordDatabases(ctx: CommandContext, ks: Keyspace, a: number, b: number): void {
     for (const db of [a, b]) {
       this.to.start(ctx, ks, db, 1).argText('FLUSHDB');
+      if (db === 0 && ks.shard === 0) this.recordDefinitions(ctx, ks);
       ks.forEach(db, (h) => {
         if (!isJournalled(ctx, ks, db, h)) return;
         const key = Buffer.from(ks.kBuf.subarray(ks.kStart, ks.kEnd));
@@ -164,9 +165,22 @@ export class DurabilityFilter implements RecordWriter {
     }
   }
 
+  /** The replay of FLUSHDB also removes the definitions, which SWAPDB has kept. */
+  private recordDefinitions(ctx: CommandContext, ks: Keyspace): void {
+    const store = ctx.scripting?.store;
+    store?.sync();
+    for (const { records } of store?.definitions.values() ?? []) {
+      for (const words of records) {
+        const to = this.to.start(ctx, ks, 0, words.length);
+        for (const word of words) to.argText(word);
+      }
+    }
+  }
+
   /** Estimates the bytes that `recordDatabases` will write. Call it before the databases are exchanged. */
   swapBytes(ctx: CommandContext, ks: Keyspace, a: number, b: number): number {
-    let bytes = 0;
+    // A word of a record has more bytes around it than one of a stored definition.
+    let bytes = ks.shard === 0 ? 3 * (ctx.scripting?.store.definitionBytes ?? 0) : 0;
     for (const db of [a, b]) {
       ks.forEach(db, (h) => {
         if (isJournalled(ctx, ks, db === a ? b : a, h)) bytes += ks.memoryOf(h, 0) + RECORD_OVERHEAD_BYTES;

@@ -224,6 +224,22 @@ test('a cluster refuses queries, does not list the module, and can drop an index
   expect([await client.must('FT.DROPINDEX', 'i'), await client.must('FT._LIST')]).toEqual(['OK', []]);
 });
 
+test('an index outlives a SWAPDB between databases with different durability rules, also in the journal', async () => {
+  const skeinOptions = { shards: 2, appendonly: 'yes', 'enable-debug-command': 'yes' };
+  const client = await (await servers.start({ command: SKEIN, skeinOptions })).connect();
+  await client.must('CONFIG', 'SET', 'durability-rule', 'db:1 none');
+  await client.must('FT.CREATE', 'i', 'SCHEMA', 't', 'TAG');
+  await client.must('FT.ALIASADD', 'alias', 'i');
+  await client.pipeline([
+    ['SELECT', 1],
+    ['HSET', 'swapped', 't', 'x'],
+    ['SWAPDB', 0, 1],
+    ['SELECT', 0],
+  ]);
+  await client.must('DEBUG', 'LOADAOF');
+  expect(await client.call('FT.SEARCH', 'alias', '@t:{x}', 'NOCONTENT')).toEqual([1, 'swapped']);
+});
+
 test('a script that is undone leaves no trace in the index', async () => {
   // A script that needs a further shard finds its latch busy, so it is undone and starts again.
   const text = 'tryLatchMore(shards: Int32Array, count: number): boolean {';
