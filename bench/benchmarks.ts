@@ -48,7 +48,10 @@ const BENCHMARKS: NamedRuns = {
   raft: ['a Raft group beside etcd', 'node bench/features/raft/beside-etcd.ts'],
   migrate: ['what others notice while MIGRATE moves a large key', 'node bench/features/migrate-pauses.ts'],
   json: ['the CPU time and memory of JSON, each with its goal', 'node bench/features/json.ts'],
-  search: ['the time and memory of indexes and queries, and the pauses that they cause, each with its goal', 'node bench/features/search.ts'],
+  search: [
+    'the time and memory of indexes and queries, and the pauses that they cause, each with its goal',
+    'node bench/features/search.ts',
+  ],
   'vector-sets': ['inserts, queries and memory beside Redis 8.8', 'node bench/features/vector-sets.ts'],
   http: ['the HTTP port beside a bare HTTP server', 'node bench/features/http.ts'],
   'failover-demo': ['shows a failover, and measures nothing', 'node bench/features/failover-demo.ts'],
