@@ -6,7 +6,7 @@
  *
  * Invariant 1: nothing here takes a lock or changes memory of the server, apart from the flag and the thread's own slot (rule "attached threads
  *              only read").
- * Invariant 2: whatever is unusual is left to the server, which has the errors and knows how to wait. So a local reply is one that it could have given.
+ * Invariant 2: a command that would be refused or have to wait goes to the server. So a local reply is one that it could have given.
  */
 import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
 import { isLatchFree } from '../../../native-free-shm/latch.ts';

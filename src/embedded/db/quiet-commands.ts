@@ -2,8 +2,7 @@
  * The short way for a command that nobody else has to hear of: it has one key, and there is no journal, replica, monitor, subscriber of events,
  * watch or blocked client. That is the usual call of a cache, and leaving out the dispatcher's other work saves a tenth of its time.
  *
- * Invariant: whatever is unusual is left to the dispatcher, before anything has changed. So this refuses nothing, waits for nothing, and leaves
- * nothing to publish.
+ * Invariant: a command that could be refused, have to wait, or have to be published goes to the dispatcher, before anything has changed.
  */
 import type { Command } from '../../engine/api/command.ts';
 import type { Session } from '../../engine/api/session.ts';

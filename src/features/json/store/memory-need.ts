@@ -50,7 +50,7 @@ export function maxPieces(docs: Documents, bytes: number): number {
 /** Counts the values that become nodes, and the members of those. */
 function longValuesIn({ buf, start, end }: Text, pieceBytes: number) {
   const found = { nodes: 0, names: 0, longestName: 0 };
-  /** For each open array or object: its offset, and the names so far of the one around it. */
+  /** This stack has the offset of each open array or object, and the names so far of the one around it. */
   const open: number[] = [];
   let names = 0;
   for (let at = start; at < end; ) {

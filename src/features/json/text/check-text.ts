@@ -32,10 +32,10 @@ const ARRAY = -1;
 
 /** The arrays and objects that have begun and not ended. */
 class OpenValues {
-  /** For each level: the index of its first member or ARRAY, and the number of rewritten escapes before it. */
+  /** These arrays hold, by level, the index of its first member or ARRAY, and the number of rewritten escapes before it. */
   readonly firstMembers = new Int32Array(MAX_DEPTH);
   readonly escapes = new Int32Array(MAX_DEPTH);
-  /** For each member: its offset in the result, and a cheap hash of its name. */
+  /** These arrays hold each member's offset in the result, and a cheap hash of its name. */
   starts = new Int32Array(KEPT_MEMBERS);
   marks = new Int32Array(KEPT_MEMBERS);
 
@@ -99,7 +99,7 @@ class TextCheck {
     this.hasher = hasher;
   }
 
-  /** Checks values until it has passed `bytes` bytes. Returns true if there are more. It tests for white space itself, because the compiler does not inline so many calls. */
+  /** Checks values until it has passed `bytes` bytes. Returns true if there are more. It tests for white space itself, because the compiler would not inline all those calls. */
   step(bytes: number): boolean {
     const { buf, end } = this;
     const { firstMembers } = this.open;
