@@ -1,8 +1,8 @@
 /** The functions of REDUCE. */
 import { NO_LATCH, type Steps } from '../../../engine/api/command-steps.ts';
+import { BestItems } from '../../vectors/best-items.ts';
 import { SearchError } from '../search-error.ts';
 import type { Allowance } from './allowance.ts';
-import { BestItems } from './best-items.ts';
 import {
   asNumber,
   compareValues,

@@ -1,7 +1,7 @@
 /** The stages of a pipeline. They know rows only: no index, shard or reply. */
 import { NO_LATCH, type Steps } from '../../../engine/api/command-steps.ts';
+import { BestItems } from '../../vectors/best-items.ts';
 import type { Allowance } from './allowance.ts';
-import { BestItems } from './best-items.ts';
 import type { Expression } from './expression.ts';
 import type { Accumulator, Reducer } from './reducers.ts';
 import {
