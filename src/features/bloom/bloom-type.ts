@@ -7,7 +7,8 @@
 import type { BlockView } from '../../../native-free-shm/block-view.ts';
 import type { DataType, StructureWriter, ValueSink } from '../../storage/keyspace/data-type.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
-import { MODULE_PART, skipModuleParts } from '../../storage/keyspace/rdb-foreign-values.ts';
+import { moduleReaders, writeNumberPart } from '../../storage/keyspace/module-values.ts';
+import { MODULE_PART } from '../../storage/keyspace/rdb-foreign-values.ts';
 import { RDB_TYPE } from '../../storage/keyspace/rdb-types.ts';
 import { moduleId } from '../../storage/keyspace/rdb-unknown.ts';
 import { mixInto } from '../../storage/keyspace/value-digest.ts';
@@ -24,18 +25,9 @@ const ELEMENTS_PER_PAGE = 16;
 export const BLOOM_TYPE: DataType = {
   id: TYPE_BLOOM,
   name: 'MBbloom--',
-  rdbTypes: [],
-  moduleId: MODULE_ID,
   open: (arena) => new Filters(arena),
   writer: filterWriter,
-  read(_rdbType, from, sink) {
-    for (const _ of readFilter(from, sink));
-  },
-  readInSteps: (_rdbType, from, sink) => readFilter(from, sink),
-  skip(_rdbType, from) {
-    from.bigLength();
-    skipModuleParts(from);
-  },
+  ...moduleReaders(MODULE_ID, readFilter),
   copy: () => 'whole',
   digest: (digest, ks, h) => digestFilter(digest, ks, ks.structure(h)),
   defragment: (ks, root, _encoding, mover) => filtersOf(ks).defragment(root, mover),
@@ -48,15 +40,11 @@ function filterWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
     view.open(block);
     return view.i32[(view.byte >> 2) + index];
   };
-  const writeNumber = (n: number): void => {
-    out.length(MODULE_PART.unsigned);
-    out.length(n);
-  };
   return {
     rdbType: () => RDB_TYPE.moduleValue,
     begin(root) {
       out.bigLength(MODULE_ID);
-      for (const index of SAVED_WORDS) writeNumber(word(root, index) >>> 0);
+      for (const index of SAVED_WORDS) writeNumberPart(out, word(root, index) >>> 0);
       [directory, bytes, page] = [word(root, ROOT.directory), word(root, ROOT.bytes), 0];
       return true;
     },
@@ -65,7 +53,7 @@ function filterWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
         if (budget <= 0) return true;
         const block = word(directory, page);
         if (block === 0) continue;
-        writeNumber(page);
+        writeNumberPart(out, page);
         out.length(MODULE_PART.string);
         view.open(block);
         out.string(view.buf, view.byte, view.byte + pageLength(bytes, page));
@@ -83,7 +71,6 @@ function check(isValid: boolean, what: string): void {
 
 /** Yields after each page. */
 function* readFilter(from: RdbReader, sink: ValueSink): Generator<void, void> {
-  from.bigLength();
   const [capacity, expansion, hashes, items] = SAVED_WORDS.map(() => {
     check(from.length() === MODULE_PART.unsigned, 'no sizes');
     return from.length();

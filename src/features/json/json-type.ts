@@ -1,7 +1,8 @@
 /** Documents as a DataType. In files and payloads they have the form of Redis Stack: a module's value with one string, the text. */
 import { type BlockView, LiveView } from '../../../native-free-shm/block-view.ts';
 import type { DataType, StructureWriter, ValueSink } from '../../storage/keyspace/data-type.ts';
-import { MODULE_PART, skipModuleParts } from '../../storage/keyspace/rdb-foreign-values.ts';
+import { moduleReaders } from '../../storage/keyspace/module-values.ts';
+import { MODULE_PART } from '../../storage/keyspace/rdb-foreign-values.ts';
 import { RDB_TYPE } from '../../storage/keyspace/rdb-types.ts';
 import { moduleId } from '../../storage/keyspace/rdb-unknown.ts';
 import { mixInto } from '../../storage/keyspace/value-digest.ts';
@@ -11,7 +12,7 @@ import { JsonError } from './json-error.ts';
 import { TEXT, TEXT_HEADER_BYTES } from './store/blocks.ts';
 import { checkDocumentBytes } from './store/change-plan.ts';
 import { Documents, documentsOf, ENCODING, TYPE_JSON } from './store/documents.ts';
-import { atOnce, Packer } from './store/packing.ts';
+import { Packer } from './store/packing.ts';
 import { TextWalk } from './store/text-walk.ts';
 import { checkTextInSteps } from './text/check-text.ts';
 import { bytesOf, type Text } from './text/compact-text.ts';
@@ -25,16 +26,9 @@ const ELEMENTS_PER_PIECE = 8;
 export const JSON_TYPE: DataType = {
   id: TYPE_JSON,
   name: NAME,
-  rdbTypes: [],
-  moduleId: MODULE_ID,
   open: (arena, hasher) => new Documents(arena, hasher),
   writer: documentWriter,
-  read: (_rdbType, from, sink) => atOnce(readDocument(from, sink)),
-  readInSteps: (_rdbType, from, sink) => readDocument(from, sink),
-  skip(_rdbType, from) {
-    from.bigLength();
-    skipModuleParts(from);
-  },
+  ...moduleReaders(MODULE_ID, readDocument),
   copy: () => 'whole',
   digest(digest, ks, h) {
     const text = new TextBuffer(documentsOf(ks).documentBytes(ks.structure(h)));
@@ -74,7 +68,6 @@ function documentWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
 }
 
 function* readDocument(from: RdbReader, sink: ValueSink): Generator<void, void> {
-  from.bigLength();
   if (from.length() !== MODULE_PART.string) throw new DamagedRdbError('a JSON document has no text');
   let text: Text;
   try {

@@ -8,7 +8,8 @@
 import type { BlockView } from '../../../native-free-shm/block-view.ts';
 import { TreeWalk } from '../../../native-free-shm/tree-walk.ts';
 import type { DataType, StructureWriter, ValueSink } from '../../storage/keyspace/data-type.ts';
-import { MODULE_PART, skipModuleParts } from '../../storage/keyspace/rdb-foreign-values.ts';
+import { moduleReaders, writeNumberPart } from '../../storage/keyspace/module-values.ts';
+import { MODULE_PART } from '../../storage/keyspace/rdb-foreign-values.ts';
 import { RDB_TYPE } from '../../storage/keyspace/rdb-types.ts';
 import { moduleId } from '../../storage/keyspace/rdb-unknown.ts';
 import { mixInto } from '../../storage/keyspace/value-digest.ts';
@@ -37,18 +38,9 @@ const MAX_LENGTH = 1e45;
 export const VECTOR_SET_TYPE: DataType = {
   id: TYPE_VECTOR_SET,
   name: 'vectorset',
-  rdbTypes: [],
-  moduleId: MODULE_ID,
   open: (arena) => new VectorSets(arena),
   writer: setWriter,
-  read(_rdbType, from, sink) {
-    for (const _ of readSet(from, sink));
-  },
-  readInSteps: (_rdbType, from, sink) => readSet(from, sink),
-  skip(_rdbType, from) {
-    from.bigLength();
-    skipModuleParts(from);
-  },
+  ...moduleReaders(MODULE_ID, readSet),
   copy: () => 'whole',
   digest: (digest, ks, h) => digestSet(digest, vectorSetsOf(ks), ks.structure(h)),
   defragment: (ks, root, _encoding, mover) => vectorSetsOf(ks).defragment(root, mover),
@@ -62,10 +54,6 @@ function setWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
     view.open(block);
     return view.i32[(view.byte >> 2) + index];
   };
-  const writeNumber = (n: number): void => {
-    out.length(MODULE_PART.unsigned);
-    out.length(n);
-  };
   /** Writes bytes of the open block. Vectors do not compress, so nothing is tried. */
   const writeBytes = (offset: number, bytes: number): number => {
     out.length(MODULE_PART.string);
@@ -77,7 +65,7 @@ function setWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
     rdbType: () => RDB_TYPE.moduleValue,
     begin(root) {
       out.bigLength(MODULE_ID);
-      for (const index of SAVED_WORDS) writeNumber(word(root, index));
+      for (const index of SAVED_WORDS) writeNumberPart(out, word(root, index));
       vectorBytes = word(root, ROOT.storedBytes);
       names.start(word(root, ROOT.names));
       return true;
@@ -92,7 +80,7 @@ function setWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
         const attributes = word(element, ELEMENT.attributes);
         let bytes = writeBytes(ELEMENT_HEADER_BYTES + vectorBytes, word(element, ELEMENT.nameBytes));
         bytes += writeBytes(ELEMENT_HEADER_BYTES, vectorBytes);
-        if (attributes === 0) writeNumber(0);
+        if (attributes === 0) writeNumberPart(out, 0);
         else bytes += writeBytes(ATTRIBUTES_HEADER_BYTES, word(attributes, 0));
         budget -= Math.ceil(bytes / BYTES_PER_ELEMENT);
       }
@@ -126,7 +114,6 @@ function readBytes(from: RdbReader, part: number): Buffer {
 
 /** Yields after each element. */
 function* readSet(from: RdbReader, sink: ValueSink): Generator<void, void> {
-  from.bigLength();
   const shape = readShape(from);
   const sets = vectorSetsOf(sink.ks);
   sink.reserve(sets.growthBytes(0, shape, 0));
