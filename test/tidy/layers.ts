@@ -1,6 +1,15 @@
 /** The layers of the source, and the check that imports only run downwards. ARCHITECTURE.md explains the layers. */
+import { readFileSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
 import { codeOf, type Source } from './house-rules.ts';
+
+/** Returns the directories of the features, in the order in which src/features/list.ts declares them. */
+function featureDirectories(): string[] {
+  const list = readFileSync(new URL('../../src/features/list.ts', import.meta.url), 'utf8');
+  const names = /declareFeatures\(\[(.*?)\]\)/s.exec(list)![1].match(/\w+/g)!;
+  const directoryOf = (name: string): string => new RegExp(`\\b${name}\\b[^;]*? from '\\./([\\w-]+)/`).exec(list)![1];
+  return [...new Set(names.map((name) => `src/features/${directoryOf(name)}`))];
+}
 
 /** A file may import from its own layer and from those before it. Every source file belongs to the longest path that matches. */
 export const LAYERS = [
@@ -30,16 +39,7 @@ export const LAYERS = [
   'src/server/worker',
   'src/server/main',
   'src/features/vectors',
-  'src/features/migrate',
-  'src/features/replication',
-  'src/features/raft',
-  'src/features/cluster',
-  'src/features/json',
-  'src/features/bloom',
-  'src/features/search',
-  'src/features/vector-sets',
-  'src/features/http',
-  'src/features/warm-up',
+  ...featureDirectories(),
   'src/features/type-list.ts',
   'src/features/list.ts',
   'src/embedded',

@@ -49,11 +49,9 @@ export function withFeatureCommands(
   specs: readonly CommandSpec[],
   features: readonly FeatureDeclarations[],
 ): CommandSpec[] {
-  const all = new Map(
-    [...specs, ...features.flatMap(({ commands = [] }) => commands)].map((spec) => [spec.name, spec]),
-  );
-  if (all.size < features.reduce((count, { commands = [] }) => count + commands.length, specs.length))
-    throw new Error('two commands have the same name');
+  const declared = [...specs, ...features.flatMap(commandsOf)];
+  const all = new Map(declared.map((spec) => [spec.name, spec]));
+  if (all.size < declared.length) throw new Error('two commands have the same name');
   for (const feature of features) {
     for (const [name, added] of Object.entries(feature.subcommands ?? {})) {
       const container = all.get(name);
@@ -72,6 +70,16 @@ export function withFeatureCommands(
     }
   }
   return [...all.values()];
+}
+
+/** Returns the commands of a feature with the name of its module. Subcommands that touch no data, such as HELP, name none. */
+function commandsOf({ commands = [], module }: FeatureDeclarations): readonly CommandSpec[] {
+  if (module === undefined) return commands;
+  const named = (spec: CommandSpec): CommandSpec => ({ ...spec, module: module.name });
+  return commands.map((spec) => {
+    const subcommands = spec.subcommands?.map((one) => (one.run === undefined ? one : named(one)));
+    return named(subcommands === undefined ? spec : { ...spec, subcommands });
+  });
 }
 
 /** Returns the sections of INFO for a server with these settings, in their order. */

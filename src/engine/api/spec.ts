@@ -72,6 +72,10 @@ export interface KeySpec {
   notes?: string;
 }
 
+/** Each feature with a group of its own adds the name as a member, by declaration merging. */
+// biome-ignore lint/suspicious/noEmptyInterface: features add the members
+export interface FeatureCommandGroups {}
+
 export type CommandGroup =
   | 'string'
   | 'bitmap'
@@ -85,14 +89,11 @@ export type CommandGroup =
   | 'stream'
   | 'hyperloglog'
   | 'geo'
-  | 'json'
-  | 'bf'
-  | 'search'
-  | 'vector-set'
   | 'pubsub'
   | 'scripting'
   | 'transactions'
-  | 'cluster';
+  | 'cluster'
+  | keyof FeatureCommandGroups;
 
 /**
  * Runs under the latches of the shards of all its keys. Checks everything before its first change (rule "half a change ends the process").
@@ -140,7 +141,7 @@ export interface CommandSpec {
   acl: string[];
   since: string;
   group: CommandGroup;
-  /** The name of the module that has this command in Redis (FeatureDeclarations.module). */
+  /** The name of the module that has this command in Redis. It is filled in from FeatureDeclarations.module. */
   module?: string;
   /** A summary in our own words, not copied from Redis. */
   summary: string;

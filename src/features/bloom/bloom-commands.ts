@@ -16,7 +16,11 @@ import {
 } from '../../engine/api/spec-parts.ts';
 import { bfAdd, bfCard, bfExists, bfInfo, bfInsert, bfMadd, bfMexists, bfReserve } from './filter-handlers.ts';
 
-export const BLOOM_MODULE = { name: 'bf', version: 20600 };
+declare module '../../engine/api/spec.ts' {
+  interface FeatureCommandGroups {
+    bf: true;
+  }
+}
 
 const family = commandFamily('bf', 'bloom');
 const KEY = keyArgument();
@@ -35,7 +39,7 @@ function read(
   args: CommandDocArgument[],
   details: Details,
 ): CommandSpec {
-  const shared = { run, arguments: [KEY, ...args], module: BLOOM_MODULE.name };
+  const shared = { run, arguments: [KEY, ...args] };
   return family(name, '1.0.0', arity, ['readonly', 'module', 'fast'], [oneKey(1, 'RO', 'access')], {
     ...shared,
     ...details,

@@ -1,11 +1,11 @@
 /** The feature Bloom filters, with the BF commands of RedisBloom. */
 import type { Feature } from '../../server/main/feature.ts';
-import { BLOOM_COMMANDS, BLOOM_MODULE } from './bloom-commands.ts';
+import { BLOOM_COMMANDS } from './bloom-commands.ts';
 import { BLOOM_TYPE } from './bloom-type.ts';
 
 export const BLOOM_FILTERS: Feature = {
   isOn: () => true,
-  module: BLOOM_MODULE,
+  module: { name: 'bf', version: 20600 },
   types: [BLOOM_TYPE],
   aclCategories: ['bloom'],
   commands: BLOOM_COMMANDS,

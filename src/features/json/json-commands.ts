@@ -44,7 +44,11 @@ import { jsonMerge } from './commands/merge-patch.ts';
 import { jsonSet, LongValue } from './commands/set-documents.ts';
 import { jsonMset } from './commands/set-many.ts';
 
-export const JSON_MODULE = { name: 'ReJSON', version: 20800 };
+declare module '../../engine/api/spec.ts' {
+  interface FeatureCommandGroups {
+    json: true;
+  }
+}
 
 const family = commandFamily('json', 'json');
 const KEY = keyArgument();
@@ -83,7 +87,7 @@ function commandsWith(flags: FlagName[], key: KeySpec) {
     details: Partial<CommandSpec> = {},
   ): CommandSpec =>
     family(name, '1.0.0', arity, [...flags, 'module'], [key], {
-      ...{ summary, arguments: args, run: replyingErrors(run), module: JSON_MODULE.name },
+      ...{ summary, arguments: args, run: replyingErrors(run) },
       complexity: 'O(N) for the N bytes of the values that the path visits',
       result: RESULTS[name],
       ...details,
@@ -127,7 +131,7 @@ const READS = [
     }),
     helpCommand('JSON.DEBUG', '1.0.0', 'json', ['json'], ['MEMORY <key> [<path>]', '    The bytes that values take.']),
   ]),
-].map((spec) => ({ ...spec, module: JSON_MODULE.name }));
+];
 
 const CONDITION = optional(oneOf('condition', token('NX'), token('XX')));
 const TRIPLES = several(block('triplet', KEY, PATH, VALUE));

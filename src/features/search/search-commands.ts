@@ -48,7 +48,11 @@ import {
   SEARCH_RESULT,
 } from './search-syntax.ts';
 
-export const SEARCH_MODULE = { name: 'search', version: 21000, needsAllKeys: true };
+declare module '../../engine/api/spec.ts' {
+  interface FeatureCommandGroups {
+    search: true;
+  }
+}
 
 const family = commandFamily('search', 'search');
 const ALIAS = text('alias');
@@ -64,7 +68,7 @@ function definer(
   details: Partial<CommandSpec> = {},
 ): CommandSpec {
   return family(name, '1.0.0', arity, ['write', ...flags, 'module'], [], {
-    ...{ summary, arguments: args, run, reach: 'all', isWrapped: true, module: SEARCH_MODULE.name },
+    ...{ summary, arguments: args, run, reach: 'all', isWrapped: true },
     runsOnClientThread: true,
     ...{ complexity: 'O(1); the keys are read in steps', result: "'OK'", ...details },
   });
@@ -80,7 +84,7 @@ function query(
   unknown = (index: string): string => `${index}: no such index`,
 ): CommandSpec {
   return family(name, '1.0.0', arity, ['readonly', 'module'], [], {
-    ...{ summary, arguments: args, result, reach: 'all', module: SEARCH_MODULE.name, ...IN_STEPS },
+    ...{ summary, arguments: args, result, reach: 'all', ...IN_STEPS },
     complexity: 'O(N) for N documents, in steps',
     ...queryHandlers(pick, unknown),
   });
@@ -98,7 +102,7 @@ function cursorCommand(
   return family(name, '1.1.0', arity, ['readonly', 'noscript', 'module'], [], {
     ...{ summary, arguments: [INDEX, integer('cursor-id'), ...more], complexity: 'O(N) for N rows' },
     ...{ reach: 'chosen', shardChoice: () => CURSOR_SHARD, runsOnClientThread: true },
-    ...{ run: replyingErrors(run), result, module: SEARCH_MODULE.name },
+    ...{ run: replyingErrors(run), result },
   });
 }
 
@@ -122,10 +126,6 @@ function configGet(_session: Session, args: Args, reply: ReplyWriter): void {
     reply.bulkText(name);
     reply.bulkText(String(value));
   }
-}
-
-function subcommandsOf(name: string, since: string, summary: string, subcommands: CommandSpec[]): CommandSpec {
-  return { ...container('search', name, since, summary, subcommands), module: SEARCH_MODULE.name };
 }
 
 export const SEARCH_COMMANDS: readonly CommandSpec[] = [
@@ -152,7 +152,7 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
   definer('ft.aliasdel', 2, [], ftAliasdel, 'Deletes an alias.', [ALIAS]),
   family('ft._list', '2.0.0', 1, ['readonly', 'module'], [], {
     ...{ summary: 'Returns the names of all indexes.', complexity: 'O(N) for N indexes', result: 'S[]' },
-    ...{ reach: 'all', run: ftList, module: SEARCH_MODULE.name },
+    ...{ reach: 'all', run: ftList },
   }),
   query(
     'ft.search',
@@ -179,7 +179,7 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
     AGGREGATE_ARGUMENTS,
     AGGREGATE_RESULT,
   ),
-  subcommandsOf('ft.cursor', '1.1.0', 'The cursors of FT.AGGREGATE.', [
+  container('search', 'ft.cursor', '1.1.0', 'The cursors of FT.AGGREGATE.', [
     cursorCommand('read', -4, cursorRead, 'Returns the next rows of a cursor.', [COUNT_OPTION], CURSOR_RESULT),
     cursorCommand('del', 4, cursorDel, 'Deletes a cursor.', [], "'OK'"),
     helpCommand(
@@ -198,7 +198,7 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
     ),
   ]),
   query('ft.tagvals', 3, (code) => code.ftTagvals, 'Returns all tags of a field.', [INDEX, text('field')], 'S[]'),
-  subcommandsOf('ft.config', '1.0.0', 'The fixed options of search.', [
+  container('search', 'ft.config', '1.0.0', 'The fixed options of search.', [
     family('get', '1.0.0', 3, ['module'], [], {
       ...{ summary: 'Returns options of search.', complexity: 'O(1)', arguments: [text('option')], session: configGet },
     }),

@@ -1,6 +1,6 @@
 /** The feature search: indexes of hashes and JSON documents, with the commands of RediSearch. */
 import type { Feature } from '../../server/main/feature.ts';
-import { SEARCH_COMMANDS, SEARCH_MODULE } from './search-commands.ts';
+import { SEARCH_COMMANDS } from './search-commands.ts';
 import { searchPart } from './search-upkeep.ts';
 
 declare module '../../engine/stats/info-source.ts' {
@@ -11,7 +11,7 @@ declare module '../../engine/stats/info-source.ts' {
 
 export const SEARCH: Feature = {
   isOn: () => true,
-  module: SEARCH_MODULE,
+  module: { name: 'search', version: 21000, needsAllKeys: true },
   aclCategories: ['search'],
   commands: SEARCH_COMMANDS,
   missingCommands: [

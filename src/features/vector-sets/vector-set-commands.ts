@@ -22,7 +22,11 @@ import { vcard, vdim, vemb, vgetattr, vinfo, vismember, vrandmember, vrange } fr
 import { vlinks, vlinksSteps, vsim, vsimSteps } from './search-elements.ts';
 import { replyingErrors } from './set-access.ts';
 
-export const VECTOR_SET_MODULE = { name: 'vectorset', version: 1 };
+declare module '../../engine/api/spec.ts' {
+  interface FeatureCommandGroups {
+    'vector-set': true;
+  }
+}
 
 const family = commandFamily('vector-set');
 const ELEMENT = text('element');
@@ -49,7 +53,6 @@ function command(
   return family(name, '8.0.0', arity, [...flags, 'module'], [key], {
     run: replyingErrors(run),
     arguments: [keyArgument(), ...args],
-    module: VECTOR_SET_MODULE.name,
     // No other server can load a set from Skein's snapshot, so none gets its changes.
     ...(isWrite ? { isWrapped: true } : {}),
     ...details,
