@@ -103,20 +103,40 @@ test(`${TERMINATIONS} terminations in the middle of calls`, async () => {
   expect(restarted.mget('total', 'total again')).toEqual([total, total]);
 });
 
+/** The word by which a thread in `stopInRead` and the test take turns, and its values. Word 1 is for the statements `inRead`. */
+const STAGE = 0;
+const [ATTACHED, MAY_READ, STOPPED] = [1, 2, 3];
+
 /** Runs the statements `inRead` while this thread's flag is raised: the handler of KEYS calls `Array.prototype.push`. */
 function stopInRead(db: Db, words: Int32Array, inRead: string): void {
+  const [attached, stopped] = [1, 3];
   const stop = new Function('words', inRead);
   db.keys('*');
+  Atomics.store(words, 0, attached);
+  Atomics.wait(words, 0, attached);
   const { push } = Array.prototype;
   Array.prototype.push = function (...items: unknown[]): number {
     if (typeof items[0] === 'number') {
       Array.prototype.push = push;
-      Atomics.store(words, 0, 1);
+      Atomics.store(words, 0, stopped);
+      Atomics.notify(words, 0);
       stop(words);
     }
     return push.apply(this, items);
   };
   db.keys('*');
+}
+
+/**
+ * Lets a thread in `stopInRead` read, and returns when it has stopped. The event loop must not run from then until the test lets the
+ * thread end: a timer of the server would wait for the flag, and keep the test from ever getting there.
+ */
+async function untilStoppedInRead(words: Int32Array): Promise<void> {
+  await waitUntil('the thread has attached', () => words[STAGE] === ATTACHED);
+  Atomics.store(words, STAGE, MAY_READ);
+  Atomics.notify(words, STAGE);
+  Atomics.wait(words, STAGE, MAY_READ, 60_000);
+  expect(words[STAGE]).toBe(STOPPED);
 }
 
 const AWAIT_SIGNAL = 'Atomics.wait(words, 1, 0);';
@@ -134,7 +154,7 @@ test.each([
     resourceLimits: { maxOldGenerationSizeMb: 48, maxYoungGenerationSizeMb: 3 },
   });
   void thread.run(stopInRead, words, inRead);
-  await waitUntil('the thread reads', () => words[0] === 1);
+  await untilStoppedInRead(words);
   if (how === 'terminate()') void thread.worker.terminate();
   Atomics.store(words, 1, 1);
   Atomics.notify(words, 1);
@@ -156,7 +176,7 @@ test('a nested thread that dies in a read with its parent stops no write', async
     THREAD_FILE,
     { source: String(stopInRead), args: [words, 'for (;;);'] },
   );
-  await waitUntil('the thread reads', () => words[0] === 1);
+  await untilStoppedInRead(words);
   void parent.worker.terminate();
   expect(server.db.set('key', 'new')).toBe('OK');
   await waitUntil('the slots are free', () => server.attachedThreads.count === 0);
@@ -172,7 +192,7 @@ test('a slow reader is waited for, and sees nothing of the write that waits', as
     words,
     'Atomics.wait(words, 1, 0, 700); words[1] = 1;',
   );
-  await waitUntil('the thread reads', () => words[0] === 1);
+  await untilStoppedInRead(words);
   server.db.flushall();
   expect(words[1]).toBe(1);
   await reading;
