@@ -1,0 +1,38 @@
+/**
+ * A reporter of vitest for `.ci/run`. The timeout of a test cannot fire while the test blocks its thread, so the run would go on until it is
+ * killed, and leave no report. This appends the name of such a file to the file that FAILURES_FILE names, and ends the run.
+ */
+import { appendFileSync } from 'node:fs';
+import type { Reporter, TestCase, TestModule } from 'vitest/node';
+
+/** This is longer than a test and its hooks can take together before their timeouts fire. */
+const SILENCE_MS = 12 * 60_000;
+
+export default class StuckFiles implements Reporter {
+  private readonly timers = new Map<string, NodeJS.Timeout>();
+
+  onTestModuleQueued(file: TestModule): void {
+    this.expectNews(file, 'its start');
+  }
+
+  onTestCaseReady(test: TestCase): void {
+    this.expectNews(test.module, `the start of "${test.fullName}"`);
+  }
+
+  onTestCaseResult(test: TestCase): void {
+    this.expectNews(test.module, `the end of "${test.fullName}"`);
+  }
+
+  onTestModuleEnd(file: TestModule): void {
+    clearTimeout(this.timers.get(file.id));
+  }
+
+  private expectNews(file: TestModule, lastNews: string): void {
+    const giveUp = (): void => {
+      appendFileSync(process.env['FAILURES_FILE']!, `stuck: ${file.relativeModuleId}, after ${lastNews}\n`);
+      process.exit(1);
+    };
+    clearTimeout(this.timers.get(file.id));
+    this.timers.set(file.id, setTimeout(giveUp, SILENCE_MS).unref());
+  }
+}
