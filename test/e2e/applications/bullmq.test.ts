@@ -306,7 +306,7 @@ describe('failure', () => {
       async (job) => {
         done.add(job.data.n);
       },
-      { connection: reconnecting, concurrency: 2, autorun: false, stalledInterval: 200, lockDuration: 500 },
+      { connection: reconnecting, concurrency: 2, autorun: false },
     );
     made.on('error', () => {}); // the connection breaks
     closers.push(() => made.close());
