@@ -66,15 +66,20 @@ export async function bundleForPrograms(): Promise<BuiltFile[]> {
     ...library.map(({ fileName, code, isEntry }) => ({ name: fileName, text: isEntry ? prelude + code : code })),
     ...library.filter(({ isEntry }) => !isEntry).map((chunk) => sourceMapOf(chunk, '')),
     ...library.filter(({ isEntry }) => isEntry).flatMap(outerFiles),
-    ...subpaths.map((name) => ({ name: `${name}.d.ts`, text: readFileSync(join(EXPORTS, `${name}.d.ts`), 'utf8') })),
+    ...subpaths.flatMap((name) => typeFiles(name, readFileSync(join(EXPORTS, `${name}.d.ts`), 'utf8'))),
     ...[re2, codeCache].map(({ fileName, code }) => ({ name: fileName, text: code })),
     { name: 'thread-code.cjs', text: `module.exports = ${JSON.stringify(threadCode)};\n` },
     ...threads.map((chunk) => sourceMapOf(chunk, 'threads/')),
   ];
   return [
     ...files.map(({ name, text }) => ({ name: `library/${name}`, text: ascii(text) })),
-    { name: 'skein.d.ts', text: packageTypes() },
+    ...typeFiles('skein', packageTypes()),
   ];
+}
+
+/** TypeScript takes a .d.ts of this package for an ES module, which a CommonJS project with `module: node16` may not import. */
+function typeFiles(name: string, text: string): BuiltFile[] {
+  return ['ts', 'cts'].map((ending) => ({ name: `${name}.d.${ending}`, text }));
 }
 
 async function chunksOf(input: Record<string, string>, plugin: Plugin, isForProgram = false): Promise<OutputChunk[]> {

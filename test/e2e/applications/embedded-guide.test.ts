@@ -138,18 +138,26 @@ test('the types of the package are complete', () => {
      new Cluster([7000], { scaleReads: 'slave' });
      console.log(port, value, new MemoryServer());`,
   );
+  writeFileSync(
+    join(home, 'typed.cts'),
+    `import { createServer } from 'skein-server';
+     import RedisMock from 'skein-server/ioredis-mock';
+     import { KeyvSkein } from 'skein-server/keyv';
+     createServer().then(({ db }) => [new KeyvSkein(db), new RedisMock().get('k')]);`,
+  );
   const options = [
     '--noEmit',
     '--strict',
     '--target',
     'es2022',
     '--module',
-    'nodenext',
+    // Unlike nodenext, it does not let CommonJS import an ES module.
+    'node16',
     '--types',
     'node',
     '--ignoreConfig',
   ];
-  const { status, stdout } = run(join(modules, 'typescript/bin/tsc'), ...options, 'typed.mts');
+  const { status, stdout } = run(join(modules, 'typescript/bin/tsc'), ...options, 'typed.mts', 'typed.cts');
   expect(stdout).toBe('');
   expect(status).toBe(0);
 });
