@@ -35,17 +35,21 @@ export interface DirectCommand {
   readonly args: Args;
 }
 
-/** Runs one command. Returns false, with nothing done, if a latch is busy or writes are paused. Throws an error reply as an Error. */
+/** Runs one command. Returns false, with nothing done, if a latch is busy, writes are paused or its code loads. Throws an error reply. */
 function run({ access, executor, reply }: WorkerThread, { db, args }: DirectCommand): boolean {
+  // The rights of the client that was served last must not apply.
+  executor.ctx.session = null;
   args.located = 0;
-  executor.router.route(executor.commands.lookupOwn(args)!, args, db);
+  const command = executor.commands.lookupOwn(args)!;
+  if (command.spec.code !== undefined && !executor.code.has(command.spec.code)) return false;
+  executor.router.route(command, args, db);
   executor.gateBits = access.stateBits() & PROCESS_BITS;
   // The master would not know of the change, so the data would differ from then on.
   if ((executor.gateBits & STATE.readOnly) !== 0)
     throw Object.assign(new Error('The server is a read-only replica'), { code: 'READONLY' });
   if ((executor.gateBits & WAIT_BITS) !== 0) return false;
   const start = reply.mark();
-  const outcome = executor.execute(executor.commands.lookupOwn(args)!, args, reply, db, true);
+  const outcome = executor.execute(command, args, reply, db, true);
   const error = reply.buf[start] === MINUS ? reply.buf.toString('latin1', start + 1, reply.pos).trimEnd() : '';
   reply.rewind(start);
   executor.batch.clear();

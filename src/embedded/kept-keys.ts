@@ -1,5 +1,5 @@
 /**
- * Keeps all keys of a server, and puts them back.
+ * Keeps all keys and definitions (such as those of search indexes) of a server, and puts them back.
  *
  *   bytes    RESTORE | key | lifetime | value | key | lifetime | value | …       value: as DUMP returns it
  *   layout   for each key its database, and the offsets at which its three parts begin; one more offset for the end
@@ -8,6 +8,7 @@
 import { Args } from '../resp/args.ts';
 import { underAllLatchesSoon } from '../server/threads/all-latches.ts';
 import type { WorkerThread } from '../server/worker/worker-thread.ts';
+import type { Definition } from '../storage/keyspace/definitions.ts';
 import { EXACT_DIALECT } from '../storage/keyspace/dialects.ts';
 import { NO_EXPIRY } from '../storage/keyspace/entry.ts';
 import { payloadOf } from '../storage/keyspace/rdb-payload.ts';
@@ -18,15 +19,18 @@ const RESTORE = Buffer.from('RESTORE');
 const WORDS_PER_KEY = 4;
 
 /** The data of KeptKeys without its class, which can be sent to another thread. */
-export type KeptBytes = Pick<KeptKeys, 'bytes' | 'layout'>;
+export type KeptBytes = Pick<KeptKeys, 'bytes' | 'layout' | 'records'>;
 
 export class KeptKeys implements ServerSnapshot {
   readonly bytes: Buffer;
   readonly layout: Float64Array;
+  /** The commands that create the definitions. Their words are latin1. */
+  readonly records: Definition['records'];
 
-  constructor({ bytes, layout }: { bytes: Uint8Array; layout: Float64Array }) {
+  constructor({ bytes, layout, records }: Omit<KeptBytes, 'bytes'> & { bytes: Uint8Array }) {
     this.bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
     this.layout = layout;
+    this.records = records;
   }
 
   get keys(): number {
@@ -53,16 +57,20 @@ export class KeptKeys implements ServerSnapshot {
   }
 }
 
-export async function keepKeys({ access, host }: WorkerThread): Promise<KeptKeys> {
+export async function keepKeys({ access, executor, host }: WorkerThread): Promise<KeptKeys> {
   const parts: Buffer[] = [RESTORE];
   const layout: number[] = [];
   let length = RESTORE.length;
+  let records: Definition['records'] = [];
   const add = (part: Buffer): void => {
     layout.push(length);
     parts.push(part);
     length += part.length;
   };
   await underAllLatchesSoon(access, () => {
+    const { store } = executor.ctx.scripting!;
+    store.sync();
+    records = [...store.definitions.values()].flatMap((definition) => definition.records);
     const nowMs = host.clock.wallMs();
     for (const space of access.spaces)
       for (let db = 0; db < space.databases; db++)
@@ -79,7 +87,7 @@ export async function keepKeys({ access, host }: WorkerThread): Promise<KeptKeys
         });
   });
   layout.push(length);
-  return new KeptKeys({ bytes: Buffer.concat(parts), layout: Float64Array.from(layout) });
+  return new KeptKeys({ bytes: Buffer.concat(parts), layout: Float64Array.from(layout), records });
 }
 
 export function putKeys(running: () => WorkerThread, kept: KeptKeys): Promise<void> {
@@ -88,5 +96,10 @@ export function putKeys(running: () => WorkerThread, kept: KeptKeys): Promise<vo
 
 function* withFlush(kept: KeptKeys): Generator<DirectCommand> {
   yield directCommand(0, ['FLUSHALL']);
+  for (const words of kept.records)
+    yield directCommand(
+      0,
+      words.map((word) => Buffer.from(word, 'latin1')),
+    );
   yield* kept.commands();
 }

@@ -82,8 +82,8 @@ export async function serveProgram(port: MessagePort, { options, wantsLog, clock
 
 async function carryOut(server: EmbeddedServer, call: Call): Promise<KeptBytes | null> {
   if (call.kind === 'snapshot') {
-    const { bytes, layout } = (await server.snapshot()) as KeptKeys;
-    return { bytes, layout };
+    const { bytes, layout, records } = (await server.snapshot()) as KeptKeys;
+    return { bytes, layout, records };
   }
   if (call.kind === 'flush') await server.flush();
   else if (call.kind === 'restore') await server.restore(new KeptKeys(call.kept));

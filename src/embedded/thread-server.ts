@@ -172,8 +172,8 @@ class ThreadServer implements SkeinServer {
 
   async restore(snapshot: ServerSnapshot): Promise<void> {
     if (!(snapshot instanceof KeptKeys)) throw skeinError('SKEIN_INVALID_ARGUMENT', 'This is no snapshot of a server');
-    const { bytes, layout } = snapshot;
-    await this.call({ kind: 'restore', kept: { bytes, layout } });
+    const { bytes, layout, records } = snapshot;
+    await this.call({ kind: 'restore', kept: { bytes, layout, records } });
   }
 
   async close(): Promise<void> {
