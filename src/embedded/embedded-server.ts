@@ -36,7 +36,7 @@ import { type ReplicaPlan, replicaPlanOf } from './replica/replica-options.ts';
 import { followsFakeTimers, ProgramClock } from './server-clock.ts';
 import { settingsOf } from './server-options.ts';
 import type { SharedClock } from './shared-clock.ts';
-import { checkThreadsAllowed, startError, warnIfUnwatched } from './start-checks.ts';
+import { checkOptionTypes, checkThreadsAllowed, startError, warnIfUnwatched } from './start-checks.ts';
 import { startThread } from './thread-server.ts';
 
 // Servers come and go in this process, so their memory must be given back.
@@ -45,6 +45,7 @@ giveBackPages();
 /** Starts a server. Without options it listens on a free port, keeps everything in memory and logs nothing. */
 export async function createServer(options: ServerOptions = {}): Promise<SkeinServer> {
   try {
+    checkOptionTypes(options);
     checkThreadsAllowed(options);
     const server = await (options.ownThread === true ? startThread(options) : startInThisThread(options));
     saveCompiledCode();

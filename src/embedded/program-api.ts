@@ -42,16 +42,16 @@ export interface SkeinServer extends AsyncDisposable {
    * transfer list. Throws SKEIN_SERVER_CLOSED if the server has ended.
    */
   share(): SharedServer;
-  /** Deletes all keys of all databases. */
+  /** Deletes all keys of all databases and, as FLUSHALL does, all search indexes. */
   flush(): Promise<void>;
-  /** Keeps all keys as they are now, for `restore`. */
+  /** Keeps all keys and search indexes as they are now, for `restore`. */
   snapshot(): Promise<ServerSnapshot>;
   /**
-   * Replaces all keys by those of a snapshot, which may come from another server. Keys that expire live as long as they had to live at the
-   * time of the snapshot. Connections, settings and functions stay as they are.
+   * Replaces all keys and search indexes by those of a snapshot, which may come from another server. Keys that expire live as long as they
+   * had to live at the time of the snapshot. Connections, settings and functions stay as they are.
    */
   restore(snapshot: ServerSnapshot): Promise<void>;
-  /** Disconnects all clients and gives everything back. Writes files only if `appendonly` or `save` is set. */
+  /** Disconnects all clients and gives everything back. With a journal or save points, the data is on disk then. */
   close(): Promise<void>;
 }
 

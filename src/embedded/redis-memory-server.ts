@@ -36,7 +36,7 @@ export class RedisMemoryServer {
 
   private async run(): Promise<RedisInstance> {
     const { ip = '127.0.0.1', args = [] } = this.options.instance ?? {};
-    const startAt = (port: number) => createServer({ ...settingsOfArguments(args), bind: ip, port });
+    const startAt = (port: number) => createServer({ appendonly: false, ...settingsOfArguments(args), bind: ip, port });
     // As in that package, the port is only a wish. Test files that run at the same time often name the same one.
     this.server = await startAt(this.port).catch((error: Error) => {
       if (!error.message.includes(`Failed listening on port ${this.port} `)) throw error;

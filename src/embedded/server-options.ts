@@ -69,6 +69,7 @@ export function settingsOf(options: ServerSettings): LoadedSettings {
       'SKEIN_INVALID_OPTION',
       'An embedded server cannot be a node of a cluster: start it as a process, or use cluster-ports',
     );
+  if (keepsDataByDefault(locations, values)) values.set('appendonly', 1);
   if (values.get('appendonly') === 1 && !THREADS_SHARE_FILES) throw skeinError('SKEIN_UNSUPPORTED_RUNTIME', NO_JOURNAL);
   const keepsFiles = values.get('appendonly') === 1 || values.get('save') !== '';
   if (keepsFiles && !locations.has('dir'))
@@ -77,6 +78,14 @@ export function settingsOf(options: ServerSettings): LoadedSettings {
     implemented === true || !locations.has(name) || values.get(name) === defaultValue;
   const withoutEffect = SETTINGS.filter((setting) => !isImplemented(setting)).map(({ name }) => name);
   return { values, configFile: '', withoutEffect, mentioned: new Set(locations.keys()), locations };
+}
+
+/** A program that names a directory expects its data there after a restart. A replica gets its data from the master instead. */
+function keepsDataByDefault(
+  given: ReadonlyMap<SettingName, unknown>,
+  values: ReadonlyMap<SettingName, SettingValue>,
+): boolean {
+  return given.has('dir') && !given.has('appendonly') && !given.has('save') && values.get('replicaof') === '';
 }
 
 type Given = string | number | boolean | readonly string[];

@@ -236,7 +236,7 @@ export interface ServerSettings {
   'stream-idmp-maxsize'?: number;
   /** Maximum number of keys to track for client-side caching. 0 = no limit. Default: 1000000. */
   'tracking-table-max-keys'?: number;
-  /** Directory for data files. Created if it does not exist. Needed for `appendonly`, `save`, SAVE and BGSAVE. Default: none. */
+  /** Directory for data files. Created if it does not exist. It turns `appendonly` on, unless `appendonly`, `save` or `replicaof` is given. Default: none. */
   dir?: string;
   /** When to take a snapshot: after this many seconds, if there were at least this many changes. "" = never. Default: none. */
   save?: string | readonly string[];
@@ -248,7 +248,7 @@ export interface ServerSettings {
   rdbchecksum?: boolean | 'yes' | 'no';
   /** Refuse writes after a failed snapshot. Default: yes. */
   'stop-writes-on-bgsave-error'?: boolean | 'yes' | 'no';
-  /** Keep an append-only file (journal) of all writes. Default: no. */
+  /** Keep an append-only file (journal) of all writes. Needs `dir`, which alone turns it on. Default: no. */
   appendonly?: boolean | 'yes' | 'no';
   /** Prefix for the names of append-only files. Default: appendonly.aof. */
   appendfilename?: string;

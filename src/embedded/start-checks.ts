@@ -3,6 +3,21 @@ import { isError } from '../env/thrown.ts';
 import { type CodedError, skeinError } from './errors.ts';
 import type { ServerOptions, SkeinServer } from './program-api.ts';
 
+/** Throws for what a program without types can get wrong, and what would otherwise be ignored or become the text of a setting. */
+export function checkOptionTypes(options: ServerOptions): void {
+  const refuse = (message: string): never => {
+    throw skeinError('SKEIN_INVALID_OPTION', message);
+  };
+  if (typeof options !== 'object' || options === null)
+    refuse("The options must be an object, such as { dir: './data' }");
+  const { log, ownThread, replica: _, ...settings } = options;
+  if (log !== undefined && typeof log !== 'function') refuse('The option log must be a function, such as console.log');
+  if (ownThread !== undefined && typeof ownThread !== 'boolean') refuse('The option ownThread must be true or false');
+  for (const [name, value] of Object.entries(settings))
+    if (typeof value === 'object' && !Array.isArray(value))
+      refuse(`The option ${name} must be a string, a number or a boolean`);
+}
+
 /** Throws if the options need a thread that this process may not start. A save would otherwise fail only when the server closes. */
 export function checkThreadsAllowed({ ownThread, dir }: ServerOptions): void {
   if (process.permission?.has('worker') !== false || (ownThread !== true && dir === undefined)) return;

@@ -144,10 +144,11 @@ export class Request {
 
   private addOther(word: unknown): void {
     if (typeof word === 'number' || typeof word === 'bigint') return this.add(numberText(word));
-    if (!isUint8Array(word)) {
-      const found = word === null ? 'null' : typeof word;
-      throw skeinError('SKEIN_INVALID_ARGUMENT', `Expected a string, a number, a BigInt or bytes, but got ${found}`);
-    }
+    if (!isUint8Array(word))
+      throw skeinError(
+        'SKEIN_INVALID_ARGUMENT',
+        `Expected a string, a number, a BigInt or bytes, but got ${described(word)}`,
+      );
     const { length } = word;
     this.reserve(length + HEADER_BYTES);
     const start = this.header(DOLLAR, length);
@@ -210,4 +211,11 @@ export function takeRequest(): Request {
 /** Keeps a request for the next `takeRequest`. It does no harm to leave this out after an error. */
 export function releaseRequest(request: Request): void {
   if (request.isReusable) spare = request;
+}
+
+/** Names the type of something that is no word, with the remedy for the two that are tried most: vectors and documents. */
+function described(value: unknown): string {
+  if (value === null) return 'null';
+  if (ArrayBuffer.isView(value)) return 'another typed array. Pass Buffer.from(v.buffer, v.byteOffset, v.byteLength)';
+  return typeof value === 'object' ? 'object. For JSON, pass JSON.stringify(value)' : typeof value;
 }

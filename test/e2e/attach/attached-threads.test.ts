@@ -90,7 +90,7 @@ test.each(['disabled', 'swapdb'] as const)(
       onTestFinished(() => master.close());
       master.db.call(['MSET', ...keys.flatMap((key) => [key, `${i}`])]);
     }
-    const { server, thread } = await start({ dir, shards: 2, 'repl-diskless-load': load });
+    const { server, thread } = await start({ dir, appendonly: false, shards: 2, 'repl-diskless-load': load });
     const words = sharedWords(2);
     const sample = keys.filter((_, i) => i % 250 === 0);
     const reading = thread.run(

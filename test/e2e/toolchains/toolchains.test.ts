@@ -192,7 +192,7 @@ describeWith([DENO], 'Deno', () => {
   test('refuses a journal, at the start and later', async () => {
     const atStart = await deno('refusals.cjs', JSON.stringify({ dir: root, appendonly: true }));
     expect(atStart.output).toMatch(/^SKEIN_UNSUPPORTED_RUNTIME: appendonly does not work in Deno.*use save/);
-    const later = await deno('refusals.cjs', JSON.stringify({ dir: root }));
+    const later = await deno('refusals.cjs', JSON.stringify({ dir: root, appendonly: false }));
     expect(later.output).toMatch(/^ERR: .*appendonly does not work in Deno/);
   });
 

@@ -7,6 +7,7 @@ import { Redis } from 'ioredis';
 import { afterEach, describe, expect, test } from 'vitest';
 import { createServer } from '../../../src/embedded/embedded-server.ts';
 import type { ServerOptions, SkeinServer } from '../../../src/embedded/program-api.ts';
+import { settingsOf } from '../../../src/embedded/server-options.ts';
 
 const clients: Redis[] = [];
 const servers: SkeinServer[] = [];
@@ -72,6 +73,11 @@ describe('createServer', () => {
     [{ nonsense: 1 } as ServerOptions, 'There is no setting nonsense'],
     [{ maxmemory: 'much' }, 'Setting maxmemory: argument must be a memory value'],
     [{ appendonly: true }, 'need the setting dir'],
+    ['./data' as never, 'must be an object'],
+    [{ dir: new URL('file:///data') as never }, 'The option dir must be a string'],
+    [{ dir: null as never }, 'The option dir must be a string'],
+    [{ log: true as never }, 'must be a function'],
+    [{ ownThread: 'yes' as never }, 'must be true or false'],
   ])('rejects %o', async (options, message) => {
     await expect(createServer(options)).rejects.toThrow(message);
   });
@@ -90,9 +96,26 @@ describe('createServer', () => {
     expect(await connect(second.url).get('k')).toBe('v');
   });
 
-  test('keeps writes made after the journal was enabled, even if it closes immediately', async () => {
+  test('persists data in `dir` without another option', async () => {
     const dir = directory();
     const first = await start({ dir });
+    first.db.set('k', 'v');
+    await first.close();
+    expect((await start({ dir })).db.get('k')).toBe('v');
+  });
+
+  test.each<[ServerOptions, number]>([
+    [{ replicaof: 'no one' }, 1],
+    [{ appendonly: false }, 0],
+    [{ save: '' }, 0],
+    [{ replicaof: '127.0.0.1 1' }, 0],
+  ])('with `dir` and %o, appendonly is %i', (options, appendonly) => {
+    expect(settingsOf({ dir: directory(), ...options }).values.get('appendonly')).toBe(appendonly);
+  });
+
+  test('keeps writes made after the journal was enabled, even if it closes immediately', async () => {
+    const dir = directory();
+    const first = await start({ dir, appendonly: false });
     const client = connect(first.url);
     await client.set('before', 'x');
     await Promise.all([client.config('SET', 'appendonly', 'yes'), client.set('after', 'x')]);
@@ -222,6 +245,22 @@ describe('helpers for application tests', () => {
       await reader.select(3);
       expect(await reader.lrange('list', -2, -1)).toEqual(['998', '999']);
       expect(await reader.dbsize()).toBe(1);
+    }
+  });
+
+  test('a snapshot restores the search indexes with their aliases, also in another thread', async () => {
+    const [server, other] = [await start(), await start({ ownThread: true })];
+    await server.db.async.ftCreate('all', [['t', 'TEXT']]);
+    server.db.ftCreate('später', [['t', 'TEXT']], { skipinitialscan: true });
+    server.db.ftAliasadd('alias', 'all');
+    server.db.hset('k', { t: 'word' });
+    const snapshot = await server.snapshot();
+    server.db.ftCreate('newer', [['t', 'TAG']]);
+    for (const one of [other, server]) {
+      await one.restore(snapshot);
+      await one.restore(await one.snapshot());
+      expect(one.db.ftList()).toEqual(['all', 'später']);
+      for (const index of ['alias', 'später']) expect(one.db.ftSearch(index, 'word').total_results).toBe(1);
     }
   });
 

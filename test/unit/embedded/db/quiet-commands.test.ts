@@ -108,7 +108,7 @@ test('a replica that comes later gets each call', async () => {
 test('a journal that is switched on later has each call when it returns', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'skein-quiet-'));
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
-  const { db } = await start({ dir });
+  const { db } = await start({ dir, appendonly: false });
   await db.async.call('CONFIG', 'SET', 'appendonly', 'yes');
   const isReady = /aof_enabled:1\r\naof_rewrite_in_progress:0\r\naof_rewrite_scheduled:0/;
   await waitUntil('the journal is on', () => isReady.test(String(db.call('INFO', 'persistence'))));
