@@ -13,6 +13,7 @@ import { fromByteString, toByteString } from '../config/settings-words.ts';
 import { realDirectory } from '../env/files.ts';
 import { randomHex } from '../env/random.ts';
 import { NO_JOURNAL, THREADS_SHARE_FILES } from '../env/runtime.ts';
+import { NO_DIRECTORY_PREFIX } from '../server/persistence/data-directory.ts';
 import { skeinError } from './errors.ts';
 import type { ServerSettings } from './server-settings.ts';
 
@@ -33,8 +34,8 @@ export const WITHOUT_MEANING: readonly string[] = [
 ];
 /** These settings, and those with `namesFile` or `fileOf`, are paths relative to the program's working directory, not to `dir`. */
 const PATHS: readonly SettingName[] = ['logfile', 'pidfile', 'unixsocket', 'aclfile'];
-/** The default of `dir`. It does not exist and nobody can know its name, so nothing is loaded from it and SAVE fails. */
-const NO_DIRECTORY = join(tmpdir(), `skein-without-files-${randomHex(8)}`);
+/** The default of `dir`. It does not exist and nobody can know its name, so nothing is loaded from it. */
+const NO_DIRECTORY = join(tmpdir(), NO_DIRECTORY_PREFIX + randomHex(8));
 
 export function isForRaft(name: string): boolean {
   return name.startsWith('raft');

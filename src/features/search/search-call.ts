@@ -113,12 +113,12 @@ export function queryHandlers(
   pick: (code: SearchCode) => QueryCommand,
   unknown: (name: string) => string,
 ): Pick<CommandSpec, 'steps' | 'run' | 'runInPast'> {
-  const steps = (ctx: CommandContext, args: Args): Steps<SearchCall | string> => querySteps(ctx, args, pick, unknown);
   return {
-    steps,
+    steps: (ctx, args) => querySteps(ctx, args, ctx.session!.resp, pick, unknown),
     run: replyingErrors((ctx, args, reply) => {
       checkAllShards(ctx);
-      const call = resultOfSteps(ctx, () => steps(ctx, args));
+      // A script has its own version of RESP, which only this writer knows.
+      const call = resultOfSteps(ctx, () => querySteps(ctx, args, reply.resp, pick, unknown));
       if (typeof call === 'string') reply.error(call);
       else if (!call.isCurrent) reply.error(REPLACED);
       else if (call.reply.isCut) reply.error('ERR the reply is too long');
@@ -132,6 +132,7 @@ export function queryHandlers(
 function* querySteps(
   ctx: CommandContext,
   args: Args,
+  resp: 2 | 3,
   pick: (code: SearchCode) => QueryCommand,
   unknown: (name: string) => string,
 ): Steps<SearchCall | string> {
@@ -139,7 +140,6 @@ function* querySteps(
   const { db } = ctx;
   const session = ctx.session!;
   const { server } = session;
-  const resp = ctx.isBatch ? ctx.reply.resp : session.resp;
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
     let call: SearchCall | null = null;
     try {

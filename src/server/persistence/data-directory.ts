@@ -4,7 +4,7 @@
  */
 
 import { statSync } from 'node:fs';
-import { resolve } from 'node:path';
+import { basename, resolve } from 'node:path';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { enumWord } from '../../config/settings-table.ts';
 import type { Log } from '../../engine/stats/log.ts';
@@ -41,6 +41,14 @@ import { loadRdbFile, replayShards, scanShards } from './load-requests.ts';
 import { type LoadTotals, loadRedisData } from './redis-takeover.ts';
 import { takeSavedPosition } from './saved-position.ts';
 import type { Snapshots } from './snapshots.ts';
+
+/** An embedded server that was given no `dir` has a directory whose name begins with this, and which must never be created. */
+export const NO_DIRECTORY_PREFIX = 'skein-without-files-';
+export const NEEDS_DIRECTORY = 'this server has no directory for files: give createServer() the option dir';
+
+export function hasNoDirectory(settings: SettingsStore): boolean {
+  return basename(settings.text('dir')).startsWith(NO_DIRECTORY_PREFIX);
+}
 
 /** Returns the location of the data set according to the current settings. */
 export function dataSetLocation(settings: SettingsStore): DataSetLocation {

@@ -11,7 +11,7 @@ import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { type JournalMemory, POLICY } from '../../storage/journal/journal-memory.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { LOADING_BITS, STATE } from '../../storage/shard/shared-memory.ts';
-import { dataSetLocation } from './data-directory.ts';
+import { dataSetLocation, hasNoDirectory, NEEDS_DIRECTORY } from './data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK } from './data-set-lock.ts';
 import { baseBytes, rewriteJournals, trackRewrite, writeUnused } from './journal-rewrite.ts';
 import type { Snapshots } from './snapshots.ts';
@@ -54,6 +54,7 @@ export class Saving {
     if ((access.stateBits() & LOADING_BITS) !== 0) return answer('-LOADING the data set is being loaded\r\n');
     // The shutdown takes the last snapshot itself.
     if ((access.stateBits() & STATE.shuttingDown) !== 0) return answer('-ERR The server is shutting down\r\n');
+    if (hasNoDirectory(this.parts.settings)) return answer(`-ERR ${NEEDS_DIRECTORY}\r\n`);
     if (how === 'rewrite') return this.rewrite(answer);
     if (how === 'cancel') return answer(this.cancel());
     if (snapshots.running) {

@@ -14,7 +14,7 @@ import { type JournalMemory, POLICY } from '../../storage/journal/journal-memory
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { TLS_MATERIAL } from '../net/tls-material.ts';
 import { TLS_REFUSED, type TlsStore, updateTls } from '../net/tls-store.ts';
-import { dataSetLocation } from '../persistence/data-directory.ts';
+import { dataSetLocation, hasNoDirectory, NEEDS_DIRECTORY } from '../persistence/data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK, workUnderWay } from '../persistence/data-set-lock.ts';
 import { claimOnce } from '../persistence/directory-claim.ts';
 import { turnJournalOff, turnJournalOn, wantedPolicies } from '../persistence/journal-switch.ts';
@@ -152,6 +152,7 @@ function switchJournal(targets: SettingsTargets): string | null {
   const { host, settings, access, journal, journalMemory, saves, libraries } = targets;
   const isDone = (): boolean => settings.flag('appendonly') === (journal.policy(0) !== POLICY.none);
   if (!THREADS_SHARE_FILES && !isDone()) return NO_JOURNAL;
+  if (hasNoDirectory(settings) && !isDone()) return NEEDS_DIRECTORY;
   const work = workUnderWay(access.process);
   if ((work === 0 || work === WORK.rewrite) && isDone()) return null;
   const busy = waitForDataSet(access.process, saves);

@@ -128,8 +128,9 @@ describe('createServer', () => {
     const before = readdirSync('.');
     const server = await start();
     const client = connect(server.url);
+    for (const [name, ...words] of [['SAVE'], ['BGSAVE'], ['BGREWRITEAOF'], ['CONFIG', 'SET', 'appendonly', 'yes']])
+      await expect(client.call(name, ...words)).rejects.toThrow('give createServer() the option dir');
     expect(existsSync(((await client.config('GET', 'dir')) as string[])[1])).toBe(false);
-    await expect(client.save()).rejects.toThrow();
     expect(readdirSync('.')).toEqual(before);
   });
 });

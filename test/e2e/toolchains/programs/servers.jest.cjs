@@ -1,4 +1,7 @@
 /** Runs under Jest, once in each environment. */
+const { mkdtempSync, rmSync } = require('node:fs');
+const { tmpdir } = require('node:os');
+const { join } = require('node:path');
 const { createServer } = require('skein-server');
 const useServers = require('./use-servers.cjs');
 
@@ -7,7 +10,9 @@ test('servers work', () => useServers(createServer), 180_000);
 test('an error of the system is recognized, although it comes from another realm', async () => {
   const server = await createServer();
   const lines = [];
-  const failing = await createServer({ log: (line) => lines.push(line) });
+  const dir = mkdtempSync(join(tmpdir(), 'skein-removed-'));
+  const failing = await createServer({ dir, appendonly: false, log: (line) => lines.push(line) });
+  rmSync(dir, { recursive: true });
   await expect(failing.db.async.call('SAVE')).rejects.toMatchObject({ code: 'ERR' });
   expect(lines.join('')).toMatch(/no such file or directory/i);
   await expect(createServer({ port: server.port })).rejects.toMatchObject({ code: 'SKEIN_START_FAILED' });

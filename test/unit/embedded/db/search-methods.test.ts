@@ -20,6 +20,12 @@ beforeAll(async () => {
 });
 afterAll(() => server.close());
 
+test('a script gets the replies of queries in its own version of RESP, not in that of its caller', () => {
+  const search = "redis.call('FT.SEARCH', 'shoes', 'red', 'NOCONTENT')";
+  expect(db.eval(`return ${search}`)).toEqual([1, 'boot:2']);
+  expect(db.eval(`redis.setresp(3) return ${search}`)).toMatchObject({ total_results: 1 });
+});
+
 function expectResult<T>(result: T, expected: NoInfer<T>): void {
   expect(result).toEqual(expected);
 }
