@@ -16,7 +16,7 @@ import type { ReadyKeys } from './ready-keys.ts';
 
 const NO_KEY = Buffer.alloc(0);
 /** Marks the end of a whole database. Clients never see this event. */
-const FLUSHED: KeyEvent = { name: 'flushed', classBit: 0, index: -1 };
+const FLUSHED: KeyEvent = { name: 'flushed', nameBytes: Buffer.alloc(0), classBit: 0, index: -1 };
 
 export class ModificationNotifier implements ChangeListeners {
   private readonly tables: readonly InterestTable[];

@@ -59,7 +59,7 @@ export function appendKeyEvent(
   channels.rewind(0);
   if ((bits & CHANNELS.keyspace) !== 0) writeKeyspaceChannel(channels, db, bytes, start, end);
   const middle = channels.pos;
-  if ((bits & CHANNELS.keyevent) !== 0) writeKeyeventChannel(channels, db, NAMES[event.index]);
+  if ((bits & CHANNELS.keyevent) !== 0) writeKeyeventChannel(channels, db, event.nameBytes);
   const extra = event.index * 4 + (bits & CHANNEL_BITS);
   registry.publishKeyEvent(log, channels.buf, middle, channels.pos, shard, db, extra, bytes, start, end);
 }
@@ -100,11 +100,9 @@ export type DeliverOn = (
   end: number,
 ) => void;
 
-const NAMES: readonly Buffer[] = KEY_EVENTS.map((event) => Buffer.from(event.name, 'latin1'));
-
 /** Calls `deliver` for each message of a keyspace event. `scratch` is a buffer for channel names. */
 export function writeKeyEvent(record: LogRecord, scratch: ReplyWriter, deliver: DeliverOn): void {
-  const name = NAMES[Math.floor(record.extra / 4)];
+  const name = KEY_EVENTS[Math.floor(record.extra / 4)].nameBytes;
   const { buf, aStart, aEnd } = record;
   if ((record.extra & CHANNELS.keyspace) !== 0) {
     scratch.rewind(0);

@@ -19,6 +19,7 @@ export const EVENT_CLASS = {
 
 export interface KeyEvent {
   readonly name: string;
+  readonly nameBytes: Buffer;
   /** An EVENT_CLASS bit. */
   readonly classBit: number;
   /** The index in KEY_EVENTS. It identifies the event in messages between threads. */
@@ -26,14 +27,14 @@ export interface KeyEvent {
 }
 
 const allEvents: KeyEvent[] = [];
-/** All events, by index. */
+/** All events, by index. It can grow at any time, because the library loads the code of a feature at its first use. */
 export const KEY_EVENTS: readonly KeyEvent[] = allEvents;
 
-/** Registers events of one class, and returns them by name. All threads must do so in the same order. */
+/** Registers events of one class, and returns them by name. All workers must do so in the same order. */
 export function keyEvents<Name extends string>(classBit: number, names: readonly Name[]): { [name in Name]: KeyEvent } {
   const table: { [name: string]: KeyEvent } = {};
   for (const name of names) {
-    const event: KeyEvent = { name, classBit, index: allEvents.length };
+    const event: KeyEvent = { name, nameBytes: Buffer.from(name, 'latin1'), classBit, index: allEvents.length };
     allEvents.push(event);
     table[name] = event;
   }

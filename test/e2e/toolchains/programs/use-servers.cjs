@@ -23,7 +23,8 @@ function send(server, command) {
 }
 
 async function useServer(createServer, options) {
-  const server = await createServer({ ...options, ...STORAGE });
+  // Code that loads late adds events of its own.
+  const server = await createServer({ ...options, ...STORAGE, 'notify-keyspace-events': 'KEA' });
   try {
     assert.strictEqual(await send(server, 'SET kept yes'), '+OK');
     assert.strictEqual(server.db.get('kept'), 'yes');
@@ -35,6 +36,7 @@ async function useServer(createServer, options) {
     assert.strictEqual(await send(server, `JSON.SET list $ '["ab","cd"]'`), '+OK');
     assert.strictEqual(await send(server, `JSON.GET list '$[?(@ =~ "^c")]'`), '$6\r\n["cd"]');
     assert.strictEqual(await send(server, 'BF.ADD seen ab'), ':1');
+    assert.strictEqual(await send(server, 'VADD near VALUES 2 1 0 east'), ':1');
     assert.strictEqual(await send(server, 'FT.CREATE shoes ON JSON PREFIX 1 shoe: SCHEMA $.name AS name TEXT'), '+OK');
     assert.strictEqual(await server.db.async.call('JSON.SET', 'shoe:1', '$', '{"name":"running"}'), 'OK');
     assert.strictEqual(await send(server, 'FT.SEARCH shoes run NOCONTENT'), FOUND);
