@@ -18,7 +18,7 @@ import { embedding, NUMBERS_AT, RANGE_AT } from './stored-vector.ts';
 import { ROOT } from './vector-sets.ts';
 
 const ANY = Number.POSITIVE_INFINITY;
-/** Up to this many random elements are drawn one by one. For more, the positions of all are shuffled. */
+/** Up to this many random elements are drawn one by one. For more, all are shuffled. */
 const MAX_FEW = 65536;
 
 const readSet = (ctx: CommandContext): OpenSet | null => openSet(ctx, ctx.findRead(1));
@@ -90,17 +90,14 @@ export function vinfo(ctx: CommandContext, _args: Args, reply: ReplyWriter): voi
   }
 }
 
-function replyNameAt({ sets, root }: OpenSet, rank: number, reply: ReplyWriter): void {
-  replyBytes(reply, sets.name(root, sets.elementAt(root, rank)));
-}
-
 export function vrandmember(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (args.count > 3) throw wrongArity('VRANDMEMBER');
   const count = args.count === 3 ? integerIn(args, 2, -ANY, ANY, 'ERR COUNT value is not an integer') : null;
   const set = count === 0 ? null : readSet(ctx);
   if (set === null) return count === null ? reply.null() : reply.emptyArray();
-  const size = set.sets.count(set.root);
-  const draw = (): void => replyNameAt(set, randomBelow(ctx, size), reply);
+  const { sets, root } = set;
+  const size = sets.count(root);
+  const draw = (): void => sets.replyName(root, sets.elementAt(root, randomBelow(ctx, size)), reply);
   if (count === null) return draw();
   if (count < 0) {
     const mark = reply.mark();
@@ -109,22 +106,26 @@ export function vrandmember(ctx: CommandContext, args: Args, reply: ReplyWriter)
   }
   const wanted = Math.min(count, size);
   reply.array(wanted);
-  for (const rank of distinctRanks(ctx, wanted, size)) replyNameAt(set, rank, reply);
+  for (const element of distinctElements(ctx, set, wanted)) sets.replyName(root, element, reply);
 }
 
-/** Returns `count` different numbers below `size`, in random order. */
-function distinctRanks(ctx: CommandContext, count: number, size: number): Iterable<number> {
+/** Returns `count` different elements, in random order. */
+function distinctElements(ctx: CommandContext, { sets, root }: OpenSet, count: number): Iterable<number> {
+  const size = sets.count(root);
   if (count <= MAX_FEW && count * 4 <= size) {
-    const ranks = new Set<number>();
-    while (ranks.size < count) ranks.add(randomBelow(ctx, size));
-    return ranks;
+    const drawn = new Set<number>();
+    while (drawn.size < count) drawn.add(sets.elementAt(root, randomBelow(ctx, size)));
+    return drawn;
   }
-  const ranks = new Int32Array(size).map((_, rank) => rank);
+  const elements = new Int32Array(size);
+  for (let i = 0; i < size; i++) elements[i] = i === 0 ? sets.elementAt(root, 0) : sets.nextElement();
   for (let i = 0; i < count; i++) {
     const other = i + randomBelow(ctx, size - i);
-    [ranks[i], ranks[other]] = [ranks[other], ranks[i]];
+    const element = elements[other];
+    elements[other] = elements[i];
+    elements[i] = element;
   }
-  return ranks.subarray(0, count);
+  return elements.subarray(0, count);
 }
 
 /** Returns the first character of one end of a range: `-`, `+`, `[` or `(`. */
@@ -147,5 +148,6 @@ export function vrange(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   const end = to === '+' ? sets.count(root) : sets.countUpTo(root, viewOf(args, 3).subarray(1), to === '[');
   const count = Math.max(0, Math.min(end - start, limit < 0 ? ANY : limit));
   reply.array(count);
-  for (let rank = start; rank < start + count; rank++) replyNameAt(set, rank, reply);
+  for (let i = 0; i < count; i++)
+    sets.replyName(root, i === 0 ? sets.elementAt(root, start) : sets.nextElement(), reply);
 }

@@ -15,6 +15,7 @@ import { threadId } from 'node:worker_threads';
 import type { Arena } from '../../../native-free-shm/arena.ts';
 import type { BlockMover } from '../../../native-free-shm/block-mover.ts';
 import { OrderedTree, type TieBreak } from '../../../native-free-shm/ordered-tree.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { compareBytes } from '../../storage/types/score-range.ts';
 import type { ValueKind } from '../../storage/types/value-kind.ts';
@@ -118,6 +119,11 @@ export class VectorSets implements ValueKind, TieBreak {
     return this.tree.entry();
   }
 
+  /** Returns the element behind the last one that `elementAt` or this method has returned, or 0. No other search may come in between. */
+  nextElement(): number {
+    return this.tree.next() ? this.tree.entry() : 0;
+  }
+
   elementOfRow(root: number, row: number): number {
     return this.word(this.word(root, ROOT.owners), row);
   }
@@ -135,6 +141,13 @@ export class VectorSets implements ValueKind, TieBreak {
   attributes(element: number): Buffer | null {
     const block = this.word(element, ELEMENT.attributes);
     return block === 0 ? null : this.bytes(block, ATTRIBUTES_HEADER_BYTES, this.word(block, 0));
+  }
+
+  /** Replies with the name of an element. It makes no view, which would take longer than the copy. */
+  replyName(root: number, element: number, reply: ReplyWriter): void {
+    const start = ((element & OFFSET_MASK) << 4) + ELEMENT_HEADER_BYTES + this.word(root, ROOT.storedBytes);
+    const end = start + this.word(element, ELEMENT.nameBytes);
+    reply.bulkView(this.arena.view[element >>> 26], this.arena.buf[element >>> 26], start, end);
   }
 
   word(block: number, index: number): number {

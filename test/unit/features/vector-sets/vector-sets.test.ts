@@ -140,6 +140,13 @@ describe('a search of a large set', () => {
     expect((call(server, 'VLINKS', 'filled', 'e0') as string[][])[0].sort()).toEqual(namesUpTo(17).slice(1).sort());
   });
 
+  test('has its names in order in ranges that span many leaves of the tree', () => {
+    const names = namesUpTo(2000).sort();
+    expect(call(server, 'VRANGE', 'filled', '-', '+')).toEqual(names);
+    expect(call(server, 'VRANGE', 'filled', `(${names[99]}`, '+', 1000)).toEqual(names.slice(100, 1100));
+    expect((call(server, 'VRANDMEMBER', 'filled', 2000) as string[]).sort()).toEqual(names);
+  });
+
   test('draws different elements for a positive count', () => {
     for (const count of [10, 1500, 5000])
       expect(new Set(call(server, 'VRANDMEMBER', 'filled', count) as string[]).size).toBe(Math.min(count, 2000));
