@@ -101,6 +101,7 @@ export class LocalRunner implements CommandRunner {
     this.isRunning = true;
     try {
       const session = this.begin(request);
+      if (request.command === this.quiet.getCommand && !request.wantsBuffers) return this.runGet(session, request);
       if (request.command?.spec.group === 'transactions') return this.runWatch(session, request);
       return request.frames === 1 ? this.runOne(session, request) : this.runTransaction(session, request);
     } finally {
@@ -115,6 +116,16 @@ export class LocalRunner implements CommandRunner {
     if (request.writes && this.worker.durability.journals[0].enabled && this.waitsForSync(request))
       throw mustWait('its reply has to wait for the disk (appendfsync always)');
     return session;
+  }
+
+  private runGet(session: Session, request: Request): unknown {
+    let text: string | null | undefined;
+    try {
+      text = this.quiet.get(session, request.args);
+    } catch (error) {
+      throw this.failure(error);
+    }
+    return text === undefined ? this.runOne(session, request) : text;
   }
 
   /** Runs WATCH or UNWATCH. No UNWATCH follows a WATCH that fails, so that must leave nothing behind. */
@@ -161,7 +172,8 @@ export class LocalRunner implements CommandRunner {
       return replyValue(reply.buf, start, wantsBuffers);
     } finally {
       reply.rewind(start);
-      if (!this.wasQuiet) this.publish();
+      // Even a read has something for replicas, if it has removed a key that had expired.
+      if (!this.wasQuiet || this.worker.executor.ctx.records.isStreaming) this.publish();
     }
   }
 

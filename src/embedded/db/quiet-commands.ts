@@ -1,29 +1,38 @@
 /**
- * The short way for a command that nobody else has to hear of: it has one key, and there is no journal, replica, monitor, subscriber of events,
- * watch or blocked client. That is the usual call of a cache, and leaving out the dispatcher's other work saves a tenth of its time.
+ * The short way for a command that nobody else has to hear of: it has one key, and there is no journal, monitor, subscriber of events,
+ * watch or blocked client, and for a write no replica. That is the usual call of a cache or an embedded replica.
  *
- * Invariant: a command that could be refused, have to wait, or have to be published goes to the dispatcher, before anything has changed.
+ * Invariant: a command that could be refused, have to wait, or have to be reported to a client goes to the dispatcher, before anything has changed.
  */
+import type { Latch } from '../../../native-free-shm/latch.ts';
 import type { Command } from '../../engine/api/command.ts';
 import type { Session } from '../../engine/api/session.ts';
 import type { Dispatcher } from '../../engine/dispatch/dispatcher.ts';
 import type { Executor } from '../../engine/dispatch/executor.ts';
 import type { ThreadFacts } from '../../engine/dispatch/gate.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
+import { COMMANDS } from '../../features/list.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import type { Journal } from '../../storage/journal/journal.ts';
+import { TYPE_STRING } from '../../storage/keyspace/entry.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { GENERATION_BITS, PROCESS_BITS } from '../../storage/shard/shared-memory.ts';
+import { textOf } from './reply-values.ts';
 
 // The compiler turns constants of this module into immediates.
 const COMMANDS_PROCESSED = COUNTER.commandsProcessed;
+const HITS = COUNTER.keyspaceHits;
+const MISSES = COUNTER.keyspaceMisses;
+const STRING = TYPE_STRING;
 const GENERATION = GENERATION_BITS;
 const PROCESS = PROCESS_BITS;
 /** Longer commands may have values that are copied or built outside the latch. */
 const MAX_BYTES = 16 * 1024;
 
 export class QuietCommands {
+  readonly getCommand = COMMANDS.byName('GET')!;
   private readonly worker: WorkerThread;
   private readonly dispatcher: Dispatcher;
   private readonly executor: Executor;
@@ -48,41 +57,80 @@ export class QuietCommands {
   /** Runs a command of the program's own client, outside a transaction. Returns false if the dispatcher has to. */
   run(session: Session, command: Command, args: Args, reply: ReplyWriter): boolean {
     const { executor, worker } = this;
-    const { ctx } = executor;
-    // The context still shows the last operation. If that was not quiet, this one is unlikely to be.
-    if (!this.isQuiet()) return false;
-    const bits = this.facts.stateBits();
-    if (!this.isOrdinary(command, args, bits)) return false;
-    const latch = executor.latching.latches[executor.router.route(command, args, session.db)];
-    executor.gateBits = bits & PROCESS;
-    if (!latch.tryAcquire()) return false;
-    ctx.begin(args, reply, session.db, executor.enterShards(), false);
-    // The checks are repeated (rule "decide under the latch").
-    if (!this.isQuiet() || !executor.isStateUnchanged()) {
-      latch.release();
-      return false;
-    }
+    const latch = this.enter(session, command, args);
+    if (latch === null) return false;
     const start = reply.pos;
+    const began = this.count(session, command) < 0 ? worker.timing.begin(command.id) : 0;
     worker.pushes.reads.begin(session, false);
     executor.runCommand(command, args, reply);
     executor.publish();
     latch.release();
-    if (ctx.large.active) executor.finishLarge(reply, start, command);
-    this.untimedCalls[command.id]--;
-    worker.counters[COMMANDS_PROCESSED]++;
-    session.newCommands++;
-    session.lastCommand = command.id;
+    if (executor.ctx.large.active) executor.finishLarge(reply, start, command);
+    if (began !== 0) worker.timing.end(command, args, began, session);
     this.dispatcher.replies.finish(session, command, start);
     return true;
   }
 
-  /** Returns true if the context's operation has nothing to record or report, and need not wait for the clock. */
-  private isQuiet(): boolean {
-    const { ctx, isAhead } = this.executor;
-    return ctx.listening === 0 && !ctx.records.isStreaming && !this.journal.enabled && !isAhead;
+  /**
+   * Answers GET without its handler: the string is made from the shard's memory, so no reply is written and parsed. Returns undefined if the
+   * handler has to run, because the call is timed, or the value has expired, is long, or is no string.
+   */
+  get(session: Session, args: Args): string | null | undefined {
+    const { getCommand, worker } = this;
+    const { ctx } = this.executor;
+    const latch = this.untimedCalls[getCommand.id] > 0 ? this.enter(session, getCommand, args) : null;
+    if (latch === null) return undefined;
+    const ks = ctx.spaces[ctx.held[0]];
+    const h = ks.find(ctx.db, ctx.hashes[1], args.buf, args.starts[1], args.ends[1]);
+    const text = h === 0 ? null : this.readString(ks, h);
+    latch.release();
+    if (text === undefined) return undefined;
+    this.count(session, getCommand);
+    worker.counters[text === null ? MISSES : HITS]++;
+    worker.server.commandStats.called(getCommand.id, 0, false);
+    return text;
   }
 
-  /** Returns true if the gate would pass the command without any work, and neither a monitor nor the timing wants it. */
+  private readString(ks: Keyspace, h: number): string | undefined {
+    if (ks.typeOf(h) !== STRING || this.executor.ctx.isExpired(ks, h)) return undefined;
+    ks.value(h);
+    if (ks.vEnd - ks.vStart > MAX_BYTES) return undefined;
+    ks.touch(h);
+    return textOf(ks.vBuf, ks.vStart, ks.vEnd);
+  }
+
+  /** Begins an operation, and returns the latch that it holds. Returns null if the command is not quiet. */
+  private enter(session: Session, command: Command, args: Args): Latch | null {
+    const { executor } = this;
+    // The context still shows the last operation. If that was not quiet, this one is unlikely to be.
+    if (!this.isQuiet(command)) return null;
+    const bits = this.facts.stateBits();
+    if (!this.isOrdinary(command, args, bits)) return null;
+    const latch = executor.latching.latches[executor.router.route(command, args, session.db)];
+    executor.gateBits = bits & PROCESS;
+    if (!latch.tryAcquire()) return null;
+    executor.ctx.begin(args, this.worker.reply, session.db, executor.enterShards(), false);
+    // The checks are repeated (rule "decide under the latch").
+    if (this.isQuiet(command) && executor.isStateUnchanged()) return latch;
+    latch.release();
+    return null;
+  }
+
+  /** Counts a call. The result is negative if the call must be timed. */
+  private count(session: Session, command: Command): number {
+    this.worker.counters[COMMANDS_PROCESSED]++;
+    session.newCommands++;
+    session.lastCommand = command.id;
+    return --this.untimedCalls[command.id];
+  }
+
+  /** Returns true if the context's operation has nothing to report, and need not wait for a journal, a replica or the clock. */
+  private isQuiet(command: Command): boolean {
+    const { ctx, isAhead } = this.executor;
+    return ctx.listening === 0 && !(command.isWrite && ctx.records.isStreaming) && !this.journal.enabled && !isAhead;
+  }
+
+  /** Returns true if the gate would pass the command without any work, and no monitor wants it. */
   private isOrdinary(command: Command, args: Args, bits: number): boolean {
     const { dispatcher } = this;
     return (
@@ -91,7 +139,6 @@ export class QuietCommands {
       !this.hasRenames &&
       command.arityFits(args.count) &&
       args.frameEnd <= MAX_BYTES &&
-      this.untimedCalls[command.id] > 0 &&
       (bits & (command.gateBits | GENERATION)) === dispatcher.generation &&
       dispatcher.placement === null &&
       !(command.isWrite && this.executor.memory.isLimited) &&

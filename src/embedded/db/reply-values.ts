@@ -20,21 +20,16 @@ const LETTER_T = 116;
 const EXACT_DIGITS = 15;
 /** The `txt:` at the start of a verbatim string. */
 const FORMAT_BYTES = 4;
-/** Up to this length it is faster to check for ASCII here and make a latin1 string, than to call the UTF-8 decoder. */
-const CHECKED_BYTES = 256;
-/** A larger buffer gets no view, which would keep it alive. */
-const VIEWED_BYTES = 2 ** 20;
-const HIGH_BITS = 0x80808080 | 0;
+const KEPT_NAMES = 256;
+const KEPT_NAME_BYTES = 32;
 
 /** What `toString` calls after it has checked its arguments, which takes half as long again. Bun and Deno have it, too. */
-interface Slices {
+interface Utf8Slices {
   utf8Slice(start: number, end: number): string;
-  latin1Slice(start: number, end: number): string;
 }
 
-/** A view of the buffer that was read last. */
-let viewed: Buffer = Buffer.alloc(0);
-let view = new DataView(viewed.buffer);
+/** Recent keys of maps, by a hash of their bytes. The hashes of a program mostly have the same fields. */
+const names = new Array<string>(KEPT_NAMES).fill('');
 
 /** The position of the next element. No code of the program runs while a reply is read, so one is enough for the thread. */
 let pos = 0;
@@ -108,25 +103,12 @@ function readString(buf: Buffer, skipped: number, wantsBuffers: boolean): string
   const start = pos + skipped;
   const end = pos + length;
   pos = end + 2;
-  return wantsBuffers ? Buffer.from(buf.subarray(start, end)) : textOf(buf as Buffer & Slices, start, end);
+  return wantsBuffers ? Buffer.from(buf.subarray(start, end)) : textOf(buf, start, end);
 }
 
-function textOf(buf: Buffer & Slices, start: number, end: number): string {
-  const isPlain = end - start <= CHECKED_BYTES && buf.length <= VIEWED_BYTES && isAscii(buf, start, end);
-  return isPlain ? buf.latin1Slice(start, end) : buf.utf8Slice(start, end);
-}
-
-function isAscii(buf: Buffer, start: number, end: number): boolean {
-  if (buf !== viewed) {
-    viewed = buf;
-    view = new DataView(buf.buffer as ArrayBuffer, buf.byteOffset, buf.length);
-  }
-  const words = view;
-  let all = 0;
-  let at = start;
-  for (; at + 4 <= end; at += 4) all |= words.getInt32(at, true);
-  for (; at < end; at++) all |= buf[at];
-  return (all & HIGH_BITS) === 0;
+/** Decodes buf[start, end) as UTF-8. */
+export function textOf(buf: Buffer, start: number, end: number): string {
+  return (buf as Buffer & Utf8Slices).utf8Slice(start, end);
 }
 
 function readLine(buf: Buffer): string {
@@ -162,7 +144,7 @@ function readArray(buf: Buffer, wantsBuffers: boolean): unknown[] | null {
 function readMap(buf: Buffer, wantsBuffers: boolean): Record<string, unknown> {
   const object: Record<string, unknown> = {};
   for (let left = readCount(buf); left > 0; left--) {
-    const name = String(readValue(buf, false));
+    const name = readName(buf);
     const value = readValue(buf, wantsBuffers);
     // An assignment to this name would replace the prototype.
     if (name === '__proto__')
@@ -170,4 +152,27 @@ function readMap(buf: Buffer, wantsBuffers: boolean): Record<string, unknown> {
     else object[name] = value;
   }
   return object;
+}
+
+/** Reads the key of a map. A property with a new string as its name is much slower to set than one with a string that has been a name before. */
+function readName(buf: Buffer): string {
+  if (buf[pos] !== DOLLAR) return String(readValue(buf, false));
+  pos++;
+  const length = readCount(buf);
+  const start = pos;
+  const end = start + length;
+  pos = end + 2;
+  const slot = (buf[start] * 31 + buf[end - 1] * 7 + length) % KEPT_NAMES;
+  if (spells(names[slot], buf, start, end)) return names[slot];
+  const name = textOf(buf, start, end);
+  // A name with fewer characters than bytes could be taken for other bytes.
+  if (name.length === length && length <= KEPT_NAME_BYTES) names[slot] = name;
+  return name;
+}
+
+/** Returns true if each byte is the code of the text's character. */
+function spells(text: string, buf: Buffer, start: number, end: number): boolean {
+  if (text.length !== end - start) return false;
+  for (let i = 0; i < text.length; i++) if (text.charCodeAt(i) !== buf[start + i]) return false;
+  return true;
 }

@@ -3,13 +3,15 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import type { Db } from '../../../../src/embedded/db/db-api.ts';
+import { QuietCommands } from '../../../../src/embedded/db/quiet-commands.ts';
 import { createServer, startInThisThread } from '../../../../src/embedded/embedded-server.ts';
 import type { ServerOptions } from '../../../../src/embedded/program-api.ts';
 import { Args } from '../../../../src/resp/args.ts';
 import { RespClient } from '../../../support/resp-client.ts';
 import { waitUntil } from '../../../support/wait-until.ts';
 
-/** Some calls are timed, and go through the dispatcher. Most of this many are not. */
+/** Some calls are timed, and a timed GET runs its handler. Most of this many are not. */
 const CALLS = 100;
 const KEYS = Array.from({ length: CALLS }, (_, i) => `key${i}`);
 
@@ -48,6 +50,76 @@ test('its calls and errors are counted', async () => {
   expect(info).toMatch(/cmdstat_rpush:calls=100,.*failed_calls=10/);
   expect(info).toContain('errorstat_WRONGTYPE:count=10');
   expect(info).toMatch(/total_commands_processed:10[12]\r/);
+});
+
+/** Calls GET until it is answered without its handler, and then gives the results of `CALLS` calls. */
+async function getOften(db: Db, key: string): Promise<unknown[]> {
+  const quiet = vi.spyOn(QuietCommands.prototype, 'get');
+  await waitUntil('GET goes the short way', () => {
+    for (let i = 0; i < CALLS; i++) db.get('warm');
+    return quiet.mock.results.at(-1)?.value === null;
+  });
+  quiet.mockRestore();
+  return KEYS.map(() => db.get(key));
+}
+
+test('GET without its handler gives the same values', async () => {
+  const { db } = await start();
+  for (const value of ['', '12', 'text', 'größer 😀', 'x'.repeat(16_384), 'x'.repeat(100_000)]) {
+    db.set('key', value);
+    expect(await getOften(db, 'key')).toEqual(all(value));
+  }
+  db.set('key', Buffer.from([97, 255]));
+  expect(await getOften(db, 'key')).toEqual(all('a\ufffd'));
+  expect(db.buffers.get('key')).toEqual(Buffer.from([97, 255]));
+  expect(await getOften(db.select(1), 'key')).toEqual(all(null));
+  db.rpush('list', 'x');
+  for (const _ of KEYS) expect(() => db.get('list')).toThrow('WRONGTYPE');
+});
+
+test('GET without its handler is counted, uses its key, and shows no expired value', async () => {
+  const { server, db } = await start({ 'enable-debug-command': 'yes' });
+  await server.clock.freeze();
+  await db.async.call('DEBUG', 'SET-ACTIVE-EXPIRE', 0);
+  for (const key of KEYS) db.set(key, 'text', { px: 60_000 });
+  await server.clock.advance(59_999);
+  await getOften(db, 'none');
+  const count = (name: string) => Number(new RegExp(`${name}(\\d+)`).exec(String(db.call('INFO', 'all')))![1]);
+  const counts = () => ['keyspace_hits:', 'keyspace_misses:', 'cmdstat_get:calls='].map(count);
+  const before = counts();
+  expect(KEYS.map((key) => [db.get(key), db.get('none')])).toEqual(all(['text', null]));
+  expect(counts().map((after, i) => after - before[i])).toEqual([CALLS, CALLS, 2 * CALLS]);
+  expect(KEYS.map((key) => db.call('OBJECT', 'IDLETIME', key))).toEqual(all(0));
+  await server.clock.advance(2);
+  expect([KEYS.map((key) => db.get(key)), db.dbsize()]).toEqual([all(null), 0]);
+});
+
+test('a slow call is in the slow log', async () => {
+  const { db } = await start({ 'slowlog-log-slower-than': 0 });
+  db.get('key');
+  db.hgetall('key');
+  const entries = db.call('SLOWLOG', 'GET', 2) as unknown[][];
+  expect(entries.map((entry) => String(entry[3]))).toEqual(['HGETALL,key', 'GET,key']);
+});
+
+test('a replica hears of a key that a read has found expired', async () => {
+  const { server, db } = await start({ 'repl-diskless-sync-delay': 0, 'enable-debug-command': 'yes' });
+  await using replica = await createServer({ replicaof: server.url, port: false });
+  await db.async.call('DEBUG', 'SET-ACTIVE-EXPIRE', 0);
+  db.set('key', 'text', { px: 600_000 });
+  await waitUntil('the replica has the key', () => replica.db.dbsize() === 1);
+  await server.clock.advance(600_001);
+  const publish = vi.spyOn(server['worker'].dispatcher, 'publish');
+  expect([db.strlen('key'), publish.mock.calls.length > 0]).toEqual([0, true]);
+  await waitUntil('the replica has lost the key', () => replica.db.dbsize() === 0);
+});
+
+test('fields whose names look alike keep them', async () => {
+  const { db } = await start();
+  const fields = { '': '0', abc: '1', axc: '2', é: '3', a: '4', ['n'.repeat(40)]: '5' };
+  db.hset('hash', fields);
+  for (let byte = 128; byte < 256; byte++) db.call('HSET', 'bytes', Buffer.from([byte]), 'x');
+  for (let i = 0; i < 2; i++) expect([db.hgetall('hash'), db.hgetall('bytes')]).toEqual([fields, { '\ufffd': 'x' }]);
 });
 
 test('a slow batch of a client makes the server time every call, but not for ever', async () => {
