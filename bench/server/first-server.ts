@@ -1,6 +1,6 @@
 /**
- * Measures the CPU time and the memory of the first `createServer()` of a process, with the loading of the package: without a compile
- * cache, and with a warm one. Other builds of the library can take turns with that in dist/. The figures are medians.
+ * Measures the CPU time and the memory of the first `createServer()` of a process, with the loading of the package: in a program's
+ * first run, in later ones, and with other choices of cache. Other builds of the library can take turns with that in dist/. The figures are medians.
  *
  *   npm run bench -- first-server [--starts 11] [FILE…]
  */
@@ -22,16 +22,17 @@ const { values, positionals } = parseArgs({
 });
 const files = [join(import.meta.dirname, '../../dist/library/index.cjs'), ...positionals.map((file) => resolve(file))];
 
-function startOnce(file: string, cache: string | undefined): Sample {
+function startOnce(file: string, chosen: NodeJS.ProcessEnv): Sample {
   const args = [join(import.meta.dirname, 'footprint-program.cjs'), file, '1'];
-  const env = { ...process.env, NODE_COMPILE_CACHE: cache };
+  const env = { ...process.env, NODE_COMPILE_CACHE: undefined, NODE_DISABLE_COMPILE_CACHE: undefined, ...chosen };
   return JSON.parse(execFileSync(process.execPath, args, { env, encoding: 'utf8' }));
 }
 
-function measure(title: string, cache: string | undefined): void {
+function measure(title: string, envOfStart: () => NodeJS.ProcessEnv): void {
+  const startEach = () => files.map((file) => startOnce(file, envOfStart()));
   // This round fills the cache.
-  for (const file of files) startOnce(file, cache);
-  const rounds = Array.from({ length: Number(values.starts) }, () => files.map((file) => startOnce(file, cache)));
+  startEach();
+  const rounds = Array.from({ length: Number(values.starts) }, startEach);
   console.log(`\n| ${title} | CPU ms | lowest–highest | RSS MB |\n| --- | --- | --- | --- |`);
   for (const [i, file] of files.entries()) {
     const times = rounds.map((round) => round[i].cpuMs[0]);
@@ -43,8 +44,10 @@ function measure(title: string, cache: string | undefined): void {
 
 const cache = mkdtempSync(join(tmpdir(), 'skein-first-server-'));
 try {
-  measure('with a compile cache', cache);
-  measure('without', undefined);
+  measure('a later run', () => ({ XDG_CACHE_HOME: cache }));
+  measure("a later run with Node's compile cache", () => ({ NODE_COMPILE_CACHE: join(cache, 'node') }));
+  measure('the first run, which writes the cache', () => ({ XDG_CACHE_HOME: mkdtempSync(join(cache, 'first-')) }));
+  measure('without a cache', () => ({ NODE_DISABLE_COMPILE_CACHE: '1' }));
 } finally {
   rmSync(cache, { recursive: true, force: true });
 }

@@ -8,11 +8,13 @@ import {
   globSync,
   mkdirSync,
   mkdtempSync,
+  readdirSync,
   readFileSync,
   realpathSync,
   rmSync,
   statSync,
   truncateSync,
+  utimesSync,
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -102,6 +104,24 @@ describe('the first server', () => {
     expect(await startOnce()).toEqual(first);
     truncateSync(first.path, first.size >> 1);
     expect((await startOnce()).size).toBeGreaterThan(first.size >> 1);
+  });
+
+  test("keeps its code in the user's cache unless that is turned off, and removes the oldest files", async () => {
+    const cwd = join(root, 'user-cache/skein');
+    mkdirSync(cwd, { recursive: true, mode: 0o700 });
+    const old = Array.from({ length: 20 }, (_, i) => `skein-server-old${i}`);
+    for (const [i, name] of ['other', ...old].entries()) {
+      writeFileSync(join(cwd, name), '');
+      utimesSync(join(cwd, name), i, i);
+    }
+    const filesAfterStart = async (NODE_DISABLE_COMPILE_CACHE?: string) => {
+      const chosen = { XDG_CACHE_HOME: join(cwd, '..'), NODE_COMPILE_CACHE: undefined, NODE_DISABLE_COMPILE_CACHE };
+      const { failed, output } = await run(NODE, ['late-code.cjs'], home, { ...ENV, ...chosen });
+      expect(failed, output).toBe(false);
+      return new Set(readdirSync(cwd).map((name) => (name.includes('.cjs') ? 'new' : name)));
+    };
+    expect(await filesAfterStart('1')).toEqual(new Set(['other', ...old]));
+    expect(await filesAfterStart()).toEqual(new Set(['other', 'new', ...old.slice(5)]));
   });
 });
 
