@@ -1,8 +1,8 @@
 /**
  * `npm run bench -- embedded-replica`: an HTTP service under autocannon. It reads an embedded replica of Redis 8.8, or asks that Redis for each
- * request. Takes about 90 s, and writes bench/results/embedded-replica.md.
+ * request. Takes about three minutes, and writes bench/results/embedded-replica.md.
  *
- *   --rounds 5    --seconds 0.7    --products 20000
+ *   --rounds 15    --seconds 0.3    --products 20000
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -10,23 +10,29 @@ import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { inTurns, median, mediansOf } from '../../../src/tools/tune/rounds.ts';
 import { ServerProcess } from '../../../test/support/server-process.ts';
 import { peers } from '../../support/peers.ts';
 import { cpuMs } from '../../support/process-use.ts';
 import { conditions, Printout, tableHead, tableLine } from '../../support/run-options.ts';
-import { alternate, type Stats } from '../../support/taking-turns.ts';
+import type { Stats } from '../../support/taking-turns.ts';
 import { builtPackage } from './stores.ts';
 
 const { values: options } = parseArgs({
   options: {
-    rounds: { type: 'string', default: '5' },
-    seconds: { type: 'string', default: '0.7' },
+    rounds: { type: 'string', default: '15' },
+    seconds: { type: 'string', default: '0.3' },
     products: { type: 'string', default: '20000' },
   },
 });
 
 /** The kinds of shop-service.ts. The ratios refer to the first. */
-const SERVICES = { ioredis: 'ioredis', pipelining: 'ioredis with auto-pipelining', replica: 'embedded replica' };
+const SERVICES = {
+  ioredis: 'ioredis',
+  pipelining: 'ioredis with auto-pipelining',
+  replica: 'embedded replica',
+  heap: 'a Map, without Redis',
+};
 const LOADS = [
   { title: 'One read per request', route: '/product', connections: 32 },
   { title: 'Three reads, of which one needs the result of another', route: '/page', connections: 32 },
@@ -52,6 +58,8 @@ type Autocannon = (options: { url: string; connections: number; duration: number
 const autocannon: Autocannon = createRequire(import.meta.url)('autocannon');
 /** A run ends with the first sample after its time. */
 const SAMPLE_MS = 50;
+/** V8 compiles for the first seconds of a load, and for longer the more code it runs. A service that runs for days is past that. */
+const WARM_UP_SECONDS = 2.5;
 
 const children: ChildProcess[] = [];
 
@@ -75,9 +83,14 @@ function startService(name: string, args: string[]): Promise<Service> {
   });
 }
 
-async function measure(service: Service, redis: ServerProcess, load: (typeof LOADS)[number]): Promise<Stats> {
+async function measure(
+  service: Service,
+  redis: ServerProcess,
+  load: (typeof LOADS)[number],
+  seconds: number,
+): Promise<Stats> {
   const url = `http://127.0.0.1:${service.port}${load.route}`;
-  const run = { url, connections: load.connections, duration: Number(options.seconds), sampleInt: SAMPLE_MS };
+  const run = { url, connections: load.connections, duration: seconds, sampleInt: SAMPLE_MS };
   const [serviceMs, redisMs] = [cpuMs(service.pid), cpuMs(redis.pid)];
   const { requests, duration, non2xx, errors } = await autocannon(run);
   if (non2xx + errors > 0) throw new Error(`${service.name}: ${non2xx} wrong answers, ${errors} errors`);
@@ -86,6 +99,22 @@ async function measure(service: Service, redis: ServerProcess, load: (typeof LOA
     service: ((cpuMs(service.pid) - serviceMs) * 1000) / requests.total,
     redis: ((cpuMs(redis.pid) - redisMs) * 1000) / requests.total,
   };
+}
+
+/** Returns the row of a service. Its ratios are taken within each round, so a change in the machine's speed between rounds does not count. */
+function rowOf(name: string, rounds: Stats[], reference: Stats[]): string {
+  const { perSecond, service, redis } = mediansOf(rounds);
+  const ratios = rounds.map((stats, i) => stats['perSecond'] / reference[i]['perSecond']).sort((a, b) => a - b);
+  const quarter = ratios.length >> 2;
+  const middleHalf = `${ratios[quarter].toFixed(2)}–${ratios.at(-1 - quarter)!.toFixed(2)}`;
+  return tableLine([
+    name,
+    perSecond.toFixed(0),
+    median(ratios).toFixed(2),
+    middleHalf,
+    service.toFixed(1),
+    redis.toFixed(1),
+  ]);
 }
 
 const directory = mkdtempSync(join(tmpdir(), 'skein-replica-'));
@@ -103,16 +132,25 @@ try {
   const out = new Printout();
   out.add('# An HTTP service with an embedded replica', '', conditions(Number(options.rounds)), '');
   out.add('autocannon, the service and Redis 8.8 share the machine, so a request to Redis crosses no network.');
+  out.add('The service with a Map shares and keeps nothing. It shows the cost of HTTP alone, which no store can beat.');
   for (const load of LOADS) {
-    const once = (service: Service) => measure(service, masters[services.indexOf(service)], load);
-    for (const service of services) await once(service);
-    const results = await alternate(services, Number(options.rounds), once);
+    const run = (service: Service, seconds: number) =>
+      measure(service, masters[services.indexOf(service)], load, seconds);
+    // The first load also warms up Node's HTTP server, and autocannon.
+    for (const service of services) await run(service, WARM_UP_SECONDS * (load === LOADS[0] ? 2 : 1));
+    const results = await inTurns(services, Number(options.rounds), (service) => run(service, Number(options.seconds)));
     out.add('', `## ${load.title}`, '', `Connections: ${load.connections}.`, '');
-    out.add(tableHead(['data from', 'requests/s', '× ioredis', 'CPU of the service, µs', 'CPU of Redis, µs']));
-    for (const [name, { perSecond, service, redis }] of results) {
-      const ratio = perSecond / results[0][1].perSecond;
-      out.add(tableLine([name, perSecond.toFixed(0), ratio.toFixed(2), service.toFixed(1), redis.toFixed(1)]));
-    }
+    out.add(
+      tableHead([
+        'data from',
+        'requests/s',
+        '× ioredis',
+        'middle half of the rounds',
+        'CPU of the service, µs',
+        'CPU of Redis, µs',
+      ]),
+    );
+    for (const [i, { name }] of services.entries()) out.add(rowOf(name, results[i], results[0]));
   }
   out.keepAs('embedded-replica');
 } finally {

@@ -2,7 +2,7 @@
  * `npm run bench -- library`: what a call of `server.db` takes beside other stores that a Node.js program can use, with JavaScript strings in and
  * out. It measures the package as it is built.
  *
- *   --keys 300000    --rounds 15    --only skein,lru-cache
+ *   --keys 300000    --rounds 21    --only skein,lru-cache
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -22,7 +22,7 @@ const THREAD_ROUNDS = 5;
 const { values: options } = parseArgs({
   options: {
     keys: { type: 'string', default: '300000' },
-    rounds: { type: 'string', default: '15' },
+    rounds: { type: 'string', default: '21' },
     only: { type: 'string' },
   },
 });
@@ -49,11 +49,13 @@ async function measure(store: Store): Promise<Stats> {
   const get = await microsPerCall(calls, async (keys) => {
     if ((await store.getAll(keys)) !== calls * VALUE_BYTES) throw new Error(`${store.name} has lost values`);
   });
-  return { get, set: await microsPerCall(calls, (keys) => store.setAll(keys, values)) };
+  const set = await microsPerCall(calls, (keys) => store.setAll(keys, values));
+  // A ratio within a turn varies less than one of two medians.
+  return { get, set, setToGet: set / get };
 }
 
 function goalLines(results: ReadonlyMap<string, Stats>): string[] {
-  const { get, set } = results.get('server.db')!;
+  const { get, setToGet } = results.get('server.db')!;
   const others = [...results].filter(([name]) => !/^(server\.db|lru-cache)/.test(name)).map(([, stats]) => stats.get);
   const goal = (text: string, ratio: number, max: number): string =>
     tableLine([text, ratio.toFixed(2), `at most ${max}`, ratio <= max ? 'met' : '**missed**']);
@@ -61,7 +63,7 @@ function goalLines(results: ReadonlyMap<string, Stats>): string[] {
     tableHead(['goal', 'measured', 'aim', '']),
     goal('GET, to that of lru-cache', get / results.get('lru-cache')!.get, 1.5),
     goal('GET, to the fastest of the others', get / Math.min(...others), 1),
-    goal('SET without a journal, to GET', set / get, 1.3),
+    goal('SET without a journal, to GET', setToGet, 1.3),
   ];
 }
 

@@ -1,7 +1,7 @@
 /**
  * The HTTP service of docs/guide/embedded-replica.md, with a choice of where its data comes from. It sends its port to its parent.
  *
- *   node shop-service.ts <replica | ioredis | pipelining> <URL of Redis> <path of the built package> <number of products>
+ *   node shop-service.ts <replica | ioredis | pipelining | heap> <URL of Redis> <path of the built package> <number of products>
  */
 import http from 'node:http';
 import { createRequire } from 'node:module';
@@ -40,7 +40,22 @@ function client(): Store {
   };
 }
 
-const store = kind === 'replica' ? await embeddedReplica() : client();
+/** Copies the data into a Map once, and never asks Redis again. It shows what the requests cost without a store. */
+async function heap(): Promise<Store> {
+  const redis = new Redis(url);
+  const read = async (key: string) =>
+    [key, await (key.startsWith('session') ? redis.get(key) : redis.hgetall(key))] as const;
+  const data = new Map(await Promise.all((await redis.keys('*')).map(read)));
+  redis.disconnect();
+  const hgetall = (key: string): Fields => data.get(key) as Fields;
+  return {
+    get: (key) => data.get(key) as string,
+    hgetall,
+    like: async (key) => Object.assign(hgetall(key), { likes: String(Number(hgetall(key)['likes']) + 1) }),
+  };
+}
+
+const store = kind === 'replica' ? await embeddedReplica() : kind === 'heap' ? await heap() : client();
 
 /** The service chooses the id, because a load generator that builds each request anew would be the bottleneck. */
 async function answer(route: string | undefined): Promise<unknown> {

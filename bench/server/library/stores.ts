@@ -1,6 +1,7 @@
 /** The stores of the benchmark. Each has loops of its own, so that the compiler sees one store in each. */
+import { cpSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { Redis } from 'ioredis';
 import { open as openLmdb } from 'lmdb';
@@ -30,18 +31,14 @@ export async function builtPackage(directory: string): Promise<string> {
   return join(directory, 'dist/library/index.cjs');
 }
 
-async function skein(name: string, path: string, options: ServerOptions): Promise<Store> {
-  const start: typeof createServer = createRequire(import.meta.url)(path).createServer;
-  const server = await start({ port: false, ...options });
-  const { db } = server;
-  const setAll = (keys: string[], values: string[]): void => {
-    for (let i = 0; i < keys.length; i++) db.set(keys[i], values[i % values.length]);
-  };
-  const getAll = (keys: string[]): number => {
-    let length = 0;
-    for (let i = 0; i < keys.length; i++) length += db.get(keys[i])!.length;
-    return length;
-  };
+/** Each server gets its own copy of the package. With a shared one V8 would compile the calls for both configurations, as in no real program. */
+async function skein(name: string, directory: string, path: string, options: ServerOptions): Promise<Store> {
+  cpSync(dirname(path), `${directory}-package`, { recursive: true });
+  const copy = createRequire(import.meta.url)(join(`${directory}-package`, basename(path)));
+  const server = await (copy.createServer as typeof createServer)({ port: false, ...options });
+  // The query makes it another module, for the same reason.
+  const { loopsOf }: typeof import('./db-loops.ts') = await import(`./db-loops.ts?${basename(directory)}`);
+  const { getAll, setAll } = loopsOf(server.db);
   return { name, fill: setAll, getAll, setAll, close: () => server.close() };
 }
 
@@ -114,8 +111,8 @@ async function redis(): Promise<Store> {
 
 /** By their names for `--only`. Each gets a path for its files, and that of the package. */
 export const STORES: Record<string, (directory: string, packagePath: string) => Store | Promise<Store>> = {
-  skein: (_, path) => skein('server.db', path, {}),
-  journal: (dir, path) => skein('server.db with a journal (everysec)', path, { dir, appendonly: true }),
+  skein: (dir, path) => skein('server.db', dir, path, {}),
+  journal: (dir, path) => skein('server.db with a journal (everysec)', dir, path, { dir, appendonly: true }),
   'lru-cache': lruCache,
   lmdb,
   sqlite,
