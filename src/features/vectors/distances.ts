@@ -18,11 +18,12 @@ const MAX_SAFE_SQUARES = 1e120;
 export function readVector(buf: Uint8Array, start: number, type: NumberType, vector: Float64Array): boolean {
   const count = vector.length;
   const view = new DataView(buf.buffer, buf.byteOffset + start, count * NUMBER_BYTES[type]);
-  // Zero times a number is NaN exactly if the number is not finite.
-  let zero = 0;
-  if (type === 'FLOAT32') for (let i = 0; i < count; i++) zero += 0 * (vector[i] = view.getFloat32(i << 2, true));
-  else for (let i = 0; i < count; i++) zero += 0 * (vector[i] = view.getFloat64(i << 3, true));
-  return zero === 0;
+  for (let i = 0; i < count; i++) {
+    const number = type === 'FLOAT32' ? view.getFloat32(i << 2, true) : view.getFloat64(i << 3, true);
+    if (!Number.isFinite(number)) return false;
+    vector[i] = number;
+  }
+  return true;
 }
 
 export function product(a: Float64Array, b: Float64Array): number {

@@ -8,16 +8,19 @@ import { KIND, MAX_ROW_CODE, ROW, rowBytesFor, rowsPerBlockFor } from './row-lay
 
 /** kernel.wat, assembled. After a change of that file, the failing test prints the new text. */
 export const KERNEL_BASE64 =
-  'AGFzbQEAAAABEAJgA39/fwF8YAV/f39/fwACEgEGa2VybmVsBm1lbW9yeQIAAQMDAgABBwwBCG11bHRpcGx5AAEK3QECmAECAnsBfyAAIAJq' +
-  'IQUDQCADIAD9AQMAIAH9AAQA/boBIAD9AQMIIAH9AAQQ/boB/a4B/a4BIQMgBCAA/QEDECAB/QAEIP26ASAA/QEDGCAB/QAEMP26Af2uAf2u' +
-  'ASEEIAFBwABqIQEgAEEgaiIAIAVJDQALIAMgBP2uASEDIAP9GwC3IAP9GwG3oCAD/RsCtyAD/RsDt6CgC0EBAX8DQCAAKAIAIgUEQCAEIABB' +
-  'GGogBUEBayADQQF0bCADEAA5AwALIAAgAmohACAEQQhqIQQgAUEBayIBDQALCw==';
+  'AGFzbQEAAAABCQFgBX9/f39/AAISAQZrZXJuZWwGbWVtb3J5AgABAwMCAAAHDAEIbXVsdGlwbHkAAQq+AwLOAgIDewF/IAAgA2ohCANAIAL9' +
+  'AAQAIQcgBSAA/QEDGCAH/boB/a4BIQUgBiAB/QEDGCAH/boB/a4BIQYgAv0ABBAhByAFIAD9AQMgIAf9ugH9rgEhBSAGIAH9AQMgIAf9ugH9' +
+  'rgEhBiAC/QAEICEHIAUgAP0BAyggB/26Af2uASEFIAYgAf0BAyggB/26Af2uASEGIAL9AAQwIQcgBSAA/QEDMCAH/boB/a4BIQUgBiAB/QED' +
+  'MCAH/boB/a4BIQYgAkHAAGohAiABQSBqIQEgAEEgaiIAIAhJDQALIAQgBSAG/Q0AAQIDEBESEwABAgMQERIT/f4BIAUgBv0NBAUGBxQVFhcE' +
+  'BQYHFBUWF/3+Af3wASAFIAb9DQgJCgsYGRobCAkKCxgZGhv9/gEgBSAG/Q0MDQ4PHB0eHwwNDg8cHR4f/f4B/fAB/fAB/QsEAAtsAQJ/A0Ag' +
+  'ACgCACEFQQEhBiABQQFLBEAgBSAAIAJqKAIARgRAQQIhBgsLIAUEQCAAIAAgBkEBayACbGogBUEBayADQQF0bCADIAQQAAsgACAGIAJsaiEA' +
+  'IAQgBkEDdGohBCABIAZrIgENAAsL';
 
 /** The kernel takes this many numbers at a time. It reads past the end of a row, where the query has zeros. */
 const STRIDE = 32;
 const MAX_ROWS = rowsPerBlockFor(1);
 const PRODUCTS_AT = 2 * MAX_DIMENSIONS * 2;
-const ROWS_AT = PRODUCTS_AT + Math.ceil(MAX_ROWS / 8) * 64;
+const ROWS_AT = PRODUCTS_AT + Math.ceil((MAX_ROWS + 1) / 8) * 64;
 const PAGE_BYTES = 65536;
 const PAGES = Math.ceil((ROWS_AT + rowBytesFor(MAX_DIMENSIONS) + STRIDE) / PAGE_BYTES);
 
@@ -45,6 +48,8 @@ export class Kernel {
   readonly fallbackReason: string | null = null;
   /** The results of `multiply`, one per row. Those of empty rows mean nothing. */
   readonly products: Float64Array;
+  /** The copy of the rows that `multiply` has made. It is in the processor's cache, unlike the rows in the arena. */
+  readonly rows: DataView;
   private readonly bytes: Buffer;
   private readonly queries: Int16Array;
   private readonly run: Multiply;
@@ -65,6 +70,7 @@ export class Kernel {
       this.run = multiplyInJavaScript(buffer);
     }
     this.bytes = Buffer.from(buffer);
+    this.rows = new DataView(buffer, ROWS_AT);
     this.queries = new Int16Array(buffer, 0, 2 * MAX_DIMENSIONS);
     this.products = new Float64Array(buffer, PRODUCTS_AT, MAX_ROWS);
   }

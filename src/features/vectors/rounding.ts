@@ -13,6 +13,9 @@ export interface Rounding {
 /** Below this, a float32 loses digits. */
 const MIN_SCALE = 2 ** -126;
 
+/** Adding and subtracting this number rounds to an integer, faster than Math.floor does. */
+const ROUNDER = 1.5 * 2 ** 52;
+
 /** Writes integers from -maxCode to maxCode into `codes`, from index `at` on. `largest` is the largest magnitude in the vector. */
 export function round(
   vector: Float64Array,
@@ -25,7 +28,7 @@ export function round(
   const factor = 1 / scale;
   let squares = 0;
   for (let i = 0; i < vector.length; i++) {
-    const code = Math.floor(vector[i] * factor + 0.5);
+    const code = vector[i] * factor + ROUNDER - ROUNDER;
     const lost = vector[i] - code * scale;
     codes[at + i] = code;
     squares += lost * lost;
@@ -36,4 +39,25 @@ export function round(
 /** Returns a number that is still at least `length` after it has been stored as a float32. */
 export function roundedUp(length: number): number {
   return length * (1 + 2 ** -22) + MIN_SCALE;
+}
+
+/** Writes `point` minus `centre` to `centred`, and measures both. One loop does it all, because each pass is a tenth of the time of indexing. */
+export function subtract(point: Float64Array, centre: Float32Array, centred: Float64Array) {
+  let centreProduct = 0;
+  let plainSquares = 0;
+  let centredSquares = 0;
+  let plainLargest = 0;
+  let centredLargest = 0;
+  for (let i = 0, end = point.length; i < end; i++) {
+    const plain = point[i];
+    const origin = centre[i];
+    const difference = plain - origin;
+    centred[i] = difference;
+    centreProduct += difference * origin;
+    plainSquares += plain * plain;
+    centredSquares += difference * difference;
+    if (Math.abs(plain) > plainLargest) plainLargest = Math.abs(plain);
+    if (Math.abs(difference) > centredLargest) centredLargest = Math.abs(difference);
+  }
+  return { centreProduct, plainSquares, centredSquares, plainLargest, centredLargest };
 }

@@ -2,7 +2,7 @@
 import type { Arena } from '../../../native-free-shm/arena.ts';
 import type { BlockMover } from '../../../native-free-shm/block-mover.ts';
 import { MAX_DIMENSIONS, METRICS, type Metric, normalize } from './distances.ts';
-import { MAX_ROUNDED_SQUARES, round, roundedUp } from './rounding.ts';
+import { MAX_ROUNDED_SQUARES, round, roundedUp, subtract } from './rounding.ts';
 import {
   BLOCK,
   BLOCK_HEADER_BYTES,
@@ -266,25 +266,4 @@ export class VectorRows {
 /** Returns the bytes of a directory that has room for twice as many blocks as `index` needs. */
 function directoryBytesFor(index: number): number {
   return Math.max(MIN_DIRECTORY_BYTES, index * 8);
-}
-
-/** Writes `point` minus `centre` to `centred`, and measures both. One loop does it all, because each pass is a tenth of the time of indexing. */
-function subtract(point: Float64Array, centre: Float32Array, centred: Float64Array) {
-  let centreProduct = 0;
-  let plainSquares = 0;
-  let centredSquares = 0;
-  let plainLargest = 0;
-  let centredLargest = 0;
-  for (let i = 0, end = point.length; i < end; i++) {
-    const plain = point[i];
-    const origin = centre[i];
-    const difference = plain - origin;
-    centred[i] = difference;
-    centreProduct += difference * origin;
-    plainSquares += plain * plain;
-    centredSquares += difference * difference;
-    if (Math.abs(plain) > plainLargest) plainLargest = Math.abs(plain);
-    if (Math.abs(difference) > centredLargest) centredLargest = Math.abs(difference);
-  }
-  return { centreProduct, plainSquares, centredSquares, plainLargest, centredLargest };
 }

@@ -9,9 +9,9 @@
  * The kernel gives q'·r for the rounded q' and r. By the inequality of Cauchy and Schwarz it is off by at most
  * |q'| × (error of r) + (error of q') × (|r| + error of r). So a row is left out only if it is certainly too far.
  */
-import { distance, largestMagnitude, type Metric, normalize, product } from './distances.ts';
+import { distance, type Metric, normalize } from './distances.ts';
 import { type Kernel, maxQueryCodeFor, queryCodesFor, threadKernel } from './kernel.ts';
-import { MAX_ROUNDED_SQUARES, round } from './rounding.ts';
+import { MAX_ROUNDED_SQUARES, round, subtract } from './rounding.ts';
 import { BLOCK_HEADER_BYTES, KIND, ROW, rowBytesFor, rowsPerBlockFor } from './row-layout.ts';
 import type { VectorRows } from './vector-rows.ts';
 
@@ -21,7 +21,7 @@ const SLACK = 2 ** -21;
 /** Distances below this may have underflowed. */
 const MIN_SLACK = 1e-37;
 /** Estimates of the work, in nanoseconds. */
-const NANOS = { block: 100, row: 15, code: 0.12, codeInJavaScript: 1.5, visit: 500, visitedNumber: 3 } as const;
+const NANOS = { block: 100, row: 15, code: 0.11, codeInJavaScript: 1.5, visit: 500, visitedNumber: 3 } as const;
 
 /** What `step` returns after the last row. */
 export const SCAN_END = -1;
@@ -53,6 +53,9 @@ export class VectorScan {
   private readonly metric: Metric;
   private readonly isL2: boolean;
   private readonly query: Float64Array;
+  /** The query as the rows have their vectors: normalized for COSINE. */
+  private readonly point: Float64Array;
+  private readonly difference: Float64Array;
   private readonly kernel: Kernel;
   private readonly codes: Int16Array;
   private readonly rowBytes: number;
@@ -67,6 +70,8 @@ export class VectorScan {
     this.metric = metric;
     this.isL2 = metric === 'L2';
     this.query = query;
+    this.point = metric === 'COSINE' ? normalize(query, new Float64Array(query.length)) : query;
+    this.difference = new Float64Array(query.length);
     this.kernel = kernel;
     this.codes = new Int16Array(2 * queryCodesFor(query.length));
     this.rowBytes = rowBytesFor(query.length);
@@ -95,7 +100,8 @@ export class VectorScan {
     for (let index = Math.floor(row / rowsPerBlock); index < rows.blocks(root); index++) {
       const block = rows.block(root, index);
       const first = index * rowsPerBlock;
-      const end = first + rows.capacity(block);
+      // Only block 0 can be smaller, and reading the capacity of another one would wait for memory.
+      const end = first + (index === 0 || block === 0 ? rows.capacity(block) : rowsPerBlock);
       const start = ((block & OFFSET_MASK) << 4) + BLOCK_HEADER_BYTES;
       while (row < end) {
         const runEnd = includedUntil(visitor, row, end);
@@ -111,21 +117,25 @@ export class VectorScan {
     return SCAN_END;
   }
 
-  /** Scans rows [first, end) of one block, which begin at byte `at` of a segment. Returns the next row: `end`, unless visits use up the time. */
-  private scanRun(rows: VectorRows, segment: number, at: number, first: number, end: number, to: ScanVisitor): number {
+  /** Scans rows [first, end) of one block, which begin at byte `start` of a segment. Returns the next row: `end`, unless visits use up the time. */
+  private scanRun(
+    rows: VectorRows,
+    segment: number,
+    start: number,
+    first: number,
+    end: number,
+    to: ScanVisitor,
+  ): number {
     const { kernel, rowBytes } = this;
-    const view = rows.arena.view[segment];
-    kernel.multiply(rows.arena.buf[segment], at, end - first, rowBytes);
+    kernel.multiply(rows.arena.buf[segment], start, end - first, rowBytes);
     const nanosPerCode = kernel.fallbackReason === null ? NANOS.code : NANOS.codeInJavaScript;
     this.nanosLeft -= NANOS.block + (end - first) * (NANOS.row + rowBytes * nanosPerCode);
+    this.turnProductsIntoBounds(end - first);
     let { limit } = to;
-    for (let row = first; row < end; row++, at += rowBytes) {
-      const kind = view.getInt32(at + ROW.kind, true);
-      if (kind === KIND.empty) continue;
-      const query = kind === KIND.plain ? this.plain : this.centred;
+    for (let row = first; row < end; row++) {
       // A bound that is NaN, because an error is infinite, excludes nothing.
-      const bound = this.lowerBound(query, view, at, kernel.products[row - first]);
-      if (bound > limit) continue;
+      const bound = kernel.products[row - first];
+      if (bound > limit || kernel.rows.getInt32((row - first) * rowBytes + ROW.kind, true) === KIND.empty) continue;
       this.nanosLeft -= to.visit(row, bound) + NANOS.visit + this.query.length * NANOS.visitedNumber;
       if (this.nanosLeft <= 0) return row + 1;
       limit = to.limit;
@@ -133,14 +143,21 @@ export class VectorScan {
     return end;
   }
 
-  private lowerBound(query: RoundedQuery, view: DataView, at: number, codeProduct: number): number {
-    const error = view.getFloat32(at + ROW.error, true);
-    const length = view.getFloat32(at + ROW.length, true);
-    const estimate = codeProduct * query.scale * view.getFloat32(at + ROW.scale, true);
-    const maxProduct = estimate + query.length * error + query.error * (length + error);
-    const rest = query.base + view.getFloat64(at + ROW.term, true);
-    if (this.isL2) return rest - 2 * maxProduct - SLACK * (query.length + length) * (query.length + length) - MIN_SLACK;
-    return rest - maxProduct - SLACK * (1 + (query.length + query.originLength) * (length + query.originLength));
+  /** Replaces each product of the kernel with the least distance that its row can have. */
+  private turnProductsIntoBounds(count: number): void {
+    const { rowBytes, plain, centred, isL2 } = this;
+    const { rows, products } = this.kernel;
+    for (let i = 0, at = 0; i < count; i++, at += rowBytes) {
+      const query = rows.getInt32(at + ROW.kind, true) === KIND.plain ? plain : centred;
+      const error = rows.getFloat32(at + ROW.error, true);
+      const length = rows.getFloat32(at + ROW.length, true);
+      const estimate = products[i] * query.scale * rows.getFloat32(at + ROW.scale, true);
+      const maxProduct = estimate + query.length * error + query.error * (length + error);
+      const rest = query.base + rows.getFloat64(at + ROW.term, true);
+      products[i] = isL2
+        ? rest - 2 * maxProduct - SLACK * (query.length + length) * (query.length + length) - MIN_SLACK
+        : rest - maxProduct - SLACK * (1 + (query.length + query.originLength) * (length + query.originLength));
+    }
   }
 
   private useCentre(centre: Float32Array): void {
@@ -153,23 +170,19 @@ export class VectorScan {
 
   /** Rounds the query minus `this.centre` into the codes from index `at` on. */
   private roundQuery(at: number): RoundedQuery {
-    const origin = new Float64Array(this.centre);
-    const difference = this.query.slice();
-    if (this.metric === 'COSINE') normalize(difference, difference);
-    const originProduct = product(difference, origin);
-    for (let i = 0; i < origin.length; i++) difference[i] -= origin[i];
-    const squares = product(difference, difference);
+    const { point, centre, difference } = this;
+    const { centredSquares: squares, centredLargest } = subtract(point, centre, difference);
     if (squares > MAX_ROUNDED_SQUARES)
       return { base: 0, scale: 0, error: Number.POSITIVE_INFINITY, length: 0, originLength: 0 };
-    const { scale, error } = round(
-      difference,
-      largestMagnitude(difference),
-      maxQueryCodeFor(origin.length),
-      this.codes,
-      at,
-    );
+    const { scale, error } = round(difference, centredLargest, maxQueryCodeFor(point.length), this.codes, at);
+    let originProduct = 0;
+    let originSquares = 0;
+    for (let i = 0; i < point.length; i++) {
+      originProduct += point[i] * centre[i];
+      originSquares += centre[i] * centre[i];
+    }
     const base = this.isL2 ? squares : 1 - originProduct;
-    return { base, scale, error, length: Math.sqrt(squares), originLength: Math.sqrt(product(origin, origin)) };
+    return { base, scale, error, length: Math.sqrt(squares), originLength: Math.sqrt(originSquares) };
   }
 }
 

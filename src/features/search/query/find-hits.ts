@@ -63,7 +63,7 @@ function load(
   doc: number,
   query: Query,
   wanted: HitContents,
-  hit: Hit,
+  hit: Hit | Candidate,
   reserve: (bytes: number) => void,
 ): void {
   const { index } = walk.call;
@@ -73,7 +73,7 @@ function load(
     hit.fields.set(name, value);
   };
   const distanceText = (vector: VectorQuery): string | null => {
-    const distance = walk.binder.distanceOf(doc, vector);
+    const distance = vector === query.nearest && 'distance' in hit ? hit.distance : walk.binder.distanceOf(doc, vector);
     return Number.isNaN(distance) ? null : numberText(distance);
   };
   if (wanted.omitsDistances !== true)

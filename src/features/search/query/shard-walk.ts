@@ -25,6 +25,10 @@ const ROWS_PER_DISTANCE = 16;
 /** Estimates for VectorScan, in nanoseconds. */
 const REINDEX_NANOS = 50_000;
 const HIT_NANOS = 2000;
+const MIN_SCAN_MICROS = 25;
+
+/** The estimated time that a step of a scan gets. Code that is not yet optimized takes ten times its estimate, so this follows the clock. */
+let scanMicros = MIN_SCAN_MICROS;
 
 /** Gets the matches, under the latch of their shard. */
 export interface MatchSink {
@@ -162,7 +166,8 @@ export class ShardWalk {
     this.scan ??= new VectorScan(field.vector!.metric, vector);
     const limit = (): number => range?.radius ?? sink.limit;
     const found: { row: number; bound: number }[] = [];
-    const next = this.scan.step(part.tools.rows, root, from, STEP_MS * 1000, {
+    const beganMs = this.call.uptimeMs();
+    const next = this.scan.step(part.tools.rows, root, from, scanMicros, {
       limit: limit(),
       visit: (row, bound) => {
         found.push({ row, bound: Number.isNaN(bound) ? -Number.MAX_VALUE : bound });
@@ -171,6 +176,8 @@ export class ShardWalk {
     });
     // The most promising rows come first and lower the limit, so most of the others need no true distance.
     for (const { row, bound } of found.sort((a, b) => a.bound - b.bound)) if (bound <= limit()) this.consider(row);
+    const factor = this.call.uptimeMs() - beganMs > 2 * STEP_MS ? 0.5 : 1.25;
+    scanMicros = Math.min(STEP_MS * 1000, Math.max(MIN_SCAN_MICROS, scanMicros * factor));
     return next === SCAN_END ? end : next;
   }
 }
