@@ -32,6 +32,8 @@ export class Contents {
   readonly vectors = new Map<number, Float64Array>();
   /** It is NaN without one, and so equals no other. */
   digest = Number.NaN;
+  /** The bytes of `texts`, with one more for each of them. */
+  textBytes = 0;
   private dimensions = 0;
 
   /** Throws BadValue. */
@@ -42,13 +44,12 @@ export class Contents {
       if (!isThere && field.flags.has('INDEXMISSING'))
         this.texts.push({ space: MISSING_SPACE, field, texts: [String(field.number)] });
     }
+    for (const { texts } of this.texts) for (const text of texts) this.textBytes += text.length + 1;
   }
 
   /** Adds the digest of long texts to the numbers, so that a change of other fields need not split them again. `salt` must be secret. */
   addDigest(salt: number): void {
-    let bytes = 0;
-    for (const { texts } of this.texts) for (const text of texts) bytes += text.length;
-    if (bytes < MIN_DIGESTED_BYTES) return;
+    if (this.textBytes < MIN_DIGESTED_BYTES) return;
     const hash = createHash('sha1').update(String(salt));
     for (const { space, field, texts } of this.texts) {
       hash.update(`;${space},${field.number},${texts.map(({ length }) => length)}:`);

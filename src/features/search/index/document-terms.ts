@@ -1,14 +1,12 @@
 /** Splits the texts of one document into terms, and finds or creates these in the dictionary of a part. */
+import { type Field, lowerCase } from '../definitions/schema.ts';
 import { type FieldTexts, MISSING_SPACE, TEXT_SPACE } from './contents.ts';
 import type { Dictionary } from './dictionary.ts';
-import { TermCounts } from './term-counts.ts';
+import type { TermCounts } from './term-counts.ts';
 import { eachTag, eachWordRange } from './tokens.ts';
 
-const counts = new TermCounts();
-
 export class DocumentTerms {
-  /** It is valid until the next object of this class is made. */
-  readonly counts = counts;
+  readonly counts: TermCounts;
   /** The number of words, without stop words. */
   words = 0;
   /** False if there was no memory for a term. */
@@ -17,21 +15,50 @@ export class DocumentTerms {
   private readonly root: number;
   private readonly stopWords: ReadonlySet<string>;
 
-  /** Each term in `counts` must get the document, or be passed to `dropIfUnused`. */
-  constructor(dictionary: Dictionary, root: number, stopWords: ReadonlySet<string>, all: readonly FieldTexts[]) {
+  /** It clears `counts`. */
+  constructor(dictionary: Dictionary, root: number, stopWords: ReadonlySet<string>, counts: TermCounts) {
     this.dictionary = dictionary;
     this.root = root;
     this.stopWords = stopWords;
+    this.counts = counts;
     counts.clear();
-    for (const { space, field, texts } of all) {
-      const addWhole = (text: string): void => this.add(space, field.number, text, 0, text.length);
-      for (const text of texts) {
-        if (space === MISSING_SPACE) addWhole(text);
-        else if (space !== TEXT_SPACE) eachTag(field, text, addWhole);
-        else if (text === '' && field.flags.has('INDEXEMPTY')) addWhole(text);
-        else eachWordRange(text, (lower, start, end) => this.add(space, field.number, lower, start, end));
+  }
+
+  /**
+   * Yields after about each `stepBytes` bytes. Each term that a step adds to `counts` must get the document, or be passed to `dropUnused`,
+   * before the latch is released.
+   */
+  *split(all: readonly FieldTexts[], stepBytes: number): Generator<void, void, void> {
+    let left = stepBytes;
+    for (const { space, field, texts } of all)
+      for (const original of texts) {
+        const text = space === TEXT_SPACE ? lowerCase(original) : original;
+        for (let at = 0; at <= text.length; ) {
+          const next = this.splitRange(space, field, text, at, Math.min(at + left, text.length + 1));
+          left -= next - at;
+          at = next;
+          if (left > 0) continue;
+          yield;
+          left = stepBytes;
+        }
       }
+  }
+
+  /** Removes the terms without a document from the dictionary, from position `first` of `counts` on. */
+  dropUnused(first: number): void {
+    for (const term of new Set(this.counts.terms.subarray(first, this.counts.size)))
+      this.dictionary.dropIfUnused(this.root, term);
+  }
+
+  /** Adds the terms that begin in text[from, to), and returns the next `from`. */
+  private splitRange(space: number, field: Field, text: string, from: number, to: number): number {
+    const addWhole = (whole: string): void => this.add(space, field.number, whole, 0, whole.length);
+    if (space === MISSING_SPACE || (space === TEXT_SPACE && text === '' && field.flags.has('INDEXEMPTY'))) {
+      addWhole(text);
+      return text.length + 1;
     }
+    if (space !== TEXT_SPACE) return eachTag(field, text, from, to, addWhole);
+    return eachWordRange(text, from, to, (word, start, end) => this.add(space, field.number, word, start, end));
   }
 
   private add(space: number, field: number, text: string, start: number, end: number): void {
@@ -44,7 +71,7 @@ export class DocumentTerms {
       term = this.dictionary.add(this.root, space, whole);
     }
     if (term === 0) this.isComplete = false;
-    else counts.add(term, field);
+    else this.counts.add(term, field);
     if (isWord) this.words++;
   }
 }

@@ -32,7 +32,7 @@ export interface DocumentParts {
   readonly length: number;
   readonly expiry: number;
   readonly numbers: readonly number[];
-  /** The terms, or a block of the same part whose terms are copied. */
+  /** The sorted terms, or a block of the same part whose terms are copied. */
   readonly terms: TermCounts | number;
   /** The number of fields in the schema. */
   readonly fields: number;
@@ -174,6 +174,11 @@ export class Documents extends Blocks {
     return first + low;
   }
 
+  hasTerm(doc: number, term: number): boolean {
+    const at = this.seekTerm(doc, term);
+    return at < this.termsEnd(doc) && this.word(doc, at) === term;
+  }
+
   /** Visits the terms that `doc` has and `other` lacks, each once, also if several fields have it. Either block may be 0. */
   eachTermNotIn(doc: number, other: number, visit: (term: number) => void): void {
     if (doc === 0) return;
@@ -201,9 +206,10 @@ export class Documents extends Blocks {
 }
 
 function writeTerms(view: DataView, first: number, terms: TermCounts, fieldBits: number): void {
-  terms.eachInOrder((position, rank) => {
+  for (let rank = 0; rank < terms.size; rank++) {
+    const position = terms.positionAt(rank);
     const count = Math.min(terms.counts[position], 0xffff >> fieldBits);
     view.setInt32(first + 4 * rank, terms.terms[position], true);
     view.setUint16(first + 4 * terms.size + 2 * rank, (count << fieldBits) | terms.fields[position], true);
-  });
+  }
 }

@@ -3,9 +3,9 @@
  * A key keeps its document number while it exists, and numbers are used again. All methods need the shard's latch.
  *
  * Invariant 1: the postings of a term have exactly the numbers of the documents whose blocks have the term. The same holds for the trees of
- *              numbers and of expiry times.
- * Invariant 2: `reindex` makes the part agree with the present value of a key, and may be repeated. Without memory it removes the document and
- *              marks the part as incomplete.
+ *              numbers and of expiry times. Only the document of the draft (draft.ts) can be in more postings.
+ * Invariant 2: `reindex`, with the draft that it may open, makes the part agree with the present value of a key, and may be repeated.
+ *              Without memory it removes the document and marks the part as incomplete.
  */
 import { HashTable } from '../../../../native-free-shm/hash-table.ts';
 import { OrderedTree } from '../../../../native-free-shm/ordered-tree.ts';
@@ -18,43 +18,32 @@ import { Contents, DIGEST, LONGITUDE } from './contents.ts';
 import { Dictionary } from './dictionary.ts';
 import { DocumentTerms } from './document-terms.ts';
 import { type DocumentParts, Documents, documentBytes, FAILED, KEY_AT, type Key } from './documents.ts';
+import { Draft, PHASE } from './draft.ts';
 import { isBadValue, KeyReader, typeOfKeys } from './key-reader.ts';
-
-export const PART = {
-  next: 0,
-  /** A number that no other part of the shard has had. */
-  serial: 1,
-  /** The hash table of the documents, by key. */
-  keys: 2,
-  /** Two words for each number: the block of its document or 0, and for an unused number the next one plus 1. */
-  slots: 3,
-  /** All numbers are below this one. */
-  end: 4,
-  /** The first unused number plus 1, or 0. */
-  firstFree: 5,
-  documents: 6,
-  dictionary: 7,
-  expiries: 8,
-  /** The cursor of the scan that builds the part. */
-  cursor: 9,
-  state: 10,
-  /** It changes with each change of a document. */
-  changes: 11,
-  /** The number of the key that was last found unfit, plus 1. */
-  lastFailed: 12,
-  fieldCount: 13,
-  /** Two words for each field: the root of its tree of numbers, and that of its rows of vectors. Each is 0 until it is needed. */
-  fields: 22,
-} as const;
-export const PART_F64 = { id: 7, totalLength: 8, lastUseMs: 9, postings: 10 } as const;
-export const PART_STATE = { building: 0, ready: 1, incomplete: 2 } as const;
+import { PART, PART_F64, PART_STATE } from './part-layout.ts';
+import { TermCounts } from './term-counts.ts';
 
 /** `slots` is one block, which limits the documents of a part to 8 million. */
 const MAX_SLOT_WORDS = 2 ** 24 - 2 ** 16;
 /** What is kept of a key that cannot be indexed. It needs a number, because it may become valid when a field expires. */
-const NOTHING: Indexed = { texts: [], numbers: [], vectors: new Map(), digest: Number.NaN };
+const UNFIT: Indexed = { texts: [], textBytes: 0, numbers: [], vectors: new Map(), digest: Number.NaN };
+/** It holds the number of a draft's document before the first version, and after the last. */
+const PLACEHOLDER: Indexed = { ...UNFIT };
+const GONE: Version = { contents: PLACEHOLDER, expiry: Number.POSITIVE_INFINITY };
+/** A document with more text, or whose old version has more terms, is indexed in steps. */
+const LONG = { textBytes: 8192, terms: 1024 } as const;
+const DRAFT_STEP = { textBytes: 1024, terms: 128 } as const;
 
-type Indexed = Pick<Contents, 'texts' | 'numbers' | 'vectors' | 'digest'>;
+type Indexed = Pick<Contents, 'texts' | 'textBytes' | 'numbers' | 'vectors' | 'digest'>;
+
+/** What was read from a key. `expiry` is the unix ms at which it must be read again. */
+interface Version {
+  readonly contents: Indexed;
+  readonly expiry: number;
+}
+
+/** All documents that are indexed in one piece use it. */
+const sharedCounts = new TermCounts();
 
 /** The structures that all parts of a shard share in one thread. */
 export class PartTools extends Blocks {
@@ -105,7 +94,7 @@ export class PartTools extends Blocks {
     if (isLeft(PART.expiries, treeStep)) return true;
     for (let at = PART.fields; at < PART.fields + 2 * this.word(part, PART.fieldCount); at += 2)
       if (isLeft(at, treeStep) || isLeft(at + 1, (root) => this.rows.releaseStep(root, budget))) return true;
-    if (this.word(part, PART.slots) !== 0) this.arena.release(this.word(part, PART.slots));
+    for (const at of [PART.slots, PART.draft]) if (this.word(part, at) !== 0) this.arena.release(this.word(part, at));
     this.arena.release(part);
     return false;
   }
@@ -116,6 +105,7 @@ export class IndexPart {
   readonly block: number;
   readonly serial: number;
   readonly index: IndexDefinition;
+  readonly draft = new Draft(this);
   private readonly prefixes: readonly Buffer[];
 
   constructor(tools: PartTools, block: number, index: IndexDefinition) {
@@ -141,7 +131,9 @@ export class IndexPart {
 
   /** The number of keys that cannot be indexed. */
   get failures(): number {
-    return this.tools.table.count(this.get(PART.keys)) - this.get(PART.documents);
+    const { number } = this.draft;
+    const placeholders = +(number >= 0 && this.documentAt(number) === 0);
+    return this.tools.table.count(this.get(PART.keys)) - this.get(PART.documents) - placeholders;
   }
 
   /** Returns the key that was last found unfit for the index, and why. Returns null if it has been repaired or deleted since. */
@@ -208,22 +200,102 @@ export class IndexPart {
     return tree.first(this.get(PART.expiries)) && tree.key() <= nowMs ? this.slotAt(tree.entry() - 1) : 0;
   }
 
-  /** Reindexes the key of a document. */
+  /** Reindexes the key of a document, in one piece. */
   refresh(doc: number, nowMs: number): void {
-    const { hash, buf, start, end } = this.tools.docs.keyOf(doc);
-    this.reindex({ hash, buf: Buffer.from(buf.subarray(start, end)), start: 0, end: end - start }, nowMs);
+    const key = this.copyOfKey(doc);
+    this.cancelDraftOf(doc);
+    this.apply(key, this.versionOf(key, nowMs));
   }
 
-  /** The key must be covered, and its bytes must not be those of a document's block. */
+  /**
+   * The key must be covered, and its bytes must not be those of a document's block. The draft must be closed. For a long document this only
+   * opens it, and the work is left to `splitDraft` and `cleanDraft`.
+   */
   reindex(key: Key, nowMs: number): void {
+    const old = this.find(key);
+    const version = this.versionOf(key, nowMs);
+    if (!(this.isLong(old, version.contents) && this.openDraft(key, old))) this.apply(key, version);
+  }
+
+  /** Reads the key of the draft, and installs its new block. Each step needs the latch, and that the same draft is still splitting. */
+  *splitDraft(nowMs: number): Generator<void, void, void> {
+    const { draft } = this;
+    const { arena, docs } = this.tools;
+    const old = this.slotAt(draft.number);
+    const key = this.copyOfKey(old);
+    const version = this.versionOf(key, nowMs);
+    const { contents } = version;
+    // Other documents are read between the steps.
+    for (const [field, vector] of contents.vectors) contents.vectors.set(field, vector.slice());
+    const terms = this.newTerms(new TermCounts());
+    const { counts } = terms;
+    const steps = terms.split(contents.texts, DRAFT_STEP.textBytes);
+    for (let added = 0, isDone = false; !isDone; ) {
+      yield;
+      isDone = steps.next().done === true;
+      while (added < counts.size && draft.addTerm(counts.terms[added])) added++;
+      if (added === counts.size && terms.isComplete) continue;
+      terms.dropUnused(added);
+      return this.giveUp(key);
+    }
+    yield;
+    counts.sort();
+    yield;
+    if (!draft.makeRoom(docs.termCount(old)) || !arena.reserve(...this.growthBytes(key, contents, counts.size, 0)))
+      return this.giveUp(key);
+    draft.endSplitting(old, version === GONE ? PHASE.removing : PHASE.cleaning);
+    this.install(key, old, version, counts, terms.words);
+  }
+
+  /** Does one step for a draft that has its new block. */
+  cleanDraft(): void {
+    const { draft } = this;
+    const { number, phase } = draft;
+    draft.clean(this.slotAt(number), DRAFT_STEP.terms);
+    if (phase === PHASE.removing && draft.phase === PHASE.closed) this.remove(this.slotAt(number));
+  }
+
+  private isLong(old: number, { textBytes, digest }: Indexed): boolean {
+    const { docs } = this.tools;
+    if (old === 0) return textBytes > LONG.textBytes;
+    return (textBytes > LONG.textBytes || docs.termCount(old) > LONG.terms) && docs.firstNumber(old, DIGEST) !== digest;
+  }
+
+  /** Returns false if there is no memory. */
+  private openDraft(key: Key, old: number): boolean {
+    if (old === 0 && !this.put(key, 0, GONE)) return false;
+    return this.draft.open(this.tools.docs.numberOf(this.find(key)));
+  }
+
+  /** Closes the draft at once if it is that of this document, whose block stays as it is. */
+  private cancelDraftOf(doc: number): void {
+    if (this.draft.number === this.tools.docs.numberOf(doc)) this.draft.clean(doc, Number.POSITIVE_INFINITY);
+  }
+
+  private copyOfKey(doc: number): Key {
+    const { hash, buf, start, end } = this.tools.docs.keyOf(doc);
+    return { hash, buf: Buffer.from(buf.subarray(start, end)), start: 0, end: end - start };
+  }
+
+  private versionOf(key: Key, nowMs: number): Version {
     const { ks } = this.tools;
     const entry = ks.find(0, key.hash, key.buf, key.start, key.end);
     const reader = entry !== 0 && ks.typeOf(entry) === typeOfKeys(this.index) ? new KeyReader(ks, entry, nowMs) : null;
     const expiry = reader?.nextExpiry() ?? 0;
-    if (reader === null || expiry === 0) return this.remove(this.find(key));
+    if (reader === null || expiry === 0) return GONE;
     const contents = this.read(reader);
-    if (typeof contents !== 'string') contents.addDigest(key.hash);
-    if (this.put(key, typeof contents === 'string' ? NOTHING : contents, expiry)) return;
+    if (typeof contents === 'string') return { contents: UNFIT, expiry };
+    contents.addDigest(key.hash);
+    return { contents, expiry };
+  }
+
+  private apply(key: Key, version: Version): void {
+    if (version === GONE) this.remove(this.find(key));
+    else if (!this.put(key, this.find(key), version)) this.giveUp(key);
+  }
+
+  /** Removes the document of a key for which there is no memory. */
+  private giveUp(key: Key): void {
     this.remove(this.find(key));
     this.set(PART.state, PART_STATE.incomplete);
   }
@@ -234,6 +306,7 @@ export class IndexPart {
     const { tools } = this;
     const { docs, table, rows } = tools;
     const number = docs.numberOf(doc);
+    this.cancelDraftOf(doc);
     table.remove(this.get(PART.keys), docs.keyOf(doc).hash, doc);
     this.changePostings(doc, 0);
     this.unlink(doc);
@@ -245,45 +318,49 @@ export class IndexPart {
     docs.release(doc);
   }
 
-  /** Returns false, and changes no document, if there is no memory. */
-  private put(key: Key, contents: Indexed, expiry: number): boolean {
+  /** Replaces the block `old`, which may be 0, in one piece. Returns false, and changes no document, if there is no memory. */
+  private put(key: Key, old: number, version: Version): boolean {
     const { arena, dictionary, docs } = this.tools;
-    const old = this.find(key);
+    const { contents } = version;
     if (old !== 0 && docs.firstNumber(old, DIGEST) === contents.digest) {
       if (!arena.reserve(...this.growthBytes(key, contents, docs.termCount(old), 0))) return false;
-      this.install(key, old, contents, { length: docs.lengthOf(old), expiry, terms: old });
+      this.install(key, old, version, old, docs.lengthOf(old));
       return true;
     }
-    const root = this.get(PART.dictionary);
-    const {
-      counts: terms,
-      words,
-      isComplete,
-    } = new DocumentTerms(dictionary, root, this.index.stopWords, contents.texts);
+    const terms = this.newTerms(sharedCounts);
+    const { counts } = terms;
+    terms.split(contents.texts, Number.POSITIVE_INFINITY).next();
     let postingsBytes = 0;
-    for (let i = 0, end = this.get(PART.end) + 1; i < terms.size; i++)
-      postingsBytes += dictionary.postings.growthBytes(dictionary.postingsOf(terms.terms[i]), end);
-    if (!isComplete || !arena.reserve(...this.growthBytes(key, contents, terms.size, postingsBytes))) {
-      for (const term of new Set(terms.terms.subarray(0, terms.size))) dictionary.dropIfUnused(root, term);
+    for (let i = 0, end = this.get(PART.end) + 1; i < counts.size; i++)
+      postingsBytes += dictionary.postings.growthBytes(dictionary.postingsOf(counts.terms[i]), end);
+    if (!terms.isComplete || !arena.reserve(...this.growthBytes(key, contents, counts.size, postingsBytes))) {
+      terms.dropUnused(0);
       return false;
     }
-    this.install(key, old, contents, { length: contents === NOTHING ? FAILED : words, expiry, terms });
+    counts.sort();
+    this.install(key, old, version, counts, terms.words);
     return true;
+  }
+
+  private newTerms(counts: TermCounts): DocumentTerms {
+    return new DocumentTerms(this.tools.dictionary, this.get(PART.dictionary), this.index.stopWords, counts);
   }
 
   /** Creates the block of a document, in place of `old` if that is not 0. The memory is reserved. */
   private install(
     key: Key,
     old: number,
-    contents: Indexed,
-    { length, expiry, terms }: Pick<DocumentParts, 'length' | 'expiry' | 'terms'>,
+    { contents, expiry }: Version,
+    terms: DocumentParts['terms'],
+    words: number,
   ): void {
     const { docs, table } = this.tools;
+    const length = contents === UNFIT || contents === PLACEHOLDER ? FAILED : words;
     const number = old === 0 ? this.takeNumber() : docs.numberOf(old);
     const vectors = this.putVectors(number, contents);
     const { numbers } = contents;
     const doc = docs.create(key, { number, length, expiry, numbers, terms, fields: this.index.fields.length, vectors });
-    if (terms !== old) this.changePostings(old, doc);
+    if (terms !== old && number !== this.draft.number) this.changePostings(old, doc);
     if (old === 0) table.insert(this.get(PART.keys), key.hash, doc);
     else {
       table.replace(this.get(PART.keys), key.hash, old, doc);
@@ -292,7 +369,7 @@ export class IndexPart {
     }
     this.link(doc);
     this.tools.setWord(this.get(PART.slots), 2 * number, doc);
-    if (length === FAILED) this.set(PART.lastFailed, number + 1);
+    if (contents === UNFIT) this.set(PART.lastFailed, number + 1);
   }
 
   /** Returns what `put` may allocate: the sum, and the largest block. */
@@ -370,13 +447,17 @@ export class IndexPart {
     const { docs, dictionary } = this.tools;
     const { postings } = dictionary;
     const number = docs.numberOf(old || next);
-    docs.eachTermNotIn(old, next, (term) => {
-      dictionary.setPostings(term, postings.remove(dictionary.postingsOf(term), number));
-      dictionary.dropIfUnused(this.get(PART.dictionary), term);
-    });
+    docs.eachTermNotIn(old, next, (term) => this.removePosting(term, number));
     docs.eachTermNotIn(next, old, (term) =>
       dictionary.setPostings(term, postings.add(dictionary.postingsOf(term), number)),
     );
+  }
+
+  /** Takes a document out of the postings of a term, and frees the term if that was its last one. */
+  removePosting(term: number, number: number): void {
+    const { dictionary } = this.tools;
+    dictionary.setPostings(term, dictionary.postings.remove(dictionary.postingsOf(term), number));
+    dictionary.dropIfUnused(this.get(PART.dictionary), term);
   }
 
   /** Adds a document to the trees and the totals. */

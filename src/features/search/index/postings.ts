@@ -34,6 +34,12 @@ export class Postings extends Blocks {
     return this.headerOf(set) < 0 ? directoryBytes + 8 * MAX_LIST : 4 * directoryBytes + 64 * MAX_LIST;
   }
 
+  has(set: number, number: number): boolean {
+    const found: number[] = [];
+    this.collect(set, number, number + 1, found);
+    return found.length > 0;
+  }
+
   /** Adds a number that is not in the set. */
   add(set: number, number: number): number {
     if (this.isShortList(set)) return this.addToList(set, number);

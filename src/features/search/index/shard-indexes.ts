@@ -10,8 +10,10 @@ import type { KeyIndex } from '../../../storage/keyspace/key-index.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { type Catalog, catalogOf } from '../definitions/catalog.ts';
 import type { Key } from './documents.ts';
-import { IndexPart, PART, PART_F64, PART_STATE, PartTools } from './index-part.ts';
+import { PHASE } from './draft.ts';
+import { IndexPart, PartTools } from './index-part.ts';
 import { typeOfKeys } from './key-reader.ts';
+import { PART, PART_F64, PART_STATE } from './part-layout.ts';
 
 const ROOT = { parts: 0, dropped: 1, serial: 4 } as const;
 const SIGNATURE = 1;
@@ -35,6 +37,8 @@ export class ShardIndexes {
   private readonly tools: PartTools;
   /** The parts by the id of their index, as of the last `follow`. */
   private parts = new Map<number, IndexPart>();
+  /** This thread's work on the draft with this serial number. */
+  private splitting: { part: IndexPart; serial: number; steps: Generator<void, void, void> } | null = null;
   /** The state of the shard for which `parts` was made. */
   private knownResets = -1;
   private knownSerial = -1;
@@ -68,7 +72,8 @@ export class ShardIndexes {
       keys.resets === this.knownResets &&
       catalog.entries === this.knownEntries
     )
-      return;
+      return this.forgetEndedSplitting();
+    this.splitting = null;
     this.knownSerial = serial;
     this.knownResets = keys.resets;
     this.knownEntries = catalog.entries;
@@ -122,8 +127,32 @@ export class ShardIndexes {
     return serial;
   }
 
-  /** Reindexes the oldest of the changed keys. There must be one. */
+  /** Does one step for the first part that has a draft. Returns false if there is none. No other draft opens until then. */
+  continueDraft(nowMs: number): boolean {
+    this.forgetEndedSplitting();
+    for (const part of this.parts.values()) {
+      const { phase, serial } = part.draft;
+      if (phase === PHASE.closed) continue;
+      if (phase !== PHASE.splitting) part.cleanDraft();
+      else {
+        if (this.splitting?.part !== part) this.splitting = { part, serial, steps: part.splitDraft(nowMs) };
+        if (this.splitting.steps.next().done === true) this.splitting = null;
+      }
+      return true;
+    }
+    return false;
+  }
+
+  /** Another thread may have finished or cancelled the draft. */
+  private forgetEndedSplitting(): void {
+    if (this.splitting === null) return;
+    const { part, serial } = this.splitting;
+    if (part.draft.serial !== serial || part.draft.phase !== PHASE.splitting) this.splitting = null;
+  }
+
+  /** Reindexes the oldest of the changed keys, or continues a draft that must be done first. There must be a changed key. */
   takeChangedKey(nowMs: number): void {
+    if (this.continueDraft(nowMs)) return;
     this.keys.take((hash, buf, start, end) => {
       const key = { hash, buf, start, end };
       for (const part of this.parts.values()) if (part.covers(key)) part.reindex(key, nowMs);
@@ -132,6 +161,7 @@ export class ShardIndexes {
 
   /** Indexes the keys of the next bucket for a part that is being built. If `isLate` says so after a key, the next call goes on in this bucket. */
   buildSome(part: IndexPart, nowMs: number, isLate: () => boolean): void {
+    if (this.continueDraft(nowMs)) return;
     const { ks } = this;
     const type = typeOfKeys(part.index);
     let isCut = false;
@@ -142,7 +172,7 @@ export class ShardIndexes {
       // A key that the part has is up to date, or in the queue.
       if (!part.covers(key) || part.find(key) !== 0) return;
       part.reindex(key, nowMs);
-      isCut = isLate() && part.find(key) !== 0;
+      isCut = part.draft.phase !== PHASE.closed || (isLate() && part.find(key) !== 0);
     });
     if (isCut) return;
     part.set(PART.cursor, cursor);
@@ -158,7 +188,7 @@ export class ShardIndexes {
     for (const part of this.parts.values()) if (part.getDouble(PART_F64.lastUseMs) === 0) this.noteUse(part, beganMs);
     const building = [...this.parts.values()].filter((part) => part.get(PART.state) === PART_STATE.building);
     do {
-      if (this.freeSome()) continue;
+      if (this.freeSome() || this.continueDraft(nowMs)) continue;
       if (keys.pending > 0) this.takeChangedKey(nowMs);
       else if (building.length > 0) {
         this.buildSome(building[0], nowMs, isLate);

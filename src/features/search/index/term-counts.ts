@@ -1,8 +1,6 @@
 /** Counts how often one document has each term in each field. It makes no object or string per word. */
 
 const FIRST_CAPACITY = 1024;
-/** A position is below 2^21, because a document has at most MAX_INDEXED_BYTES, and a term and its separator have two. */
-const POSITIONS = 2 ** 21;
 
 export class TermCounts {
   /** The number of pairs of a term and a field. The three arrays have them by position. */
@@ -10,6 +8,8 @@ export class TermCounts {
   terms = new Int32Array(FIRST_CAPACITY);
   fields = new Int32Array(FIRST_CAPACITY);
   counts = new Int32Array(FIRST_CAPACITY);
+  /** After `sort` it has two words for each rank: the position, and the term. */
+  private order = new Int32Array(2 * FIRST_CAPACITY);
   /** A hash table with linear probing. A slot has a position plus 1, or 0. */
   private slots = new Int32Array(2 * FIRST_CAPACITY);
 
@@ -33,14 +33,19 @@ export class TermCounts {
     this.slots[slot] = ++this.size;
   }
 
-  /** Visits the positions in the order of their terms, and gives each its rank. */
-  eachInOrder(visit: (position: number, rank: number) => void): void {
-    const { size, terms } = this;
-    if (size === 1) return visit(0, 0);
-    const order = new Float64Array(size);
-    for (let i = 0; i < size; i++) order[i] = (terms[i] + 2 ** 31) * POSITIONS + i;
-    order.sort();
-    for (let rank = 0; rank < size; rank++) visit(order[rank] & (POSITIONS - 1), rank);
+  /** Orders the positions by their terms. Call it after the last `add`. */
+  sort(): void {
+    const { size, terms, order } = this;
+    for (let i = 0; i < size; i++) {
+      order[2 * i] = i;
+      order[2 * i + 1] = terms[i];
+    }
+    // As one integer of 64 bits, a pair has its term in the high half.
+    if (size > 1) new BigInt64Array(order.buffer, 0, size).sort();
+  }
+
+  positionAt(rank: number): number {
+    return this.order[2 * rank];
   }
 
   private slotOf(term: number, field: number): number {
@@ -59,6 +64,7 @@ export class TermCounts {
       return next;
     };
     [this.terms, this.fields, this.counts] = [this.terms, this.fields, this.counts].map(resized);
+    this.order = new Int32Array(2 * capacity);
     this.slots = new Int32Array(2 * capacity);
     for (let i = 0; i < this.size; i++) this.slots[this.slotOf(this.terms[i], this.fields[i])] = i + 1;
   }

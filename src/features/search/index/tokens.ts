@@ -15,10 +15,13 @@ export const IS_WORD_BYTE = Uint8Array.from(
 /** Gets a word or tag, which is text[start, end). */
 export type TermVisitor = (text: string, start: number, end: number) => void;
 
-/** Visits the words of a text in lower case, with the stop words. A backslash makes the next character part of the word. */
-export function eachWordRange(original: string, visit: TermVisitor): void {
-  const text = lowerCase(original);
-  for (let at = 0; at < text.length; at++) {
+/**
+ * Visits the words of a text in lower case that begin in [from, to), with the stop words. A backslash makes the next character part of the word.
+ * `to` is at most the length plus 1. Returns the `from` of the next call, which is beyond the length at the end.
+ */
+export function eachWordRange(text: string, from: number, to: number, visit: TermVisitor): number {
+  let at = from;
+  for (; at < to; at++) {
     const start = at;
     let hasEscape = false;
     for (; at < text.length; at++) {
@@ -33,11 +36,13 @@ export function eachWordRange(original: string, visit: TermVisitor): void {
       visit(word, 0, word.length);
     } else if (at > start) visit(text, start, at);
   }
+  return at;
 }
 
-/** Works like `eachWordRange`, with a string for each word. */
+/** Visits all words of a text, each as a string in lower case. */
 export function eachWord(original: string, visit: (word: string) => void): void {
-  eachWordRange(original, (text, start, end) => visit(text.slice(start, end)));
+  const lower = lowerCase(original);
+  eachWordRange(lower, 0, lower.length + 1, (text, start, end) => visit(text.slice(start, end)));
 }
 
 export function unescaped(text: string): string {
@@ -63,12 +68,15 @@ export function normalTag(field: Field, tag: string): string {
   return field.flags.has('CASESENSITIVE') ? tag : lowerCase(tag);
 }
 
-export function eachTag(field: Field, text: string, visit: (tag: string) => void): void {
-  for (let start = 0; start <= text.length; ) {
+/** Works like `eachWordRange` for the tags of a text. */
+export function eachTag(field: Field, text: string, from: number, to: number, visit: (tag: string) => void): number {
+  let start = from;
+  while (start < to) {
     const found = field.separator === '' ? -1 : text.indexOf(field.separator, start);
     const end = found < 0 ? text.length : found;
     const tag = trimmed(text.slice(start, end));
     if (tag !== '' || field.flags.has('INDEXEMPTY')) visit(normalTag(field, tag));
     start = end + 1;
   }
+  return start;
 }

@@ -5,8 +5,9 @@
 import { degreesOf, distanceMeters } from '../../../storage/types/geo-hash.ts';
 import { distance, readVector } from '../../vectors/distances.ts';
 import { TEXT_SPACE } from '../index/contents.ts';
-import { type IndexPart, PART } from '../index/index-part.ts';
+import type { IndexPart } from '../index/index-part.ts';
 import { bytesOfText, isBadValue, KeyReader, typeOfKeys } from '../index/key-reader.ts';
+import { PART } from '../index/part-layout.ts';
 import { eachWord } from '../index/tokens.ts';
 import type { CircleNode, Node, PatternNode, RangeNode, Scope, VectorQuery, WordNode } from './syntax.ts';
 

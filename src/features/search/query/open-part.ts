@@ -1,7 +1,9 @@
 /** How a call gets the part of its index in a shard. */
 
 import { catalogOf } from '../definitions/catalog.ts';
-import { type IndexPart, PART, PART_STATE } from '../index/index-part.ts';
+import { PHASE } from '../index/draft.ts';
+import type { IndexPart } from '../index/index-part.ts';
+import { PART, PART_STATE } from '../index/part-layout.ts';
 import { indexesOf, type ShardIndexes, STEP_MS } from '../index/shard-indexes.ts';
 import { IndexReplaced, type SearchCall, type Steps } from '../search-call.ts';
 import { SearchError } from '../search-error.ts';
@@ -45,11 +47,16 @@ export function* currentPart(call: SearchCall, shard: number): Steps<IndexPart> 
   }
   let endMs = call.uptimeMs() + STEP_MS;
   const isLate = (): boolean => call.uptimeMs() >= endMs;
+  let awaitedDraft: number | undefined;
+  // A draft that opens later is that of a write that came after the call.
+  const awaitsDraft = ({ draft }: IndexPart): boolean =>
+    draft.phase !== PHASE.closed && draft.serial === (awaitedDraft ??= draft.serial);
   for (;;) {
     const { nowMs } = call.ctx;
     if (part.get(PART.state) === PART_STATE.incomplete) throw new SearchError(NO_MEMORY);
     if (!keys.hasTaken(end)) indexes.takeChangedKey(nowMs);
     else if (part.get(PART.state) === PART_STATE.building) indexes.buildSome(part, nowMs, isLate);
+    else if (awaitsDraft(part)) indexes.continueDraft(nowMs);
     else if (part.firstExpired(nowMs) !== 0) part.refresh(part.firstExpired(nowMs), nowMs);
     else return part;
     if (!isLate()) continue;

@@ -1,5 +1,6 @@
 /** BM25. Its counts are summed over all shards, so a score does not depend on their number. */
-import { type IndexPart, PART, PART_F64 } from '../index/index-part.ts';
+import type { IndexPart } from '../index/index-part.ts';
+import { PART, PART_F64 } from '../index/part-layout.ts';
 import { Binder } from './matchers.ts';
 import type { Node } from './syntax.ts';
 

@@ -5,7 +5,9 @@
  * If its key has changed since, it is reindexed and tested again before it is reported, so each hit is one whole version that matched.
  */
 import { SCAN_END, VectorScan } from '../../vectors/vector-scan.ts';
-import { type IndexPart, PART } from '../index/index-part.ts';
+import { PHASE } from '../index/draft.ts';
+import type { IndexPart } from '../index/index-part.ts';
+import { PART } from '../index/part-layout.ts';
 import { STEP_MS } from '../index/shard-indexes.ts';
 import type { SearchCall, Steps } from '../search-call.ts';
 import { notSupported } from '../search-error.ts';
@@ -130,6 +132,8 @@ export class ShardWalk {
   private isStale(doc: number): boolean {
     const { docs, ks } = this.part.tools;
     if (docs.expiryOf(doc) <= this.call.ctx.nowMs) return true;
+    const { draft } = this.part;
+    if (draft.phase === PHASE.splitting && draft.number === docs.numberOf(doc)) return true;
     if (ks.index!.pending === 0) return false;
     const { hash, buf, start, end } = docs.keyOf(doc);
     return ks.index!.isPending(hash, buf, start, end);
