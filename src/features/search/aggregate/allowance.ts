@@ -5,8 +5,8 @@ import { SearchError } from '../search-error.ts';
 export const MAX_AGGREGATION_BYTES = 256 * 2 ** 20;
 /** This much work takes some tenths of a millisecond. */
 const WORK_PER_STEP = 64 * 1024;
-/** A row passes the pipeline in one piece, so this bounds a pause. */
-const MAX_WORK_PER_ROW = 64 * 2 ** 20;
+/** A row passes a stage in one piece, so this bounds a pause. It is enough for one function of the longest text that can be indexed. */
+const MAX_WORK_PER_ROW = 20 * 2 ** 20;
 
 /** The share of the heap from which an aggregation reserves. `reserve` throws if it is used up. */
 export interface Heap {

@@ -227,9 +227,8 @@ class Parser {
     return (row) => {
       const values = args.map((argument) => argument(row));
       for (const value of values) allowance.spend(4 * valueBytes(value));
-      const result = run(...values);
       if (workOf !== undefined) allowance.spend(workOf(...values));
-      return result;
+      return run(...values);
     };
   }
 

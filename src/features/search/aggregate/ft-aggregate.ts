@@ -26,7 +26,7 @@ export function* ftAggregate(call: SearchCall): Steps {
     return value;
   };
   const given = query.distanceNames;
-  const stages = planStages(request, { index, given, allowance, parameter, random32: call.ctx.random32 });
+  const stages = yield* planStages(request, { index, given, allowance, parameter, random32: call.ctx.random32 });
   const encoder = new RowEncoder(reply.resp, allowance);
   const pipeline = new Pipeline(stages, allowance, (row) => encoder.add(row));
 

@@ -9,14 +9,16 @@ import { dayOfYear, formatTime, ISO_FORMAT, parseTime } from './time-texts.ts';
 const MAX_FORMATTED_BYTES = 2 ** 20;
 /** The most elements that `split` makes. */
 const MAX_PARTS = 1024;
-/** Searching takes up to the product of the two lengths, which must stay below this. */
-const MAX_SEARCH_WORK = 2 ** 28;
+/** Each part of `split` is a copy. */
+const WORK_PER_PART = 512;
+/** The work for each byte of a text beyond ASCII that changes its case, and for each byte of a format, which may have many directives. */
+const WORK_PER_BYTE = { unicodeCase: 12, format: 64, timeFormat: 512 } as const;
 
 export type ExpressionFunction = readonly [
   minArguments: number,
   maxArguments: number,
   run: (...args: Value[]) => Value,
-  /** Returns the work of a call that can take longer than reading its arguments. */
+  /** Returns the work of a call that can take longer than reading its arguments. It is counted before the call. */
   workOf?: (...args: Value[]) => number,
 ];
 
@@ -50,13 +52,17 @@ const roundedTo = (seconds: number) => ofDate((date) => Math.floor(date.getTime(
 
 /** Bytes that are no UTF-8 change only in their ASCII letters. */
 function changingCase(change: (text: string) => string): ExpressionFunction {
+  const ascii = Uint8Array.from({ length: 128 }, (_, byte) => change(String.fromCharCode(byte)).charCodeAt(0));
   const run = (value: Value): Value => {
     if (typeof value !== 'string') return null;
     const bytes = Buffer.from(value, 'latin1');
     if (isUtf8(bytes)) return Buffer.from(change(bytes.toString())).toString('latin1');
-    return value.replace(/[a-z]+/gi, change);
+    for (let i = 0; i < bytes.length; i++) if (bytes[i] < 128) bytes[i] = ascii[bytes[i]];
+    return bytes.toString('latin1');
   };
-  return [1, 1, run];
+  const workOf = (value: Value): number =>
+    typeof value === 'string' && /[\x80-\xff]/.test(value) ? value.length * WORK_PER_BYTE.unicodeCase : 0;
+  return [1, 1, run, workOf];
 }
 
 function numberFor(value: Value, user: string): number {
@@ -65,18 +71,31 @@ function numberFor(value: Value, user: string): number {
   return n;
 }
 
-/** Returns how often `part` occurs, also overlapping. */
+/** Returns how often `part` occurs, also overlapping. The method of Knuth, Morris and Pratt takes linear time, unlike `indexOf`. */
 function contains(whole: Value, part: Value): number {
   const [text, wanted] = [asText(whole, 'contains'), asText(part, 'contains')];
   if (wanted === '') return text.length + 1;
-  if (text.length * wanted.length > MAX_SEARCH_WORK) throw new SearchError('The strings for contains are too long');
+  if (wanted.length > text.length) return 0;
+  // Entry i is the length of the longest start of `wanted` with which its first i characters end, without being all of them.
+  const borders = new Int32Array(wanted.length + 1);
+  const advanced = (matched: number, code: number): number => {
+    while (matched > 0 && wanted.charCodeAt(matched) !== code) matched = borders[matched];
+    return wanted.charCodeAt(matched) === code ? matched + 1 : 0;
+  };
+  for (let i = 1; i < wanted.length; i++) borders[i + 1] = advanced(borders[i], wanted.charCodeAt(i));
   let count = 0;
-  for (let at = text.indexOf(wanted); at >= 0; at = text.indexOf(wanted, at + 1)) count++;
+  for (let i = 0, matched = 0; i < text.length; i++) {
+    matched = advanced(matched, text.charCodeAt(i));
+    if (matched < wanted.length) continue;
+    count++;
+    matched = borders[matched];
+  }
   return count;
 }
 
-function searchWork(whole: Value, part: Value): number {
-  return (asText(whole, 'contains').length * asText(part, 'contains').length) / 8;
+/** Returns the `workOf` for a function that has a format as this argument, which may be left out. */
+function formatWork(argument: number, weight: number): (...args: Value[]) => number {
+  return (...args) => (typeof args[argument] === 'string' ? args[argument].length * weight : 0);
 }
 
 /** A negative offset counts from the end, and a negative count leaves out that many bytes at the end. */
@@ -143,19 +162,25 @@ export const FUNCTIONS: ReadonlyMap<string, ExpressionFunction> = new Map(
     upper: changingCase((text) => text.toUpperCase()),
     lower: changingCase((text) => text.toLowerCase()),
     startswith: [2, 2, (text, start) => Number(asText(text, 'startswith').startsWith(asText(start, 'startswith')))],
-    contains: [2, 2, contains, searchWork],
+    contains: [2, 2, contains],
     strlen: [1, 1, (text) => asText(text, 'strlen').length],
     substr: [3, 3, substr],
-    format: [1, 256, format],
-    split: [1, 3, split],
+    format: [1, 256, format, formatWork(0, WORK_PER_BYTE.format)],
+    split: [1, 3, split, (text) => Math.min(asText(text, 'split').length, MAX_PARTS) * WORK_PER_PART],
     to_number: [1, 1, (value) => numberFor(value, 'to_number')],
     to_str: [1, 1, (value) => (value === null || isList(value) ? '' : asText(value, 'to_str'))],
     timefmt: [
       1,
       2,
       (time, form = ISO_FORMAT) => mapNull(dateOf(time), (date) => formatTime(date, asText(form, 'timefmt'))),
+      formatWork(1, WORK_PER_BYTE.timeFormat),
     ],
-    parsetime: [2, 2, (text, form) => parseTime(asText(text, 'parsetime'), asText(form, 'parsetime'))],
+    parsetime: [
+      2,
+      2,
+      (text, form) => parseTime(asText(text, 'parsetime'), asText(form, 'parsetime')),
+      formatWork(1, WORK_PER_BYTE.timeFormat),
+    ],
     minute: roundedTo(60),
     hour: roundedTo(3600),
     day: roundedTo(86_400),

@@ -1,4 +1,5 @@
 /** Reads the arguments of FT.AGGREGATE behind the query, and makes the stages. Expressions are parsed last, because PARAMS may follow them. */
+import { NO_LATCH, type Steps } from '../../../engine/api/command-steps.ts';
 import type { IndexDefinition } from '../definitions/schema.ts';
 import type { QueryOptions } from '../query/query-options.ts';
 import { SearchError, shown } from '../search-error.ts';
@@ -145,7 +146,7 @@ export interface PlanParts {
 }
 
 /** Makes the stages of a request. It adds the fields of the schema that they use to the request's `loads`. */
-export function planStages(request: AggregateRequest, parts: PlanParts): Stage[] {
+export function* planStages(request: AggregateRequest, parts: PlanParts): Steps<Stage[]> {
   const { index, allowance, parameter, random32 } = parts;
   let known = new Set([...parts.given, ...request.loads.keys(), ...(request.addsScores ? [SCORE_PROPERTY] : [])]);
   let isGrouped = false;
@@ -160,7 +161,7 @@ export function planStages(request: AggregateRequest, parts: PlanParts): Stage[]
   };
   const property = (word: string): string => use(withoutAt(word));
 
-  return request.steps.map((step, at): Stage => {
+  const stageOf = (step: Step, at: number): Stage => {
     switch (step.kind) {
       case 'LIMIT':
         return new LimitStage(step.offset, step.count);
@@ -187,5 +188,12 @@ export function planStages(request: AggregateRequest, parts: PlanParts): Stage[]
         return new GroupStage(names, reducers, allowance);
       }
     }
-  });
+  };
+  const stages: Stage[] = [];
+  for (const [at, step] of request.steps.entries()) {
+    stages.push(stageOf(step, at));
+    // A long expression takes a millisecond to parse.
+    yield NO_LATCH;
+  }
+  return stages;
 }

@@ -189,7 +189,10 @@ export class Pipeline {
     const { stages, allowance } = this;
     for (const given of rows) {
       let row = given === NO_LATCH ? null : given;
-      for (let i = first; i < stages.length && row !== null; i++) row = stages[i].take(row);
+      for (let i = first; i < stages.length && row !== null; i++) {
+        row = stages[i].take(row);
+        if (allowance.needsPause(0)) yield NO_LATCH;
+      }
       if (row !== null) {
         this.emitted++;
         yield* this.emit(row);

@@ -95,7 +95,7 @@ function readField(text: string, directive: string, found: Record<string, number
     return month < 0 ? -1 : begins(MONTHS[month]) ? MONTHS[month].length : 3;
   }
   const [maxDigits, min, max] = NUMBERS[letter] ?? unsupported(directive);
-  const [, blanks, allDigits] = /^( *)(\d*)/.exec(text)!;
+  const [, blanks, allDigits] = /^( *)(\d{0,4})/.exec(text)!;
   const digits = allDigits.slice(0, maxDigits);
   const n = Number(digits);
   if (digits === '' || n < min || n > max) return -1;

@@ -35,7 +35,7 @@ test.each(['substr(format("%s%s", @n, $p), 0, 20)', 'split(format("%s is the fir
 );
 
 test('many long searches in one row count as its work', () => {
-  const params = ['PARAMS', 4, 'a', 'a'.repeat(2 ** 15), 'b', 'b'.repeat(2 ** 13)];
+  const params = ['PARAMS', 4, 'a', 'a'.repeat(2 ** 19), 'b', 'b'.repeat(2 ** 17)];
   const run = (calls: number) =>
     serverWith(1).line(`FT.AGGREGATE i * APPLY 0${'+contains($a,$b)'.repeat(calls)} AS x`, ...params);
   expect(run(1)).toEqual([1, ['x', '0']]);

@@ -4,7 +4,13 @@ import { Allowance } from '../../../../src/features/search/aggregate/allowance.t
 import { parseExpression } from '../../../../src/features/search/aggregate/expression.ts';
 import { reducerFor } from '../../../../src/features/search/aggregate/reducers.ts';
 import { numberText, type Row, type Value } from '../../../../src/features/search/aggregate/row-values.ts';
-import { GroupStage, Pipeline, SortStage, type Stage } from '../../../../src/features/search/aggregate/stages.ts';
+import {
+  filterStage,
+  GroupStage,
+  Pipeline,
+  SortStage,
+  type Stage,
+} from '../../../../src/features/search/aggregate/stages.ts';
 
 const HEAP = { reserve() {}, release() {} };
 /** This is 2024-02-29T13:05:09Z, a Thursday. */
@@ -69,8 +75,21 @@ describe('an expression', () => {
     const long = { s: 'a,'.repeat(400_000) };
     expect(() => evaluate('format("%s%s", @s, @s)', long)).toThrow('longer than');
     expect(() => evaluate('split(@s)', long)).toThrow('more than');
-    expect(() => evaluate('contains(@s, @s)', long)).toThrow('too long');
+    expect(evaluate('contains(@s, substr(@s, 0, 400000))', long)).toBe(200_001);
+    expect(() => evaluate('format(@s)', { s: '%%'.repeat(200_000) })).toThrow('too much work');
+    expect(() => evaluate('upper(@s)', { s: '\xc3\x9f'.repeat(2 ** 20) })).toThrow('too much work');
     expect(() => evaluate(`0${'+strlen(@s)'.repeat(100)}`, long)).toThrow('too much work');
+  });
+
+  test('counts parts that overlap, as a plain search does', () => {
+    const textOf = (bits: number) => bits.toString(2).slice(1);
+    for (let whole = 1000; whole < 1100; whole += 3)
+      for (let wanted = 2; wanted < 64; wanted++) {
+        const [s, part] = [textOf(whole), textOf(wanted)];
+        expect(evaluate('contains(@s, @part)', { s, part })).toBe(
+          [...s].filter((_, at) => s.startsWith(part, at)).length,
+        );
+      }
   });
 
   test('writes numbers as Redis does', () => {
@@ -121,6 +140,14 @@ describe('stages', () => {
     expect(withLimit((allowance) => new GroupStage(['n'], [], allowance))).toThrow('too much memory');
     expect(withLimit((allowance) => reducing('TOLIST', ['n'], allowance))).toThrow('too much memory');
     expect(withLimit((allowance) => reducing('QUANTILE', ['n', '1'], allowance))).toThrow('too much memory');
+  });
+
+  test('pause between each other when one row is much work', () => {
+    const allowance = new Allowance(HEAP);
+    const stage = filterStage(parseExpression('strlen(@s)', { use() {}, parameter: () => '' }, allowance));
+    const pipeline = new Pipeline(Array(10).fill(stage), allowance, function* () {});
+    const row = { id: '', values: new Map([['s', 'x'.repeat(2 ** 22)]]) };
+    expect([...pipeline.feed([row])]).toHaveLength(10);
   });
 
   test('refuse a row whose lists make too many groups', () => {
