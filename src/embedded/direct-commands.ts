@@ -41,7 +41,7 @@ function run({ access, executor, reply }: WorkerThread, { db, args }: DirectComm
   executor.ctx.session = null;
   args.located = 0;
   const command = executor.commands.lookupOwn(args)!;
-  if (command.spec.code !== undefined && !executor.code.has(command.spec.code)) return false;
+  if (command.spec.code !== undefined && !executor.code.isSettled(command.spec.code)) return false;
   executor.router.route(command, args, db);
   executor.gateBits = access.stateBits() & PROCESS_BITS;
   // The master would not know of the change, so the data would differ from then on.

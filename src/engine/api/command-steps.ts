@@ -29,6 +29,8 @@ export function inOnePiece<Result>(steps: Steps<Result>): Result {
 export class LazyCode<Module> {
   /** It is null until the module has loaded. */
   module: Module | null = null;
+  /** Why the last attempt to load it has failed, or null. */
+  error: string | null = null;
   private loading: Promise<void> | null = null;
   private readonly importModule: () => Module | Promise<Module>;
 
@@ -36,13 +38,22 @@ export class LazyCode<Module> {
     this.importModule = importModule;
   }
 
-  /** If the module needs no promise, it is there when this returns. */
+  /** If the module needs no promise, it is there when this returns. It never rejects: a failure sets `error`, and a later call tries again. */
   load(): Promise<void> {
-    return (this.loading ??= this.loadOnce());
-  }
-
-  private async loadOnce(): Promise<void> {
-    const imported = this.importModule();
-    this.module = isPromise(imported) ? await imported : imported;
+    const succeed = (module: Module): void => {
+      [this.module, this.error, this.loading] = [module, null, null];
+    };
+    const fail = (error: unknown): void => {
+      [this.error, this.loading] = [String(error), null];
+    };
+    if (this.loading !== null) return this.loading;
+    try {
+      const imported = this.importModule();
+      if (isPromise(imported)) return (this.loading = imported.then(succeed, fail));
+      succeed(imported);
+    } catch (error) {
+      fail(error);
+    }
+    return Promise.resolve();
   }
 }

@@ -131,7 +131,7 @@ export class Executor {
     this.shown = new ShownKeys(ctx, parts.journals, this.router, this.batch);
     ctx.versions = new KeyVersions(ctx, parts.versions, parts.process);
     this.versioned = new VersionedCommands(this, ctx.versions);
-    this.code = new CodeLoads(() => parts.doorbell.ring(), parts.fail);
+    this.code = new CodeLoads(() => parts.doorbell.ring());
     this.memory = parts.memory;
     this.usage = ctx.ks.usage;
     this.large = ctx.large;

@@ -11,28 +11,29 @@ export const SLICE_MS = 1;
 
 /** The code that this thread is loading. */
 export class CodeLoads {
-  /** A feature sets this. It is called before each EXEC and script, and may call `has` for the code that their commands could need. */
+  /** A feature sets this. It is called before each EXEC and script, and may call `isSettled` for the code that their commands could need. */
   beforeBatch: (() => void) | null = null;
   private readonly loading = new Set<LazyCode<unknown>>();
   private readonly wake: () => void;
-  private readonly fail: (error: unknown) => never;
 
-  constructor(wake: () => void, fail: (error: unknown) => never) {
+  constructor(wake: () => void) {
     this.wake = wake;
-    this.fail = fail;
   }
 
-  /** Returns true if the code is there. Otherwise it begins to load it, and this thread will be woken. */
-  has(code: LazyCode<unknown>): boolean {
+  /**
+   * Returns true if nothing must wait for the code. Otherwise it begins to load it, and this thread will be woken. After a failure each call tries
+   * again, but nothing waits for that: commands reply with `code.error`.
+   */
+  isSettled(code: LazyCode<unknown>): boolean {
     if (code.module !== null) return true;
     if (this.loading.has(code)) return false;
     const loaded = code.load();
-    if (code.module !== null) return true;
+    if (code.module !== null || code.error !== null) return true;
     this.loading.add(code);
-    loaded.then(() => {
+    void loaded.then(() => {
       this.loading.delete(code);
       this.wake();
-    }, this.fail);
+    });
     return false;
   }
 

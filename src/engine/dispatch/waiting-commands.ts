@@ -352,7 +352,7 @@ export class WaitingCommands {
     const { executor, reply, server } = this.parts;
     const { command, args, db } = item;
     const { code } = command.spec;
-    if (code !== undefined && !executor.code.has(code)) {
+    if (code !== undefined && !executor.code.isSettled(code)) {
       item.attempts = 0;
       return BUSY;
     }

@@ -83,8 +83,10 @@ export class SearchCall {
 
 export type QueryCommand = (call: SearchCall) => Steps;
 
-/** Returns the code of the indexes. Commands wait for it, so it is missing only in a batch that began before the first index existed. */
+/** Returns the code of the indexes. Commands wait for it, so it is missing only in a batch that began before the first index existed, or if its file cannot be read. */
 export function loadedCode(): SearchCode {
+  if (SEARCH_CODE.error !== null)
+    throw new SearchError(`ERR The code for search cannot be loaded: ${shown(SEARCH_CODE.error)}`);
   if (SEARCH_CODE.module === null) throw new SearchError('TRYAGAIN The code for search is still loading');
   return SEARCH_CODE.module;
 }

@@ -39,6 +39,7 @@ function sweepCursors({ access, scripting, server, start }: WorkerThread): void 
 class Upkeep {
   private readonly worker: WorkerThread;
   private isScheduled = false;
+  private hasWarned = false;
   /** The shard with which the next slice begins. */
   private first = 0;
   /** The uptime since which this node decides about definitions, or null while it does not. Queries before that went to another node. */
@@ -51,16 +52,20 @@ class Upkeep {
   /** Returns the code, or null. If there is a definition, it begins to load. */
   code(): SearchCode | null {
     const { scripting, executor } = this.worker;
-    if (scripting.store.definitionBytes !== 0) executor.code.has(SEARCH_CODE);
+    if (scripting.store.definitionBytes !== 0) executor.code.isSettled(SEARCH_CODE);
     return SEARCH_CODE.module;
   }
 
   run(): void {
-    const { access, executor, host, scripting } = this.worker;
+    const { access, control, executor, host, scripting } = this.worker;
     // What a dropped index has left must be freed also by a worker that has never seen a definition.
     const isUsed = access.spaces.some((ks) => ks.index!.root !== 0);
-    if (!(isUsed || scripting.store.definitionBytes !== 0) || !executor.code.has(SEARCH_CODE)) return;
-    if (this.isScheduled || (access.stateBits() & STATE.loading) !== 0 || !this.slice(SEARCH_CODE.module!)) return;
+    if (!(isUsed || scripting.store.definitionBytes !== 0) || !executor.code.isSettled(SEARCH_CODE)) return;
+    const { module, error } = SEARCH_CODE;
+    if (error !== null && !this.hasWarned) control.logAt('warning', `The code for search cannot be loaded: ${error}`);
+    this.hasWarned = error !== null;
+    if (module === null || this.isScheduled || (access.stateBits() & STATE.loading) !== 0 || !this.slice(module))
+      return;
     this.isScheduled = true;
     host.soon(() => {
       this.isScheduled = false;

@@ -8,6 +8,7 @@ const COMMANDS = [
   ['JSON.SET', 'document', '$', '1'],
   ['BF.ADD', 'filter', 'item'],
   ['VADD', 'vectors', 'VALUES', 2, 1, 0, 'element'],
+  ['FT.CREATE', 'index', 'SKIPINITIALSCAN', 'SCHEMA', 'field', 'TAG'],
   ['EVAL', "return redis.call('SADD', 'set', 'member')", 0],
 ];
 
@@ -22,7 +23,7 @@ async function main() {
   server.db.flushall();
   const { require: original } = Module.prototype;
   Module.prototype.require = function (name) {
-    if (name.includes('late')) throw new Error('EMFILE: too many open files');
+    if (/late|search-code/.test(name)) throw new Error('EMFILE: too many open files');
     return original.call(this, name);
   };
   const without = await countFailures(server);
