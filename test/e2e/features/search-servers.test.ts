@@ -240,6 +240,27 @@ test('an index outlives a SWAPDB between databases with different durability rul
   expect(await client.call('FT.SEARCH', 'alias', '@t:{x}', 'NOCONTENT')).toEqual([1, 'swapped']);
 });
 
+test('a replica keeps a temporary index, whose time begins anew at the promotion', async () => {
+  const seconds = 2;
+  const client = await (await servers.start({ command: SKEIN, skeinOptions: { workers: 1, shards: 1 } })).connect();
+  const hasIndex = async (): Promise<boolean> => String(await client.must('FT._LIST')) === 'brief';
+  const nobody = await freePort();
+  await waitUntil('a replica with the index', async () => {
+    await client.must('REPLICAOF', 'NO', 'ONE');
+    await client.must('FT.CREATE', 'brief', 'TEMPORARY', seconds, 'SCHEMA', 'n', 'NUMERIC');
+    await client.must('REPLICAOF', '127.0.0.1', nobody);
+    return hasIndex();
+  });
+  await client.must('FT.SEARCH', 'brief', '*');
+  const overdueMs = performance.now() + (seconds + 1) * 1000;
+  await waitUntil('the index is overdue', async () => performance.now() > overdueMs || !(await hasIndex()));
+  expect(await hasIndex()).toBe(true);
+  const promotedMs = performance.now();
+  await client.must('REPLICAOF', 'NO', 'ONE');
+  await waitUntil('the index is dropped', async () => !(await hasIndex()));
+  expect(performance.now() - promotedMs).toBeGreaterThan((seconds - 0.5) * 1000);
+});
+
 test('a script that is undone leaves no trace in the index', async () => {
   // A script that needs a further shard finds its latch busy, so it is undone and starts again.
   const text = 'tryLatchMore(shards: Int32Array, count: number): boolean {';
