@@ -10,6 +10,7 @@
  */
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import { Blocks } from './blocks.ts';
+import { textOfBytes } from './key-reader.ts';
 import type { TermCounts } from './term-counts.ts';
 
 const DOC = { hash: 0, keyBytes: 1, number: 2, length: 3, terms: 6, numbers: 7 } as const;
@@ -100,7 +101,7 @@ export class Documents extends Blocks {
 
   keyText(doc: number): string {
     const start = this.startOf(doc) + KEY_AT;
-    return this.bufferOf(doc).toString('latin1', start, start + this.word(doc, DOC.keyBytes));
+    return textOfBytes(this.bufferOf(doc), start, start + this.word(doc, DOC.keyBytes));
   }
 
   /** Compares the key with a text, as `sort` expects it. */

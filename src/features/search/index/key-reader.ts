@@ -64,7 +64,7 @@ export class KeyReader {
       const hashes = this.loadHashValue(field.path);
       if (hashes === null) return null;
       this.spend(hashes.vEnd - hashes.vStart);
-      return [hashes.vBuf.toString('latin1', hashes.vStart, hashes.vEnd)];
+      return [textOfBytes(hashes.vBuf, hashes.vStart, hashes.vEnd)];
     }
     const matches = this.select(field.jsonPath);
     if (matches.length === 0) return null;
@@ -168,7 +168,17 @@ function scalarText(value: JsonValue): string {
 
 function loadedText(buf: Buffer, start: number, end: number): string {
   if (end - start > MAX_LOADED_BYTES) throw new SearchError('ERR a value is too long for the reply to a query');
-  return buf.toString('latin1', start, end);
+  return textOfBytes(buf, start, end);
+}
+
+/** Up to this length a loop makes a string faster than a call into Node.js. */
+const SHORT_TEXT_BYTES = 8;
+
+export function textOfBytes(buf: Buffer, start: number, end: number): string {
+  if (end - start > SHORT_TEXT_BYTES) return buf.toString('latin1', start, end);
+  let text = '';
+  for (let at = start; at < end; at++) text += String.fromCharCode(buf[at]);
+  return text;
 }
 
 const scratch = Buffer.allocUnsafeSlow(1024);

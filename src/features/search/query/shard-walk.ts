@@ -146,8 +146,10 @@ export class ShardWalk {
     let candidates: Int32Array | null = null;
     if (matcher.size * 2 < end) {
       to = Math.min(end, from + Math.min(MAX_WINDOW, Math.ceil((end * CANDIDATES) / (matcher.size + 1))));
-      const found: number[] = [];
+      let found: number[] = [];
       matcher.collect(from, to, found);
+      // This short loop lets the processor fetch many blocks at once. The tests would wait for one after the other.
+      if (found.length <= CANDIDATES) found = found.filter((number) => this.part.documentAt(number) !== 0);
       // Where candidates lie this densely, testing all documents is cheaper than sorting them.
       if (found.length <= MAX_CANDIDATES) candidates = Int32Array.from(found).sort();
     }
