@@ -14,15 +14,17 @@ export const MAX_DIMENSIONS = 65536;
 const MIN_SAFE_SQUARES = 1e-120;
 const MAX_SAFE_SQUARES = 1e120;
 
+/** An aligned copy of the bytes that are read. One copy fetches them from memory faster than a loop over the numbers does. */
+let copied = Buffer.allocUnsafeSlow(0);
+
 /** Fills `vector` with the numbers from buf[start] on, which need not be aligned. Returns false if one of them is NaN or infinite. */
-export function readVector(buf: Uint8Array, start: number, type: NumberType, vector: Float64Array): boolean {
+export function readVector(buf: Buffer, start: number, type: NumberType, vector: Float64Array): boolean {
   const count = vector.length;
-  const view = new DataView(buf.buffer, buf.byteOffset + start, count * NUMBER_BYTES[type]);
-  for (let i = 0; i < count; i++) {
-    const number = type === 'FLOAT32' ? view.getFloat32(i << 2, true) : view.getFloat64(i << 3, true);
-    if (!Number.isFinite(number)) return false;
-    vector[i] = number;
-  }
+  const bytes = count * NUMBER_BYTES[type];
+  if (copied.length < bytes) copied = Buffer.allocUnsafeSlow(bytes);
+  buf.copy(copied, 0, start, start + bytes);
+  vector.set(new (type === 'FLOAT32' ? Float32Array : Float64Array)(copied.buffer as ArrayBuffer, 0, count));
+  for (let i = 0; i < count; i++) if (!Number.isFinite(vector[i])) return false;
   return true;
 }
 
@@ -45,11 +47,16 @@ function isSafe(squares: number): boolean {
   return squares > MIN_SAFE_SQUARES && squares < MAX_SAFE_SQUARES;
 }
 
+/** Returns the factor that gives a vector the length 1, or null if it is too long or too short for that. */
+export function normalizingFactor(vector: Float64Array): number | null {
+  const squares = product(vector, vector);
+  return isSafe(squares) ? 1 / Math.sqrt(squares) : null;
+}
+
 /** Writes `vector` with length 1 to `out`, which may be the same array, and returns `out`. A zero vector stays zero. */
 export function normalize(vector: Float64Array, out: Float64Array): Float64Array {
-  const squares = product(vector, vector);
-  if (isSafe(squares)) {
-    const factor = 1 / Math.sqrt(squares);
+  const factor = normalizingFactor(vector);
+  if (factor !== null) {
     for (let i = 0; i < vector.length; i++) out[i] = vector[i] * factor;
     return out;
   }

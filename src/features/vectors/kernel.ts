@@ -49,7 +49,7 @@ export class Kernel {
   /** The results of `multiply`, one per row. Those of empty rows mean nothing. */
   readonly products: Float64Array;
   /** The copy of the rows that `multiply` has made. It is in the processor's cache, unlike the rows in the arena. */
-  readonly rows: DataView;
+  readonly rows: { i32: Int32Array; f32: Float32Array; f64: Float64Array };
   private readonly bytes: Buffer;
   private readonly queries: Int16Array;
   private readonly run: Multiply;
@@ -70,7 +70,11 @@ export class Kernel {
       this.run = multiplyInJavaScript(buffer);
     }
     this.bytes = Buffer.from(buffer);
-    this.rows = new DataView(buffer, ROWS_AT);
+    this.rows = {
+      i32: new Int32Array(buffer, ROWS_AT),
+      f32: new Float32Array(buffer, ROWS_AT),
+      f64: new Float64Array(buffer, ROWS_AT),
+    };
     this.queries = new Int16Array(buffer, 0, 2 * MAX_DIMENSIONS);
     this.products = new Float64Array(buffer, PRODUCTS_AT, MAX_ROWS);
   }

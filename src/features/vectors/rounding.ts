@@ -16,21 +16,22 @@ const MIN_SCALE = 2 ** -126;
 /** Adding and subtracting this number rounds to an integer, faster than Math.floor does. */
 const ROUNDER = 1.5 * 2 ** 52;
 
-/** Writes integers from -maxCode to maxCode into `codes`, from index `at` on. `largest` is the largest magnitude in the vector. */
+/** Writes `stretch` times the vector as integers from -maxCode to maxCode into `codes`. `largest` is the largest magnitude in that product. */
 export function round(
   vector: Float64Array,
+  stretch: number,
   largest: number,
   maxCode: number,
   codes: Int8Array | Int16Array,
-  at: number,
 ): Rounding {
   const scale = Math.max(MIN_SCALE, Math.fround(largest / maxCode));
   const factor = 1 / scale;
   let squares = 0;
-  for (let i = 0; i < vector.length; i++) {
-    const code = vector[i] * factor + ROUNDER - ROUNDER;
-    const lost = vector[i] - code * scale;
-    codes[at + i] = code;
+  for (let i = 0, end = vector.length; i < end; i++) {
+    const number = vector[i] * stretch;
+    const code = number * factor + ROUNDER - ROUNDER;
+    const lost = number - code * scale;
+    codes[i] = code;
     squares += lost * lost;
   }
   return { scale, error: Math.sqrt(squares) };
@@ -41,15 +42,15 @@ export function roundedUp(length: number): number {
   return length * (1 + 2 ** -22) + MIN_SCALE;
 }
 
-/** Writes `point` minus `centre` to `centred`, and measures both. One loop does it all, because each pass is a tenth of the time of indexing. */
-export function subtract(point: Float64Array, centre: Float32Array, centred: Float64Array) {
+/** Writes `factor` times `point` minus `centre` to `centred`, and measures both. One loop does it all, because each pass is a tenth of the time of indexing. */
+export function subtract(point: Float64Array, factor: number, centre: Float32Array, centred: Float64Array) {
   let centreProduct = 0;
   let plainSquares = 0;
   let centredSquares = 0;
   let plainLargest = 0;
   let centredLargest = 0;
   for (let i = 0, end = point.length; i < end; i++) {
-    const plain = point[i];
+    const plain = point[i] * factor;
     const origin = centre[i];
     const difference = plain - origin;
     centred[i] = difference;

@@ -1,7 +1,7 @@
 /** Vectors by row number, rounded to int8, in the blocks of an arena (row-layout.ts). The owner chooses the numbers, and keeps the true vectors. */
 import type { Arena } from '../../../native-free-shm/arena.ts';
 import type { BlockMover } from '../../../native-free-shm/block-mover.ts';
-import { MAX_DIMENSIONS, METRICS, type Metric, normalize } from './distances.ts';
+import { MAX_DIMENSIONS, METRICS, type Metric, normalize, normalizingFactor } from './distances.ts';
 import { MAX_ROUNDED_SQUARES, round, roundedUp, subtract } from './rounding.ts';
 import {
   BLOCK,
@@ -112,8 +112,9 @@ export class VectorRows {
     if (this.word(block, offset >> 2) === KIND.empty) this.addToCounts(root, block, 1);
     this.arena.willChangePart(block, offset, rowBytesFor(dimensions));
     if (scratch.length < 2 * dimensions) scratch = new Float64Array(2 * dimensions);
-    const point = this.metric(root) === 'COSINE' ? normalize(vector, scratch.subarray(0, dimensions)) : vector;
-    this.writeRow(root, this.arena.view[block >>> 26], ((block & OFFSET_MASK) << 4) + offset, point);
+    const factor = this.metric(root) === 'COSINE' ? normalizingFactor(vector) : 1;
+    const point = factor === null ? normalize(vector, scratch.subarray(0, dimensions)) : vector;
+    this.writeRow(root, this.arena.view[block >>> 26], ((block & OFFSET_MASK) << 4) + offset, point, factor ?? 1);
   }
 
   /** Removes the vector of a row, and returns false if it has none. Allocates nothing. */
@@ -160,12 +161,14 @@ export class VectorRows {
     });
   }
 
-  private writeRow(root: number, view: DataView, at: number, point: Float64Array): void {
+  /** The row stands for `factor` times `point`. */
+  private writeRow(root: number, view: DataView, at: number, point: Float64Array, factor: number): void {
     const dimensions = point.length;
     const centre = this.centre(root);
     const centred = scratch.subarray(dimensions, 2 * dimensions);
     const { centreProduct, plainSquares, centredSquares, plainLargest, centredLargest } = subtract(
       point,
+      factor,
       centre,
       centred,
     );
@@ -181,7 +184,7 @@ export class VectorRows {
     }
     const codes = new Int8Array(view.buffer, view.byteOffset + at + ROW.codes, dimensions);
     const largest = isCentred ? centredLargest : plainLargest;
-    const { scale, error } = round(isCentred ? centred : point, largest, MAX_ROW_CODE, codes, 0);
+    const { scale, error } = round(isCentred ? centred : point, isCentred ? 1 : factor, largest, MAX_ROW_CODE, codes);
     const productTerm = isCentred ? -centreProduct : 0;
     view.setFloat32(at + ROW.scale, scale, true);
     view.setFloat32(at + ROW.error, roundedUp(error), true);

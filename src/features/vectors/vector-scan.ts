@@ -39,14 +39,12 @@ export interface ScanVisitor {
   visit(row: number, lowerBound: number): number;
 }
 
-/** The query minus one origin, rounded. An infinite error means that it is too long for that. */
-interface RoundedQuery {
-  readonly base: number;
-  readonly scale: number;
-  readonly error: number;
-  readonly length: number;
-  readonly originLength: number;
-}
+/**
+ * The least distance of a row is `base + term`, less the parts of the row times these weights: the kernel's product times the scale, the error,
+ * the length, and the squared length. They are indexes into the weights of one origin.
+ */
+const WEIGHT = { base: 0, product: 1, error: 2, length: 3, squaredLength: 4 } as const;
+const WEIGHTS = 5;
 
 /** One query. It can scan any number of tables with its metric and dimensions, and keeps no handle between steps. */
 export class VectorScan {
@@ -59,9 +57,9 @@ export class VectorScan {
   private readonly kernel: Kernel;
   private readonly codes: Int16Array;
   private readonly rowBytes: number;
-  private readonly plain: RoundedQuery;
-  private centred: RoundedQuery;
-  /** The centre for which `centred` was made. */
+  /** The weights for plain rows, followed by those for centred rows. */
+  private readonly weights = new Float64Array(2 * WEIGHTS);
+  /** The centre for which the second codes and weights were made. */
   private readonly centre: Float32Array;
   private nanosLeft = 0;
 
@@ -76,8 +74,8 @@ export class VectorScan {
     this.codes = new Int16Array(2 * queryCodesFor(query.length));
     this.rowBytes = rowBytesFor(query.length);
     this.centre = new Float32Array(query.length);
-    this.plain = this.roundQuery(0);
-    this.centred = this.plain;
+    this.roundQuery(0);
+    this.weights.copyWithin(WEIGHTS, 0);
     this.codes.copyWithin(this.codes.length / 2, 0);
   }
 
@@ -130,12 +128,12 @@ export class VectorScan {
     kernel.multiply(rows.arena.buf[segment], start, end - first, rowBytes);
     const nanosPerCode = kernel.fallbackReason === null ? NANOS.code : NANOS.codeInJavaScript;
     this.nanosLeft -= NANOS.block + (end - first) * (NANOS.row + rowBytes * nanosPerCode);
-    this.turnProductsIntoBounds(end - first);
     let { limit } = to;
+    if (!this.turnProductsIntoBounds(end - first, limit)) return end;
     for (let row = first; row < end; row++) {
       // A bound that is NaN, because an error is infinite, excludes nothing.
       const bound = kernel.products[row - first];
-      if (bound > limit || kernel.rows.getInt32((row - first) * rowBytes + ROW.kind, true) === KIND.empty) continue;
+      if (bound > limit || kernel.rows.i32[((row - first) * rowBytes + ROW.kind) >> 2] === KIND.empty) continue;
       this.nanosLeft -= to.visit(row, bound) + NANOS.visit + this.query.length * NANOS.visitedNumber;
       if (this.nanosLeft <= 0) return row + 1;
       limit = to.limit;
@@ -143,21 +141,25 @@ export class VectorScan {
     return end;
   }
 
-  /** Replaces each product of the kernel with the least distance that its row can have. */
-  private turnProductsIntoBounds(count: number): void {
-    const { rowBytes, plain, centred, isL2 } = this;
-    const { rows, products } = this.kernel;
+  /** Replaces each product of the kernel with the least distance that its row can have. Returns false if all are beyond the limit. */
+  private turnProductsIntoBounds(count: number, limit: number): boolean {
+    const { rowBytes, weights } = this;
+    const { products } = this.kernel;
+    const { i32, f32, f64 } = this.kernel.rows;
+    let beyond = 0;
     for (let i = 0, at = 0; i < count; i++, at += rowBytes) {
-      const query = rows.getInt32(at + ROW.kind, true) === KIND.plain ? plain : centred;
-      const error = rows.getFloat32(at + ROW.error, true);
-      const length = rows.getFloat32(at + ROW.length, true);
-      const estimate = products[i] * query.scale * rows.getFloat32(at + ROW.scale, true);
-      const maxProduct = estimate + query.length * error + query.error * (length + error);
-      const rest = query.base + rows.getFloat64(at + ROW.term, true);
-      products[i] = isL2
-        ? rest - 2 * maxProduct - SLACK * (query.length + length) * (query.length + length) - MIN_SLACK
-        : rest - maxProduct - SLACK * (1 + (query.length + query.originLength) * (length + query.originLength));
+      const own = i32[(at + ROW.kind) >> 2] === KIND.centred ? WEIGHTS : 0;
+      const length = f32[(at + ROW.length) >> 2];
+      const bound =
+        weights[own + WEIGHT.base] +
+        f64[(at + ROW.term) >> 3] -
+        weights[own + WEIGHT.product] * products[i] * f32[(at + ROW.scale) >> 2] -
+        weights[own + WEIGHT.error] * f32[(at + ROW.error) >> 2] -
+        (weights[own + WEIGHT.length] + weights[own + WEIGHT.squaredLength] * length) * length;
+      products[i] = bound;
+      if (bound > limit) beyond++;
     }
+    return beyond < count;
   }
 
   private useCentre(centre: Float32Array): void {
@@ -165,24 +167,32 @@ export class VectorScan {
     while (same < centre.length && centre[same] === this.centre[same]) same++;
     if (same === centre.length) return;
     this.centre.set(centre);
-    this.centred = this.roundQuery(this.codes.length / 2);
+    this.roundQuery(1);
   }
 
-  /** Rounds the query minus `this.centre` into the codes from index `at` on. */
-  private roundQuery(at: number): RoundedQuery {
-    const { point, centre, difference } = this;
-    const { centredSquares: squares, centredLargest } = subtract(point, centre, difference);
-    if (squares > MAX_ROUNDED_SQUARES)
-      return { base: 0, scale: 0, error: Number.POSITIVE_INFINITY, length: 0, originLength: 0 };
-    const { scale, error } = round(difference, centredLargest, maxQueryCodeFor(point.length), this.codes, at);
+  /** Rounds the query minus `this.centre` into the first or the second half of the codes and the weights. */
+  private roundQuery(half: 0 | 1): void {
+    const { point, centre, difference, weights } = this;
+    const { centredSquares: squares, centredLargest } = subtract(point, 1, centre, difference);
+    // A query that is too long to be rounded excludes nothing.
+    if (squares > MAX_ROUNDED_SQUARES) return weights.set([Number.NEGATIVE_INFINITY, 0, 0, 0, 0], half * WEIGHTS);
+    const codes = this.codes.subarray((half * this.codes.length) / 2);
+    const { scale, error } = round(difference, 1, centredLargest, maxQueryCodeFor(point.length), codes);
     let originProduct = 0;
     let originSquares = 0;
     for (let i = 0; i < point.length; i++) {
       originProduct += point[i] * centre[i];
       originSquares += centre[i] * centre[i];
     }
-    const base = this.isL2 ? squares : 1 - originProduct;
-    return { base, scale, error, length: Math.sqrt(squares), originLength: Math.sqrt(originSquares) };
+    const [length, originLength] = [Math.sqrt(squares), Math.sqrt(originSquares)];
+    // The slack is a share of (|q'| + |r|)² for L2, and otherwise of 1 + (|q'| + |c|) × (|r| + |c|).
+    const slack = SLACK * (length + originLength);
+    weights.set(
+      this.isL2
+        ? [squares - SLACK * squares - MIN_SLACK, 2 * scale, 2 * (length + error), 2 * (error + SLACK * length), SLACK]
+        : [1 - originProduct - SLACK - slack * originLength, scale, length + error, error + slack, 0],
+      half * WEIGHTS,
+    );
   }
 }
 
