@@ -164,12 +164,9 @@ async function pauses(): Promise<void> {
     const texts = [WORDS[0], `"${WORDS[0]} ${WORDS[1]}"`, `%%${WORDS[500]}%%`, `*${WORDS[9]}`];
     await during('words, phrases and patterns', () => repeat([client], () => ['FT.SEARCH', 'i', random.one(texts)]));
     const long = randomText(2 ** 20);
-    await during('the indexing of a text of 1 MiB', () =>
-      client.pipeline([
-        ['HSET', 'long', 'body', long],
-        ['FT.INFO', 'i'],
-      ]),
-    );
+    const indexed = (...words: Words) => client.pipeline([words, ['FT.INFO', 'i']]);
+    await during('the indexing of a text of 1 MiB', () => indexed('HSET', 'long', 'body', long));
+    await during('its removal', () => indexed('DEL', 'long'));
   } finally {
     await servers.removeAll();
   }
