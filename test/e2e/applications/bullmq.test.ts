@@ -284,7 +284,7 @@ describe('failure', () => {
       async (job) => {
         done.push(job.data.n);
       },
-      { stalledInterval: 150, lockDuration: 1000 },
+      { stalledInterval: 150 },
     );
     other.on('stalled', (id) => stalled.push(id));
     await waitUntil('all', async () => (await jobs.getCompletedCount()) === 3);
