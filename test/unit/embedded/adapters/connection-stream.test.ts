@@ -4,6 +4,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vite
 import { WINDOW_BYTES } from '../../../../src/embedded/adapters/pipe-messages.ts';
 import { createServer } from '../../../../src/embedded/embedded-server.ts';
 import type { SkeinServer } from '../../../../src/embedded/program-api.ts';
+import { TIMEOUT_MS, waitUntil } from '../../../support/wait-until.ts';
 
 function frame(...words: string[]): string {
   return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
@@ -26,7 +27,7 @@ describe.each([{ ownThread: false }, { ownThread: true }])('server.connect() wit
   const opened: Duplex[] = [];
   const open = (): Duplex => opened[opened.push(server.connect().on('error', () => {})) - 1];
   const until = (pattern: RegExp, ...words: string[]) =>
-    vi.waitFor(async () => expect(await ask(admin, ...words)).toMatch(pattern), { timeout: 20_000, interval: 2 });
+    vi.waitFor(async () => expect(await ask(admin, ...words)).toMatch(pattern), { timeout: TIMEOUT_MS, interval: 2 });
 
   beforeAll(async () => {
     server = await createServer(options);
@@ -71,7 +72,7 @@ describe.each([{ ownThread: false }, { ownThread: true }])('server.connect() wit
     await until(/blocked_clients:1/, 'INFO', 'clients');
     expect(isWritten).toBe(false);
     await ask(admin, 'CLIENT', 'UNPAUSE');
-    await vi.waitFor(() => expect(isWritten).toBe(true), 20_000);
+    await waitUntil('the write has ended', () => isWritten);
   });
 
   test('closes a subscriber beyond its output limit', async () => {
