@@ -7,16 +7,15 @@ import { LastView } from '../../../../native-free-shm/bytes.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/half-siphash.ts';
 import { JsonError } from '../json-error.ts';
 import { ESCAPED, encodeString, MAX_DEPTH, type Text } from './compact-text.ts';
-import { keepMembers, keptMembers } from './equal-names.ts';
+import { keepMembers, keptMembers, mayHaveEqualNames } from './equal-names.ts';
 import { TextBuffer } from './text-buffer.ts';
+import { usualDepth } from './usual-text.ts';
 
 /** Compact text, and the number of arrays and objects around its deepest value. */
 export interface CheckedText extends Text {
   readonly depth: number;
 }
 
-/** Up to this many members, comparing the marks of all pairs is faster than a table. */
-const FEW_MEMBERS = 48;
 const KEPT_MEMBERS = 1024;
 /** A number becomes a string for arithmetic, so its length has a bound. */
 const MAX_NUMBER_BYTES = 4096;
@@ -53,6 +52,12 @@ let reused: OpenValues | null = null;
 
 /** Returns the compact form of buf[start, end), which may be these very bytes. Throws JsonError with the line and column of a mistake. */
 export function checkText(buf: Buffer, start: number, end: number, hasher: HalfSipHash): CheckedText {
+  const depth = usualDepth(buf, views.of(buf), start, end);
+  return depth < 0 ? checkFully(buf, start, end, hasher) : { buf, start, end, depth };
+}
+
+/** Works like `checkText`, without its shortcut for usual text. */
+export function checkFully(buf: Buffer, start: number, end: number, hasher: HalfSipHash): CheckedText {
   reused ??= new OpenValues();
   try {
     const check = new TextCheck(buf, start, end, hasher, reused);
@@ -192,7 +197,8 @@ class TextCheck {
     }
     if (this.peek(at) !== 125) this.fail('expected `,` or `}`', at);
     // Marks are made from the input, in which equal names may have different spellings.
-    if (this.escapes !== this.open.escapes[level] || this.mayHaveEqualNames(first)) this.dropEqualNames(first, at);
+    if (this.escapes !== this.open.escapes[level] || mayHaveEqualNames(this.open.marks, first, this.members))
+      this.dropEqualNames(first, at);
     this.members = first;
   }
 
@@ -218,20 +224,6 @@ class TextCheck {
   private expect(from: number, byte: number, error: string): number {
     const at = this.space(from);
     return this.peek(at) === byte ? at : this.fail(error, at);
-  }
-
-  private mayHaveEqualNames(first: number): boolean {
-    const { members } = this;
-    const { marks } = this.open;
-    if (members - first > FEW_MEMBERS) return true;
-    // Each mark sets one bit, and only a mark whose bit is set already is compared with the others.
-    let seen = 0;
-    for (let i = first; i < members; i++) {
-      const bit = 1 << (Math.imul(marks[i], 0x9e3779b1) >>> 27);
-      if ((seen & bit) !== 0) for (let k = first; k < i; k++) if (marks[k] === marks[i]) return true;
-      seen |= bit;
-    }
-    return false;
   }
 
   private dropEqualNames(first: number, closer: number): void {

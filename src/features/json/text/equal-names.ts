@@ -4,6 +4,22 @@ import type { HalfSipHash } from '../../../../native-free-shm/half-siphash.ts';
 import { COMMA, skipString } from './compact-text.ts';
 import { TextBuffer } from './text-buffer.ts';
 
+/** Up to this many members, comparing the marks of all pairs is faster than a table. */
+export const FEW_MEMBERS = 48;
+
+/** Returns false if the names of an object certainly differ. marks[first, end) has a cheap hash of each. */
+export function mayHaveEqualNames(marks: Int32Array, first: number, end: number): boolean {
+  if (end - first > FEW_MEMBERS) return true;
+  // Each mark sets one bit, and only a mark whose bit is set already is compared with the others.
+  let seen = 0;
+  for (let i = first; i < end; i++) {
+    const bit = 1 << (Math.imul(marks[i], 0x9e3779b1) >>> 27);
+    if ((seen & bit) !== 0) for (let k = first; k < i; k++) if (marks[k] === marks[i]) return true;
+    seen |= bit;
+  }
+  return false;
+}
+
 /**
  * Returns for each member the index of the one whose text takes its place: the last of equal names takes the place of the first, and the others
  * get -1. Returns null if all names differ. The hash has a secret key, so that no client can choose names that collide.

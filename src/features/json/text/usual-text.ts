@@ -1,0 +1,174 @@
+/**
+ * Recognizes the usual document, as JSON.stringify writes it, in half the time of the full check (check-text.ts). It is faster because it
+ * neither rewrites, nor pauses, nor explains: at anything else it gives up, and the full check decides.
+ *
+ * Invariant 1: the full check accepts each text that is recognized here, leaves it as it is, and finds the same depth.
+ * Invariant 2: the last byte of the text is a bracket. So a number, or the byte behind a string, needs no test for the end.
+ */
+import { isUtf8 } from 'node:buffer';
+import { ESCAPED, MAX_DEPTH } from './compact-text.ts';
+import { FEW_MEMBERS, mayHaveEqualNames } from './equal-names.ts';
+
+// The loops here import no constants or helpers, because an import is loaded again at each use.
+const QUOTE = 34;
+const COMMA = 44;
+const COLON = 58;
+const OPEN_ARRAY = 91;
+const BACKSLASH = 92;
+const CLOSE_ARRAY = 93;
+const OPEN_OBJECT = 123;
+const CLOSE_OBJECT = 125;
+
+/** The result of each function here that gives up. */
+const UNUSUAL = -1;
+/** The value of `firstMember` in an array. */
+const ARRAY = -1;
+const TOP_BITS = 0x80808080 | 0;
+const MAX_OPEN_MEMBERS = 512;
+/** A number of this length is finite with every exponent of two digits. */
+const MAX_NUMBER_BYTES = 200;
+/** The last four letters of `true`, `false` and `null`, as little-endian words. */
+const LETTERS = { true: 0x65757274, alse: 0x65736c61, null: 0x6c6c756e } as const;
+
+/** This stack has the `firstMember` of the arrays and objects around the present one. */
+const outerFirstMembers = new Int32Array(MAX_DEPTH);
+/** This stack has a cheap hash of each name in the open objects. */
+const marks = new Int32Array(MAX_OPEN_MEMBERS);
+/** The bits of the words that `skipRestOfString` has read. They show whether the text is ASCII. */
+let stringBits = 0;
+
+/** Returns the depth of the compact array or object in buf[start, end), or -1. `view` shows the same bytes as `buf`. */
+export function usualDepth(buf: Buffer, view: DataView, start: number, end: number): number {
+  if (end - start < 2 || !isOpener(buf[start]) || buf[end - 1] !== closerOf(buf[start])) return UNUSUAL;
+  stringBits = 0;
+  const depth = depthOfValues(buf, view, start, end);
+  return depth === UNUSUAL || (stringBits & TOP_BITS) === 0 || isUtf8(buf.subarray(start, end)) ? depth : UNUSUAL;
+}
+
+function depthOfValues(buf: Buffer, view: DataView, at: number, end: number): number {
+  let level = 0;
+  let depth = 0;
+  let members = 0;
+  let firstMember = ARRAY;
+  for (;;) {
+    if (firstMember !== ARRAY) {
+      if (members - firstMember === FEW_MEMBERS || members === MAX_OPEN_MEMBERS) return UNUSUAL;
+      at = skipName(buf, view, at, end, members++);
+      if (at === UNUSUAL) return UNUSUAL;
+    }
+    const first = buf[at];
+    if (first === QUOTE) at = skipString(buf, view, at + 1, end);
+    else if (first <= 57) at = skipNumber(buf, at);
+    else if (!isOpener(first)) at = skipLiteral(view, first, at, end);
+    else {
+      if (level === MAX_DEPTH) return UNUSUAL;
+      if (level === depth) depth++;
+      if (buf[++at] !== closerOf(first)) {
+        outerFirstMembers[level++] = firstMember;
+        firstMember = first === OPEN_ARRAY ? ARRAY : members;
+        continue;
+      }
+      at++;
+    }
+    if (at === UNUSUAL) return UNUSUAL;
+    for (;;) {
+      if (level === 0 || at === end) return level === 0 && at === end ? depth : UNUSUAL;
+      const next = buf[at++];
+      if (next === COMMA) break;
+      if (next !== (firstMember === ARRAY ? CLOSE_ARRAY : CLOSE_OBJECT)) return UNUSUAL;
+      if (firstMember !== ARRAY) {
+        if (mayHaveEqualNames(marks, firstMember, members)) return UNUSUAL;
+        members = firstMember;
+      }
+      firstMember = outerFirstMembers[--level];
+    }
+  }
+}
+
+const closerOf = (opener: number): number => opener + 2;
+const isOpener = (byte: number): boolean => (byte | 32) === OPEN_OBJECT;
+const isDigit = (byte: number): boolean => byte >= 48 && byte <= 57;
+
+/** Returns 0 if a word has only plain ASCII. Otherwise its lowest bit lies in the first control character, quote, backslash or byte over 127. */
+const specialBytes = (word: number): number =>
+  (((word ^ 0x02020202) - 0x21212121) | ((word ^ 0x5c5c5c5c) - 0x01010101) | word) & TOP_BITS;
+const firstFlagged = (special: number): number => (31 - Math.clz32(special & -special)) >> 3;
+
+/** Skips a name of ASCII without escapes, and its colon, and notes the mark of `member`. */
+function skipName(buf: Buffer, view: DataView, at: number, end: number, member: number): number {
+  if (buf[at++] !== QUOTE) return UNUSUAL;
+  for (let mark = 0; at + 4 <= end; at += 4) {
+    const word = view.getInt32(at, true);
+    const special = specialBytes(word);
+    // The bytes behind the name are no part of its mark.
+    mark = Math.imul(mark ^ (word & (special - 1) & ~special), 0x01000193);
+    if (special === 0) continue;
+    marks[member] = mark;
+    at += firstFlagged(special);
+    return buf[at] === QUOTE && buf[at + 1] === COLON ? at + 2 : UNUSUAL;
+  }
+  return UNUSUAL;
+}
+
+/** Skips a string whose inside begins at `at`. */
+function skipString(buf: Buffer, view: DataView, at: number, end: number): number {
+  for (; at + 4 <= end; at += 4) {
+    const word = view.getInt32(at, true);
+    const special = specialBytes(word);
+    if (special === 0) continue;
+    at += firstFlagged(special);
+    if (buf[at] === QUOTE) return at + 1;
+    break;
+  }
+  return skipRestOfString(buf, view, at, end);
+}
+
+/** Works like `skipString`, but also takes characters outside ASCII, and the short escapes apart from that of the slash. */
+function skipRestOfString(buf: Buffer, view: DataView, at: number, end: number): number {
+  while (at < end) {
+    // Near the end a word has one byte, and spaces.
+    const isWhole = at + 4 <= end;
+    const word = isWhole ? view.getInt32(at, true) : buf[at] | 0x20202000;
+    const special = specialBytes(word) & ~word;
+    stringBits |= word;
+    if (special === 0) {
+      at += isWhole ? 4 : 1;
+      continue;
+    }
+    at += firstFlagged(special);
+    if (buf[at] === QUOTE) return at + 1;
+    if (buf[at] !== BACKSLASH || buf[at + 1] === 47 || ESCAPED[buf[at + 1]] === undefined) break;
+    at += 2;
+  }
+  return UNUSUAL;
+}
+
+function skipLiteral(view: DataView, first: number, at: number, end: number): number {
+  const letters = first === 102 ? LETTERS.alse : first === 116 ? LETTERS.true : LETTERS.null;
+  if (first === 102) at++;
+  return at + 4 <= end && view.getInt32(at, true) === letters ? at + 4 : UNUSUAL;
+}
+
+function skipNumber(buf: Buffer, start: number): number {
+  let at = start;
+  let byte = buf[at];
+  if (byte === 45) byte = buf[++at];
+  if (byte === 48) byte = buf[++at];
+  else if (byte < 48 || byte > 57) return UNUSUAL;
+  else while (byte >= 48 && byte <= 57) byte = buf[++at];
+  if (byte === 46) {
+    const point = at;
+    do byte = buf[++at];
+    while (byte >= 48 && byte <= 57);
+    if (at === point + 1) return UNUSUAL;
+  }
+  if (at - start > MAX_NUMBER_BYTES) return UNUSUAL;
+  return byte === 101 ? skipExponent(buf, at + 1) : at;
+}
+
+/** Skips a sign and up to two digits. */
+function skipExponent(buf: Buffer, at: number): number {
+  if (buf[at] === 43 || buf[at] === 45) at++;
+  if (!isDigit(buf[at])) return UNUSUAL;
+  return isDigit(buf[at + 1]) ? at + 2 : at + 1;
+}

@@ -1,0 +1,68 @@
+/** The shortcut for usual text against the full check. `npm run test:long json` runs many more random texts. */
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { HalfSipHash } from '../../../../native-free-shm/half-siphash.ts';
+import { checkFully } from '../../../../src/features/json/text/check-text.ts';
+import { usualDepth } from '../../../../src/features/json/text/usual-text.ts';
+
+const RUNS = 10 * Number(process.env.JSON_RUNS ?? 60);
+const hasher = new HalfSipHash(1, 2);
+const SAMPLES = [
+  '{"":0,"a":-1.5,"b":[true,false,null],"c":{"a":{},"b":[]},"abcd":1e-7,"abcde":"x","abcdf":[[10e+21]]}',
+  '["","a","abc","abcdefgh","a\\n\\"b\\\\","é😀 and more",{"a":"\\t"},"z"]',
+  '[{"a":1,"b":2},{"b":{"a":1},"a":20}]',
+  '[null]',
+];
+
+/** Returns true if the shortcut takes the text, and throws if the full check then differs. What follows the text in its buffer must not matter. */
+function isTaken(text: Buffer | string, behind = ''): boolean {
+  const buf = Buffer.concat([Buffer.from('['), Buffer.from(text), Buffer.from(behind)]);
+  const end = buf.length - behind.length;
+  const depth = usualDepth(buf, new DataView(buf.buffer, buf.byteOffset, buf.length), 1, end);
+  if (depth < 0) return false;
+  const full = checkFully(buf, 1, end, hasher);
+  if (full.buf !== buf || full.depth !== depth) throw new Error(`the full check differs for ${text}`);
+  return true;
+}
+
+const edited = (text: Buffer, at: number, removed: number, ...added: number[]): Buffer =>
+  Buffer.concat([text.subarray(0, at), Buffer.from(added), text.subarray(at + removed)]);
+const nested = (levels: number, before = '[', behind = ']'): string =>
+  `${before.repeat(levels)}0${behind.repeat(levels)}`;
+const members = (count: number): string => Array.from({ length: count }, (_, i) => `"k${i}":${i}`).join();
+
+test('takes what JSON.stringify usually writes, and leaves the rest to the full check', () => {
+  const usual = [...SAMPLES, '{}', nested(128), `{${members(48)}}`, `[${'9'.repeat(200)}e99]`];
+  expect(usual.filter((text) => !isTaken(text))).toEqual([]);
+  const others = [
+    ...['', '1', '"a"', '[1, 2]', '["\\u0041"]', '["\\/"]', '{"a":1,"a":2}', '{"abcde":1,"b":{},"abcde":[2]}'],
+    ...['[1e999]', `[${'9'.repeat(400)}]`, nested(129), `{${members(49)}}`, nested(20, `{${members(40)},"a":`, '}')],
+  ];
+  expect(others.filter((text) => isTaken(text))).toEqual([]);
+});
+
+test('agrees with the full check after each change of one byte, and each cut', () => {
+  const bytes = [...Buffer.from('"\\/,:[]{}-+.eE01abnu \n'), 0, 0x1f, 0x7f, 0x80, 0xc3, 0xff];
+  for (const sample of SAMPLES) {
+    const text = Buffer.from(sample);
+    for (let at = 0; at < text.length; at++) {
+      expect(isTaken(text.subarray(0, at), text.toString('latin1', at).replace(/[^ -~]/g, ''))).toBe(false);
+      isTaken(edited(text, at, 1));
+      for (const byte of bytes) for (const removed of [0, 1]) isTaken(edited(text, at, removed, byte), '"]}');
+    }
+  }
+});
+
+test('agrees with the full check for random values with random changes', () => {
+  const edit = fc.tuple(fc.nat(), fc.nat(3), fc.nat(), fc.nat(8));
+  const property = fc.property(fc.jsonValue(), fc.array(edit, { maxLength: 2 }), (value, edits) => {
+    let text: Buffer = Buffer.from(JSON.stringify([value]));
+    isTaken(text);
+    for (const [at, removed, from, length] of edits) {
+      const copied = text.subarray(from % (text.length + 1)).subarray(0, length);
+      text = edited(text, at % (text.length + 1), removed, ...copied);
+      isTaken(text, '0"]');
+    }
+  });
+  fc.assert(property, { numRuns: RUNS });
+});
