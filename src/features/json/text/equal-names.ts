@@ -4,18 +4,34 @@ import type { HalfSipHash } from '../../../../native-free-shm/half-siphash.ts';
 import { COMMA, skipString } from './compact-text.ts';
 import { TextBuffer } from './text-buffer.ts';
 
-/** Up to this many members, comparing the marks of all pairs is faster than a table. */
-export const FEW_MEMBERS = 48;
+/** The marks of this many members fit the bits of one word, and those of MANY_MEMBERS the bits of `seenBits`. More members need a table. */
+const FEW_MEMBERS = 16;
+const MANY_MEMBERS = 512;
+/** A client can choose names whose bits collide, so the searches for equal marks have a bound. */
+const MAX_SEARCHES = 32;
+const seenBits = new Int32Array(512);
 
 /** Returns false if the names of an object certainly differ. marks[first, end) has a cheap hash of each. */
 export function mayHaveEqualNames(marks: Int32Array, first: number, end: number): boolean {
-  if (end - first > FEW_MEMBERS) return true;
+  if (end - first > FEW_MEMBERS) return end - first > MANY_MEMBERS || mayHaveEqualAmongMany(marks, first, end);
   // Each mark sets one bit, and only a mark whose bit is set already is compared with the others.
   let seen = 0;
   for (let i = first; i < end; i++) {
     const bit = 1 << (Math.imul(marks[i], 0x9e3779b1) >>> 27);
     if ((seen & bit) !== 0) for (let k = first; k < i; k++) if (marks[k] === marks[i]) return true;
     seen |= bit;
+  }
+  return false;
+}
+
+function mayHaveEqualAmongMany(marks: Int32Array, first: number, end: number): boolean {
+  seenBits.fill(0);
+  for (let i = first, searches = 0; i < end; i++) {
+    const index = Math.imul(marks[i] ^ (marks[i] >>> 15), 0x9e3779b1) >>> 18;
+    const bit = 1 << (index & 31);
+    const isSeen = (seenBits[index >> 5] & bit) !== 0;
+    if (isSeen && (++searches > MAX_SEARCHES || marks.indexOf(marks[i], first) < i)) return true;
+    seenBits[index >> 5] |= bit;
   }
   return false;
 }

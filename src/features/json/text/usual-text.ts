@@ -7,7 +7,7 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { ESCAPED, MAX_DEPTH } from './compact-text.ts';
-import { FEW_MEMBERS, mayHaveEqualNames } from './equal-names.ts';
+import { mayHaveEqualNames } from './equal-names.ts';
 
 // The loops here import no constants or helpers, because an import is loaded again at each use.
 const QUOTE = 34;
@@ -52,7 +52,7 @@ function depthOfValues(buf: Buffer, view: DataView, at: number, end: number): nu
   let firstMember = ARRAY;
   for (;;) {
     if (firstMember !== ARRAY) {
-      if (members - firstMember === FEW_MEMBERS || members === MAX_OPEN_MEMBERS) return UNUSUAL;
+      if (members === MAX_OPEN_MEMBERS) return UNUSUAL;
       at = skipName(buf, view, at, end, members++);
       if (at === UNUSUAL) return UNUSUAL;
     }

@@ -32,13 +32,23 @@ const nested = (levels: number, before = '[', behind = ']'): string =>
 const members = (count: number): string => Array.from({ length: count }, (_, i) => `"k${i}":${i}`).join();
 
 test('takes what JSON.stringify usually writes, and leaves the rest to the full check', () => {
-  const usual = [...SAMPLES, '{}', nested(128), `{${members(48)}}`, `[${'9'.repeat(200)}e99]`];
+  const usual = [...SAMPLES, '{}', nested(128), `{${members(512)}}`, `[${'9'.repeat(200)}e99]`];
   expect(usual.filter((text) => !isTaken(text))).toEqual([]);
   const others = [
     ...['', '1', '"a"', '[1, 2]', '["\\u0041"]', '["\\/"]', '{"a":1,"a":2}', '{"abcde":1,"b":{},"abcde":[2]}'],
-    ...['[1e999]', `[${'9'.repeat(400)}]`, nested(129), `{${members(49)}}`, nested(20, `{${members(40)},"a":`, '}')],
+    ...['[1e999]', `[${'9'.repeat(400)}]`, nested(129), `{${members(513)}}`, nested(20, `{${members(40)},"a":`, '}')],
   ];
   expect(others.filter((text) => isTaken(text))).toEqual([]);
+});
+
+test('neither check misses a name that comes twice, in an object of any size', () => {
+  for (const count of [1, 15, 16, 17, 100, 511, 512, 513])
+    for (const twice of [0, count >> 1, count - 1]) {
+      const text = `{"z":0,"inner":{${members(count)},"k${twice}":"last"}}`;
+      expect(isTaken(text)).toBe(false);
+      const { buf, start, end } = checkFully(Buffer.from(text), 0, text.length, hasher);
+      expect(buf.toString('utf8', start, end)).toBe(JSON.stringify(JSON.parse(text)));
+    }
 });
 
 test('agrees with the full check after each change of one byte, and each cut', () => {
