@@ -2,6 +2,9 @@
  * Reads the fields that a filter needs from the attributes of an element. All texts have one character per byte. As in Redis, attributes need
  * not be valid JSON: the fields before a mistake count, and so does the first of two with the same name.
  */
+import { VectorSetError } from './set-access.ts';
+
+export const TOO_MUCH_WORK = 'ERR FILTER needs too much work for the attributes of one element';
 
 /** Booleans are the numbers 1 and 0. */
 export type Value = number | string | null | readonly Value[];
@@ -17,6 +20,8 @@ const WORDS: readonly (readonly [string, Value])[] = [
 const NUMBER = /[-+.\deE]+/y;
 /** A longer array counts as invalid, which bounds the memory. */
 const MAX_ARRAY_ITEMS = 1 << 20;
+/** Replacing an escape takes up to a microsecond, and the work for one element cannot be interrupted. */
+const MAX_BACKSLASHES = 1 << 17;
 
 /** Returns the index of the quote that ends the string whose first quote is at `start`, or -1. */
 export function closingQuote(text: string, start: number): number {
@@ -38,7 +43,10 @@ export function unescaped(text: string): string {
   });
 }
 
-/** Returns the values of the top-level fields in the order of their numbers in `names`, or null if one is missing or has an object in it. */
+/**
+ * Returns the values of the top-level fields in the order of their numbers in `names`, or null if one is missing or has an object in it.
+ * Throws a VectorSetError if these values and the names before them have too many escapes.
+ */
 export function readFields(text: string, names: ReadonlyMap<string, number>): Value[] | null {
   const values: Value[] = [];
   const reader = new Reader(text);
@@ -63,6 +71,7 @@ export function readFields(text: string, names: ReadonlyMap<string, number>): Va
 class Reader {
   private readonly text: string;
   private at = 0;
+  private backslashes = 0;
 
   constructor(text: string) {
     this.text = text;
@@ -79,6 +88,8 @@ class Reader {
     if (end < 0) return undefined;
     const inside = this.text.slice(this.at + 1, end);
     this.at = end + 1;
+    for (let at = inside.indexOf('\\'); at >= 0; at = inside.indexOf('\\', at + 1))
+      if (++this.backslashes > MAX_BACKSLASHES) throw new VectorSetError(TOO_MUCH_WORK);
     return unescaped(inside);
   }
 

@@ -1,6 +1,6 @@
 /** The expressions of VSIM … FILTER. They are compiled to postfix order, so that no depth of parentheses needs recursion. */
 import { parseFloatStrict } from '../../resp/numbers.ts';
-import { closingQuote, readFields, unescaped, type Value } from './attribute-fields.ts';
+import { closingQuote, readFields, TOO_MUCH_WORK, unescaped, type Value } from './attribute-fields.ts';
 import { VectorSetError } from './set-access.ts';
 
 export const MAX_FILTER_BYTES = 256 * 1024;
@@ -206,8 +206,7 @@ export class Filter {
         const b = stack.pop() as Value;
         const a = instruction === NOT ? 0 : (stack.pop() as Value);
         this.work += workOf(instruction, a, b);
-        if (this.work > MAX_WORK)
-          throw new VectorSetError('ERR FILTER needs too much work for the attributes of one element');
+        if (this.work > MAX_WORK) throw new VectorSetError(TOO_MUCH_WORK);
         stack.push(Number(instruction.apply(a, b)));
       }
     }

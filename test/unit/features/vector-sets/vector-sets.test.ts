@@ -228,6 +228,9 @@ describe('a filter', () => {
       ),
     ).toBe(true);
     expect(() => matches('.s in .s', `{"s":"${'a'.repeat(100_000)}"}`)).toThrow('too much work');
+    const escapes = '\\n'.repeat(200_000);
+    expect(() => matches('.s', `{"s":"${escapes}"}`)).toThrow('too much work');
+    expect(matches('.n', `{"s":"${escapes}","n":1}`)).toBe(true);
     expect(matches('.s in .list', `{"s":"${'0'.repeat(100_000)}7","list":[${'1,'.repeat(100_000)}7]}`)).toBe(true);
   });
 });
