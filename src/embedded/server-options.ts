@@ -81,12 +81,16 @@ export function settingsOf(options: ServerSettings): LoadedSettings {
   return { values, configFile: '', withoutEffect, mentioned: new Set(locations.keys()), locations };
 }
 
-/** A program that names a directory expects its data there after a restart. A replica gets its data from the master instead. */
+/**
+ * A program that names a directory expects its data there after a restart. A replica gets its data from the master instead. Save points
+ * replace the journal only where there can be none: a program that added them later would otherwise start without its data.
+ */
 function keepsDataByDefault(
   given: ReadonlyMap<SettingName, unknown>,
   values: ReadonlyMap<SettingName, SettingValue>,
 ): boolean {
-  return given.has('dir') && !given.has('appendonly') && !given.has('save') && values.get('replicaof') === '';
+  if (!THREADS_SHARE_FILES && given.has('save')) return false;
+  return given.has('dir') && !given.has('appendonly') && values.get('replicaof') === '';
 }
 
 type Given = string | number | boolean | readonly string[];

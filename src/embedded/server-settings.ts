@@ -236,7 +236,7 @@ export interface ServerSettings {
   'stream-idmp-maxsize'?: number;
   /** Maximum number of keys to track for client-side caching. 0 = no limit. Default: 1000000. */
   'tracking-table-max-keys'?: number;
-  /** Directory for data files. Created if it does not exist. It turns `appendonly` on, unless `appendonly`, `save` or `replicaof` is given. Default: none. */
+  /** Directory for data files. Created if it does not exist. It turns `appendonly` on, unless `appendonly` or `replicaof` is given. Default: none. */
   dir?: string;
   /** When to take a snapshot: after this many seconds, if there were at least this many changes. "" = never. Default: none. */
   save?: string | readonly string[];

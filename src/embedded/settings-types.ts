@@ -36,7 +36,7 @@ function typeOf({ name, codec }: Setting): string {
 /** Where a setting means something else here. */
 const TEXTS: Partial<Record<SettingName, string>> = {
   port: 'TCP port. 0 = a free one, false = none.',
-  dir: 'Directory for data files. Created if it does not exist. It turns `appendonly` on, unless `appendonly`, `save` or `replicaof` is given.',
+  dir: 'Directory for data files. Created if it does not exist. It turns `appendonly` on, unless `appendonly` or `replicaof` is given.',
   appendonly: 'Keep an append-only file (journal) of all writes. Needs `dir`, which alone turns it on.',
   replicaof: "The master: 'host port', or a URL such as rediss://user:password@host:6379. See also `replica`.",
   logfile: 'Log file. See also `log`.',

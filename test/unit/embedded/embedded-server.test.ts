@@ -107,7 +107,7 @@ describe('createServer', () => {
   test.each<[ServerOptions, number]>([
     [{ replicaof: 'no one' }, 1],
     [{ appendonly: false }, 0],
-    [{ save: '' }, 0],
+    [{ save: '3600 1' }, 1],
     [{ replicaof: '127.0.0.1 1' }, 0],
   ])('with `dir` and %o, appendonly is %i', (options, appendonly) => {
     expect(settingsOf({ dir: directory(), ...options }).values.get('appendonly')).toBe(appendonly);
