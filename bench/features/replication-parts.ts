@@ -1,8 +1,8 @@
 /** The measurements of replication-speed.ts. Each returns its section of the report. */
 
+import { bundleServer } from '../../build/cached-build.ts';
 import { Sentinels } from '../../test/e2e/server/sentinels.ts';
 import { RespClient } from '../../test/support/resp-client.ts';
-import { bundleServer } from '../../test/support/server-bundle.ts';
 import { type ServerCommand, SKEIN, STOCK } from '../../test/support/server-command.ts';
 import type { Options, ServerGroup, ServerProcess } from '../../test/support/server-process.ts';
 import { waitUntil, within } from '../../test/support/wait-until.ts';

@@ -9,7 +9,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { bundleServer } from '../../test/support/server-bundle.ts';
+import { bundleServer } from '../../build/cached-build.ts';
 import { isInstalled, type ServerCommand, SKEIN_FROM_SOURCE, STOCK } from '../../test/support/server-command.ts';
 import { ServerProcess } from '../../test/support/server-process.ts';
 import { cpuMs } from '../support/process-use.ts';

@@ -6,6 +6,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
+import { bundleServer } from '../../build/cached-build.ts';
 import { compareSettings } from '../../src/tools/tune/comparison.ts';
 import { LoadGenerator } from '../../src/tools/tune/load-generator.ts';
 import { machineFacts } from '../../src/tools/tune/machine-facts.ts';
@@ -20,7 +21,6 @@ import {
 import { trialCells } from '../../src/tools/tune/tune-report.ts';
 import { GOALS } from '../../src/tools/tune/verdict.ts';
 import { USUAL_WORKLOAD, type Workload, workloadText } from '../../src/tools/tune/workload.ts';
-import { bundleServer } from '../../test/support/server-bundle.ts';
 import { conditions, tableHead, tableLine } from '../support/run-options.ts';
 
 const DOCUMENT = new URL('../../docs/guide/tuning.md', import.meta.url);

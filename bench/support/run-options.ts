@@ -1,7 +1,7 @@
 /** Options and output that the benchmarks of goals, workers, the mix and tuning share. */
 import { writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
-import { bundleServer } from '../../test/support/server-bundle.ts';
+import { bundleServer } from '../../build/cached-build.ts';
 import { type ServerCommand, SKEIN_FROM_SOURCE } from '../../test/support/server-command.ts';
 import type { Options } from '../../test/support/server-process.ts';
 

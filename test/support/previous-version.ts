@@ -7,7 +7,7 @@ import { PROJECT_DIRECTORY, type ServerCommand, SKEIN_FROM_SOURCE } from './serv
 
 /** Move this commit on with each release. */
 const PREVIOUS_VERSION = 'e6e8b7867bb8fb62ba8933fb7b5a402da4519a10';
-/** A link to the entry of its bundle. It dangles once server-bundle.ts has dropped that bundle. */
+/** A link to the entry of its bundle. It dangles once that version's build has dropped the bundle. */
 const LINK = join(PROJECT_DIRECTORY, `node_modules/.cache/skein-${PREVIOUS_VERSION}`);
 
 /** Returns the command of that version, and builds it if necessary. It uses the packages that are installed now. */

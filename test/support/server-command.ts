@@ -40,12 +40,14 @@ export function referenceServer(name: ReferenceName): ServerCommand | null {
   return program === null ? null : { kind: 'stock', program, args: [] };
 }
 
-/** Starts Skein as `npm start` does. */
+/** Starts Skein from its sources, without a build. */
 export const SKEIN_FROM_SOURCE: ServerCommand = {
   kind: 'skein',
   program: process.execPath,
   args: [`${PROJECT_DIRECTORY}src/main.ts`],
 };
+/** Starts Skein as `npm start` does. */
+export const SKEIN_PROGRAM: ServerCommand = { ...SKEIN_FROM_SOURCE, args: [`${PROJECT_DIRECTORY}bin/skein.js`] };
 const bundle = process.env['SKEIN_BUNDLE'];
 /** Starts Skein from the bundle that was built for this run (server-bundle.ts). */
 export const SKEIN: ServerCommand = bundle ? { ...SKEIN_FROM_SOURCE, args: [bundle] } : SKEIN_FROM_SOURCE;

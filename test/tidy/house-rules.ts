@@ -1,5 +1,5 @@
 /** The project's code rules, as functions from source text to violations. They scan text, because TypeScript 7 has no stable compiler API. */
-import { readdirSync, readFileSync } from 'node:fs';
+import { globSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 
 export interface Source {
@@ -8,16 +8,18 @@ export interface Source {
   readonly text: string;
 }
 
-export const CODE_DIRECTORIES = ['bench', 'native-free-shm', 'src', 'test', 'workers'];
+export const CODE_DIRECTORIES = ['bench', 'build', 'native-free-shm', 'src', 'test', 'workers'];
 const MAX_LINES = 700;
+
+/** Returns the paths that match a pattern, without those of installed packages. */
+export function projectFiles(root: string, pattern: string): string[] {
+  return globSync(pattern, { cwd: root, exclude: ['**/node_modules'] });
+}
 
 /** Every TypeScript file of the project. */
 export function projectSources(root: string): Source[] {
-  return CODE_DIRECTORIES.flatMap((directory) =>
-    readdirSync(join(root, directory), { recursive: true, encoding: 'utf8' })
-      .filter((name) => /\.tsx?$/.test(name))
-      .map((name) => ({ path: join(directory, name), text: readFileSync(join(root, directory, name), 'utf8') })),
-  );
+  const paths = projectFiles(root, `{${CODE_DIRECTORIES}}/**/*.{ts,tsx}`);
+  return paths.map((path) => ({ path, text: readFileSync(join(root, path), 'utf8') }));
 }
 
 /** Returns the text without comments and without strings that contain spaces. Line numbers are preserved. */
@@ -38,7 +40,7 @@ interface Ban {
 const nowhere = () => false;
 /** The directories that deal with the outside world. All others get clock, randomness, files and sockets as parameters. */
 const EDGES =
-  /^(workers|bench|test|src\/(env|server|embedded|tools|features\/(migrate|replication|http|warm-up|raft\/(node|peers|proxy|data)|cluster\/(node|slot-migration|cluster-ports))))[/.]/;
+  /^(workers|bench|build|test|src\/(env|server|embedded|tools|features\/(migrate|replication|http|warm-up|raft\/(node|peers|proxy|data)|cluster\/(node|slot-migration|cluster-ports))))[/.]/;
 const edges = (path: string) => EDGES.test(path);
 const BANS: readonly Ban[] = [
   { what: 'the clock belongs to src/env', pattern: /\bDate\.now\b|\bnew Date\(\)/, allowed: edges },

@@ -67,9 +67,9 @@ export function importsOf(source: Source): string[] {
   return [...new Set(paths.map((target) => normalize(join(dirname(source.path), target))))];
 }
 
-/** Returns one line for each import that runs upwards. Tests and benchmarks may import anything. */
+/** Returns one line for each import that runs upwards. Tests, benchmarks and the build may import anything. */
 export function upwardImports(source: Source): string[] {
-  if (/^(test|bench)\//.test(source.path)) return [];
+  if (/^(test|bench|build)\//.test(source.path)) return [];
   const layer = layerOf(source.path);
   if (layer === -1) return [`${source.path} is in no layer`];
   const isAllowed = (target: string): boolean => layerOf(target) !== -1 && layerOf(target) <= layer;

@@ -62,7 +62,7 @@ import { ServiceManager } from './service-manager.ts';
 import { ShardBalancer } from './shard-balancer.ts';
 import { Shutdown } from './shutdown.ts';
 import { startSummary } from './start-summary.ts';
-import { CANNOT_LOAD, Startup } from './startup.ts';
+import { CANNOT_LOAD, portAdvice, Startup } from './startup.ts';
 import { WorkerPool } from './worker-pool.ts';
 
 /** Clients wait this long for the data before they get LOADING. */
@@ -364,9 +364,11 @@ export class Acceptor {
   private async listen(): Promise<void> {
     const missingPort = missingPortError(this.settings);
     if (missingPort !== null) this.startup.fatal(missingPort);
+    // After a failure the setting has the port that is open, which is none.
+    const port = this.settings.number('port');
     const failure = await this.listeners.follow();
     if (failure === null) return;
-    this.startup.fatalPort(`${failure.fatal}${failure.setting === 'port' ? ' Choose another port with --port.' : ''}`);
+    this.startup.fatalPort(failure.setting === 'port' ? `${failure.fatal} ${portAdvice(port)}` : failure.fatal);
   }
 
   private async listenUnix(): Promise<void> {

@@ -141,3 +141,10 @@ export class Startup {
     this.host.exit(1, text);
   }
 }
+
+/** Says what to type when `port` is taken. npm keeps the options before `--` for itself, so under `npm start` this is the whole command. */
+export function portAdvice(port: number): string {
+  const { npm_lifecycle_event: script, npm_package_name: name } = process.env;
+  if (script !== 'start' || name !== 'skein-server') return 'Choose another port with --port.';
+  return `Choose another port: npm start -- --port ${port === 65535 ? port - 1 : port + 1}`;
+}

@@ -9,7 +9,7 @@ import { basename, dirname, join, relative, sep } from 'node:path';
 import type { Plugin, RenderedChunk } from 'rolldown';
 import { transformSync } from 'rolldown/utils';
 
-const PROJECT = import.meta.dirname;
+const PROJECT = join(import.meta.dirname, '..');
 
 /** The late modules, by their paths in src. The capture names the group. */
 const LATE = [

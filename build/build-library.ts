@@ -12,12 +12,12 @@
 import { globSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { type OutputChunk, type Plugin, rolldown } from 'rolldown';
+import { packageTypes } from '../src/embedded/package-types.ts';
+import { buildPage } from '../src/features/http/dashboard/page-build.ts';
 import type { BuiltFile } from './build.ts';
 import { CHUNKS_AS_FUNCTIONS, EARLY_CHUNK, lateImports } from './build-late-code.ts';
-import { packageTypes } from './src/embedded/package-types.ts';
-import { buildPage } from './src/features/http/dashboard/page-build.ts';
 
-const PROJECT = import.meta.dirname;
+const PROJECT = join(import.meta.dirname, '..');
 const EXPORTS = join(PROJECT, 'src/embedded/exports');
 
 /** The files of workers/ that the library starts. They cannot use top-level await. */

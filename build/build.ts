@@ -1,17 +1,17 @@
 /**
  * The server in a few dozen files instead of hundreds: each thread loads most of its modules, one by one, and that is most of what a start costs.
  *
- * `npm run build` writes it into dist/, which the package ships; tests and Redis's suite start a bundle of their own, made the same way
- * (test/support/server-bundle.ts). Modules keep their place relative to each other: a thread's entry is found from the chunk that starts it.
+ * `npm run build` writes it into dist/, which the package ships; `npm start` and the tests use a bundle that is made the same way
+ * (cached-build.ts). Modules keep their place relative to each other: a thread's entry is found from the chunk that starts it.
  * Beside each file lies its source map, by which crash reports name the sources (src/server/threads/source-locations.ts).
  */
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type Plugin, rolldown } from 'rolldown';
+import { buildPage } from '../src/features/http/dashboard/page-build.ts';
 import { bundleForPrograms } from './build-library.ts';
-import { buildPage } from './src/features/http/dashboard/page-build.ts';
 
-const PROJECT = import.meta.dirname;
+const PROJECT = join(import.meta.dirname, '..');
 /**
  * What is started by its path: the program, and a file for each kind of thread. Each group is bundled by itself. Entries that share code
  * cut it into many small files, and each file costs each thread a millisecond at the start.
