@@ -1,6 +1,9 @@
 /** `npm run bench` runs `speed`, `npm run bench -- <name>` another one, and `npm run bench -- list` lists them. Each script begins with its options. */
 import { type NamedRuns, runNamed } from '../test/support/named-runs.ts';
 
+/** Installs the packages of bench/package.json. */
+const INSTALL = 'node test/support/own-packages.ts bench';
+
 const BENCHMARKS: NamedRuns = {
   speed: ['CPU per command and throughput, beside Redis 8.8 and Valkey 9.1', 'node bench/server/speed/speed.ts'],
   scale: [
@@ -9,7 +12,7 @@ const BENCHMARKS: NamedRuns = {
   ],
   compare: ['GET and SET beside Redis 7.0; --parts types,data for each data type', 'node bench/server/compare.ts'],
   pairs: ['is this tree slower than a commit? 20 alternating pairs', 'node bench/server/commit-pairs.ts'],
-  mix: ['GET and SET 10:1 with 256-byte values', 'node bench/server/mix.ts'],
+  mix: ['GET and SET 10:1 with 256-byte values', `${INSTALL} && node bench/server/mix.ts`],
   goals: ['the loads in which threads help least, each with its goal', 'node bench/server/goals.ts'],
   workers: ['CPU per command with 1 to 8 workers', 'node bench/server/worker-counts.ts'],
   tuning: ['what each setting changes', 'node bench/server/tuning-tables.ts'],
@@ -31,11 +34,14 @@ const BENCHMARKS: NamedRuns = {
   ],
   library: [
     'server.db beside lru-cache, lmdb, node:sqlite and Redis',
-    'node --expose-gc bench/server/library/library.ts',
+    `${INSTALL} && node --expose-gc bench/server/library/library.ts`,
   ],
-  footprint: ['start, memory and idle CPU of the package', 'node build.ts && node bench/server/footprint.ts'],
+  footprint: ['start, memory and idle CPU of the package', 'node build/build.ts && node bench/server/footprint.ts'],
   'start-time': ['time and CPU of a start', 'node bench/server/start-time.ts'],
-  'first-server': ['CPU and memory of the first createServer()', 'node build.ts && node bench/server/first-server.ts'],
+  'first-server': [
+    'CPU and memory of the first createServer()',
+    'node build/build.ts && node bench/server/first-server.ts',
+  ],
   pause: ['the longest pause while keys are loaded', 'node bench/server/load-pause.ts'],
   blocking: ['from RPUSH to the client that waits in BLPOP', 'node bench/server/blocking-latency.ts'],
   'reads-beside-writes': ['GET under appendfsync always', 'node bench/server/reads-beside-writes.ts'],

@@ -7,7 +7,7 @@
 import { cpSync, globSync, readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { type DefaultTheme, defineConfig, type MarkdownRenderer } from 'vitepress';
+import { type DefaultTheme, defineConfig, type MarkdownRenderer, type Plugin } from 'vitepress';
 import { anchorOf, deadLinks } from './links.ts';
 
 const PROJECT = join(import.meta.dirname, '../..');
@@ -58,11 +58,23 @@ function adaptMarkdown(markdown: MarkdownRenderer): void {
   });
 }
 
+/** Each page imports Vue, which the pages outside of docs/ would not find. */
+const VUE_FOR_ALL_PAGES: Plugin = {
+  name: 'vue for all pages',
+  enforce: 'pre',
+  resolveId(id, _, { ssr }) {
+    if (!/^vue(\/|$)/.test(id)) return null;
+    // The code that renders the pages runs in docs/, and imports it there.
+    return ssr ? { id, external: true } : this.resolve(id, join(PROJECT, 'docs/README.md'));
+  },
+};
+
 export default defineConfig({
   title: 'Skein',
   description: 'A Redis server in TypeScript',
   srcDir: '..',
   cacheDir: join(PROJECT, 'node_modules/.cache/vitepress'),
+  vite: { plugins: [VUE_FOR_ALL_PAGES] },
   rewrites: asIndex,
   // The pages must look the same in a repository, which knows none of VitePress's additions to Markdown.
   markdown: {

@@ -1,18 +1,24 @@
 /** The package as users get it. */
 import { spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
+import { cpSync, globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
+import { cachedBuild, SOURCES } from '../../build/cached-build.ts';
 import { PROJECT_DIRECTORY } from './server-command.ts';
 
 export interface PackageJson {
-  version: string;
   bin: { skein: string };
   dependencies: Record<string, string>;
   scripts: Record<string, string>;
 }
 
 /** Generated files and the code of tests are not copied, because the package needs neither. */
-const LEFT_OUT = /^(node_modules|dist|data|appendonlydir|\.[^.].*|(test|bench)\/.*\.ts)$/;
+const LEFT_OUT = /^((.*\/)?node_modules|dist|data|appendonlydir|(docs\/)?\.[^.].*|(test|bench)\/.*\.ts)$/;
+const PACKED = [
+  ...SOURCES,
+  '{*.md,LICENSE,skein.conf,bin/*,deploy/**,bench/results/*}',
+  '{docs,src,workers,native-free-shm,bench,test}/**/*.md',
+];
 
 /** Runs a program to its end, and throws if it fails. */
 export function run(program: string, args: readonly string[], cwd: string): void {
@@ -20,20 +26,41 @@ export function run(program: string, args: readonly string[], cwd: string): void
   if (status !== 0) throw new Error(`${program} ${args.join(' ')}: ${error?.message ?? stdout + stderr}`);
 }
 
-/** Copies the sources to `home`/project, runs `npm pack` there, and unpacks the result into `home`/node_modules with only its declared dependencies. */
-export function installPackage(home: string): void {
+/** Makes what stands for a fresh clone after `npm install`. */
+export function copyProject(to: string): void {
+  const isWanted = (path: string) => !LEFT_OUT.test(relative(PROJECT_DIRECTORY, path));
+  cpSync(PROJECT_DIRECTORY, to, { recursive: true, filter: isWanted });
+  symlinkSync(join(PROJECT_DIRECTORY, 'node_modules'), join(to, 'node_modules'));
+}
+
+/** Returns the path of what `npm pack` makes of a copy of the project. */
+async function tarball(): Promise<string> {
+  const directory = await cachedBuild('package', PACKED, (making) => {
+    const project = mkdtempSync(join(tmpdir(), 'skein-pack-'));
+    try {
+      copyProject(project);
+      run('npm', ['pack', '--silent', '--offline', '--pack-destination', making], project);
+    } finally {
+      rmSync(project, { recursive: true });
+    }
+  });
+  return join(directory, globSync('*.tgz', { cwd: directory })[0]);
+}
+
+/** Unpacks the package into `home`/node_modules, with only its declared dependencies. */
+export async function installPackage(home: string): Promise<void> {
   const modules = join(home, 'node_modules');
   const installed = join(modules, 'skein-server');
-  const project = join(home, 'project');
-  const isWanted = (path: string) => !LEFT_OUT.test(relative(PROJECT_DIRECTORY, path));
-  cpSync(PROJECT_DIRECTORY, project, { recursive: true, filter: isWanted });
-  symlinkSync(join(PROJECT_DIRECTORY, 'node_modules'), join(project, 'node_modules'));
-  run('npm', ['pack', '--silent', '--offline', '--pack-destination', home], project);
   mkdirSync(installed, { recursive: true });
-  const { version, bin, dependencies } = JSON.parse(readFileSync(join(project, 'package.json'), 'utf8')) as PackageJson;
-  run('tar', ['-xzf', join(home, `skein-server-${version}.tgz`), '--strip-components=1', '-C', installed], home);
+  run('tar', ['-xzf', await tarball(), '--strip-components=1', '-C', installed], home);
+  const { bin, dependencies } = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8')) as PackageJson;
   for (const name of Object.keys(dependencies))
     symlinkSync(join(PROJECT_DIRECTORY, 'node_modules', name), join(modules, name));
   mkdirSync(join(modules, '.bin'));
   symlinkSync(join(installed, bin.skein), join(modules, '.bin/skein'));
+}
+
+/** Vitest calls this before the first test, so that files which run side by side do not each pack it. */
+export async function setup(): Promise<void> {
+  await tarball();
 }

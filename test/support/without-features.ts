@@ -6,7 +6,8 @@ import { PROJECT_DIRECTORY } from './server-command.ts';
 
 /** Tests that start their servers by `serverUnderTest`, and use no command of a feature. */
 const FILES = [
-  'test/e2e/applications/{bullmq,client-pubsub,connect-redis,queue-patterns,redlock}',
+  'test/e2e/applications/{bullmq,client-pubsub,queue-patterns,redlock}',
+  'test/e2e/frameworks/connect-redis',
   'test/e2e/checkers/{linearizability,list-append,racing-transactions}',
   'test/e2e/clients/{client-side-caching,ioredis,node-redis,pubsub,scripts,transaction-limits}',
   'test/e2e/differential/{generated-commands,sort-commands}',

@@ -1,13 +1,14 @@
 /** The documents name only files, headings and npm scripts that exist. */
-import { existsSync, globSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, test } from 'vitest';
 import { anchorOf } from '../../docs/.vitepress/links.ts';
 import { PROJECT_DIRECTORY } from '../support/server-command.ts';
+import { projectFiles } from './house-rules.ts';
 
 const exists = (...path: string[]): boolean => existsSync(join(PROJECT_DIRECTORY, ...path));
 const read = (path: string): string => readFileSync(join(PROJECT_DIRECTORY, path), 'utf8');
-const find = (pattern: string): string[] => globSync(pattern, { cwd: PROJECT_DIRECTORY });
+const find = (pattern: string): string[] => projectFiles(PROJECT_DIRECTORY, pattern);
 const DOCUMENTS = [...find('*.md'), ...find('{docs,src,workers,native-free-shm,test}/**/*.md'), 'bench/README.md'];
 
 /** Returns "document: text" for each first group of `pattern` that `isRight` rejects. */

@@ -1,9 +1,10 @@
 /** Planted faults quote the sources. Their tests are slow and run late, so this one finds outdated quotations before a commit. */
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
 import { PROJECT_DIRECTORY } from '../support/server-command.ts';
+import { projectFiles } from './house-rules.ts';
 
 const LITERAL = String.raw`'(?:[^'\\\n]|\\.)*'|"(?:[^"\\\n]|\\.)*"`;
 const VALUE = `(${LITERAL}|[A-Z_]+)`;
@@ -19,13 +20,11 @@ function textOf(value: string, source: string): string | undefined {
 }
 
 test('the text of each planted fault occurs exactly once in its file', () => {
-  const names = readdirSync(join(PROJECT_DIRECTORY, 'test'), { recursive: true, encoding: 'utf8' });
-  const plants = names
-    .filter((name) => name.endsWith('.ts'))
-    .flatMap((name) => {
-      const source = read(`test/${name}`);
-      return [...source.matchAll(PLANT)].map(([, file, text]) => [name, textOf(file, source), textOf(text, source)]);
-    });
+  const names = projectFiles(join(PROJECT_DIRECTORY, 'test'), '**/*.ts');
+  const plants = names.flatMap((name) => {
+    const source = read(`test/${name}`);
+    return [...source.matchAll(PLANT)].map(([, file, text]) => [name, textOf(file, source), textOf(text, source)]);
+  });
   expect(plants.length).toBeGreaterThan(50);
   const outdated = plants.filter(([, file, text]) => file && text && read(file).split(text).length !== 2);
   // This plant is wrong on purpose.

@@ -10,13 +10,13 @@ import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { bundleLibrary } from '../../../build/cached-build.ts';
 import { inTurns, median, mediansOf } from '../../../src/tools/tune/rounds.ts';
 import { ServerProcess } from '../../../test/support/server-process.ts';
 import { peers } from '../../support/peers.ts';
 import { cpuMs } from '../../support/process-use.ts';
 import { conditions, Printout, tableHead, tableLine } from '../../support/run-options.ts';
 import type { Stats } from '../../support/taking-turns.ts';
-import { builtPackage } from './stores.ts';
 
 const { values: options } = parseArgs({
   options: {
@@ -120,7 +120,7 @@ function rowOf(name: string, rounds: Stats[], reference: Stats[]): string {
 const directory = mkdtempSync(join(tmpdir(), 'skein-replica-'));
 const masters: ServerProcess[] = [];
 try {
-  const path = await builtPackage(directory);
+  const path = await bundleLibrary();
   const services: Service[] = [];
   // Each service has its own Redis. Otherwise the replica would take CPU for the writes of the others.
   for (const [kind, name] of Object.entries(SERVICES)) {

@@ -8,11 +8,12 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { bundleLibrary } from '../../../build/cached-build.ts';
 import { conditions, Printout, tableHead, tableLine } from '../../support/run-options.ts';
 import { alternate, type Stats } from '../../support/taking-turns.ts';
 import { attachedRows } from './attached-threads.ts';
 import { heapRows } from './heap-growth.ts';
-import { builtPackage, STORES, type Store } from './stores.ts';
+import { STORES, type Store } from './stores.ts';
 
 const VALUE_BYTES = 64;
 /** Turns are short, so that a change in the machine's speed hits all stores alike. */
@@ -70,7 +71,7 @@ function goalLines(results: ReadonlyMap<string, Stats>): string[] {
 const directory = mkdtempSync(join(tmpdir(), 'skein-library-'));
 const stores: Store[] = [];
 try {
-  const path = await builtPackage(directory);
+  const path = await bundleLibrary();
   for (const [name, open] of Object.entries(STORES))
     if (options.only?.split(',').includes(name) ?? true) stores.push(await open(join(directory, name), path));
   const allKeys = Array.from({ length: count }, (_, i) => Buffer.from(`user:${i}`).toString());

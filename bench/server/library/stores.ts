@@ -6,8 +6,6 @@ import { DatabaseSync } from 'node:sqlite';
 import { Redis } from 'ioredis';
 import { open as openLmdb } from 'lmdb';
 import { LRUCache } from 'lru-cache';
-import { writeBundle } from '../../../build.ts';
-import { bundleForPrograms } from '../../../build-library.ts';
 import type { createServer } from '../../../src/embedded/embedded-server.ts';
 import type { ServerOptions } from '../../../src/embedded/program-api.ts';
 import { ServerProcess } from '../../../test/support/server-process.ts';
@@ -23,12 +21,6 @@ export interface Store {
   getAll(keys: string[]): number | Promise<number>;
   setAll(keys: string[], values: string[]): unknown;
   close(): unknown;
-}
-
-/** Builds the package in a directory. Returns the path of the file that programs import. */
-export async function builtPackage(directory: string): Promise<string> {
-  writeBundle(join(directory, 'dist'), await bundleForPrograms());
-  return join(directory, 'dist/library/index.cjs');
 }
 
 /** Each server gets its own copy of the package. With a shared one V8 would compile the calls for both configurations, as in no real program. */

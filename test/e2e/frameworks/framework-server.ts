@@ -1,13 +1,14 @@
 /** The embedded server that the tests of one framework share. */
 import { createClient } from 'redis-4';
 import { afterAll, afterEach, beforeEach, expect, vi } from 'vitest';
-import { createServer } from '../../../src/embedded/embedded-server.ts';
+import { builtLibrary } from '../../support/built-library.ts';
 
 /**
  * Starts a server, and connects the version of node-redis that all these frameworks use. Each test begins without keys and indexes.
  * The frameworks catch many errors and go on, so a test fails if one is printed or if the server has refused a query.
  */
 export async function frameworkServer() {
+  const { createServer } = await builtLibrary();
   const server = await createServer({ shards: 4 });
   const client = createClient({ url: server.url });
   const printed = vi.fn();

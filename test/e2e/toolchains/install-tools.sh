@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs Bun, Deno, Next.js and a Node.js that is too old for Skein, in a cache directory of the user. tools/ pins their versions.
-# They take 700 MB, so they are no development dependencies. Without them the tests that run them are skipped.
+# They take 700 MB, so they stay outside of the project. Without them the tests that run them are skipped.
 set -euo pipefail
 tools=$(cd "$(dirname "${BASH_SOURCE[0]}")/tools" && pwd)
 target=${SKEIN_REFERENCES:-${XDG_CACHE_HOME:-$HOME/.cache}/skein-references}/toolchains

@@ -1,6 +1,6 @@
 /**
  * The packed package under bundlers, other runtimes and Jest. Each runs programs/use-servers.cjs. Bundles run where the package cannot be
- * found, so they must contain all of it. install-tools.sh installs the programs that are no development dependencies.
+ * found, so they must contain all of it. package.json has the bundlers and Jest, and install-tools.sh installs the other runtimes.
  */
 import { execFile, spawn } from 'node:child_process';
 import {
@@ -41,9 +41,8 @@ const home = join(root, 'home');
 const bundles = join(root, 'bundles');
 const skein = join(home, 'node_modules/skein-server/bin/skein.js');
 
-beforeAll(() => {
-  installPackage(home);
-  rmSync(join(home, 'project'), { recursive: true });
+beforeAll(async () => {
+  await installPackage(home);
   cpSync(join(import.meta.dirname, 'programs'), home, { recursive: true });
   writeFileSync(join(home, 'package.json'), '{}');
   mkdirSync(bundles);
@@ -188,7 +187,7 @@ describeWith([NEXT], 'Next.js', () => {
 });
 
 test.each(['node', 'jsdom'])('Jest with the environment %s runs servers', async (name) => {
-  const modules = join(PROJECT_DIRECTORY, 'node_modules');
+  const modules = join(import.meta.dirname, 'node_modules');
   const config = { testEnvironment: join(modules, `jest-environment-${name}`), testRegex: '\\.jest\\.cjs$' };
   const args = ['--config', JSON.stringify(config), '--watchman=false', '--cacheDirectory', join(root, 'jest')];
   const { failed, output } = await run(NODE, [join(modules, 'jest/bin/jest.js'), ...args]);

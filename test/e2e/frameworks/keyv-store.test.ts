@@ -6,8 +6,8 @@ import { createCache } from 'cache-manager';
 import Keyv from 'keyv';
 import Keyv6 from 'keyv-6';
 import * as vitest from 'vitest';
-import { createServer } from '../../../../src/embedded/embedded-server.ts';
-import { KeyvSkein } from '../../../../src/embedded/exports/keyv.ts';
+import { createServer } from '../../../src/embedded/embedded-server.ts';
+import { KeyvSkein } from '../../../src/embedded/exports/keyv.ts';
 
 const { afterAll, beforeEach, describe, expect, test } = vitest;
 

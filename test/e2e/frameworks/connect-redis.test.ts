@@ -6,7 +6,7 @@ import session from 'express-session';
 import { createClient } from 'redis';
 import { describe, expect, test } from 'vitest';
 import { waitUntil } from '../../support/wait-until.ts';
-import { oneServer } from './one-server.ts';
+import { oneServer } from '../applications/one-server.ts';
 
 interface Visits {
   visits?: number;

@@ -3,22 +3,12 @@
  * says what runs it.
  */
 import { spawnSync } from 'node:child_process';
-import {
-  cpSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  realpathSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { bundle, writeBundle } from '../../../build.ts';
-import { bundleForPrograms } from '../../../build-library.ts';
+import { FRAMEWORKS, TOOLCHAINS } from '../../support/own-packages.ts';
+import { installPackage } from '../../support/packed-package.ts';
 import { PROJECT_DIRECTORY } from '../../support/server-command.ts';
 
 const PAGES = [
@@ -38,6 +28,13 @@ const guide = PAGES.map((page) => readFileSync(join(PROJECT_DIRECTORY, `docs/gui
 const examples = [...guide.matchAll(/^```js (\S+)\n([\s\S]*?)^```$/gm)].map(([, name, code]) => ({ name, code }));
 const home = realpathSync(mkdtempSync(join(tmpdir(), 'skein-guide-')));
 const modules = join(home, 'node_modules');
+
+/** What the examples import or run with, by the directory whose package.json has it. */
+const PACKAGES = {
+  '.': ['@types', 'bullmq', 'ioredis', 'keyv', 'piscina', 'redis', 'redis-errors', 'typescript', 'vitest'],
+  [FRAMEWORKS]: ['@langchain', 'cache-manager'],
+  [TOOLCHAINS]: ['jest'],
+};
 
 /** The expected output of the examples that print something. */
 const OUTPUT: Record<string, string> = {
@@ -64,11 +61,10 @@ const OUTPUT: Record<string, string> = {
 };
 
 beforeAll(async () => {
-  mkdirSync(join(modules, 'skein-server'), { recursive: true });
-  for (const name of readdirSync(join(PROJECT_DIRECTORY, 'node_modules')))
-    symlinkSync(join(PROJECT_DIRECTORY, 'node_modules', name), join(modules, name));
-  cpSync(join(PROJECT_DIRECTORY, 'package.json'), join(modules, 'skein-server/package.json'));
-  writeBundle(join(modules, 'skein-server/dist'), [...(await bundle()), ...(await bundleForPrograms())]);
+  await installPackage(home);
+  for (const [directory, names] of Object.entries(PACKAGES))
+    for (const name of names)
+      symlinkSync(join(PROJECT_DIRECTORY, directory, 'node_modules', name), join(modules, name));
   writeFileSync(join(home, 'package.json'), '{}');
   for (const directory of Object.keys(RUNNERS)) mkdirSync(join(home, directory));
   for (const { name, code } of examples) writeFileSync(join(home, name), code);

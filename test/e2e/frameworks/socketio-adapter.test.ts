@@ -9,7 +9,7 @@ import { Server } from 'socket.io';
 import { io, type Socket } from 'socket.io-client';
 import { describe, expect, test } from 'vitest';
 import { waitUntil } from '../../support/wait-until.ts';
-import { oneServer } from './one-server.ts';
+import { oneServer } from '../applications/one-server.ts';
 
 const server = oneServer();
 const { closers } = server;
