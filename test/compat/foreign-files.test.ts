@@ -4,18 +4,17 @@
  */
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { copyFileSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
 import { describeWith } from '../support/describe-with.ts';
-import { PROJECT_DIRECTORY, SKEIN, STOCK } from '../support/server-command.ts';
+import { outsideData } from '../support/outside-data.ts';
+import { SKEIN, STOCK } from '../support/server-command.ts';
 import { type Options, ServerGroup, ServerProcess } from '../support/server-process.ts';
 import { digestOf } from './sample-values.ts';
 
-const SAMPLES = join(PROJECT_DIRECTORY, '../shared/data/foreign-files');
-const ARE_THERE = existsSync(SAMPLES);
-const WITHOUT = ARE_THERE ? '' : ` (skipped: there is no ${SAMPLES})`;
+const { directory: SAMPLES, isThere: ARE_THERE, note: WITHOUT } = outsideData('foreign-files');
 const sample = (name: string): string => join(SAMPLES, name);
 
 function check(...paths: string[]): { status: number | null; text: string } {
@@ -55,7 +54,7 @@ describe.runIf(ARE_THERE)(`files of other projects${WITHOUT}`, () => {
 });
 
 describeWith(['redis-server'], `an append-only file of another project${WITHOUT}`, () => {
-  test.runIf(ARE_THERE)('gives the same contents and the same failures as in Redis', async () => {
+  test.runIf(ARE_THERE)(`gives the same contents and the same failures as in Redis${WITHOUT}`, async () => {
     const directory = directoryWith('appendonly.aof', readFileSync(sample('appendonly-with-ts.aof')));
     const copy = directoryWith('appendonly.aof', '');
     copyFileSync(join(directory, 'appendonly.aof'), join(copy, 'appendonly.aof'));

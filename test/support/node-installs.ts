@@ -1,25 +1,18 @@
 /** Other versions of Node.js, for tests and benchmarks. */
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync } from 'node:fs';
+import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { PROJECT_DIRECTORY } from './server-command.ts';
 
 const INSTALLED = join(PROJECT_DIRECTORY, 'node_modules/.cache/node-versions');
 
-/** Published versions that `engines` allows, ascending. */
-export function promisedVersions(): string[] {
-  const { engines } = JSON.parse(readFileSync(join(PROJECT_DIRECTORY, 'package.json'), 'utf8')) as {
-    engines: { node: string };
-  };
-  const answer = execFileSync('npm', ['view', `node@${engines.node}`, 'version', '--json'], { encoding: 'utf8' });
-  const versions = [JSON.parse(answer) as string | string[]].flat();
-  return versions.sort((a, b) => a.localeCompare(b, 'en', { numeric: true }));
-}
+/** The oldest version that `engines` allows, and a recent one of each older LTS line. They are pinned, so that a release cannot turn CI red. */
+export const OTHER_VERSIONS = ['22.12.0', '22.24.0', '24.24.0'];
 
-/** Returns the newest published version with this major number. Throws if `engines` allows none. */
+/** Returns the newest of those versions, or the project's own, with this major number. Throws if there is none. */
 export function newestOfLine(major: number): string {
-  const version = promisedVersions().findLast((one) => Number.parseInt(one, 10) === major);
-  if (version === undefined) throw new Error(`Skein does not run on Node.js ${major}`);
+  const version = [...OTHER_VERSIONS, process.versions.node].findLast((one) => Number.parseInt(one, 10) === major);
+  if (version === undefined) throw new Error(`OTHER_VERSIONS has no Node.js ${major}`);
   return version;
 }
 

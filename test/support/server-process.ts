@@ -35,6 +35,8 @@ export interface StartOptions {
   readonly readyWithinMs?: number;
   /** If true, Skein sets up its environment and re-executes itself, as it does for a user. Otherwise the environment is prepared for it. */
   readonly startsOver?: boolean;
+  /** If true, the server keeps its own defaults for persistence, replication, routing and transport. */
+  readonly hasDefaults?: boolean;
 }
 
 /** How a process ended. */
@@ -51,12 +53,8 @@ function syncOptions({ command, env }: StartOptions): Options {
   return hasNoFeatures ? {} : { 'repl-diskless-sync-delay': 0 };
 }
 
-/**
- * Under the light load of a test, one worker would serve all clients, and no race between workers could show. Benchmarks run without
- * vitest, and get the default.
- */
-const SPREAD: Options = process.env['VITEST'] === undefined ? {} : { 'connection-routing': 'even' };
-/** See choose-transport.ts. */
+/** See choose-settings.ts. Benchmarks run without vitest, and get the defaults. */
+const ROUTING: Options = process.env['TEST_ROUTING'] === 'even' ? { 'connection-routing': 'even' } : {};
 const TRANSPORT: Options = process.env['TEST_IO_BACKEND'] === 'node' ? { 'io-backend': 'node' } : {};
 /** src/main.ts would set these environment variables itself. */
 const PREPARED: Readonly<Record<string, string>> = {
@@ -267,9 +265,7 @@ function commandLine(start: StartOptions, port: number, directory: string): [str
     args.push(file);
   }
   const options = {
-    ...QUIET,
-    ...syncOptions(start),
-    ...(skein ? { ...SPREAD, ...TRANSPORT } : {}),
+    ...(start.hasDefaults ? {} : { ...QUIET, ...syncOptions(start), ...(skein ? { ...ROUTING, ...TRANSPORT } : {}) }),
     ...start.options,
     ...(skein ? start.skeinOptions : {}),
   };

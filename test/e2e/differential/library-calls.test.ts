@@ -7,11 +7,12 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { allSignatures } from '../../../src/embedded/db/typed-methods.ts';
 import { createServer } from '../../../src/embedded/embedded-server.ts';
 import type { SkeinServer } from '../../../src/embedded/program-api.ts';
 import { SEARCH_CODE } from '../../../src/features/search/search-call.ts';
+import { builtLibrary } from '../../support/built-library.ts';
 import { seedOf } from '../../support/property-seed.ts';
 import { type Reply, ReplyError } from '../../support/reply-reader.ts';
 import { RespClient } from '../../support/resp-client.ts';
@@ -35,16 +36,6 @@ type Methods = Record<string, (...given: unknown[]) => unknown>;
 let server: SkeinServer;
 let client: RespClient;
 let payloads: Payloads;
-
-beforeAll(async () => {
-  // Only in the package can a synchronous call load it.
-  await SEARCH_CODE.load();
-  server = await createServer({ databases: DATABASES, shards: 2 });
-  await server.clock.freeze();
-  client = await RespClient.connect(server.port, 3);
-  payloads = { ...(await collectPayloads((words) => client.call(...words))), scriptSha: server.db.scriptLoad(SCRIPT) };
-});
-afterAll(() => server.close());
 
 /** Returns a reply from the socket in the form of `comparable`. */
 function expected(reply: Reply, asBuffers: boolean): unknown {
@@ -159,32 +150,54 @@ function typeErrors(lines: readonly string[]): string[] {
   return errors.map(([, line, text]) => `${lines[Number(line) - 2]} // ${text}`);
 }
 
-test(`each method agrees with a socket, and its results have its type (LIBRARY_SEED=${SEED})`, async () => {
-  const choice = new SeededChoice(SEED);
-  const lines = new Set<string>();
-  for (const signature of allSignatures()) {
-    for (let made = 0; made < CALLS_PER_METHOD; made += 4) {
-      const type = typeOfGroup(signature.command.spec.group) ?? choice.one(TYPES);
-      const keys = ['a', 'a', 'a', 'a', 'b', 'b', 'missing', 'other'];
-      const setUp = ['a', 'b', 'other'].flatMap((key) => choice.one(samplesOf(key === 'other' ? 'list' : type, key)));
-      const calls = Array.from({ length: 4 }, () => new CallMaker(choice, payloads, signature, keys).make());
-      for (const [{ method, given }, result] of await compare(setUp, calls, choice))
-        if (!(result instanceof Error))
-          lines.add(`check(db.${method}(${given.map((one) => literal(one, false))}), ${literal(result, true)});`);
-    }
-  }
-  expect(lines.size).toBeGreaterThan(500);
-  const planted = "check(db.get(''), 1);";
-  const errors = typeErrors([planted, ...lines]);
-  expect(errors[0]).toContain(planted);
-  expect(errors.slice(1)).toEqual([]);
-});
+async function fromSources() {
+  // Only in the package can a synchronous call load it.
+  await SEARCH_CODE.load();
+  return { createServer };
+}
 
-test(`long runs of call() agree with a socket (LIBRARY_SEED=${SEED})`, async () => {
-  const choice = new SeededChoice(SEED);
-  const commands = fc.sample(ANY_COMMAND, { numRuns: 100 * CALLS_PER_METHOD, seed: SEED });
-  const calls = commands
-    .filter((words) => words.length > 0 && !NOT_GENERATED.test(words[0]))
-    .map((words) => ({ method: 'call', given: words.map(asValue), words: [...words] }));
-  for (let at = 0; at < calls.length; at += 400) await compare([], calls.slice(at, at + 400), choice);
+describe.each([
+  ['the sources', fromSources],
+  ['the built library', builtLibrary],
+])('%s', (_, library) => {
+  beforeAll(async () => {
+    server = await (await library()).createServer({ databases: DATABASES, shards: 2 });
+    await server.clock.freeze();
+    client = await RespClient.connect(server.port, 3);
+    payloads = {
+      ...(await collectPayloads((words) => client.call(...words))),
+      scriptSha: server.db.scriptLoad(SCRIPT),
+    };
+  });
+  afterAll(() => server.close());
+
+  test(`each method agrees with a socket, and its results have its type (LIBRARY_SEED=${SEED})`, async () => {
+    const choice = new SeededChoice(SEED);
+    const lines = new Set<string>();
+    for (const signature of allSignatures()) {
+      for (let made = 0; made < CALLS_PER_METHOD; made += 4) {
+        const type = typeOfGroup(signature.command.spec.group) ?? choice.one(TYPES);
+        const keys = ['a', 'a', 'a', 'a', 'b', 'b', 'missing', 'other'];
+        const setUp = ['a', 'b', 'other'].flatMap((key) => choice.one(samplesOf(key === 'other' ? 'list' : type, key)));
+        const calls = Array.from({ length: 4 }, () => new CallMaker(choice, payloads, signature, keys).make());
+        for (const [{ method, given }, result] of await compare(setUp, calls, choice))
+          if (!(result instanceof Error))
+            lines.add(`check(db.${method}(${given.map((one) => literal(one, false))}), ${literal(result, true)});`);
+      }
+    }
+    expect(lines.size).toBeGreaterThan(500);
+    const planted = "check(db.get(''), 1);";
+    const errors = typeErrors([planted, ...lines]);
+    expect(errors[0]).toContain(planted);
+    expect(errors.slice(1)).toEqual([]);
+  });
+
+  test(`long runs of call() agree with a socket (LIBRARY_SEED=${SEED})`, async () => {
+    const choice = new SeededChoice(SEED);
+    const commands = fc.sample(ANY_COMMAND, { numRuns: 100 * CALLS_PER_METHOD, seed: SEED });
+    const calls = commands
+      .filter((words) => words.length > 0 && !NOT_GENERATED.test(words[0]))
+      .map((words) => ({ method: 'call', given: words.map(asValue), words: [...words] }));
+    for (let at = 0; at < calls.length; at += 400) await compare([], calls.slice(at, at + 400), choice);
+  });
 });

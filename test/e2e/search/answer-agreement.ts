@@ -3,10 +3,10 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { gunzipSync } from 'node:zlib';
+import { outsideData } from '../../support/outside-data.ts';
 import { type Reply, ReplyError } from '../../support/reply-reader.ts';
-import { PROJECT_DIRECTORY } from '../../support/server-command.ts';
 
-export const ANSWERS_DIRECTORY = join(PROJECT_DIRECTORY, '../shared/data/search-answers');
+export const ANSWERS = outsideData('search-answers');
 
 export interface Answer {
   readonly command: string[];
@@ -22,7 +22,7 @@ export interface DataSet {
 
 export function readDataSets(file: string): DataSet[] {
   const sets: DataSet[] = [];
-  const lines = String(gunzipSync(readFileSync(join(ANSWERS_DIRECTORY, `${file}.jsonl.gz`))))
+  const lines = String(gunzipSync(readFileSync(join(ANSWERS.directory, `${file}.jsonl.gz`))))
     .trimEnd()
     .split('\n');
   for (const line of lines.map((text) => JSON.parse(text))) {

@@ -1,15 +1,14 @@
 /** FT.SEARCH and FT.AGGREGATE give the answers that were recorded from Redis Stack, apart from what docs/guide/aggregation.md lists. */
-import { existsSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { afterAll, describe, expect, test } from 'vitest';
 import { SKEIN } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
-import { ANSWERS_DIRECTORY, differenceOf, readDataSets } from './answer-agreement.ts';
+import { ANSWERS, differenceOf, readDataSets } from './answer-agreement.ts';
 
-const ARE_THERE = existsSync(ANSWERS_DIRECTORY);
 const servers = new ServerGroup();
 afterAll(() => servers.removeAll());
 
-describe.runIf(ARE_THERE)(`recorded answers${ARE_THERE ? '' : ` (skipped: there is no ${ANSWERS_DIRECTORY})`}`, () => {
+describe.runIf(ANSWERS.isThere)(`recorded answers${ANSWERS.note}`, () => {
   test.each([
     ['aggregate', { agrees: 9556, 'a numeric sort key begins with # in place of $': 36 }],
     ['text-search', { agrees: 29_988, 'only Redis gives an error': 12 }],

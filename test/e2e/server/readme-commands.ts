@@ -7,7 +7,7 @@ import { PROJECT_DIRECTORY } from '../../support/server-command.ts';
 import { TIMEOUT_MS, waitUntil, within } from '../../support/wait-until.ts';
 
 const README = readFileSync(join(PROJECT_DIRECTORY, 'README.md'), 'utf8');
-const IS_SERVER = /^npx skein( --|$)/;
+const IS_SERVER = /^(npm start|npx skein)( --|$)/;
 /** The namespace of processes ends all servers with the shell. */
 const ISOLATED = ['--net', '--pid', '--fork', '--kill-child', '--mount-proc'];
 
@@ -17,21 +17,23 @@ export const canIsolateNetwork = (): boolean =>
 export const readmeProgram = (): string => /^```js\n(.*?)^```$/ms.exec(README)![1];
 
 /** Returns the lines of the shell blocks, and the commands in the text. */
-function readmeCommands(): string[] {
+function readmeCommands(isClone: boolean): string[] {
   const found = [...README.matchAll(/^```sh\n(.*?)^```$|`(np[mx] [^`]*)`/gms)];
   const lines = found.flatMap(([, block, inText]) => (block ?? inText).split('\n'));
   return (
     lines
       .map((line) => line.replace(/(^|\s+)#.*/, ''))
-      // The packages are installed already. The text names `npx skein` alone only to warn of it.
-      .filter((line) => !['', 'npm install', 'npx skein'].includes(line))
+      // The packages are installed and built already, and CI runs the tests. The text names `npx skein` alone only to warn of it.
+      .map((line) => line.replace('npm install && ', ''))
+      .filter((line) => !['', 'npm install', 'npm test', 'npm run build', 'npx skein'].includes(line))
+      .map((line) => (isClone ? line : line.replace(/^npm start( --(?= ))?/, 'npx skein')))
       // A whole run takes three minutes. A short one has a test of its own.
       .map((line) => (line === 'npx skein tune' ? `${line} --machine` : line))
   );
 }
 
 /** Returns all output. Throws if a command fails, a client gets an error, or a server does not start. */
-export async function runReadmeCommands(cwd: string, scratch: string): Promise<string> {
+export async function runReadmeCommands(cwd: string, scratch: string, isClone: boolean): Promise<string> {
   mkdirSync(scratch, { recursive: true });
   const env = {
     ...{ PATH: `${dirname(process.execPath)}:${process.env['PATH']}`, HOME: scratch, TMPDIR: scratch },
@@ -49,13 +51,13 @@ export async function runReadmeCommands(cwd: string, scratch: string): Promise<s
     waitUntil(
       what,
       () => {
-        if (shell.exitCode !== null || count('A server has ended') > 0) throw new Error(`failed: ${what}`);
+        if (shell.exitCode !== null || count('A server has ended') > shutdowns) throw new Error(`failed: ${what}`);
         return holds();
       },
-      // Three servers start at once, in a clone from their sources and without compiled code.
+      // Three servers start at once, without compiled code.
       6 * TIMEOUT_MS,
     );
-  let [servers, replicas, others] = [0, 0, 0];
+  let [servers, replicas, others, shutdowns] = [0, 0, 0, 0];
   // A replica answers LOADING while it takes the data of its master.
   const allReady = () =>
     until(
@@ -64,7 +66,7 @@ export async function runReadmeCommands(cwd: string, scratch: string): Promise<s
     );
   try {
     shell.stdin.write('ip link set lo up\n');
-    for (const line of readmeCommands()) {
+    for (const line of readmeCommands(isClone)) {
       if (IS_SERVER.test(line)) {
         servers++;
         if (line.includes('--replicaof')) replicas++;
@@ -72,10 +74,11 @@ export async function runReadmeCommands(cwd: string, scratch: string): Promise<s
         continue;
       }
       await allReady();
+      if (line.endsWith(' shutdown')) shutdowns++;
       // Without -e the client has exit status 0 after an error reply.
       shell.stdin.write(`${line.replace('skein cli', 'skein cli -e')} </dev/null\necho A command has ended\n`);
       others++;
-      await until(line, () => count('A command has ended') === others);
+      await until(line, () => count('A command has ended') === others && count('A server has ended') === shutdowns);
     }
     await allReady();
     return output;

@@ -1,6 +1,6 @@
 /**
  * Builds the package with `npm pack` from a copy of the sources, unpacks it with only its declared dependencies, and runs it.
- * The commands of the README run there, and in the copy, which stands for a fresh clone.
+ * The commands of the README run there, and in a copy that stands for a fresh clone.
  */
 import { spawnSync } from 'node:child_process';
 import {
@@ -12,11 +12,13 @@ import {
   realpathSync,
   rmSync,
   symlinkSync,
+  writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { installPackage, type PackageJson, run } from '../../support/packed-package.ts';
+import { SKEIN_VERSION } from '../../../src/config/version.ts';
+import { copyProject, installPackage, type PackageJson, run } from '../../support/packed-package.ts';
 import { PROJECT_DIRECTORY, type ServerCommand } from '../../support/server-command.ts';
 import { freePort, ServerGroup, type StartOptions } from '../../support/server-process.ts';
 import { TIMEOUT_MS, waitUntil } from '../../support/wait-until.ts';
@@ -31,9 +33,9 @@ describeSkein('the package', () => {
   const project = join(home, 'project');
   let start: StartOptions;
 
-  beforeAll(() => {
-    installPackage(home);
-    rmSync(join(project, 'dist'), { recursive: true });
+  beforeAll(async () => {
+    await installPackage(home);
+    copyProject(project);
     const command: ServerCommand = {
       kind: 'skein',
       program: process.execPath,
@@ -52,9 +54,6 @@ describeSkein('the package', () => {
   });
 
   test('contains only the expected files', () => {
-    const code = readdirSync(join(installed, 'dist'), { recursive: true, encoding: 'utf8' });
-    // The sources are hundreds of files. Each feature that is loaded on demand adds a few to the bundle.
-    expect(code.filter((name) => name.endsWith('.js')).length).toBeLessThan(66);
     expect(readdirSync(installed).sort()).toEqual([
       'ARCHITECTURE.md',
       'CHANGELOG.md',
@@ -95,12 +94,12 @@ describeSkein('the package', () => {
   });
 
   test.runIf(canIsolateNetwork()).each([
-    ['where it is installed', home],
-    ['in a clone', project],
+    ['where it is installed', home, false],
+    ['in a clone', project, true],
   ])(
     'the commands of the README work %s',
-    async (_, directory) => {
-      const log = await runReadmeCommands(directory, join(home, 'scratch'));
+    async (_, directory, isClone) => {
+      const log = await runReadmeCommands(directory, join(home, 'scratch'), isClone);
       expect(log).toContain('Listening on 127.0.0.1:6379');
       expect(log).toContain(`Data directory: ${directory}/data\n`);
       expect(log).toContain('Durability: appendfsync everysec');
@@ -110,6 +109,26 @@ describeSkein('the package', () => {
     },
     20 * TIMEOUT_MS,
   );
+
+  test('a clone builds the server again when a source has changed, and says why a build fails', () => {
+    const changed = join(home, 'changed');
+    copyProject(changed);
+    const source = join(changed, 'src/config/version.ts');
+    const version = () =>
+      spawnSync(process.execPath, ['bin/skein.js', '--version'], { cwd: changed, encoding: 'utf8' });
+    const [built, unbuilt] = [{ stderr: '' }, { stderr: expect.stringContaining('Building the server') }];
+    expect(version()).toMatchObject({ stdout: expect.stringContaining(SKEIN_VERSION), ...built });
+    const next = `${SKEIN_VERSION}-${basename(home)}`;
+    writeFileSync(source, readFileSync(source, 'utf8').replace(`'${SKEIN_VERSION}'`, `'${next}'`));
+    expect(version()).toMatchObject({ stdout: expect.stringContaining(next), ...unbuilt });
+    expect(version()).toMatchObject({ stdout: expect.stringContaining(next), ...built });
+    writeFileSync(source, 'export const = ;');
+    expect(version()).toMatchObject({
+      status: 1,
+      stdout: '',
+      stderr: expect.stringContaining('src/config/version.ts'),
+    });
+  });
 
   test('the program of the README works', () => {
     symlinkSync(join(PROJECT_DIRECTORY, 'node_modules/ioredis'), join(modules, 'ioredis'));

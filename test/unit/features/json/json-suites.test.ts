@@ -1,14 +1,13 @@
 /** The test suites of other projects: JSONTestSuite, and the compliance suite of JSONPath (RFC 9535). */
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { gunzipSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
-import { PROJECT_DIRECTORY } from '../../../support/server-command.ts';
+import { outsideData } from '../../../support/outside-data.ts';
 import { JsonServer } from './json-server.ts';
 
-const SUITES = join(PROJECT_DIRECTORY, '../shared/data/json');
-const ARE_THERE = existsSync(SUITES);
+const { directory: SUITES, isThere: ARE_THERE, note: WITHOUT } = outsideData('json');
 const TAR_BLOCK = 512;
 
 const unpacked = (name: string): Buffer => gunzipSync(readFileSync(join(SUITES, name)));
@@ -45,7 +44,7 @@ function outcomeOf(
   return (results ?? [result]).some((one) => isDeepStrictEqual(one, JSON.parse(reply))) ? 'agrees' : name;
 }
 
-describe.runIf(ARE_THERE)(`suites of other projects${ARE_THERE ? '' : ` (skipped: there is no ${SUITES})`}`, () => {
+describe.runIf(ARE_THERE)(`suites of other projects${WITHOUT}`, () => {
   test.each([8, undefined])('JSONTestSuite, with pieces of %s bytes', (pieceBytes) => {
     const server = new JsonServer(pieceBytes);
     const counts: Record<string, number> = { y: 0, n: 0, i: 0 };

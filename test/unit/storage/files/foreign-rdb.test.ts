@@ -2,7 +2,7 @@
  * Tests RDB files from servers newer than Redis 7.2. Supported data loads into any number of shards, and the rest is rejected
  * with advice on what to do. `skein check` must agree with the loader.
  */
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { DamageError, UnknownDataError } from '../../../../src/storage/files/damage.ts';
@@ -10,7 +10,7 @@ import { RDB_OPCODE, RDB_TYPE } from '../../../../src/storage/keyspace/rdb-types
 import { Crc64 } from '../../../../src/storage/types/crc64.ts';
 import { RdbWriter } from '../../../../src/storage/types/rdb-writer.ts';
 import { listpackOf, ziplistOf } from '../../../compat/old-forms.ts';
-import { PROJECT_DIRECTORY } from '../../../support/server-command.ts';
+import { outsideData } from '../../../support/outside-data.ts';
 import { InProcess } from '../../commands/in-process.ts';
 import { load, survey } from './rdb-in-process.ts';
 
@@ -234,10 +234,9 @@ describe('unusual values that Redis loads', () => {
   });
 });
 
-const SAMPLES = join(PROJECT_DIRECTORY, '../shared/data/foreign-files');
-const ARE_THERE = existsSync(SAMPLES);
+const { directory: SAMPLES, isThere: ARE_THERE, note: WITHOUT } = outsideData('foreign-files');
 
-describe.runIf(ARE_THERE)(`files of other projects${ARE_THERE ? '' : ` (skipped: there is no ${SAMPLES})`}`, () => {
+describe.runIf(ARE_THERE)(`files of other projects${WITHOUT}`, () => {
   test('load', () => {
     const loaded = (name: string) => load(readFileSync(join(SAMPLES, name))).server;
     expect(loaded('cluster_slot_info.rdb').run('GET', 'abc')).toBe('$3\r\nabc\r\n');

@@ -1,0 +1,31 @@
+/**
+ * Which test files run their servers with the default routing: half of them, chosen by name. With it one worker serves the light load of a
+ * test, as it does for users. The others spread their connections over all workers (`connection-routing even`), so that races can show.
+ *
+ * `node test/support/default-routing.ts` prints the files of the first half. `.ci/full` runs them a second time, with spread connections.
+ */
+import { globSync } from 'node:fs';
+import { basename } from 'node:path';
+import { crc32 } from 'node:zlib';
+import { PROJECT_DIRECTORY } from './server-command.ts';
+
+/** These files are about what happens between workers, so they would pass without testing anything. */
+const BETWEEN_WORKERS = [
+  /\/e2e\/(checkers|crash|faults|fuzz|soak|versions)\//,
+  /\/clients\/(blocking|cache-after-write|client-limits|hot-keys|pause-and-slowlog|pubsub|reply-limits|scripts)\./,
+  /\/clients\/(stale-cache|users-over-threads)\./,
+  /\/server\/(busy-scripts|connection-routing|memory-rule-changes|process-end|socket-passage|stuck-threads)\./,
+  /\/server\/(tls-settings|worker-pool)\./,
+  /\/raft\/(deposed-leader|random-entries|relayed-commands|uncommitted-stream)\./,
+  /\/(change-feed|failing-masters|metrics|node-commands|random-commands|slot-clients|vector-set-clients)\./,
+];
+
+export function hasDefaultRouting(testFile: string): boolean {
+  return (crc32(basename(testFile)) & 2) === 0 && !BETWEEN_WORKERS.some((pattern) => pattern.test(testFile));
+}
+
+if (import.meta.main) {
+  // The other directories start no program, or only embedded servers.
+  const files = globSync('test/{compat,deploy,e2e/!(attach|toolchains)}/*.test.ts', { cwd: PROJECT_DIRECTORY });
+  console.log(files.filter(hasDefaultRouting).join('\n'));
+}
