@@ -8,23 +8,67 @@ import { LongestFirst } from './test/support/longest-first.ts';
  */
 const PARTS = 'test/{tidy,unit}/**/!(*stock*|closed-servers|embedded-server).test.ts';
 
-/** Tests of parts that take too long for `npm test`. */
+/** Tests of parts that take more than a few seconds each. They would double the time of `npm test`, so `.ci/run` has them. */
 const LARGE_PARTS = [
-  'test/unit/commands/{large-data,string-pairs}.test.ts',
-  'test/unit/engine/dispatch/{evictor,huge-values}.test.ts',
-  'test/unit/native-free-shm/arena-reserve.test.ts',
+  'test/unit/commands/{bitfield,damaged-payloads,hash-field-expiry,keys-scan,large-data,list-move-many,repeated-draws}.test.ts',
+  'test/unit/commands/{stream-groups,stream-references,string-pairs}.test.ts',
+  'test/unit/embedded/{adapters/connection-stream,attach/local-reads,db/server-db}.test.ts',
+  'test/unit/engine/dispatch/{evictor,huge-values,memory-accounts,memory-rules}.test.ts',
+  'test/unit/engine/{scripting/script-undo,scripting/stopped-scripts,stats/hot-key-table}.test.ts',
+  'test/unit/features/{json/json-commands,json/json-model,search/random-commands,search/search-commands,search/search-model}.test.ts',
+  'test/unit/lua/library/table-library.test.ts',
+  'test/unit/native-free-shm/{arena-reserve,hash-table,page-pool,*-stress}.test.ts',
+  'test/unit/storage/files/{commit-log-file,rdb-load,rdb-pipe-reader,recovery,stored-states}.test.ts',
+  'test/unit/storage/keyspace/{defrag-pass,rdb-long-names}.test.ts',
 ];
 
-/** Tests with servers that `npm test` runs before a commit: some of each kind, all of them short. */
+/** Tests with servers that `npm test` runs. They are short, and need nothing but Node.js. */
 const QUICK = [
-  'test/compat/{command-metadata,old-files,script-numbers,script-replies,states-go-round}.test.ts',
-  'test/e2e/applications/queue-patterns.test.ts',
+  'test/e2e/server/first-steps.test.ts',
   'test/e2e/checkers/{linearizability,list-append}.test.ts',
-  'test/e2e/clients/{blocking,pubsub,transaction-limits}.test.ts',
-  'test/e2e/differential/generated-commands.test.ts',
+  'test/e2e/clients/{pubsub,transaction-limits}.test.ts',
   'test/e2e/http/rest-commands.test.ts',
-  'test/unit/embedded/embedded-server.test.ts',
 ];
+
+/** Tests with servers that `.ci/run` adds: some of each kind, chosen for what they cover in their time. `.ci/full` runs the others, too. */
+const BEFORE_MERGE = [
+  'test/compat/{command-metadata,newer-metadata,newer-reports,newer-scripts,old-files}.test.ts',
+  'test/compat/{peer-files,replay-digests,script-numbers,script-replies,single-server,states-go-round}.test.ts',
+  'test/compat/{stock-loads-files,unknown-types}.test.ts',
+  'test/e2e/applications/{package-scripts,queue-patterns,rate-limiter-flexible,redlock,scheduler-scripts}.test.ts',
+  'test/e2e/attach/{moving-memory,random-calls}.test.ts',
+  'test/e2e/checkers/{blocking-race,racing-scripts,racing-transactions,revoked-rights}.test.ts',
+  'test/e2e/clients/{blocking,client-side-caching,command-log,hostile-input,hot-keys,http-requests,ioredis}.test.ts',
+  'test/e2e/clients/{node-redis,pause-and-slowlog,scripts,tls}.test.ts',
+  'test/e2e/cluster/{cluster-clients,cluster-replies,node-commands,node-roles,replies-as-redis}.test.ts',
+  'test/e2e/cluster/{slot-clients,slot-commands}.test.ts',
+  'test/e2e/crash/{commit-log,crash-check,damaged-files,half-written-transaction,kill-under-load}.test.ts',
+  'test/e2e/crash/{killed-transactions,replayed-records}.test.ts',
+  'test/e2e/differential/{acl-rules,generated-commands,lua-strings,lua-syntax,lua-wasm,newer-commands}.test.ts',
+  'test/e2e/differential/{random-commands,sort-commands}.test.ts',
+  'test/e2e/embedded-replica/options-and-threads.test.ts',
+  'test/e2e/features/{*-clients,feature-list}.test.ts',
+  'test/e2e/fuzz/{command-reach,records-fuzz}.test.ts',
+  'test/e2e/health/skein-health.test.ts',
+  'test/e2e/http/{http-access,https,upstash-clients,waiting-requests}.test.ts',
+  'test/e2e/migrate/keys-of-slots.test.ts',
+  'test/e2e/moving/migrate-safety.test.ts',
+  'test/e2e/raft/{deposed-leader,durability-rules-in-groups,excluded-modes,failed-dump,group-users}.test.ts',
+  'test/e2e/raft/{listed-peers,log-compaction,peer-connections,random-entries,region-data,region-slots}.test.ts',
+  'test/e2e/raft/{uncommitted-stream,waiting-peer}.test.ts',
+  'test/e2e/replication/{dialects,failover,newer-masters,random-commands-replicated,replica,roles}.test.ts',
+  'test/e2e/search/aggregation.test.ts',
+  'test/e2e/server/{cached-build,changed-settings,daemon,derived-rights,hostile-arguments,io-backend}.test.ts',
+  'test/e2e/server/{local-secrets,process-start,reply-reader,server-lifecycle,sync-threads}.test.ts',
+  'test/e2e/server/workers-on-demand.test.ts',
+  'test/e2e/versions/mode-rules.test.ts',
+  'test/simulation/cluster/bus-stories.test.ts',
+  'test/unit/{**/*stock*,embedded/embedded-server}.test.ts',
+];
+
+/** These need packages that `npm install` does not bring (test/support/own-packages.ts). */
+const FRAMEWORKS = 'test/e2e/frameworks/*.test.ts';
+const TOOLCHAINS = 'test/e2e/toolchains/*.test.ts';
 
 /** Fault runs need a rate of operations, so CI does not run them beside other tests. */
 const FAULT_RUNS = 'test/e2e/raft/raft-fault-runs.test.ts';
@@ -64,8 +108,12 @@ const common = {
 const withServers = {
   ...common,
   globalSetup: [TALLY, 'test/support/server-bundle.ts'],
-  setupFiles: [...common.setupFiles, 'test/support/choose-transport.ts'],
+  setupFiles: [...common.setupFiles, 'test/support/choose-settings.ts'],
 };
+const withOwnPackages = (build: string) => ({
+  ...withServers,
+  globalSetup: [...withServers.globalSetup, 'test/support/own-packages.ts', `test/support/${build}.ts`],
+});
 // The files of these projects share the modules of their processes. The features are declared first, or their settings would exist or not
 // depending on the order of the files.
 const inProcess = {
@@ -84,10 +132,23 @@ export default defineConfig({
           ...withServers,
           name: 'servers',
           include: ['test/**/*.test.ts'],
-          exclude: [PARTS, FAULT_RUNS, PLANTS, ATTACKS, ...QUICK],
+          exclude: [
+            '**/node_modules/**',
+            PARTS,
+            FRAMEWORKS,
+            TOOLCHAINS,
+            FAULT_RUNS,
+            PLANTS,
+            ATTACKS,
+            ...QUICK,
+            ...BEFORE_MERGE,
+          ],
         },
       },
       { test: { ...withServers, name: 'quick', include: QUICK } },
+      { test: { ...withServers, name: 'before-merge', include: BEFORE_MERGE } },
+      { test: { ...withOwnPackages('built-library'), name: 'frameworks', include: [FRAMEWORKS] } },
+      { test: { ...withOwnPackages('packed-package'), name: 'toolchains', include: [TOOLCHAINS] } },
       { test: { ...withServers, name: 'fault-runs', include: [FAULT_RUNS] } },
       { test: { ...withServers, name: 'plants', include: [PLANTS] } },
       { test: { ...withServers, name: 'attacks', include: [ATTACKS] } },

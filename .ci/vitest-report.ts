@@ -1,22 +1,30 @@
 /**
- * Reads a JSON report of vitest for `.ci/run`: `node .ci/vitest-report.ts FILE EXIT-STATUS`. Prints the numbers of passed, failed and skipped
- * tests, and names the failed ones on standard error. A skipped test counts as failed, because CI has all that a test can need.
+ * Reads a JSON report of vitest for CI: `node .ci/vitest-report.ts FILE EXIT-STATUS DIRECTORY`. Appends to three files in DIRECTORY: the
+ * numbers of passed, failed and skipped tests to `counts`, the failed tests to `failures`, and the seconds of each test file to `files`.
+ * A skipped test counts as failed, because CI installs all that a test can need. Only the outside data may be missing.
  */
-import { readFileSync } from 'node:fs';
-import { relative } from 'node:path';
+import { appendFileSync, readFileSync } from 'node:fs';
+import { join, relative } from 'node:path';
 import type { JsonTestResults } from 'vitest/node';
+import { WITHOUT_DATA } from '../test/support/outside-data.ts';
 
-const [path, status] = process.argv.slice(2);
+const [path, status, directory] = process.argv.slice(2);
+const append = (name: string, line: string): void => appendFileSync(join(directory, name), `${line}\n`);
 const report = JSON.parse(readFileSync(path, 'utf8')) as JsonTestResults;
 const failures: string[] = [];
-for (const { name, status, message, assertionResults } of report.testResults) {
-  const bad = assertionResults.filter((test) => test.status !== 'passed');
+let skipped = 0;
+for (const { name, status, message, assertionResults, startTime, endTime } of report.testResults) {
   const file = relative('.', name);
+  const others = assertionResults.filter((test) => test.status !== 'passed');
+  const bad = others.filter((test) => test.status === 'failed' || !test.fullName.includes(WITHOUT_DATA));
+  skipped += others.length - bad.length;
+  if (bad.length < others.length) console.log(`${file}: ${others.length - bad.length} ${WITHOUT_DATA}`);
   for (const test of bad)
     failures.push(`${test.status}: ${file}: ${test.fullName}\n${test.failureMessages?.[0] ?? ''}`);
   // A file that cannot be loaded fails without a test of its own.
   if (status === 'failed' && bad.length === 0) failures.push(`failed: ${file}\n${message}`);
+  append('files', `${((endTime - startTime) / 1000).toFixed(1)} s: ${file}`);
 }
 if (status !== '0' && failures.length === 0) failures.push(`vitest has ended with status ${status}`);
-for (const failure of failures) console.error(failure.slice(0, 2000));
-console.log(`${report.numPassedTests} ${failures.length} 0`);
+for (const failure of failures) append('failures', failure.slice(0, 2000));
+append('counts', `${report.numPassedTests} ${failures.length} ${skipped}`);

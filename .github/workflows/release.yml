@@ -7,8 +7,12 @@ permissions:
 jobs:
   test:
     uses: ./.github/workflows/test.yml
+  full:
+    uses: ./.github/workflows/ci.yml
+    with:
+      level: full
   package:
-    needs: test
+    needs: [test, full]
     runs-on: ubuntu-latest
     permissions:
       contents: read

@@ -7,7 +7,12 @@ on:
 permissions:
   contents: read
 jobs:
-  test:
+  run:
+    uses: ./.github/workflows/ci.yml
+    with:
+      level: run
+  # The command of the README, on machines with nothing but the oldest line of Node.js that it names.
+  newcomer:
     strategy:
       fail-fast: false
       matrix:
@@ -21,11 +26,6 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 26
-      - run: npm ci
-      - run: npm run check
-      - run: npm run docs
-        if: runner.os == 'Linux'
-      # Without CI in the environment, tests that need a missing program are skipped.
-      - run: env -u CI npm test
+          node-version: 20
+      - run: npm install && npm test
         shell: bash
