@@ -152,7 +152,7 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
   definer('ft.aliasdel', 2, [], ftAliasdel, 'Deletes an alias.', [ALIAS]),
   family('ft._list', '2.0.0', 1, ['readonly', 'module'], [], {
     ...{ summary: 'Returns the names of all indexes.', complexity: 'O(N) for N indexes', result: 'S[]' },
-    ...{ reach: 'all', run: ftList },
+    ...{ reach: 'all', run: replyingErrors(ftList) },
   }),
   query(
     'ft.search',

@@ -41,7 +41,7 @@ function changing(change: Change, worksInCluster = false): DataHandler {
 }
 
 /** Records, and the server's own commands, need no rights. */
-function checkClient(ctx: CommandContext, entry: Pick<CatalogEntry, 'index'> | undefined): void {
+function checkClient(ctx: CommandContext, entry: { index: Pick<IndexDefinition, 'prefixes'> } | undefined): void {
   if (!ctx.isRecord && ctx.session !== null && entry !== undefined) checkRights(ctx.session, ctx.args, entry.index);
 }
 
@@ -120,7 +120,8 @@ export const ftDropindex = changing((ctx, catalog, texts) => {
   const name = catalog.errors.has(texts[1]) ? texts[1] : catalog.find(texts[1])?.index.name;
   if (name === undefined && ctx.replaysRecords) return null;
   if (name === undefined) throw new SearchError(UNKNOWN_INDEX);
-  checkClient(ctx, catalog.entries.get(name));
+  // A definition that cannot be read may have any prefix.
+  checkClient(ctx, catalog.entries.get(name) ?? { index: { prefixes: [''] } });
   // The deletions have records of their own.
   const error = ctx.isRecord ? null : resultOfSteps(ctx, () => dropSteps(ctx, ctx.args));
   if (error !== null) {
@@ -170,6 +171,8 @@ export const ftAliasdel = changing((ctx, catalog, [, alias]) => {
 });
 
 export function ftList(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
+  // The names need no right to a key, but that to their database.
+  checkClient(ctx, { index: { prefixes: [] } });
   const catalog = catalogOf(ctx.scripting!.store);
   const names = [...catalog.entries.keys(), ...catalog.errors.keys()].sort();
   reply.set(names.length);

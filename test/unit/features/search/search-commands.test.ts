@@ -1,4 +1,5 @@
 import { describe, expect, test, vi } from 'vitest';
+import { catalogOf } from '../../../../src/features/search/definitions/catalog.ts';
 import { Dictionary } from '../../../../src/features/search/index/dictionary.ts';
 import { indexesOf } from '../../../../src/features/search/index/shard-indexes.ts';
 import { blobOf, SearchServer } from './search-server.ts';
@@ -225,6 +226,43 @@ test('an index needs the right to read all keys of its prefixes, and DD that to 
   }
   server.line('AUTH user8 x');
   expect(server.line('FT.DROPINDEX i DD')).toBe('OK');
+});
+
+test('indexes belong to database 0, whichever the client has selected', () => {
+  const server = shop();
+  server.line('FT.ALIASADD a i');
+  server.line('ACL SETUSER other on nopass ~* db=1 +@all');
+  server.line('ACL SETUSER both on nopass ~* db=0,1 +@all');
+  server.line('ACL SETUSER mixed on nopass ~* db=1 +@all (~q:* db=0 +@all)');
+  const changes = [
+    'FT.ALTER i SCHEMA ADD b TAG',
+    'FT.ALIASADD b i',
+    'FT.ALIASUPDATE a i',
+    'FT.ALIASDEL a',
+    'FT.DROPINDEX i',
+  ];
+  server.line('SELECT 1');
+  for (const user of ['mixed', 'other']) {
+    server.line(`AUTH ${user} x`);
+    for (const line of changes) expect(server.line(line), `${user}: ${line}`).toMatch(/^-NOPERM/);
+  }
+  expect(server.line('FT._LIST')).toMatch(/^-NOPERM/);
+  expect(server.call('EVAL', "return redis.call('ft.dropindex', 'i')", 0)).toMatch(/^-NOPERM/);
+  server.line('AUTH both x');
+  expect(server.line('FT._LIST')).toEqual(['i']);
+  for (const line of changes) expect(server.line(line), line).toBe('OK');
+});
+
+test('dropping an index whose definition cannot be read needs the right to all keys', () => {
+  const server = new SearchServer();
+  catalogOf(server.session.server.scripting.store).put(['FT.CREATE', 'later', 'OF', 'A', 'LATER', 'VERSION'], []);
+  expect(server.line('FT.INFO later')).toMatch(/cannot use the definition/);
+  server.line('ACL SETUSER some on nopass ~q:* +@all');
+  server.line('ACL SETUSER all on nopass %R~* +@all');
+  server.line('AUTH some x');
+  expect(server.line('FT.DROPINDEX later')).toMatch(/^-NOPERM/);
+  server.line('AUTH all x');
+  expect(server.line('FT.DROPINDEX later')).toBe('OK');
 });
 
 test('a step of a build ends after the document with which its time is over', () => {
