@@ -226,6 +226,15 @@ export function replaceFile(
   files.syncDirectory(directory);
 }
 
+/**
+ * Works like `replaceFile` for a file of the operator that has passwords. If `path` is a symbolic link, its target is replaced, so that
+ * whatever else reads the target sees the change.
+ */
+export function replaceSettingsFile(path: string, content: Buffer): void {
+  const target = fs.existsSync(path) ? fs.realpathSync(path) : path;
+  replaceFile(systemFiles, dirname(target), basename(target), content, OWNER_ONLY);
+}
+
 /** Works like `replaceFile` in the thread pool, so a slow disk does not hold up the calling thread. */
 export async function replaceFileInPool(path: string, content: Buffer, permissions?: number): Promise<void> {
   const temporary = `${dirname(path)}/temp-${basename(path)}`;

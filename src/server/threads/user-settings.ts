@@ -1,12 +1,12 @@
 /** Users from settings and from the ACL file. */
 import { readFileSync } from 'node:fs';
-import { basename, dirname, resolve } from 'node:path';
+import { resolve } from 'node:path';
 import { userLines } from '../../config/settings-codec-security.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { joinWords } from '../../config/settings-words.ts';
 import { aclLine, parseAclFile } from '../../engine/acl/acl-file.ts';
 import { DEFAULT_USER, passwordRules, type UserLine, type Users } from '../../engine/acl/users.ts';
-import { OWNER_ONLY, replaceFile, systemFiles } from '../../env/files.ts';
+import { replaceSettingsFile } from '../../env/files.ts';
 
 const TWO_SOURCES =
   'Configuring users in the configuration file and setting an ACL file at the same time is not possible: choose one of them';
@@ -64,7 +64,7 @@ export function saveAclFile(settings: SettingsStore, users: Users): string | nul
     .map((user) => `${aclLine(user)}\n`)
     .join('');
   try {
-    replaceFile(systemFiles, dirname(path), basename(path), Buffer.from(text, 'latin1'), OWNER_ONLY);
+    replaceSettingsFile(path, Buffer.from(text, 'latin1'));
     return null;
   } catch (error) {
     return `There was an error trying to save the ACLs: ${(error as Error).message}`;

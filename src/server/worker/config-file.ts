@@ -1,18 +1,17 @@
 /** CONFIG REWRITE. The file is replaced as a whole, so a crash leaves the old one or the new one. */
 import { readFileSync } from 'node:fs';
-import { basename, dirname } from 'node:path';
 import { rewriteConfig } from '../../config/settings-rewrite.ts';
 import type { SettingValues } from '../../config/settings-store.ts';
 import type { SettingName } from '../../config/settings-table.ts';
 import { fileText } from '../../config/settings-words.ts';
-import { OWNER_ONLY, replaceFile, systemFiles } from '../../env/files.ts';
+import { replaceSettingsFile } from '../../env/files.ts';
 
 /** Rewrites the config file as `rewriteConfig` does. Returns null, or the error reply. */
 export function rewriteConfigFile(path: string, values: SettingValues, forced: readonly SettingName[]): string | null {
   if (path === '') return 'ERR The server is running without a config file';
   try {
     const text = rewriteConfig(fileText(readFileSync(path)), values, forced);
-    replaceFile(systemFiles, dirname(path), basename(path), Buffer.from(text, 'latin1'), OWNER_ONLY);
+    replaceSettingsFile(path, Buffer.from(text, 'latin1'));
     return null;
   } catch (error) {
     return `ERR Rewriting config file: ${(error as Error).message}`;

@@ -1,6 +1,17 @@
 /** Other users of the machine must not be able to read a server's secrets or take control of it. */
 import { spawn } from 'node:child_process';
-import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  renameSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -67,6 +78,19 @@ test.each([
     await client.must(...command);
     expect(modeOf(name)).toBe(mode);
   }
+});
+
+test.each([
+  ['server.conf', ['CONFIG', 'SET', 'maxclients', 4321], ['CONFIG', 'REWRITE'], 'maxclients 4321'],
+  ['users.acl', ['ACL', 'SETUSER', 'linked'], ['ACL', 'SAVE'], 'user linked'],
+])('a symbolic link %s stays, and its target gets the change', async (name, change, save, line) => {
+  const [link, target] = [join(directory, name), join(mkdtempSync(join(directory, 'elsewhere-')), 'target')];
+  renameSync(link, target);
+  symlinkSync(target, link);
+  await client.must(...change);
+  await client.must(...save);
+  expect(readlinkSync(link)).toBe(target);
+  expect(readFileSync(target, 'latin1')).toContain(line);
 });
 
 test('a Raft member restricts an identity file of an earlier version to mode 600', async () => {
