@@ -314,8 +314,8 @@ export const OPTIONAL_EDITS: Readonly<Record<string, readonly SuiteEdit[]>> = {
     { files: 'unit/hyperloglog.tcl', after: /test \{Fuzzing dense/, find: '< 1000}', replace: '< 200}' },
     {
       files: 'unit/hyperloglog.tcl',
-      find: /(cardinality of union #.*(?:\n.*){0,3}?)< 10000\}/,
-      replace: '$1< 2000}',
+      find: /(?<=cardinality of union #.*(?:\n.*){0,3})< 10000\}/,
+      replace: '< 2000}',
       adapts: true,
     },
     { files: 'unit/type/list-3.tcl', find: /set cycles 1000$/, replace: 'set cycles 200' },
