@@ -30,6 +30,8 @@ interface Story {
   readonly before?: string;
   /** Sent in this order. A line with | stops there, and goes on after the other lines. */
   readonly held: readonly string[];
+  /** After each held line, INFO must come to have this text. */
+  readonly info?: string;
   readonly free?: readonly string[];
 }
 
@@ -91,7 +93,7 @@ class Sender {
 }
 
 /** Returns the held lines that got their replies before the sync. */
-async function earlyReplies(server: ServerProcess, { before, held, free = [] }: Story): Promise<string[]> {
+async function earlyReplies(server: ServerProcess, { before, held, info, free = [] }: Story): Promise<string[]> {
   const admin = await server.connect();
   for (const command of commandsOf(before ? `${DATA}; ${before}` : DATA)) await admin.must(...command);
   const senders = new Map<string, Sender>();
@@ -101,7 +103,11 @@ async function earlyReplies(server: ServerProcess, { before, held, free = [] }: 
     if (line.includes('|')) await client.pipeline(commandsOf(line.split(' | ')[0]));
   }
   writeFileSync(HOLD, '');
-  for (const [line, sender] of senders) if (!line.includes('|')) await sender.send(line, admin);
+  for (const [line, sender] of senders) {
+    if (line.includes('|')) continue;
+    await sender.send(line, admin);
+    if (info) await waitUntil(info, async () => String(await admin.must('INFO', 'stats')).includes(info));
+  }
   for (const [line, sender] of senders) if (line.includes('|')) await sender.send(line.split(' | ')[1], admin);
   for (const line of free) await admin.pipeline(commandsOf(line));
   await passReplies(server);
@@ -171,7 +177,9 @@ describeSkein('while syncs are held back', () => {
 
   test('an evicted key is not shown as absent', async () => {
     const before = 'EXPIRE {a}k 1000; CONFIG SET maxmemory-policy volatile-ttl';
-    const story = { before, held: ['CONFIG SET maxmemory 1; SET {a}x 1; DBSIZE', 'GET {a}k'], free: OTHERS };
+    const held = ['CONFIG SET maxmemory 1; SET {a}x 1; DBSIZE', 'GET {a}k'];
+    // SET evicts for half a millisecond, and leaves the rest to the background. Until then GET rightly shows the key at once.
+    const story = { before, held, info: 'evicted_keys:1\r', free: OTHERS };
     expect(await earlyReplies(await start({}), story)).toEqual([]);
   });
 
