@@ -104,7 +104,7 @@ const DIFFERENCES: SuiteEdit[] = [
     replace: '',
     adapts: true,
   },
-  // A replica stops at a command of its master that fails, unless it is told to go on.
+  // A replica stops at a command of its master that fails, unless replica-ignore-apply-errors is set.
   {
     files: 'integration/replication-4.tcl',
     find: '$replica config set propagation-error-behavior ignore',
