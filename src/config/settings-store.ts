@@ -118,6 +118,11 @@ export class SettingsStore {
     for (const read of this.#listeners) read();
   }
 
+  /** True if a setting has changed since the last `refresh`. */
+  get needsRefresh(): boolean {
+    return this.#control[EPOCH] !== this.#listenersEpoch;
+  }
+
   /** Returns an integer, bytes, 1/0 for yes/no, or the index of a choice's word. */
   number(name: SettingName): number {
     return this.values[INDEX[name]];

@@ -27,9 +27,9 @@ export class LoopUpkeep {
     this.wallMs = worker.host.clock.wallMs;
   }
 
-  /** Returns true if `run` must be called before the next command. All calls of one millisecond share the rest of the work. */
+  /** Returns true if `run` must be called before the next command. All calls of one millisecond share that work, unless a setting changes. */
   isDue(): boolean {
-    return this.wallMs() !== this.lastWallMs || --this.callsLeft < 0;
+    return this.wallMs() !== this.lastWallMs || --this.callsLeft < 0 || this.worker.settings.needsRefresh;
   }
 
   /** Brings the thread's times and settings up to date, and does the event loop's work if that has had no turn for a while. */

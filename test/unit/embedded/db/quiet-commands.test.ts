@@ -170,6 +170,20 @@ test('a pause and maxmemory refuse each call', async () => {
   expect([pushAll(), db.exists('long')]).toEqual([all(1), 0]);
 });
 
+test('a changed setting holds for the very next call', async () => {
+  const { server, db } = await start();
+  // Calls otherwise look for new settings when the time has moved.
+  await server.clock.freeze();
+  for (let round = 0; round < 20; round++) {
+    db.set('long', 'x'.repeat(3_000_000));
+    await db.async.call('CONFIG', 'SET', 'maxmemory', '2mb', 'maxmemory-policy', 'noeviction');
+    expect(() => db.rpush('list', 'x')).toThrow('OOM');
+    await db.async.call('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-lru');
+    db.rpush('list', 'x');
+    await db.async.call('CONFIG', 'SET', 'maxmemory', 0);
+  }
+});
+
 test('a replica that comes later gets each call', async () => {
   const { server, db, pushAll } = await start({ 'repl-diskless-sync-delay': 0 });
   await using replica = await createServer({ replicaof: server.url, port: false });
