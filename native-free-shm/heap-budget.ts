@@ -29,6 +29,8 @@ export const HEAP_SHARE = {
   /** Waiting HTTP requests of clients that have not logged in. They must not use up the share of those that have. */
   anonymousHttpRequests: heapBytes / 64,
   users: heapBytes / 16,
+  /** The parsed definitions of indexes, which each thread keeps. */
+  definitions: heapBytes / 16,
   /** A script may fill the heap up to this size, counting all that is on it. Its largest table or string can exist twice for a moment. */
   scripts: heapBytes * 0.4,
 } as const;

@@ -26,6 +26,15 @@ describe('the project', () => {
       expect(text.match(/raft|cluster|replica|master|migrat|http/gi), path).toBeNull();
   });
 
+  test('commands and features draw from the budget of their context, and make none of their own', () => {
+    // The HTTP port bounds its requests, before they are commands.
+    const handlers = sources.filter(({ path }) => /^src\/(commands|features\/(?!http\/))/.test(path));
+    const making = handlers.filter(({ text }) =>
+      /heap-budget\.ts|new Budget\(|\.newBudget\(|\.openBudget|budget\.endStep\(/.test(text),
+    );
+    expect(making.map(({ path }) => path)).toEqual([]);
+  });
+
   test('files have valid names and are not too long', () => {
     expect(sources.flatMap(misshapen)).toEqual([]);
   });

@@ -22,8 +22,6 @@ import { RdbReader } from '../../storage/types/rdb-reader.ts';
 
 const JOURNAL_BEHIND = 'ERR The journal is behind and cannot take a value of this size yet, try again';
 const SAME_OBJECT = 'ERR source and destination objects are the same';
-/** The size of a structure is estimated from this many elements. */
-const SIZE_SAMPLES = 5;
 /** The memory for an entry's header, expiry time and position in the expiry heap. */
 const ENTRY_SLACK_BYTES = 4096;
 
@@ -44,7 +42,8 @@ function reserveCopy(
   reply: ReplyWriter,
 ): boolean {
   const isString = from.typeOf(h) === TYPE_STRING;
-  const bytes = (isString ? from.valueBytes(h) : from.memoryOf(h, SIZE_SAMPLES)) + args.length(2) + ENTRY_SLACK_BYTES;
+  // An estimate from samples would take one long element for the size of all.
+  const bytes = (isString ? from.valueBytes(h) : from.memoryOf(h, 0)) + args.length(2) + ENTRY_SLACK_BYTES;
   if (!to.reserve(bytes)) reply.error(ERR.OOM);
   else if (from !== to && !ctx.records.hasCapacity(to.shard, bytes, false)) {
     reply.error(ctx.isBatch ? ERR.JOURNAL_FULL : JOURNAL_BEHIND);

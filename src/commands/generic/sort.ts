@@ -1,6 +1,5 @@
 /** SORT and SORT_RO. Elements and weights are copied to private memory and sorted there. */
 
-import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { replacedType, signalOverwrite } from '../../engine/api/overwrites.ts';
@@ -19,12 +18,10 @@ import { crossSlotRefusal, SortRequest } from './sort-request.ts';
 const NOT_NUMBERS = "ERR One or more scores can't be converted into double";
 const LARGEST_OWN_BLOCK_BYTES = 128 * 1024;
 const BLANK = 32;
-/** A parsed pattern takes about a kilobyte of the heap. */
-const MAX_GETS = HEAP_SHARE.request / 1024;
+const HEAP_BYTES_PER_PATTERN = 1024;
 const MAX_REPEATED_WEIGHT_BYTES = 64 * 2 ** 20;
 const WEIGHTS_TOO_BIG = 'OOM the weights of repeated elements need too much memory';
 const KEPT_GETS = 64;
-const TOO_MANY_GETS = 'OOM the GET patterns need more memory than the heap limit allows';
 
 const request = new SortRequest();
 const by = new SortPattern();
@@ -42,7 +39,7 @@ let to = 0;
 
 export function sort(ctx: CommandContext, args: Args, mayStore: boolean, reply: ReplyWriter): void {
   if (!request.parse(args, mayStore, reply)) return;
-  if (request.gets.length > MAX_GETS && !ctx.isRecord) return reply.error(TOO_MANY_GETS);
+  ctx.budget.hold(request.gets.length * HEAP_BYTES_PER_PATTERN);
   const refusal = ctx.splitsBySlot && !ctx.isRecord ? crossSlotRefusal(args) : null;
   if (refusal !== null) return reply.error(refusal);
   const h = ctx.findRead(1);
@@ -189,6 +186,7 @@ function collectResult(ctx: CommandContext): void {
   const { bytes, starts, lengths } = elements;
   const each = request.gets.length;
   results.clear();
+  const target = ctx.space(request.store);
   for (let i = from; i < to; i++) {
     const start = starts[order[i]];
     const end = start + lengths[order[i]];
@@ -197,6 +195,7 @@ function collectResult(ctx: CommandContext): void {
       const get = gets[k];
       if (get.lookUp(ctx, bytes, start, end)) results.append(get.vBuf, get.vStart, get.vEnd, 0);
       else results.append(bytes, 0, 0, 0);
+      ctx.budget.checkValue(target, results.memberBytes + results.count);
     }
   }
 }

@@ -3,7 +3,6 @@
  * Inputs are sorted sets, or sets, whose members have the score 1.
  */
 
-import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
@@ -20,9 +19,7 @@ import { storeCollected } from './sorted-set-store.ts';
 const AGGREGATE = { sum: 0, min: 1, max: 2, count: 3 } as const;
 export const OPERATION = { union: 0, inter: 1, diff: 2 } as const;
 
-/** An input takes up to 256 bytes of the heap. */
-const MAX_INPUTS = HEAP_SHARE.request / 256;
-const TOO_MANY_INPUTS = 'OOM the input keys need more memory than the heap limit allows';
+const HEAP_BYTES_PER_INPUT = 256;
 const POOLED_INPUTS = 1024;
 
 /** What distinguishes the commands of this file. */
@@ -62,7 +59,7 @@ class Combination implements ElementVisitor {
     if (Number.isNaN(keys)) return false;
     if (keys < 1) return refuse(reply, `ERR at least 1 input key is needed for '${form.name}' command`);
     if (keys > args.count - first) return refuse(reply, ERR.SYNTAX);
-    if (keys > MAX_INPUTS && !ctx.isRecord) return refuse(reply, TOO_MANY_INPUTS);
+    if (keys > POOLED_INPUTS) ctx.budget.hold(keys * HEAP_BYTES_PER_INPUT);
     this.inputs = [];
     for (let i = 0; i < keys; i++) {
       if (this.pool.length === i && i < POOLED_INPUTS) this.pool.push(new CombineInput());

@@ -185,6 +185,8 @@ function serveGroups(ctx: CommandContext, args: Args, reply: ReplyWriter): boole
     served++;
     replyStreamName(reply, args, key);
     if (isHistory) {
+      // The same stream can be named any number of times, and each time gives all of it again.
+      if (reply.isCut) continue;
       start.copy(after[i]);
       start.increment();
       replyHistory(ctx, args, reply);

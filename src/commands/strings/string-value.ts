@@ -112,9 +112,11 @@ export function lengthAllowed(ctx: CommandContext, valueBytes: number, reply: Re
   return false;
 }
 
-/** Reserves memory for a value that grows to `valueBytes`, in the keyspace of the last look-up. Returns false after an OOM reply. */
+/** Reserves memory for a value that grows to `valueBytes`, in the keyspace of the last look-up. Returns false after an OOM reply, and throws if it can never fit. */
 export function reserveFor(ctx: CommandContext, valueBytes: number, reply: ReplyWriter): boolean {
-  if (valueBytes <= SMALL_GROWTH_BYTES || ctx.reserve(valueBytes + GROWTH_SLACK_BYTES)) return true;
+  if (valueBytes <= SMALL_GROWTH_BYTES) return true;
+  ctx.budget.checkValue(ctx.ks, valueBytes);
+  if (ctx.reserve(valueBytes + GROWTH_SLACK_BYTES)) return true;
   reply.error(ERR.OOM);
   return false;
 }

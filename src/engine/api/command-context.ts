@@ -20,6 +20,7 @@ import { NOTIFY, PROCESS, SHARD } from '../../storage/shard/shared-memory.ts';
 import type { ReadTracking } from '../pubsub/read-tracking.ts';
 import type { ScriptRuntime } from '../scripting/script-runtime.ts';
 import { COUNTER } from '../stats/server-counters.ts';
+import { Budget, type BudgetKind, NO_SHARD_LIMITS, type ShardLimits } from './budget.ts';
 import type { Command } from './command.ts';
 import { DurabilityRules } from './durability-rules.ts';
 import { removeExpiredKey } from './expired-keys.ts';
@@ -143,6 +144,10 @@ export class CommandContext {
   past: Past | null = null;
   /** The max length of a string, in bytes (proto-max-bulk-len). */
   maxBulkBytes = 0;
+  /** The limits of the memory of the shards, for budgets. */
+  shardLimits: ShardLimits = NO_SHARD_LIMITS;
+  /** The budget of what runs now. It is null until that asks for it, so most commands make none. */
+  openBudget: Budget | null = null;
 
   /** Durability rules of this operation (rule "durability by key"), or null if there are none. */
   rules: DurabilityRules | null = null;
@@ -199,6 +204,23 @@ export class CommandContext {
     return this.session !== null && this.session.nodePort >= 0;
   }
 
+  /** What the running command, or step of background work, may use. Code in steps keeps it, because the context serves others between them. */
+  get budget(): Budget {
+    return (this.openBudget ??= this.newBudget('onePiece', this.args, this.reply));
+  }
+
+  /** Returns a budget for a command whose reply will be written at the present end of `reply`. */
+  newBudget(kind: BudgetKind, { starts, ends, count }: Args, reply: ReplyWriter): Budget {
+    const argumentBytes = count === 0 ? 0 : ends[count - 1] - starts[0];
+    return new Budget(this.isRecord ? 'record' : kind, this.shardLimits, argumentBytes, reply.max - reply.pos);
+  }
+
+  /** Starts a step of work without a client, under the latch of its shard. */
+  beginBackgroundStep(): void {
+    this.refreshRules();
+    this.openBudget = new Budget('onePiece', this.shardLimits);
+  }
+
   /** Returns a random unsigned 32-bit integer. */
   readonly random32 = (): number => this.random();
 
@@ -213,6 +235,7 @@ export class CommandContext {
     this.noTouch = noTouch;
     this.dirty = 0;
     this.hasExplicitEffects = false;
+    this.openBudget = null;
     this.listening = this.listeners === null ? 0 : this.interest();
     this.changes = this.keyChanges.isOn ? this.keyChanges : null;
     this.refreshRules();
@@ -223,6 +246,7 @@ export class CommandContext {
     this.args = args;
     this.dirty = 0;
     this.hasExplicitEffects = false;
+    this.openBudget = null;
   }
 
   /** Starts the next command of the same operation. Staged records and changed keys stay. */
@@ -232,6 +256,7 @@ export class CommandContext {
     this.noTouch = noTouch;
     this.dirty = 0;
     this.hasExplicitEffects = false;
+    this.openBudget = null;
   }
 
   /** Stages the command itself as a record, if it changed something and named no effects. Call it after each command. */

@@ -3,6 +3,7 @@
 import { isError } from '../../env/thrown.ts';
 import { type Args, ArgumentTooLongError } from '../../resp/args.ts';
 import { RUNS } from '../scripting/script-store.ts';
+import { CommandError } from './command-error.ts';
 
 export const ERR = {
   CROSS_REGION: "CROSSSLOT Keys in request don't belong to the same region",
@@ -36,6 +37,7 @@ export function invalidExpireTime(commandName: string): string {
 
 /** Returns the error reply for an exception in the command `name`, which has changed no data. */
 export function exceptionError(name: string, error: unknown): string {
+  if (error instanceof CommandError) return error.message;
   if (error instanceof ArgumentTooLongError) return `ERR ${error.message}`;
   return `ERR internal error in ${name}: ${isError(error) ? error.message : String(error)}`;
 }

@@ -157,6 +157,8 @@ export class AtomicBatch {
     }
     for (let i = 0; i < ctx.heldCount; i++) if (this.latchedMark[ctx.held[i]] === 0) return NEEDS_LATCHES;
     ctx.beginNextOfBatch(args, db, noTouch);
+    // A script has a reply buffer of its own, whose limit is that of the command's budget.
+    ctx.reply = reply;
     this.hasMetLock = this.hasLocks && executor.locks.stopCommand(command, args);
     if (this.hasMetLock) reply.error(KEY_IS_MOVING);
     else executor.runCommand(command, args, reply);

@@ -200,6 +200,7 @@ export function createWorker(parts: WorkerParts): Engine {
   });
   const timing = new CommandTiming(parts.commands.byId, server, parts.uptimeMs, ctx, parts.reply, parts.running);
   const evictor = new Evictor(executor, parts.uptimeMs, parts.noteEviction ?? (() => {}));
+  ctx.shardLimits = serving.shardLimits = evictor;
   const facts = {
     ...parts.facts,
     // A node that leads no shard cannot evict, and must still queue the commands of MULTI, because their leader decides.

@@ -16,6 +16,7 @@ import { CHOICE, type EvictionPolicy } from '../../storage/keyspace/eviction-pol
 import { LIFE_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { INTEREST, LOADING_BITS, PROCESS, SHARD, STATE, WAIT_BITS } from '../../storage/shard/shared-memory.ts';
+import type { Room, ShardLimits } from '../api/budget.ts';
 import type { Command } from '../api/command.ts';
 import type { CommandContext } from '../api/command-context.ts';
 import type { MemoryRules } from '../api/memory-rules.ts';
@@ -34,6 +35,9 @@ const STEPS = 64;
 const EVICTIONS_PER_HOLD = 8;
 /** A write that needs memory of a busy shard tries its latch for this long. Then it runs, although the limit is exceeded. */
 const BUSY_TIMEOUT_MS = 10;
+/** Indexes follow the writes with a delay, so they may pass a limit by this share. Otherwise no full server could answer queries. */
+const DERIVED_SHARE = 1 / 16;
+const NO_LIMIT = Number.POSITIVE_INFINITY;
 
 // These are the outcomes of an attempt to evict.
 const EVICTED = 0;
@@ -48,7 +52,7 @@ interface Eviction {
 }
 
 /** Evicts keys on one thread, to keep the data within maxmemory and the limits of memory rules. */
-export class Evictor {
+export class Evictor implements ShardLimits {
   /** True with the setting `replica-ignore-maxmemory no`. */
   evictsOnReplica = false;
   /** The setting maxmemory-samples. */
@@ -103,9 +107,9 @@ export class Evictor {
     }
   }
 
-  /** Works like ensureCapacity, before a command of a client in database `db`. Commands that only read keys are not delayed. */
+  /** Works like ensureCapacity, before a command of a client in database `db`. Reads are not delayed, unless their steps may build an index. */
   ensureCapacityFor(command: Command, args: Args, db: number): void {
-    if ((command.flagBits & FLAG.readonly) !== 0) return;
+    if ((command.flagBits & FLAG.readonly) !== 0 && !command.hasSteps) return;
     this.ensureCapacity();
     if (!this.isBehind) return;
     // The commands of a script or a transaction are checked under its latches, where it is too late to free memory.
@@ -149,6 +153,33 @@ export class Evictor {
     if (!this.isBehind) this.ensureCapacity(bytes);
     const { budget } = this;
     return !budget.isExceeded(bytes) && !budget.rules.isExceeded(bytes) && !budget.isContainerFull(bytes);
+  }
+
+  maxBytesOf(rule: number): number {
+    const { budget } = this;
+    if (!budget.isLimited) return NO_LIMIT;
+    const ruleBytes = rule < 0 ? 0 : (this.ctx.memoryRules?.rules[rule]?.maxBytes ?? 0);
+    return Math.min(budget.maxBytes || NO_LIMIT, ruleBytes || NO_LIMIT, budget.container.limitBytes || NO_LIMIT);
+  }
+
+  roomFor(rule: number): Room {
+    const { budget } = this;
+    if (!budget.isLimited) return 'now';
+    if (!this.evictsOnReplica && (this.ctx.process![PROCESS.state] & STATE.replica) !== 0)
+      return budget.isContainerFull() ? 'none' : 'now';
+    this.followRules(false);
+    const general = budget.isContainerFull() || this.isFarOver(budget) ? this.roomAfterEviction(budget) : 'now';
+    const limit = rule < 0 ? undefined : budget.rules.limits[rule];
+    const own = limit !== undefined && this.isFarOver(limit) ? this.roomAfterEviction(limit) : 'now';
+    return general === 'none' || own === 'now' ? general : own;
+  }
+
+  private isFarOver(limit: MemoryLimit): boolean {
+    return limit.maxBytes !== 0 && limit.isExceeded(-limit.maxBytes * DERIVED_SHARE);
+  }
+
+  private roomAfterEviction({ canEvict }: MemoryLimit): Room {
+    return canEvict || this.ctx.spaces.some((ks) => ks.hasDropped) ? 'soon' : 'none';
   }
 
   private evictUntil({ limit, keys }: Eviction, bytes: number, endMs: number): void {

@@ -21,8 +21,10 @@ import type { KeyUsage } from '../../storage/keyspace/key-usage.ts';
 import type { InterestTable } from '../../storage/shard/interest-table.ts';
 import type { ShardVersions } from '../../storage/shard/shard-versions.ts';
 import { INTEREST, PROCESS, SHARD, SHARD_F64, type ShardHeader } from '../../storage/shard/shared-memory.ts';
+import { MIN_REFUSED_VALUE_BYTES, NEVER_FITS } from '../api/budget.ts';
 import type { Command, CommandTable } from '../api/command.ts';
 import type { CommandContext } from '../api/command-context.ts';
+import { CommandError } from '../api/command-error.ts';
 import { ERR, exceptionError } from '../api/errors.ts';
 import { KeyVersions } from '../api/key-versions.ts';
 import type { LargeValues } from '../api/large-values.ts';
@@ -45,6 +47,7 @@ import { CodeLoads } from './stepped-commands.ts';
 // A constant of this module is an immediate in compiled code, but a field of an imported object is not.
 const NEWEST_MS = SHARD_F64.newestMs;
 const MAX_LATCHED_BYTES = MAX_LATCHED_COPY_BYTES;
+const MIN_REFUSED_BYTES = MIN_REFUSED_VALUE_BYTES;
 const DENY_OOM = FLAG.denyoom;
 const READONLY = FLAG.readonly;
 const SETTLING = INTEREST.settling;
@@ -294,6 +297,7 @@ export class Executor {
       const refusal = this.memory.rules.refusal(command, args, ctx.db);
       if (refusal !== null) return this.refuse(refusal);
     }
+    if (frame >= MIN_REFUSED_BYTES && deniable && this.neverFits(command, args, frame)) return this.refuse(NEVER_FITS);
     const own = frame - (ctx.build === null ? this.large.privateBytes : args.length(command.payloadArg));
     const bytes = own + SLACK_BYTES + (deniable ? EMERGENCY_BYTES : 0);
     const largest = own + LARGEST_OWN_BLOCK_BYTES;
@@ -303,6 +307,15 @@ export class Executor {
       if (!ctx.records.hasCapacity(shard, frame + SLACK_BYTES, ctx.isBatch)) return this.refuse(ERR.JOURNAL_FULL);
     }
     return true;
+  }
+
+  /** Returns true if a client's arguments alone exceed a limit of memory. Storing them would evict all other keys, and then their own. */
+  private neverFits(command: Command, args: Args, frameBytes: number): boolean {
+    const { ctx } = this;
+    if (ctx.isRecord) return false;
+    const key = command.oneKey ? command.firstKey : 0;
+    const rule = key === 0 ? -1 : (ctx.memoryRules?.ruleOf(ctx.db, args.buf, args.starts[key], args.ends[key]) ?? -1);
+    return frameBytes > ctx.shardLimits.maxBytesOf(rule);
   }
 
   private refuse(why: string): false {
@@ -322,7 +335,8 @@ export class Executor {
 
   private answerFailure(error: unknown, reply: ReplyWriter, start: number, command: Command): void {
     reply.rewind(start);
-    reply.error(exceptionError(command.fullName, error));
+    if (error instanceof CommandError) error.writeTo(reply);
+    else reply.error(exceptionError(command.fullName, error));
   }
 
   // ---- notification of changed and read keys
@@ -486,9 +500,11 @@ export class Executor {
   // ---- values that are too long to copy under a latch
 
   private hasLargeValues(command: Command, args: Args): boolean {
-    return (
-      command.firstValue !== 0 && args.ends[args.count - 1] - args.starts[0] > MAX_LATCHED_BYTES && !this.large.active
-    );
+    if (command.firstValue === 0) return false;
+    const frame = args.ends[args.count - 1] - args.starts[0];
+    if (frame <= MAX_LATCHED_BYTES || this.large.active) return false;
+    // While the copy of a value that `reserve` will refuse exists, other threads would evict keys for it.
+    return frame < MIN_REFUSED_BYTES || this.ctx.isRecord || frame <= this.ctx.shardLimits.maxBytesOf(-1);
   }
 
   /**

@@ -33,7 +33,7 @@ export class RuleLimit implements MemoryLimit {
 
   usedBytes(): number {
     let bytes = 0;
-    for (const ks of this.spaces) bytes += ks.accounts.bytesOf(this.rule);
+    for (const ks of this.spaces) bytes += ks.accounts.bytesOf(this.rule) + (ks.index?.bytesOf(this.rule) ?? 0);
     return bytes;
   }
 

@@ -1,7 +1,10 @@
 /** Runs the steps of a waiting command (CommandSpec.steps), each under the latch of one shard, and loads the code that commands need. */
 import type { Args } from '../../resp/args.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { INTEREST } from '../../storage/shard/shared-memory.ts';
+import type { Budget } from '../api/budget.ts';
 import type { Command } from '../api/command.ts';
+import { CommandError } from '../api/command-error.ts';
 import { type LazyCode, NO_LATCH, type Steps } from '../api/command-steps.ts';
 import { BUSY, DONE, GATE, type Verdict } from '../api/verdict.ts';
 import type { Executor } from './executor.ts';
@@ -54,13 +57,15 @@ export class StepRun {
   private readonly command: Command;
   private readonly args: Args;
   private readonly steps: Steps<unknown>;
+  private readonly budget: Budget;
   private shard = NO_LATCH;
   private isDone = false;
 
-  constructor(executor: Executor, command: Command, args: Args) {
+  constructor(executor: Executor, command: Command, args: Args, reply: ReplyWriter) {
     this.executor = executor;
     this.command = command;
     this.args = args;
+    this.budget = executor.ctx.newBudget('steps', args, reply);
     this.steps = command.spec.steps!(executor.ctx, args);
   }
 
@@ -82,13 +87,16 @@ export class StepRun {
     return DONE;
   }
 
-  /** Lets unfinished steps release what they have reserved. */
+  /** Ends unfinished steps, and releases the heap of the command. */
   abandon(): void {
     this.steps.return(undefined);
+    this.budget.releaseTo(0);
   }
 
   private next(): void {
+    this.executor.ctx.openBudget = this.budget;
     const step = this.steps.next();
+    this.budget.endStep();
     this.isDone = step.done === true;
     if (step.done === true) this.result = step.value;
     else this.shard = step.value;
@@ -126,12 +134,13 @@ export class StepRun {
   private runOperation(): void {
     const { executor } = this;
     const { arena, index } = executor.ctx.spaces[this.shard];
-    const changes = (): number => arena.mutations + (index?.arena.mutations ?? 0);
-    const before = changes();
+    const [before, indexBefore] = [arena.mutations, index?.arena.mutations];
     try {
       this.next();
     } catch (error) {
-      if (changes() !== before) executor.poison(error);
+      // A step may bring an index up to date before it refuses its command.
+      const isIndexTorn = index?.arena.mutations !== indexBefore && !(error instanceof CommandError);
+      if (arena.mutations !== before || isIndexTorn) executor.poison(error);
       executor.latching.release();
       throw error;
     }

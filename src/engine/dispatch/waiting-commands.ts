@@ -358,7 +358,7 @@ export class WaitingCommands {
     }
     let outcome: Verdict;
     try {
-      item.steps ??= new StepRun(executor, command, args);
+      item.steps ??= new StepRun(executor, command, args, reply);
       outcome = item.steps.advance(db, priority, () => server.uptimeMs());
     } catch (error) {
       reply.error(exceptionError(command.fullName, error));

@@ -13,6 +13,8 @@
  * Invariant 1: when a client gets the reply to FUNCTION LOAD, all threads know the library: they call `sync` before they report that a
  *              function does not exist.
  */
+
+import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
 import { bufferOf, sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
 import { type LogRecord, SharedRecordLog } from '../../../native-free-shm/shared-record-log.ts';
 import { type Definition, definitionOf, definitionText } from '../../storage/keyspace/definitions.ts';
@@ -227,6 +229,11 @@ export class ScriptStore {
     this.isUndoable = false;
     for (const [name, old] of this.replaced) this.putDefinition(name, old);
     this.keepDefinitions();
+  }
+
+  /** What the parsed definitions may take of the heap of each thread. */
+  get maxDefinitionHeapBytes(): number {
+    return HEAP_SHARE.definitions;
   }
 
   /** It is 0 if there is no definition. It needs no `sync`. */

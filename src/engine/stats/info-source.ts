@@ -17,7 +17,11 @@ import type { ShardLoads } from './shard-loads.ts';
 /** The statistics of a shard. */
 export interface InfoSpace {
   readonly arena: { liveBytes(): number; usedPageBytes(): number; readonly pool: PagePool };
-  readonly index?: { readonly arena: InfoSpace['arena']; readonly pending: number } | null;
+  readonly index?: {
+    readonly arena: InfoSpace['arena'];
+    readonly pending: number;
+    bytesOf(rule: number): number;
+  } | null;
   /** The number of databases that exist, hidden ones included. */
   readonly rootCount: number;
   count(db: number): number;

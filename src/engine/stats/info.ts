@@ -193,7 +193,7 @@ function memoryRules({ settings, spaces }: InfoSource, fields: InfoFields): void
   const words = settings.text('memory-rule').split(' ');
   for (let rule = 0; rule * 3 + 2 < words.length; rule++) {
     const [pattern, limit, policy] = words.slice(rule * 3);
-    const used = sum(spaces, ({ accounts }) => accounts.bytesOf(rule));
+    const used = sum(spaces, ({ accounts, index }) => accounts.bytesOf(rule) + (index?.bytesOf(rule) ?? 0));
     fields.add(`memory_rule_${rule + 1}`, `used=${used},limit=${limit},policy=${policy},pattern=${pattern}`);
   }
 }

@@ -1,4 +1,6 @@
 /** The handlers of the BF commands. */
+
+import { MIN_REFUSED_VALUE_BYTES } from '../../engine/api/budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { typedRead, typedWrite } from '../../engine/api/typed-entry.ts';
@@ -7,7 +9,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { NO_EXPIRY } from '../../storage/keyspace/entry.ts';
 import { EVENT_CLASS, keyEvents } from '../../storage/keyspace/key-events.ts';
 import { DEFAULT_SHAPE, type Insertion, parseInsert, parseReserve } from './filter-options.ts';
-import type { Shape } from './filter-shape.ts';
+import { extentFor, type Shape } from './filter-shape.ts';
 import { ADD, filtersOf, ROOT, TYPE_BLOOM } from './filters.ts';
 
 const EVENT = keyEvents(EVENT_CLASS.module, ['bf.reserve', 'bf.add', 'bf.madd', 'bf.insert'] as const);
@@ -32,6 +34,9 @@ function prepare(ctx: CommandContext, newShape: Shape | null, count: number, rep
     reply.error(NOT_FOUND);
     return 0;
   }
+  // Pages are allocated when their first bit is set, and a few thousand items reach all of them.
+  const { bytes } = extentFor(shape, count + (found === 0 ? 0 : filters.count(found)));
+  if (bytes >= MIN_REFUSED_VALUE_BYTES) ctx.budget.checkValue(ks, bytes);
   const keyBytes = args.length(1) + SLACK_BYTES;
   if (!ks.reserve(filters.growthBytes(found, shape, count) + keyBytes, keyBytes)) {
     reply.error(ERR.OOM);

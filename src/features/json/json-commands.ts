@@ -1,5 +1,6 @@
 /** The table of the JSON commands. `since` is the version of RedisJSON, as in Redis. */
 import { helpCommand } from '../../commands/server/help-command.ts';
+import { replyingErrors } from '../../engine/api/command-error.ts';
 import type { CommandDocArgument, CommandSpec, DataHandler, FlagName, KeySpec } from '../../engine/api/spec.ts';
 import {
   block,
@@ -28,7 +29,6 @@ import {
   jsonStrappend,
   jsonToggle,
 } from './commands/change-values.ts';
-import { replyingErrors } from './commands/document-access.ts';
 import { jsonGet, jsonMget } from './commands/get-documents.ts';
 import {
   jsonArrindex,

@@ -1,2 +1,4 @@
-/** Thrown before a command's first change. Its message is the whole error reply, one byte per character. */
-export class JsonError extends Error {}
+import { CommandError } from '../../engine/api/command-error.ts';
+
+/** An error in a text, a path or a document. */
+export class JsonError extends CommandError {}

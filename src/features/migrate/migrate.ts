@@ -1,6 +1,5 @@
 /** The handler of MIGRATE: checks the arguments and finds the keys. KeyMoves moves them. */
 
-import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { mayRun } from '../../engine/api/permission.ts';
@@ -15,7 +14,6 @@ const FIRST_OPTION = 6;
 const DEFAULT_TIMEOUT_MS = 1000;
 /** Each key becomes a string and a buffer, which take about this much of the heap besides its bytes. */
 const KEY_HEAP_BYTES = 256;
-const TOO_MANY_KEYS = 'OOM the keys need more memory than the heap limit allows';
 const KEY_BESIDE_KEYS = 'ERR When using MIGRATE KEYS option, the key argument must be set to the empty string';
 
 /** Returns the number of arguments that belong to option `at`. */
@@ -68,8 +66,7 @@ export function migrate(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   if (found.length === 0) return reply.simple('NOKEY');
   const refusal = refusalOf(ctx);
   if (refusal !== null) return reply.error(refusal);
-  if (found.reduce((sum, arg) => sum + args.length(arg) + KEY_HEAP_BYTES, 0) > HEAP_SHARE.request)
-    return reply.error(TOO_MANY_KEYS);
+  ctx.budget.hold(found.reduce((sum, arg) => sum + args.length(arg) + KEY_HEAP_BYTES, 0));
   const names = Array.from(found, (arg) => args.text(arg));
   const hasHistories = ctx.ks.slots !== null && ctx.versions!.rules !== null;
   const all = new Set(hasHistories ? names.flatMap((name) => withHistory(ctx, name)) : names);

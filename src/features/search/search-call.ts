@@ -2,13 +2,14 @@
  * How a command that reads an index runs. It is a generator that writes a private reply, in steps (CommandSpec.steps). The handler then copies
  * that reply under all latches, so it leaves when that of DBSIZE would: after the journals, and with Raft after the proof of a read.
  */
-import { HEAP_SHARE, HeapBudget } from '../../../native-free-shm/heap-budget.ts';
+
+import type { Budget } from '../../engine/api/budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
+import { CommandError, replyingErrors } from '../../engine/api/command-error.ts';
 import { LazyCode, resultOfSteps, type Steps } from '../../engine/api/command-steps.ts';
-import type { CommandSpec, DataHandler } from '../../engine/api/spec.ts';
+import type { CommandSpec } from '../../engine/api/spec.ts';
 import type { Args } from '../../resp/args.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
-import { JsonError } from '../json/json-error.ts';
 import { catalogOf } from './definitions/catalog.ts';
 import type { IndexDefinition } from './definitions/schema.ts';
 import { checkRights } from './index-rights.ts';
@@ -20,8 +21,6 @@ export { NO_LATCH, type Steps } from '../../engine/api/command-steps.ts';
 export type SearchCode = typeof import('./search-code.ts');
 export const SEARCH_CODE = new LazyCode<SearchCode>(() => import('./search-code.ts'));
 
-/** What the running queries of this thread keep in its heap. */
-const heap = new HeapBudget(HEAP_SHARE.request);
 /** A query begins again at most this often because its index was replaced. */
 const MAX_ATTEMPTS = 8;
 const REPLACED = 'TRYAGAIN The data of the index was replaced during the query';
@@ -34,6 +33,7 @@ export class IndexReplaced extends Error {}
 
 export class SearchCall {
   readonly ctx: CommandContext;
+  readonly budget: Budget;
   /** The arguments behind the name of the index. */
   readonly words: Words;
   readonly index: IndexDefinition;
@@ -47,32 +47,30 @@ export class SearchCall {
   readonly uptimeMs: () => number;
   /** The time that counts for TIMEOUT: that of the call's own work, without waits for latches and for the build of the index. */
   spentMs = 0;
-  private reservedBytes = 0;
 
   constructor(ctx: CommandContext, words: Words, index: IndexDefinition, id: number, uptimeMs: () => number) {
     this.ctx = ctx;
+    this.budget = ctx.budget;
     this.words = words;
     this.index = index;
     this.id = id;
     this.uptimeMs = uptimeMs;
   }
 
-  /** Throws SearchError if the call has used up its timeout, which is 0 for none. */
-  checkTimeout(timeoutMs: number): void {
-    if (timeoutMs !== 0 && this.spentMs > timeoutMs) throw new SearchError('Timeout limit was reached');
-  }
-
-  /** Reserves bytes of the heap until the call ends. Throws SearchError if there are too few. */
-  reserve(bytes: number): void {
-    if (heap.usedBytes + bytes > heap.maxBytes)
-      throw new SearchError('OOM the query needs too much memory. Ask for fewer results or fields');
-    heap.usedBytes += bytes;
-    this.reservedBytes += bytes;
-  }
-
-  release(bytes: number = this.reservedBytes): void {
-    heap.usedBytes -= bytes;
-    this.reservedBytes -= bytes;
+  /** Runs work within one step whose time counts. Throws SearchError, also in the midst of it, after the timeout, which is 0 for none. */
+  timed<Result>(timeoutMs: number, work: () => Result): Result {
+    const beganMs = this.uptimeMs();
+    const check = (spentMs: number): void => {
+      if (timeoutMs !== 0 && spentMs > timeoutMs) throw new SearchError('Timeout limit was reached');
+    };
+    check(this.spentMs);
+    this.budget.watch = () => check(this.spentMs + this.uptimeMs() - beganMs);
+    try {
+      return work();
+    } finally {
+      this.budget.watch = null;
+      this.spentMs += this.uptimeMs() - beganMs;
+    }
   }
 
   /** False if a flush, a swap or a load has replaced keys that the call has read. With Raft they may never have been committed. */
@@ -98,18 +96,6 @@ export function checkAllShards(ctx: CommandContext): void {
     throw new SearchError('ERR search needs one node that serves all regions');
 }
 
-/** Returns a handler that replies with the text of a SearchError. */
-export function replyingErrors(run: DataHandler): DataHandler {
-  return (ctx, args, reply) => {
-    try {
-      run(ctx, args, reply);
-    } catch (error) {
-      if (!(error instanceof SearchError)) throw error;
-      reply.error(error.message);
-    }
-  };
-}
-
 /** Returns the parts of a spec that run a query command. `unknown` returns its error for the name of an index that does not exist. */
 export function queryHandlers(
   pick: (code: SearchCode) => QueryCommand,
@@ -123,7 +109,7 @@ export function queryHandlers(
       const call = resultOfSteps(ctx, () => querySteps(ctx, args, reply.resp, pick, unknown));
       if (typeof call === 'string') reply.error(call);
       else if (!call.isCurrent) reply.error(REPLACED);
-      else if (call.reply.isCut) reply.error('ERR the reply is too long');
+      else if (call.reply.isCut) reply.cut(call.reply.pos);
       else reply.raw(call.reply.buf, 0, call.reply.pos);
     }),
     runInPast: (_ctx, _args, reply) => reply.error('SNAPSHOT A connection with a snapshot cannot read an index'),
@@ -139,27 +125,24 @@ function* querySteps(
   unknown: (name: string) => string,
 ): Steps<SearchCall | string> {
   // The context serves other clients between the steps.
-  const { db } = ctx;
+  const { db, budget } = ctx;
   const session = ctx.session!;
   const { server } = session;
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
-    let call: SearchCall | null = null;
+    budget.releaseTo(0);
     try {
-      const texts = textsOf(args);
+      const texts = textsOf(args, budget);
       const entry = db === 0 ? catalogOf(ctx.scripting!.store).find(texts[1]) : undefined;
       if (entry === undefined) return unknown(shown(texts[1]));
       checkRights(session, args, entry.index);
-      call = new SearchCall(ctx, new Words(texts, 2), entry.index, entry.id, () => server.uptimeMs());
+      const call = new SearchCall(ctx, new Words(texts, 2), entry.index, entry.id, () => server.uptimeMs());
       call.reply.resp = resp;
-      call.reply.max = HEAP_SHARE.request;
-      call.reserve(2 * (args.ends[args.count - 1] - args.starts[0]));
+      call.reply.max = budget.maxReplyBytes;
       yield* pick(loadedCode())(call);
       if (call.isCurrent) return call;
     } catch (error) {
-      if (error instanceof SearchError || error instanceof JsonError) return error.message;
+      if (error instanceof CommandError) return error.message;
       if (!(error instanceof IndexReplaced)) throw error;
-    } finally {
-      call?.release();
     }
   }
   return REPLACED;

@@ -1,5 +1,6 @@
 /** The table of the search commands. `since` is the version of RediSearch, as in Redis. */
 import { helpCommand } from '../../commands/server/help-command.ts';
+import { replyingErrors } from '../../engine/api/command-error.ts';
 import type { Session } from '../../engine/api/session.ts';
 import type { CommandDocArgument, CommandSpec, DataHandler, FlagName, ResultType } from '../../engine/api/spec.ts';
 import {
@@ -32,7 +33,6 @@ import {
   MAX_RESULTS,
   type QueryCommand,
   queryHandlers,
-  replyingErrors,
   SEARCH_CODE,
   type SearchCode,
 } from './search-call.ts';

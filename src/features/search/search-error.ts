@@ -1,5 +1,6 @@
-/** An error whose message is the reply to the command, with its code if it has one. Nothing may have changed when it is thrown. */
-export class SearchError extends Error {}
+import { CommandError } from '../../engine/api/command-error.ts';
+
+export class SearchError extends CommandError {}
 
 /** Returns the beginning of a client's text, for an error message. */
 export function shown(text: string): string {

@@ -8,8 +8,10 @@ import { PROCESS_BITS, STATE, WAIT_BITS } from '../../storage/shard/shared-memor
 import { CURSOR_SHARD, Cursors } from './aggregate/cursors.ts';
 import { catalogOf } from './definitions/catalog.ts';
 import { SEARCH_CODE, type SearchCode } from './search-call.ts';
+import { shown } from './search-error.ts';
 
 const CHECK_MS = 100;
+const REPORT_MS = 60_000;
 /** The work returns to the event loop after this time. */
 const SLICE_MS = 1;
 /** In these states this node cannot record a change. */
@@ -40,6 +42,7 @@ class Upkeep {
   private readonly worker: WorkerThread;
   private isScheduled = false;
   private hasWarned = false;
+  private nextReportMs = 0;
   /** The shard with which the next slice begins. */
   private first = 0;
   /** The uptime since which this node decides about definitions, or null while it does not. Queries before that went to another node. */
@@ -76,14 +79,15 @@ class Upkeep {
 
   /** Returns true if there is more to do at once. */
   private slice(code: SearchCode): boolean {
-    const { access, executor, host, scripting, start } = this.worker;
+    const { access, executor, host, start } = this.worker;
     const { uptimeMs } = host.clock;
     const endMs = uptimeMs() + SLICE_MS;
     const { spaces, latches } = access;
     let hasMore = false;
     for (let i = 0; i < spaces.length; i++) {
       const shard = (this.first + i) % spaces.length;
-      const indexes = code.indexesOf(spaces[shard], scripting.store);
+      const indexes = code.indexesOf(executor.ctx, shard);
+      if (indexes.tools.stopped.size > 0) this.reportStopped(indexes.tools.stopped);
       if (access.owners.ofShard[shard] !== start.worker || executor.ctx.placement?.isLoading(shard) === true) continue;
       if (uptimeMs() >= endMs) {
         this.first = shard;
@@ -95,10 +99,23 @@ class Upkeep {
       }
       executor.ctx.held[0] = shard;
       executor.ctx.heldCount = 1;
+      executor.ctx.beginBackgroundStep();
       if (indexes.maintain(executor.enterShards(), uptimeMs)) hasMore = true;
       latches[shard].release();
     }
     return hasMore;
+  }
+
+  private reportStopped(names: Set<string>): void {
+    const { control, host } = this.worker;
+    const [name] = names;
+    names.clear();
+    if (host.clock.uptimeMs() < this.nextReportMs) return;
+    this.nextReportMs = host.clock.uptimeMs() + REPORT_MS;
+    control.logAt(
+      'warning',
+      `The index ${JSON.stringify(shown(name))} is incomplete, because there is not enough memory for it. Its queries fail until there is more, or it is dropped.`,
+    );
   }
 
   dropUnused(): void {
@@ -116,7 +133,8 @@ class Upkeep {
       if (index.temporarySeconds === 0 || this.decidesSinceMs >= usedBeforeMs) continue;
       const isUnused = access.spaces.every((ks) => {
         if (!access.latches[ks.shard].tryAcquire()) return false;
-        const lastMs = code.indexesOf(ks, scripting.store).lastUseMs(id);
+        executor.ctx.beginBackgroundStep();
+        const lastMs = code.indexesOf(executor.ctx, ks.shard).lastUseMs(id);
         access.latches[ks.shard].release();
         return lastMs < usedBeforeMs;
       });

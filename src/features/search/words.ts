@@ -1,18 +1,23 @@
 /** Reads the arguments of a command one after the other. All texts are latin1, one character per byte. */
+
+import type { Budget } from '../../engine/api/budget.ts';
 import type { Args } from '../../resp/args.ts';
 import { SearchError, shown } from './search-error.ts';
 
 /** All arguments of a command become strings, so their size is limited. */
 const MAX_COMMAND_BYTES = 16 * 2 ** 20;
 const MAX_WORDS = 200_000;
+const HEAP_BYTES_PER_WORD = 64;
 const MAX_KEYWORD_BYTES = 32;
 
-/** Returns all arguments, with the name of the command. Throws SearchError if they are too long. */
-export function textsOf(args: Args): string[] {
+/** Returns all arguments, with the name of the command. Throws a CommandError if they are too long. */
+export function textsOf(args: Args, budget: Budget): string[] {
   if (args.count > MAX_WORDS || args.ends[args.count - 1] - args.starts[0] > MAX_COMMAND_BYTES)
     throw new SearchError(
       `ERR a search command can have at most ${MAX_WORDS} arguments and ${MAX_COMMAND_BYTES} bytes`,
     );
+  // A parser may copy each text once more.
+  budget.hold(2 * (args.ends[args.count - 1] - args.starts[0]) + args.count * HEAP_BYTES_PER_WORD);
   return Array.from({ length: args.count }, (_, i) => args.text(i));
 }
 

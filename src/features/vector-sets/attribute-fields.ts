@@ -4,7 +4,7 @@
  */
 import { VectorSetError } from './set-access.ts';
 
-export const TOO_MUCH_WORK = 'ERR FILTER needs too much work for the attributes of one element';
+const TOO_MUCH_WORK = 'ERR FILTER needs too much work for the attributes of one element';
 
 /** Booleans are the numbers 1 and 0. */
 export type Value = number | string | null | readonly Value[];

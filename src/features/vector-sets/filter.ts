@@ -1,11 +1,13 @@
 /** The expressions of VSIM … FILTER. They are compiled to postfix order, so that no depth of parentheses needs recursion. */
+
+import type { Budget } from '../../engine/api/budget.ts';
 import { parseFloatStrict } from '../../resp/numbers.ts';
-import { closingQuote, readFields, TOO_MUCH_WORK, unescaped, type Value } from './attribute-fields.ts';
+import { closingQuote, readFields, unescaped, type Value } from './attribute-fields.ts';
 import { VectorSetError } from './set-access.ts';
 
 export const MAX_FILTER_BYTES = 256 * 1024;
-/** The work for one element cannot be interrupted, so it has a limit. A unit is about a nanosecond. */
-const MAX_WORK = 2 ** 27;
+/** The work of a filter is estimated in nanoseconds, and with this many for each unit of a budget it can take a tenth of a second. */
+const NANOS_PER_UNIT = 4;
 const WORK_PER_VALUE = 10;
 const WORK_PER_TEXT = 100;
 const SHOWN_BYTES = 128;
@@ -187,13 +189,15 @@ export class Filter {
   work = 0;
   private readonly program: readonly Instruction[];
   private readonly fields: ReadonlyMap<string, number>;
+  private readonly budget: Budget;
 
   /** `text` has one character per byte. Throws a VectorSetError if it is no expression. */
-  constructor(text: string) {
+  constructor(text: string, budget: Budget) {
+    this.budget = budget;
     ({ program: this.program, fields: this.fields } = new Compiler(text));
   }
 
-  /** Returns false also if the attributes lack a field of the expression, wherever it stands. Throws a VectorSetError beyond MAX_WORK. */
+  /** Returns false also if the attributes lack a field of the expression, wherever it stands. Throws a CommandError after too much work. */
   matches(attributes: string): boolean {
     const values = readFields(attributes, this.fields);
     this.work = attributes.length * 4;
@@ -205,8 +209,9 @@ export class Filter {
       else {
         const b = stack.pop() as Value;
         const a = instruction === NOT ? 0 : (stack.pop() as Value);
-        this.work += workOf(instruction, a, b);
-        if (this.work > MAX_WORK) throw new VectorSetError(TOO_MUCH_WORK);
+        const nanos = workOf(instruction, a, b);
+        this.work += nanos;
+        this.budget.spend(nanos / NANOS_PER_UNIT);
         stack.push(Number(instruction.apply(a, b)));
       }
     }

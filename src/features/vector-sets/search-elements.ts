@@ -1,5 +1,4 @@
 /** The arguments and replies of VSIM and VLINKS. */
-import type { HeapAccount } from '../../../native-free-shm/heap-budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Steps } from '../../engine/api/command-steps.ts';
 import type { Args } from '../../resp/args.ts';
@@ -25,6 +24,7 @@ const USUAL_COUNT = 10;
 const ANY = Number.POSITIVE_INFINITY;
 /** The heap that a search takes for each byte of its filter. */
 const HEAP_PER_FILTER_BYTE = 32;
+const WORK_PER_FILTER_BYTE = 64;
 
 /** Returns the query of VSIM with the dimensions of the set, and the index of the next argument. */
 function queryArgument(ctx: CommandContext, set: OpenSet, shape: Shape): { vector: Float64Array; next: number } {
@@ -40,15 +40,15 @@ function queryArgument(ctx: CommandContext, set: OpenSet, shape: Shape): { vecto
   return { vector: project(vector, shape.dimensions), next };
 }
 
-function filterArgument(args: Args, arg: number, heap: HeapAccount): Filter {
+function filterArgument({ args, budget }: CommandContext, arg: number): Filter {
   if (args.length(arg) > MAX_FILTER_BYTES)
     throw new VectorSetError(`ERR FILTER is longer than ${MAX_FILTER_BYTES} bytes`);
-  if (!heap.reserve(args.length(arg) * HEAP_PER_FILTER_BYTE))
-    throw new VectorSetError('OOM there is no room for this FILTER');
-  return new Filter(args.text(arg));
+  budget.hold(args.length(arg) * HEAP_PER_FILTER_BYTE);
+  budget.spend(args.length(arg) * WORK_PER_FILTER_BYTE);
+  return new Filter(args.text(arg), budget);
 }
 
-function readVsim(ctx: CommandContext, set: OpenSet, heap: HeapAccount): SearchRequest {
+function readVsim(ctx: CommandContext, set: OpenSet): SearchRequest {
   const { args } = ctx;
   const shape = set.sets.shape(set.root);
   const { vector, next } = queryArgument(ctx, set, shape);
@@ -65,7 +65,7 @@ function readVsim(ctx: CommandContext, set: OpenSet, heap: HeapAccount): SearchR
     if (is('withscores')) request.withScores = true;
     else if (is('withattribs')) request.withAttributes = true;
     else if (takes('count')) request.count = integerIn(args, ++arg, 1, ANY, 'ERR invalid COUNT');
-    else if (takes('filter')) request.filter = filterArgument(args, ++arg, heap);
+    else if (takes('filter')) request.filter = filterArgument(ctx, ++arg);
     else if (takes('epsilon')) request.maxDistance = 2 * epsilonArgument(args, ++arg);
     // The other options say how hard Redis tries to come near the result that is always found here.
     else if (takes('ef')) integerIn(args, ++arg, 1, MAX_EFFORT, 'ERR invalid EF');

@@ -2,10 +2,10 @@
  * Runs a search in steps, between which the latch is free (CommandSpec.steps). The key may be deleted or get another set meanwhile, so each step
  * looks it up again, and the handler uses the result only if it is about the set that the key has then.
  */
-import { HEAP_SHARE, HeapAccount, HeapBudget } from '../../../native-free-shm/heap-budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
+import { CommandError } from '../../engine/api/command-error.ts';
 import { inOnePiece, NO_LATCH, type Steps } from '../../engine/api/command-steps.ts';
-import { type OpenSet, openSet, VectorSetError } from './set-access.ts';
+import { type OpenSet, openSet } from './set-access.ts';
 import { type SearchRequest, SimilaritySearch } from './similarity-search.ts';
 import { ROOT, TYPE_VECTOR_SET } from './vector-sets.ts';
 
@@ -13,18 +13,15 @@ const STEP_MICROS = 400;
 /** A search begins again when its key has another set. After this many beginnings the handler runs it in one piece, so that it ends. */
 const MAX_BEGINNINGS = 4;
 
-/** All searches of a thread share it. */
-const budget = new HeapBudget(HEAP_SHARE.request);
-
-/** Reads the arguments of the running command. Returns null if there is nothing to search for. Throws a VectorSetError. */
-export type RequestReader = (ctx: CommandContext, set: OpenSet, heap: HeapAccount) => SearchRequest | null;
+/** Reads the arguments of the running command. Returns null if there is nothing to search for. Throws a CommandError. */
+export type RequestReader = (ctx: CommandContext, set: OpenSet) => SearchRequest | null;
 
 interface Outcome {
   /** The set that was searched (VectorSets.identity). */
   readonly identity: number;
   /** Its ROOT.changes when the search began. */
   readonly changes: number;
-  readonly found: SimilaritySearch | VectorSetError | null;
+  readonly found: SimilaritySearch | CommandError | null;
 }
 
 const identityOf = ({ sets, root }: OpenSet): number => sets.identity(root);
@@ -47,11 +44,10 @@ function* searchSet(
 ): Steps<Outcome | null> {
   const identity = identityOf(first);
   const changes = changesOf(first);
-  const heap = new HeapAccount(budget);
   try {
-    const request = readRequest(ctx, first, heap);
+    const request = readRequest(ctx, first);
     if (request === null) return { identity, changes, found: null };
-    const search = new SimilaritySearch(first, request, heap);
+    const search = new SimilaritySearch(first, request, ctx.budget);
     for (let set: OpenSet | null = first; !search.scanStep(set, STEP_MICROS); ) {
       yield ctx.shardOfArg[1];
       set = lookUp();
@@ -60,10 +56,8 @@ function* searchSet(
     while (!search.sortStep(STEP_MICROS)) yield NO_LATCH;
     return { identity, changes, found: search };
   } catch (error) {
-    if (!(error instanceof VectorSetError)) throw error;
+    if (!(error instanceof CommandError)) throw error;
     return { identity, changes, found: error };
-  } finally {
-    heap.release(heap.bytes);
   }
 }
 
@@ -74,6 +68,7 @@ export function* searchSteps(ctx: CommandContext, readRequest: RequestReader): S
     if (set === null) return null;
     const outcome = yield* searchSet(ctx, set, () => peekSet(ctx), readRequest);
     if (outcome !== null) return outcome;
+    ctx.budget.releaseTo(0);
   }
   return null;
 }
@@ -88,12 +83,17 @@ function usableOutcome(ctx: CommandContext, set: OpenSet): Outcome | null {
 
 /**
  * Returns the complete search of the running command, or null if there is no set or nothing to search for. Without a result of the steps, as in
- * transactions, scripts and snapshots of connections, it searches now. Throws a VectorSetError.
+ * transactions, scripts and snapshots of connections, it searches now. Throws a CommandError.
  */
 export function finishedSearch(ctx: CommandContext, readRequest: RequestReader): SimilaritySearch | null {
   const set = openSet(ctx, ctx.findRead(1));
   if (set === null) return null;
-  const { found } = usableOutcome(ctx, set) ?? inOnePiece(searchSet(ctx, set, () => set, readRequest))!;
-  if (found instanceof VectorSetError) throw found;
+  const { found } =
+    usableOutcome(ctx, set) ??
+    inOnePiece(
+      ctx,
+      searchSet(ctx, set, () => set, readRequest),
+    )!;
+  if (found instanceof CommandError) throw found;
   return found;
 }

@@ -1,29 +1,17 @@
 /** What all commands of vector sets do: find the set, read a vector or a number from their arguments, and reply with errors. */
 import type { CommandContext } from '../../engine/api/command-context.ts';
+import { CommandError } from '../../engine/api/command-error.ts';
 import { ERR } from '../../engine/api/errors.ts';
-import type { DataHandler } from '../../engine/api/spec.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseFloatStrict, parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { MAX_DIMENSIONS, readVector } from '../vectors/distances.ts';
 import { TYPE_VECTOR_SET, type VectorSets, vectorSetsOf } from './vector-sets.ts';
 
-/** Its message is the reply. It is thrown only before the first change, and before anything is replied. */
-export class VectorSetError extends Error {}
+export class VectorSetError extends CommandError {}
 
 export const INVALID_VECTOR = 'ERR invalid vector specification';
 export const MAX_EFFORT = 1_000_000;
-
-export function replyingErrors(run: DataHandler): DataHandler {
-  return (ctx, args, reply) => {
-    try {
-      run(ctx, args, reply);
-    } catch (error) {
-      if (!(error instanceof VectorSetError)) throw error;
-      reply.error(error.message);
-    }
-  };
-}
 
 export interface OpenSet {
   readonly sets: VectorSets;

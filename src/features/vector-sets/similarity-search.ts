@@ -1,10 +1,11 @@
 /** One search for the elements nearest to a vector. It runs in steps, and keeps copies of its hits, so the set may change in between. */
-import type { HeapAccount } from '../../../native-free-shm/heap-budget.ts';
+
+import type { Budget } from '../../engine/api/budget.ts';
 import { product } from '../vectors/distances.ts';
 import { Nearest } from '../vectors/nearest.ts';
 import { SCAN_END, type ScanVisitor, VectorScan } from '../vectors/vector-scan.ts';
 import type { Filter } from './filter.ts';
-import { type OpenSet, VectorSetError } from './set-access.ts';
+import type { OpenSet } from './set-access.ts';
 import { decode, type Shape, scratchVector } from './stored-vector.ts';
 import { ROOT } from './vector-sets.ts';
 
@@ -43,7 +44,7 @@ export class SimilaritySearch implements ScanVisitor {
   /** The result, the farthest first. */
   readonly hits: Similar[] = [];
   private readonly shape: Shape;
-  private readonly heap: HeapAccount;
+  private readonly budget: Budget;
   private readonly query: Float64Array;
   private readonly scan: VectorScan;
   private readonly best: Nearest<Similar>;
@@ -53,11 +54,10 @@ export class SimilaritySearch implements ScanVisitor {
   private set: OpenSet;
   private row = 0;
 
-  /** The memory of the hits is reserved from `heap`. The caller releases it. */
-  constructor(set: OpenSet, request: SearchRequest, heap: HeapAccount) {
+  constructor(set: OpenSet, request: SearchRequest, budget: Budget) {
     this.set = set;
     this.request = request;
-    this.heap = heap;
+    this.budget = budget;
     this.shape = set.sets.shape(set.root);
     this.query = new Float64Array(this.shape.dimensions);
     decode(this.shape, request.stored, 0, this.query);
@@ -65,7 +65,7 @@ export class SimilaritySearch implements ScanVisitor {
     this.best = new Nearest(request.count, (a, b) => (a.name < b.name ? -1 : 1), request.maxDistance);
   }
 
-  /** Scans for about `micros` microseconds. Returns true after the last row. Throws a VectorSetError if the hits or the filter pass a limit. */
+  /** Scans for about `micros` microseconds. Returns true after the last row. Throws a CommandError if the hits or the filter pass a limit. */
   scanStep(set: OpenSet, micros: number): boolean {
     this.set = set;
     this.row = this.scan.step(set.sets.rows, set.sets.word(set.root, ROOT.rows), this.row, micros, this);
@@ -111,12 +111,11 @@ export class SimilaritySearch implements ScanVisitor {
 
   private keep(hit: Similar): void {
     if (this.names.has(hit.name)) return;
-    if (!this.heap.reserve(bytesOf(hit)))
-      throw new VectorSetError('OOM there is no room for the hits of this search. Use a smaller COUNT');
+    this.budget.hold(bytesOf(hit));
     this.names.add(hit.name);
     const dropped = this.best.add(hit);
     if (dropped === null) return;
     this.names.delete(dropped.name);
-    this.heap.release(bytesOf(dropped));
+    this.budget.release(bytesOf(dropped));
   }
 }

@@ -16,7 +16,15 @@ export function switchMemoryRules(access: Shards, text: string): void {
 /** Puts new rules in force and recounts all keys. The caller must hold all latches. */
 export function countByRules({ spaces, process }: Pick<Shards, 'spaces' | 'process'>, text: string): void {
   const rules = text === '' ? null : new MemoryRules(text);
+  const patternsOf = (of: string): string =>
+    of
+      .split(' ')
+      .filter((_, i) => i % 3 === 0)
+      .join(' ');
+  const hasOtherKeys = patternsOf(text) !== patternsOf(rulesText(process, MEMORY_RULES));
   for (const ks of spaces) {
+    // An index has charged its memory to the old rules, and only building it again charges the new ones.
+    if (hasOtherKeys) ks.index?.reset();
     ks.accounts.follow(rules);
     ks.recount();
     // This thread changes no keys by itself.

@@ -2,7 +2,9 @@
  * What a secondary index needs of a shard: memory of its own, and the names of the keys of database 0 that have changed since it read them.
  * The keyspace only notes names, so a write never runs code of the index. The index takes them when it likes, and reads the present values.
  *
- *   words    | followed types | prefixes | table | first | last | added | taken | resets | root of the index | root of its cursors |
+ *   words    | followed types | prefixes | table | first | last | added | taken | resets | root of the index | root of its cursors | progress |
+ *            | Float64 for each memory rule: the bytes that the index has charged to it |
+ *   prefixes | count | where each ends, after the end of these words | their bytes, in ascending order |
  *   entry    | hash | key bytes | next entry | key … |           in the table, and in a queue from `first` to `last`
  *
  * The arena is not that of the data, so snapshots and the undo of scripts copy none of it. All methods need the shard's latch.
@@ -14,6 +16,8 @@ import { Arena, type ArenaMemory, createArenaIn } from '../../../native-free-shm
 import { copyInto, equalBytes } from '../../../native-free-shm/bytes.ts';
 import { HashTable } from '../../../native-free-shm/hash-table.ts';
 import type { PoolMemory } from '../../../native-free-shm/page-pool.ts';
+import { compareBytes } from '../types/score-range.ts';
+import { MAX_RULES } from './key-accounts.ts';
 
 const OFFSET_MASK = 0x3ffffff;
 const TYPES = 0;
@@ -26,11 +30,21 @@ const TAKEN = 6;
 const RESETS = 7;
 const ROOT = 8;
 const CURSOR_ROOT = 9;
-const WORDS = 10;
+/** How far the index is with the first name of the queue. It is 0 until it has begun. */
+const PROGRESS = 10;
+const WORDS = 12;
 const ENTRY = { hash: 0, keyBytes: 1, next: 2 } as const;
 const KEY_AT = 12;
 /** The queue may have this many names more than twice the keys. Beyond that, reading all keys again is less work. */
 const SPARE_NAMES = 100_000;
+
+/** A name as a range of bytes, with its hash. */
+export interface NotedKey {
+  readonly hash: number;
+  readonly buf: Buffer;
+  readonly start: number;
+  readonly end: number;
+}
 
 export interface KeyIndexMemory {
   words: SharedArrayBuffer;
@@ -38,7 +52,7 @@ export interface KeyIndexMemory {
 }
 
 export function createKeyIndexMemory(pool: PoolMemory): KeyIndexMemory {
-  return { words: new SharedArrayBuffer(WORDS * 4), arena: createArenaIn(pool) };
+  return { words: new SharedArrayBuffer(WORDS * 4 + MAX_RULES * 8), arena: createArenaIn(pool) };
 }
 
 export class KeyIndex {
@@ -49,10 +63,12 @@ export class KeyIndex {
   /** Lets the index drop a key that has just been removed, so that eviction sees the memory that it has freed. The index sets it in each thread. */
   dropKey: ((key: Buffer) => void) | null = null;
   private readonly words: Int32Array;
+  private readonly ruleBytes: Float64Array;
   private readonly table: HashTable;
 
   constructor(memory: KeyIndexMemory) {
-    this.words = new Int32Array(memory.words);
+    this.words = new Int32Array(memory.words, 0, WORDS);
+    this.ruleBytes = new Float64Array(memory.words, WORDS * 4);
     this.arena = new Arena(memory.arena);
     this.table = new HashTable(this.arena, KEY_AT, KEY_AT);
   }
@@ -99,19 +115,21 @@ export class KeyIndex {
   }
 
   /**
-   * From now on notes the keys that have one of the prefixes and one of the types. `types` has bit n for type id n. Returns false, and
-   * changes nothing, if there is no memory.
+   * From now on notes the keys that have one of the prefixes and one of the types. `types` has bit n for type id n. The prefixes
+   * ascend, and none begins with another. Returns false, and changes nothing, if there is no memory.
    */
   follow(types: number, prefixes: readonly Buffer[]): boolean {
     const { arena, words } = this;
-    const bytes = prefixes.reduce((sum, prefix) => sum + 4 + prefix.length, 4);
+    const bytes = prefixes.reduce((sum, prefix) => sum + 4 + prefix.length, 8);
     if (!arena.reserve(bytes)) return false;
     if (words[PREFIXES] !== 0) arena.release(words[PREFIXES]);
     words[PREFIXES] = arena.allocate(bytes);
     words[TYPES] = types;
     const block = arena.bytesOf(words[PREFIXES], bytes);
-    let at = block.writeInt32LE(prefixes.length, 0);
-    for (const prefix of prefixes) at += 4 + prefix.copy(block, block.writeInt32LE(prefix.length, at));
+    let end = 8 + 4 * prefixes.length;
+    block.writeInt32LE(prefixes.length, 0);
+    block.writeInt32LE(end, 4);
+    for (const [i, prefix] of prefixes.entries()) block.writeInt32LE((end += prefix.copy(block, end)), 8 + 4 * i);
     return true;
   }
 
@@ -122,6 +140,17 @@ export class KeyIndex {
     this.arena.release(words[PREFIXES]);
     words[TYPES] = words[PREFIXES] = 0;
     words[RESETS]++;
+    this.ruleBytes.fill(0);
+  }
+
+  /** Returns the bytes of the index that count for a memory rule. It may be read without the latch. */
+  bytesOf(rule: number): number {
+    return this.ruleBytes[rule];
+  }
+
+  /** Adds to the bytes of a rule. A `reset` takes all of them back. */
+  charge(rule: number, bytes: number): void {
+    this.ruleBytes[rule] += bytes;
   }
 
   followsType(type: number): boolean {
@@ -131,7 +160,7 @@ export class KeyIndex {
   /** Notes a change of the key buf[start, end), whose type is followed. `keys` is the number of keys in the database. */
   note(hash: number, buf: Buffer, start: number, end: number, keys: number): void {
     const { arena, table, words } = this;
-    if (!this.hasPrefix(buf, start, end) || this.isPending(hash, buf, start, end)) return;
+    if (!this.hasPrefix(buf, start, end) || this.isUntouched(hash, buf, start, end)) return;
     const bytes = KEY_AT + end - start;
     if (this.pending > 2 * keys + SPARE_NAMES || !arena.reserve(bytes + table.growthBytes(words[TABLE], 1)))
       return this.reset();
@@ -150,23 +179,45 @@ export class KeyIndex {
     words[ADDED]++;
   }
 
+  /** Returns true if the name is in the queue. */
   isPending(hash: number, buf: Buffer, start: number, end: number): boolean {
+    if (this.isUntouched(hash, buf, start, end)) return true;
+    if (this.words[PROGRESS] === 0) return false;
+    const first = this.first();
+    return first.end - first.start === end - start && equalBytes(first.buf, first.start, buf, start, end - start);
+  }
+
+  /** Returns true if the name is in the queue, and the index has not begun with it. */
+  private isUntouched(hash: number, buf: Buffer, start: number, end: number): boolean {
     const { words } = this;
     return words[FIRST] !== 0 && this.table.find(words[TABLE], hash, buf, start, end) !== 0;
   }
 
-  /** Removes the oldest name from the queue, which must not be empty. `visit` gets it, and must not keep the bytes. */
-  take(visit: (hash: number, buf: Buffer, start: number, end: number) => void): void {
-    const { arena, words } = this;
-    const entry = words[FIRST];
+  private first(): NotedKey {
+    const { arena } = this;
+    const entry = this.words[FIRST];
     const i32 = arena.i32[entry >>> 26];
     const at = (entry & OFFSET_MASK) << 2;
     const start = (at << 2) + KEY_AT;
-    this.table.remove(words[TABLE], i32[at + ENTRY.hash], entry);
-    words[FIRST] = i32[at + ENTRY.next];
+    return { hash: i32[at + ENTRY.hash], buf: arena.buf[entry >>> 26], start, end: start + i32[at + ENTRY.keyBytes] };
+  }
+
+  /**
+   * Lets `visit` work on the oldest name of the queue, which must not be empty. It must not keep the bytes. If it returns null, the name is
+   * removed. Otherwise the next call, on any thread, gets the number that it has returned; the first gets 0. A change in between notes the key again.
+   */
+  takeSome(visit: (key: NotedKey, progress: number) => number | null): void {
+    const { arena, words } = this;
+    const entry = words[FIRST];
+    const key = this.first();
+    if (words[PROGRESS] === 0) this.table.remove(words[TABLE], key.hash, entry);
+    words[PROGRESS] ||= 1;
+    const progress = visit(key, words[PROGRESS] - 1);
+    words[PROGRESS] = progress === null ? 0 : progress + 1;
+    if (progress !== null) return;
+    words[FIRST] = arena.i32[entry >>> 26][((entry & OFFSET_MASK) << 2) + ENTRY.next];
     if (words[FIRST] === 0) words[LAST] = 0;
     words[TAKEN]++;
-    visit(i32[at + ENTRY.hash], arena.buf[entry >>> 26], start, start + i32[at + ENTRY.keyBytes]);
     arena.release(entry);
   }
 
@@ -180,13 +231,17 @@ export class KeyIndex {
 
   private hasPrefix(buf: Buffer, start: number, end: number): boolean {
     const block = this.words[PREFIXES];
-    const view = this.arena.view[block >>> 26];
-    let at = (block & OFFSET_MASK) << 4;
-    let count = view.getInt32(at, true);
-    for (at += 4; count > 0; count--) {
-      const bytes = view.getInt32(at, true);
-      if (bytes <= end - start && equalBytes(this.arena.buf[block >>> 26], at + 4, buf, start, bytes)) return true;
-      at += 4 + bytes;
+    const i32 = this.arena.i32[block >>> 26];
+    const bytes = this.arena.buf[block >>> 26];
+    const at = (block & OFFSET_MASK) << 2;
+    for (let low = 0, high = i32[at]; low < high; ) {
+      const middle = (low + high) >> 1;
+      const from = (at << 2) + i32[at + 1 + middle];
+      const to = (at << 2) + i32[at + 2 + middle];
+      const order = compareBytes(bytes, from, to, buf, start, Math.min(end, start + to - from));
+      if (order === 0) return true;
+      if (order < 0) low = middle + 1;
+      else high = middle;
     }
     return false;
   }

@@ -74,9 +74,12 @@ describe.each([1, 3])('over %i servers', (count) => {
 
   test('an extended lock lasts until it expires, and its former holder then gets errors', async () => {
     const [one, other] = [locks(group.slice(0, count), IMPATIENT), locks(group.slice(0, count), PATIENT)];
+    const askers = group.slice(0, count).map(redis);
+    const lock = await (await one.lock('time', 60_000)).extend(600_000);
+    for (const asker of askers) await waitUntil('the extension', async () => (await asker.pttl('time')) > 60_000);
+    // A short time from the start could be over before the extension arrives.
     const began = performance.now();
-    let lock = await one.lock('time', 200);
-    lock = await lock.extend(600);
+    for (const asker of askers) await asker.pexpire('time', 600);
     const next = await other.lock('time', 30_000);
     expect(performance.now() - began).toBeGreaterThanOrEqual(590);
     await expect(lock.extend(100)).rejects.toThrow(/extend/);

@@ -96,7 +96,7 @@ test('the inputs of ZUNION have a limit, and those within it fit into the heap',
     client.send(`*${keys + 2}\r\n$6\r\nZUNION\r\n$${`${keys}`.length}\r\n${keys}\r\n${'$1\r\nz\r\n'.repeat(keys)}`);
     return client.nextReply();
   };
-  expect(String(await union(100_000))).toMatch(/^-OOM the input keys/);
+  expect(String(await union(100_000))).toMatch(/^-OOM the command needs more memory/);
   expect(String(await union(98_000))).toBe('*0\r\n');
 });
 
@@ -105,11 +105,15 @@ test('the matches of a JSON path have a limit, and those within it fit into the 
   const deep = `${'['.repeat(100)}1${']'.repeat(100)}`;
   await client.must('JSON.SET', 'flat', '$', `[${'1,'.repeat(999_999)}1]`);
   await client.must('JSON.SET', 'deep', '$', `[${new Array(20_000).fill(deep)}]`);
-  expect(String(await client.callRaw(['JSON.NUMINCRBY', 'flat', '$[*]', 1]))).toMatch(/^-OOM the values/);
-  expect(String(await client.callRaw(['JSON.TYPE', 'deep', `$[*]${'[0]'.repeat(100)}`]))).toMatch(/^-OOM the values/);
+  expect(String(await client.callRaw(['JSON.NUMINCRBY', 'flat', '$[*]', 1]))).toMatch(
+    /^-OOM the command needs more memory/,
+  );
+  expect(String(await client.callRaw(['JSON.TYPE', 'deep', `$[*]${'[0]'.repeat(100)}`]))).toMatch(
+    /^-OOM the command needs more memory/,
+  );
   expect(await client.must('JSON.NUMINCRBY', 'flat', '$[:33000]', 1)).toMatch(/^\[2,2,/);
   const triples = new Array(20_000).fill(['flat', '$', 1]).flat();
-  expect(String(await client.callRaw(['JSON.MSET', ...triples]))).toMatch(/^-OOM the values/);
+  expect(String(await client.callRaw(['JSON.MSET', ...triples]))).toMatch(/^-OOM the command needs more memory/);
 });
 
 test('the names of the keys of MIGRATE have a limit', async () => {
@@ -117,7 +121,7 @@ test('the names of the keys of MIGRATE have a limit', async () => {
   const [key] = names(1, 500_000);
   await client.must('SET', key, 1);
   const reply = await client.callRaw(['MIGRATE', '127.0.0.1', 1, '', 0, 100, 'KEYS', ...new Array(60).fill(key)]);
-  expect(String(reply)).toMatch(/^-OOM the keys/);
+  expect(String(reply)).toMatch(/^-OOM the command needs more memory/);
 });
 
 test('CLIENT LIST does not repeat one client without limit', async () => {

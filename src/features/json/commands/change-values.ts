@@ -33,7 +33,7 @@ function plainText(text: string): CheckedText {
 
 export function jsonDel(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   checkMaxArguments(args, 3);
-  const path = pathArgument(args, 2);
+  const path = pathArgument(ctx, 2);
   const entry = documentEntry(ctx, ctx.findWrite(1));
   if (entry === 0) return reply.integer(0);
   if (path.segments.length === 0) {
@@ -61,7 +61,7 @@ function outermost(values: JsonValue[]): JsonValue[] {
 
 export function jsonClear(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   checkMaxArguments(args, 3);
-  const path = pathArgument(args, 2);
+  const path = pathArgument(ctx, 2);
   const change = new DocumentChange(ctx);
   const isFull = (value: JsonValue): boolean =>
     value.isNumber ? Number(numberOf(value)) !== 0 : (value.isArray || value.isObject) && value.length() > 0;
@@ -71,8 +71,8 @@ export function jsonClear(ctx: CommandContext, args: Args, reply: ReplyWriter): 
   reply.integer(values.length);
 }
 
-export function jsonToggle(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  const path = pathArgument(args, 2);
+export function jsonToggle(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
+  const path = pathArgument(ctx, 2);
   const change = new DocumentChange(ctx);
   const isBoolean = (value: JsonValue): boolean => !value.isNumber && value.kind === 'boolean';
   const results = change.each(path, ' or not a bool', isBoolean, (value) => {
@@ -92,10 +92,10 @@ export function jsonNummultby(ctx: CommandContext, _args: Args, reply: ReplyWrit
 }
 
 function calculate(ctx: CommandContext, reply: ReplyWriter, operation: typeof add, event: KeyEvent): void {
-  const path = pathArgument(ctx.args, 2);
+  const path = pathArgument(ctx, 2);
   const text = valueArgument(ctx, 3);
   const change = new DocumentChange(ctx);
-  const operand = JsonValue.ofText(change.root.place.docs, text, change.root.place.work);
+  const operand = JsonValue.ofText(change.root.place.docs, text, change.root.place.budget);
   if (!operand.isNumber) throw new JsonError('ERR bad input number');
   const by = numberOf(operand);
   const isNumber = (value: JsonValue): boolean => value.isNumber;
@@ -118,11 +118,11 @@ function replyNumber(reply: ReplyWriter, number: JsonNumber): void {
 
 export function jsonStrappend(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   checkMaxArguments(args, 4);
-  const path = args.count === 3 ? LEGACY_ROOT : pathArgument(args, 2);
+  const path = args.count === 3 ? LEGACY_ROOT : pathArgument(ctx, 2);
   const text = valueArgument(ctx, args.count - 1);
   const change = new DocumentChange(ctx);
-  const { docs, work } = change.root.place;
-  if (text.buf[text.start] !== QUOTE) throw wrongKind('string', JsonValue.ofText(docs, text, work));
+  const { docs, budget } = change.root.place;
+  if (text.buf[text.start] !== QUOTE) throw wrongKind('string', JsonValue.ofText(docs, text, budget));
   const inside = { ...text, start: text.start + 1, end: text.end - 1 };
   const added = decodedLength(inside.buf, inside.start, inside.end);
   const isString = (value: JsonValue): boolean => value.isString;
@@ -149,7 +149,7 @@ function valueArguments(ctx: CommandContext, first: number): CheckedText {
 }
 
 export function jsonArrappend(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  const path = pathArgument(args, 2);
+  const path = pathArgument(ctx, 2);
   const text = valueArguments(ctx, 3);
   const change = new DocumentChange(ctx);
   const lengths = change.each(path, NOT_AN_ARRAY, isArray, (array) => {
@@ -161,7 +161,7 @@ export function jsonArrappend(ctx: CommandContext, args: Args, reply: ReplyWrite
 }
 
 export function jsonArrinsert(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  const path = pathArgument(args, 2);
+  const path = pathArgument(ctx, 2);
   const index = indexArgument(args, 3);
   const text = valueArguments(ctx, 4);
   const change = new DocumentChange(ctx);
@@ -178,22 +178,27 @@ export function jsonArrinsert(ctx: CommandContext, args: Args, reply: ReplyWrite
 
 export function jsonArrpop(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   checkMaxArguments(args, 4);
-  const path = pathArgument(args, 2);
+  const path = pathArgument(ctx, 2);
   const index = indexArgument(args, 3, -1);
   const change = new DocumentChange(ctx);
+  let poppedBytes = 0;
   const popped = change.each(path, NOT_AN_ARRAY, isArray, (array) => {
     const length = array.length();
     if (length === 0) return null;
     const element = array.element(index < 0 ? Math.max(length + index, 0) : Math.min(index, length - 1))!;
     change.plan.remove(element);
-    return element.copy();
+    // The command still runs if the client cannot get its reply, but then it needs no more copies.
+    if (poppedBytes > Math.max(ctx.budget.maxReplyBytes, 0)) return null;
+    const text = element.copy();
+    if (!path.isLegacy) poppedBytes += text.end;
+    return text;
   });
   change.commit(JSON_EVENT['json.arrpop']);
   replyResults(reply, path, popped, ({ buf, start, end }) => reply.bulk(buf, start, end));
 }
 
 export function jsonArrtrim(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  const path = pathArgument(args, 2);
+  const path = pathArgument(ctx, 2);
   const [start, stop] = [indexArgument(args, 3), indexArgument(args, 4)];
   const change = new DocumentChange(ctx);
   const lengths = change.each(path, NOT_AN_ARRAY, isArray, (array) => {

@@ -1,21 +1,20 @@
 /** What all JSON commands do: read paths and values from their arguments, open a document, carry out a plan, and reply for each match. */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { ERR } from '../../../engine/api/errors.ts';
-import type { DataHandler } from '../../../engine/api/spec.ts';
 import type { Args } from '../../../resp/args.ts';
 import { parseInt64 } from '../../../resp/numbers.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { EVENT_CLASS, type KeyEvent, keyEvents } from '../../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { JsonError } from '../json-error.ts';
-import { LEGACY_ROOT, parsePath } from '../path/parse-path.ts';
+import { heldPath, LEGACY_ROOT } from '../path/parse-path.ts';
 import type { Path } from '../path/path-syntax.ts';
 import { allMatches } from '../path/select-values.ts';
 import { ChangePlan } from '../store/change-plan.ts';
 import { ENCODING, TYPE_JSON } from '../store/documents.ts';
-import { type JsonValue, Work } from '../store/json-value.ts';
+import type { JsonValue } from '../store/json-value.ts';
 import { MemoryNeed } from '../store/memory-need.ts';
-import { FREE_WORK, openRoot, workFor } from '../stored-documents.ts';
+import { openDocument } from '../stored-documents.ts';
 import { type CheckedText, checkText } from '../text/check-text.ts';
 
 export const JSON_EVENT = keyEvents(EVENT_CLASS.module, [
@@ -28,23 +27,9 @@ export const NO_KEY_ERROR = "ERR could not perform this operation on a key that 
 const SLACK_BYTES = 1 << 20;
 const LARGEST_TABLE_BYTES = 128 * 1024;
 
-/** Returns a handler that replies with the text of a JsonError. */
-export function replyingErrors(run: DataHandler): DataHandler {
-  return (ctx, args, reply) => {
-    const start = reply.pos;
-    try {
-      run(ctx, args, reply);
-    } catch (error) {
-      if (!(error instanceof JsonError)) throw error;
-      reply.rewind(start);
-      reply.error(error.message);
-    }
-  };
-}
-
 /** Returns the path in argument `arg`. Without that argument it is the legacy root. */
-export function pathArgument(args: Args, arg: number): Path {
-  return arg < args.count ? parsePath(args.buf, args.starts[arg], args.ends[arg]) : LEGACY_ROOT;
+export function pathArgument({ args, budget }: CommandContext, arg: number): Path {
+  return arg < args.count ? heldPath(budget, args.buf, args.starts[arg], args.ends[arg]) : LEGACY_ROOT;
 }
 
 export function valueArgument(ctx: CommandContext, arg: number): CheckedText {
@@ -73,13 +58,6 @@ export function wrongKind(expected: string, { kind }: JsonValue): JsonError {
   return new JsonError(`WRONGTYPE wrong type of path value - expected ${expected} but found ${kind}`);
 }
 
-/** Returns the work that the running command may do. A record has no limit: its work depends on how the pieces lie, and it must not fail. */
-export function commandWork(ctx: CommandContext): Work {
-  const { starts, ends, count } = ctx.args;
-  if (ctx.isRecord) return new Work(Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY);
-  return new Work(FREE_WORK + workFor(ends[count - 1] - starts[0]));
-}
-
 /** Returns `entry` if it is 0 or has a document. Throws WRONGTYPE otherwise. */
 export function documentEntry(ctx: CommandContext, entry: number): number {
   if (entry !== 0 && ctx.ks.typeOf(entry) !== TYPE_JSON) throw new JsonError(ERR.WRONGTYPE);
@@ -89,7 +67,7 @@ export function documentEntry(ctx: CommandContext, entry: number): number {
 /** Returns the document of key argument `arg`, or null if the key does not exist. */
 export function readDocument(ctx: CommandContext, arg = 1): JsonValue | null {
   const entry = documentEntry(ctx, ctx.findRead(arg));
-  return entry === 0 ? null : openRoot(ctx.ks, ctx.ks.structure(entry), commandWork(ctx));
+  return entry === 0 ? null : openDocument(ctx.ks, entry, ctx.budget);
 }
 
 export function reserveMemory(ks: Keyspace, { bytes, largestBytes }: MemoryNeed): void {
@@ -115,7 +93,7 @@ export class DocumentChange {
     const { ks } = ctx;
     this.ctx = ctx;
     this.entry = entry;
-    this.root = openRoot(ks, ks.structure(entry), commandWork(ctx));
+    this.root = openDocument(ks, entry, ctx.budget);
     this.plan = new ChangePlan(ks, ks.structure(entry));
   }
 

@@ -1,4 +1,6 @@
 /** JSON.GET and JSON.MGET, which reply with text. */
+
+import type { Budget } from '../../../engine/api/budget.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import type { Args } from '../../../resp/args.ts';
@@ -10,7 +12,7 @@ import { firstMatch, visitMatches } from '../path/select-values.ts';
 import { TEXT } from '../store/blocks.ts';
 import { documentsOf } from '../store/documents.ts';
 import type { JsonValue } from '../store/json-value.ts';
-import { isDocument, openRoot } from '../stored-documents.ts';
+import { isDocument, openDocument } from '../stored-documents.ts';
 import {
   CLOSE_ARRAY,
   CLOSE_OBJECT,
@@ -24,7 +26,7 @@ import {
 } from '../text/compact-text.ts';
 import { formatText, type Layout } from '../text/format-text.ts';
 import { TextBuffer } from '../text/text-buffer.ts';
-import { commandWork, documentEntry, missingPath, pathArgument } from './document-access.ts';
+import { documentEntry, missingPath, pathArgument } from './document-access.ts';
 
 const MAX_PATHS = 4096;
 const MAX_TEXT_BYTES = 2 ** 30;
@@ -42,26 +44,32 @@ interface Request {
 
 export function jsonGet(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const path = args.count === 2 ? DOT : args.count === 3 && args.length(2) === 1 ? args.buf[args.starts[2]] : 0;
-  const request = path === DOT || path === DOLLAR ? null : readRequest(args);
+  const request = path === DOT || path === DOLLAR ? null : readRequest(ctx, args);
   const entry = documentEntry(ctx, ctx.findRead(1));
   if (entry === 0) return reply.null();
   const { ks } = ctx;
   const block = ks.structure(entry);
-  if (request !== null) return replySelected(openRoot(ks, block, commandWork(ctx)), request, reply);
+  if (request !== null) return replySelected(openDocument(ks, entry, ctx.budget), request, reply);
   const docs = documentsOf(ks);
   const isOneBlock = docs.word(block, TEXT.references) === 0;
-  const { buf, start, end } = isOneBlock ? docs.text(block) : openRoot(ks, block, commandWork(ctx)).copy();
+  if (!isOneBlock) ctx.budget.checkReply(docs.documentBytes(block));
+  const { buf, start, end } = isOneBlock ? docs.text(block) : openDocument(ks, entry, ctx.budget).copy();
   if (path === DOT) reply.bulk(buf, start, end);
   else reply.bulkBetween(OPEN_ARRAY, buf, start, end, CLOSE_ARRAY);
 }
 
 function replySelected(root: JsonValue, { paths, layout }: Request, reply: ReplyWriter): void {
+  const { budget } = root.place;
   let text = selectedText(root, paths);
-  if (layout !== null) text = formatText(text, layout, (bytes) => spendOutput(root, bytes));
+  if (layout !== null)
+    text = formatText(text, layout, (bytes) => {
+      checkOutput(budget, bytes);
+      budget.spend(bytes);
+    });
   reply.bulk(text.buf, text.start, text.end);
 }
 
-function readRequest(args: Args): Request {
+function readRequest(ctx: CommandContext, args: Args): Request {
   const paths = new Map<string, Path>();
   let layout: Layout | null = null;
   for (let arg = 2; arg < args.count; arg++) {
@@ -73,20 +81,24 @@ function readRequest(args: Args): Request {
     } else if (!args.equalsIgnoreCase(arg, 'noescape')) {
       if (paths.size === MAX_PATHS || args.ends[arg] - args.starts[2] > 2 ** 20)
         throw new JsonError(`ERR a command can have at most ${MAX_PATHS} paths, in 1 MiB of arguments`);
-      paths.set(args.text(arg), pathArgument(args, arg));
+      paths.set(args.text(arg), pathArgument(ctx, arg));
     }
   }
   if (paths.size === 0) paths.set('.', LEGACY_ROOT);
   return { paths, layout };
 }
 
-function spendOutput(root: JsonValue, bytes: number): void {
+function checkOutput(budget: Budget, bytes: number): void {
+  budget.checkReply(bytes);
   if (bytes > MAX_TEXT_BYTES) throw new JsonError('ERR the reply would be longer than 1 GiB');
-  root.place.work.spend(bytes);
+}
+
+function replyText(budget: Budget): TextBuffer {
+  return new TextBuffer(undefined, (bytes) => checkOutput(budget, bytes));
 }
 
 function selectedText(root: JsonValue, paths: Map<string, Path>): Text {
-  const out = new TextBuffer();
+  const out = replyText(root.place.budget);
   const isLegacy = paths.values().every((path) => path.isLegacy);
   for (const [name, path] of paths) {
     if (paths.size > 1) {
@@ -105,8 +117,7 @@ function writeMatches(root: JsonValue, { segments }: Path, isLegacy: boolean, ou
   const write = (value: JsonValue): void => {
     const before = out.end;
     value.write(out);
-    root.place.work.spend(out.end - before);
-    if (out.end > MAX_TEXT_BYTES) spendOutput(root, out.end);
+    root.place.budget.spend(out.end - before);
   };
   if (isLegacy) {
     const value = firstMatch(root, segments);
@@ -124,15 +135,15 @@ function writeMatches(root: JsonValue, { segments }: Path, isLegacy: boolean, ou
 }
 
 export function jsonMget(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  const path = pathArgument(args, args.count - 1);
-  const work = commandWork(ctx);
-  const out = new TextBuffer();
+  const path = pathArgument(ctx, args.count - 1);
+  const { budget } = ctx;
+  const out = replyText(budget);
   reply.array(args.count - 2);
   for (let arg = 1; arg < args.count - 1 && !reply.isCut; arg++) {
     const entry = ctx.findRead(arg);
     const { ks } = ctx;
     out.end = 0;
-    const root = entry !== 0 && isDocument(ks, entry) ? openRoot(ks, ks.structure(entry), work) : null;
+    const root = entry !== 0 && isDocument(ks, entry) ? openDocument(ks, entry, budget) : null;
     if (root !== null && writeMatches(root, path, path.isLegacy, out)) reply.bulk(out.buf, 0, out.end);
     else reply.null();
   }

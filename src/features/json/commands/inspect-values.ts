@@ -52,7 +52,7 @@ function inspect(
   write: (value: JsonValue) => void,
 ): void {
   checkMaxArguments(ctx.args, 3);
-  const path = pathArgument(ctx.args, 2);
+  const path = pathArgument(ctx, 2);
   const root = readDocument(ctx);
   if (root === null && !path.isLegacy) throw new JsonError(NO_KEY_ERROR);
   // Only the commands for objects accept a legacy path without a match.
@@ -85,7 +85,7 @@ function replyBytes(reply: ReplyWriter, bytes: Buffer): void {
 
 export function jsonType(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   checkMaxArguments(args, 3);
-  const path = pathArgument(args, 2);
+  const path = pathArgument(ctx, 2);
   const root = readDocument(ctx);
   if (reply.resp === 3) reply.array(1);
   if (root === null) return reply.null();
@@ -95,12 +95,12 @@ export function jsonType(ctx: CommandContext, args: Args, reply: ReplyWriter): v
 
 export function jsonArrindex(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   checkMaxArguments(args, 6);
-  const path = pathArgument(args, 2);
+  const path = pathArgument(ctx, 2);
   const text = valueArgument(ctx, 3);
   const [start, stop] = [indexArgument(args, 4), indexArgument(args, 5)];
   const root = readDocument(ctx);
   if (root === null) throw missingPath(path);
-  const wanted = JsonValue.ofText(root.place.docs, text, root.place.work);
+  const wanted = JsonValue.ofText(root.place.docs, text, root.place.budget);
   replyForKind(reply, root, path, 'array', (array) => reply.integer(indexOf(array, wanted, start, stop)));
 }
 
@@ -116,7 +116,7 @@ function indexOf(array: JsonValue, wanted: JsonValue, start: number, stop: numbe
 
 export function jsonResp(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   checkMaxArguments(args, 3);
-  const path = pathArgument(args, 2);
+  const path = pathArgument(ctx, 2);
   const root = readDocument(ctx);
   if (root === null) reply.null();
   else replyResults(reply, path, reported(root, path), (value) => replyAsResp(reply, value));
@@ -140,7 +140,7 @@ function replyAsResp(reply: ReplyWriter, value: JsonValue): void {
 
 export function jsonDebugMemory(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   checkMaxArguments(args, 4);
-  const path = pathArgument(args, 3);
+  const path = pathArgument(ctx, 3);
   const root = readDocument(ctx, 2);
   if (root === null) return path.isLegacy ? reply.integer(0) : reply.emptyArray();
   replyResults(reply, path, reported(root, path), (value) => reply.integer(memoryOf(value)));
@@ -148,9 +148,9 @@ export function jsonDebugMemory(ctx: CommandContext, args: Args, reply: ReplyWri
 
 /** A value inside a block takes its text, and the nodes that this refers to. */
 function memoryOf(value: JsonValue): number {
-  const { docs, block, work } = value.place;
+  const { docs, block, budget } = value.place;
   let bytes = value.depth === 0 ? docs.memoryBytes(block, ENCODING.document) : value.end - value.start;
   if (value.depth > 0) for (const node of value.nodes()) bytes += docs.nodeMemory(node);
-  work.spend(bytes);
+  budget.spend(bytes);
   return bytes;
 }

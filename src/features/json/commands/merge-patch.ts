@@ -12,7 +12,6 @@ import { type CheckedText, checkText } from '../text/check-text.ts';
 import { bytesOf, CLOSE_OBJECT, COLON, COMMA, OPEN_OBJECT } from '../text/compact-text.ts';
 import { TextBuffer } from '../text/text-buffer.ts';
 import {
-  commandWork,
   DocumentChange,
   distinctMatches,
   documentEntry,
@@ -24,13 +23,13 @@ import { memberText, NOT_AT_ROOT, planNewMember, reserveDocument, setDocument } 
 
 const EVENT = JSON_EVENT['json.merge'];
 
-export function jsonMerge(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  const path = pathArgument(args, 2);
+export function jsonMerge(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
+  const path = pathArgument(ctx, 2);
   const text = valueArgument(ctx, 3);
   const entry = documentEntry(ctx, ctx.findWrite(1));
   if (entry === 0) {
     if (path.segments.length > 0) throw new JsonError(NOT_AT_ROOT);
-    const document = withoutNulls(JsonValue.ofText(documentsOf(ctx.ks), text, commandWork(ctx)));
+    const document = withoutNulls(JsonValue.ofText(documentsOf(ctx.ks), text, ctx.budget));
     reserveDocument(ctx, 1, document);
     setDocument(ctx, 1, 0, document);
     ctx.signalModified(1, EVENT);
@@ -38,7 +37,7 @@ export function jsonMerge(ctx: CommandContext, args: Args, reply: ReplyWriter): 
   }
   const change = new DocumentChange(ctx, entry);
   const { root, plan } = change;
-  const patch = JsonValue.ofText(root.place.docs, text, root.place.work);
+  const patch = JsonValue.ofText(root.place.docs, text, root.place.budget);
   const matches = distinctMatches(root, path);
   // With `..` two matches can reach the same object, which must not get a name twice.
   const added = path.segments.some(({ isDeep }) => isDeep) ? new Set<string>() : null;

@@ -69,7 +69,7 @@ export class LongValue implements ValueSource {
 
 export function jsonSet(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const condition = readCondition(args);
-  const path = pathArgument(args, 2);
+  const path = pathArgument(ctx, 2);
   const text = ctx.build === null ? valueArgument(ctx, 3) : (ctx.build.source as LongValue).text();
   const entry = documentEntry(ctx, ctx.findWrite(1));
   if (path.segments.length === 0) {

@@ -9,12 +9,11 @@ import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { JsonError } from '../json-error.ts';
 import { ChangePlan } from '../store/change-plan.ts';
 import { ENCODING, TYPE_JSON } from '../store/documents.ts';
-import type { Work } from '../store/json-value.ts';
+import type { JsonValue } from '../store/json-value.ts';
 import { MemoryNeed } from '../store/memory-need.ts';
 import { openRoot } from '../stored-documents.ts';
 import type { Text } from '../text/compact-text.ts';
 import {
-  commandWork,
   documentEntry,
   JSON_EVENT,
   missingPath,
@@ -42,12 +41,11 @@ interface KeyChange {
 export function jsonMset(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (args.count % 3 !== 1) throw new JsonError("ERR wrong number of arguments for 'json.mset' command");
   if (args.count > 3 * MAX_CHANGES + 1) throw new JsonError(`ERR JSON.MSET can have at most ${MAX_CHANGES} keys`);
-  const work = commandWork(ctx);
-  work.hold(((args.count - 1) / 3) * HEAP_BYTES_PER_CHANGE);
+  ctx.budget.hold(((args.count - 1) / 3) * HEAP_BYTES_PER_CHANGE);
   const changes = changesByKey(ctx, args);
   try {
     for (const change of changes) change.entry = documentEntry(ctx, ctx.findWrite(change.args[0]));
-    for (const change of changes) prepare(ctx, change, work);
+    for (const change of changes) prepare(ctx, change);
     reserveAll(ctx, changes);
   } catch (error) {
     for (const change of changes) dropRoot(ctx, change);
@@ -88,25 +86,27 @@ function changesByKey(ctx: CommandContext, args: Args): KeyChange[] {
   return changes;
 }
 
-function prepare(ctx: CommandContext, change: KeyChange, work: Work): void {
+function prepare(ctx: CommandContext, change: KeyChange): void {
   const ks = ctx.space(change.args[0]);
+  const open = (root: number): JsonValue => openRoot(ks, ctx.hashOf(change.args[0]), root, ctx.budget);
   const useDocument = (text: Text): void => {
     dropRoot(ctx, change);
     reserveDocument(ctx, change.args[0], text);
     change.root = createDocument(ks, text);
   };
   for (const arg of change.args) {
-    const path = pathArgument(ctx.args, arg + 1);
+    const { heapBytes } = ctx.budget;
+    const path = pathArgument(ctx, arg + 1);
     const text = valueArgument(ctx, arg + 2);
     if (path.segments.length === 0) {
       useDocument(text);
       continue;
     }
     if (change.root === 0 && change.entry === 0) throw new JsonError(NOT_AT_ROOT);
-    if (change.root === 0 && change.args.length > 1) useDocument(openRoot(ks, ks.structure(change.entry), work).copy());
+    if (change.root === 0 && change.args.length > 1) useDocument(open(ks.structure(change.entry)).copy());
     const root = change.root === 0 ? ks.structure(change.entry) : change.root;
     const plan = new ChangePlan(ks, root);
-    withinStack(() => planSet(plan, openRoot(ks, root, work), path, text, null));
+    withinStack(() => planSet(plan, open(root), path, text, null));
     // JSON.SET answers this with null, but here the reply is one for all keys. A record must not fail for what its writer has accepted.
     if (plan.isEmpty && !ctx.isRecord) throw missingPath(path);
     if (change.root === 0) change.plan = plan;
@@ -114,11 +114,12 @@ function prepare(ctx: CommandContext, change: KeyChange, work: Work): void {
       reserveMemory(ks, plan.addNeed(new MemoryNeed()));
       change.root = plan.apply();
       plan.cleanUp();
+      ctx.budget.releaseTo(heapBytes);
     }
   }
 }
 
-/** Planning changes nothing, but the documents of earlier keys are allocated already. So any other error than a JsonError would end the process. */
+/** Planning changes nothing, but the documents of earlier keys are allocated already. So any other error than a CommandError would end the process. */
 function withinStack(plan: () => void): void {
   try {
     plan();

@@ -1,11 +1,12 @@
 /** Parses both syntaxes of paths. A legacy path is a JSONPath without its `$`, and perhaps without its first dot. */
 import { isUtf8 } from 'node:buffer';
+import type { Budget } from '../../../engine/api/budget.ts';
 import { JsonError } from '../json-error.ts';
 import { ESCAPED, encodeString, type Text, textOf } from '../text/compact-text.ts';
 import type { Comparison, Operand, Path, Query, Segment, Selector, Test } from './path-syntax.ts';
 
-export const LEGACY_ROOT: Path = { isLegacy: true, segments: [], shown: '.' };
-const ROOT: Path = { isLegacy: false, segments: [], shown: '$' };
+export const LEGACY_ROOT: Path = { isLegacy: true, segments: [], shown: '.', heapBytes: 0 };
+const ROOT: Path = { isLegacy: false, segments: [], shown: '$', heapBytes: 0 };
 
 /** These bound the heap that a path takes, and the stack of its evaluation. */
 const MAX_PATH_BYTES = 64 * 1024;
@@ -13,6 +14,8 @@ const MAX_SEGMENTS = 256;
 const MAX_NESTING = 32;
 const CACHED_PATHS = 256;
 const MAX_CACHED_BYTES = 256;
+const HEAP_BYTES_PER_NODE = 320;
+const WORK_PER_HEAP_BYTE = 2;
 
 const SPACE = /[ \t\n\r]*/y;
 const NAME = /[\w$#%:/^~\x80-\xff-]+/y;
@@ -23,7 +26,15 @@ const HEX = /u[0-9a-fA-F]{4}/y;
 
 const cache = new Map<string, Path>();
 
-/** Returns the path in buf[start, end). Throws JsonError. */
+/** Returns a path that the running command keeps. Throws a CommandError. */
+export function heldPath(budget: Budget, buf: Buffer, start: number, end: number): Path {
+  const path = parsePath(buf, start, end);
+  budget.hold(path.heapBytes);
+  budget.spend(path.heapBytes * WORK_PER_HEAP_BYTE);
+  return path;
+}
+
+/** Returns the path in buf[start, end). Whoever keeps it must count its `heapBytes`. Throws JsonError. */
 export function parsePath(buf: Buffer, start: number, end: number): Path {
   if (end - start === 1 && buf[start] === 36) return ROOT;
   if (end - start === 1 && buf[start] === 46) return LEGACY_ROOT;
@@ -34,7 +45,9 @@ export function parsePath(buf: Buffer, start: number, end: number): Path {
   if (!isUtf8(buf.subarray(start, end))) throw new JsonError('ERR the path is not valid UTF-8');
   const isLegacy = !/^\$(?:$|[.[\s])/.test(text);
   const shown = isLegacy ? `$${text.startsWith('.') || text.startsWith('[') ? '' : '.'}${text}` : text;
-  path = { isLegacy, segments: new PathParser(shown).whole(), shown };
+  const parser = new PathParser(shown);
+  const segments = parser.whole();
+  path = { isLegacy, segments, shown, heapBytes: parser.nodes * HEAP_BYTES_PER_NODE + shown.length };
   if (cache.size === CACHED_PATHS) cache.clear();
   if (text.length <= MAX_CACHED_BYTES) cache.set(text, path);
   return path;
@@ -42,6 +55,8 @@ export function parsePath(buf: Buffer, start: number, end: number): Path {
 
 /** The text has one character for each byte. */
 class PathParser {
+  /** The number of selectors and operands so far. */
+  nodes = 0;
   private readonly text: string;
   private at = 1;
   private segmentCount = 0;
@@ -90,6 +105,7 @@ class PathParser {
   }
 
   private afterDot(): Selector {
+    this.nodes++;
     if (this.match(/\*/y) !== null) return { kind: 'all' };
     const name = this.match(NAME) ?? this.fail('expected a name');
     return { kind: 'name', name: textOf(Buffer.from(`"${name}"`, 'latin1')) };
@@ -103,6 +119,7 @@ class PathParser {
   }
 
   private selector(): Selector {
+    this.nodes++;
     if (this.take('*')) return { kind: 'all' };
     if (this.take('?')) return { kind: 'filter', test: this.anyOf() };
     const name = this.string();
@@ -175,6 +192,7 @@ class PathParser {
   }
 
   private operand(): Operand {
+    this.nodes++;
     const kind: Query['kind'] | null = this.take('@') ? 'current' : this.take('$') ? 'root' : null;
     if (kind !== null) return { kind, segments: this.segments() };
     const text = this.string();

@@ -7,6 +7,8 @@ export interface Path {
   readonly segments: readonly Segment[];
   /** The path in the syntax with `$`, as errors show it. */
   readonly shown: string;
+  /** What it takes of the heap, which can be a hundred times its text. */
+  readonly heapBytes: number;
 }
 
 export interface Segment {

@@ -13,7 +13,7 @@ const HEAP_BYTES_PER_MATCH = 128;
 /** A filter can begin at `$` again, so the depth of the document does not bound the stack. What a master has run must fit the stack of each replay. */
 const MAX_NESTING = 160;
 
-/** Visits the matches in their order, and returns true if the visitor has ended that. Throws JsonError when the work of `root` is spent. */
+/** Visits the matches in their order, and returns true if the visitor has ended that. It draws from the budget of `root`. */
 export function visitMatches(root: JsonValue, segments: readonly Segment[], visit: Visitor): boolean {
   return new Selection(root).follow(root, segments, 0, visit);
 }
@@ -36,7 +36,7 @@ export function firstMatch(root: JsonValue, segments: readonly Segment[]): JsonV
 
 function collect(values: JsonValue[], value: JsonValue): void {
   value.hold();
-  value.place.work.hold(HEAP_BYTES_PER_MATCH);
+  value.place.budget.hold(HEAP_BYTES_PER_MATCH);
   if (values.push(value) > MAX_MATCHES) throw new JsonError(`ERR a path can match at most ${MAX_MATCHES} values`);
 }
 
@@ -66,7 +66,7 @@ class Selection {
   }
 
   private select(value: JsonValue, selector: Selector, visit: Visitor): boolean {
-    value.place.work.spend(WORK_PER_VALUE);
+    value.place.budget.spend(WORK_PER_VALUE);
     if (selector.kind === 'all') return value.each(visit);
     if (selector.kind === 'filter') return value.each((child) => this.passes(child, selector.test) && visit(child));
     if (selector.kind === 'slice') return value.isArray && slice(value, selector, visit);
@@ -75,7 +75,7 @@ class Selection {
   }
 
   private passes(value: JsonValue, test: Test): boolean {
-    value.place.work.spend(WORK_PER_VALUE);
+    value.place.budget.spend(WORK_PER_VALUE);
     switch (test.kind) {
       case 'and':
         return test.tests.every((one) => this.passes(value, one));
@@ -96,7 +96,7 @@ class Selection {
 
   /** Returns null unless the operand has exactly one value. */
   private operand(current: JsonValue, operand: Operand): JsonValue | null {
-    if (operand.kind === 'literal') return JsonValue.ofText(current.place.docs, operand.text, current.place.work);
+    if (operand.kind === 'literal') return JsonValue.ofText(current.place.docs, operand.text, current.place.budget);
     const found: JsonValue[] = [];
     this.query(current, operand, (value) => found.push(value) > 1);
     return found.length === 1 ? found[0] : null;
@@ -131,7 +131,7 @@ function eachStep(array: JsonValue, first: number, end: number, step: number, vi
 function compare(a: JsonValue | null, comparison: Comparison, b: JsonValue | null): boolean {
   if (comparison === '!=') return !compare(a, '==', b);
   if (a === null || b === null) return a === b && ['==', '<=', '>='].includes(comparison);
-  if (comparison === '=~') return a.isString && b.isString && matchesPattern(a.string(), b.string(), a.place.work);
+  if (comparison === '=~') return a.isString && b.isString && matchesPattern(a.string(), b.string(), a.place.budget);
   if (comparison === '==') return areEqual(a, b);
   const isStrictly = comparison[0] === '<' ? isLess(a, b) : isLess(b, a);
   return isStrictly || (comparison.length === 2 && areEqual(a, b));
@@ -139,6 +139,6 @@ function compare(a: JsonValue | null, comparison: Comparison, b: JsonValue | nul
 
 function isLess(a: JsonValue, b: JsonValue): boolean {
   if (!a.isNumber || !b.isNumber) return a.isString && b.isString && a.string().compare(b.string()) < 0;
-  a.place.work.spend(a.end - a.start + b.end - b.start + WORK_PER_VALUE);
+  a.place.budget.spend(a.end - a.start + b.end - b.start + WORK_PER_VALUE);
   return comparableNumber(a) < comparableNumber(b);
 }

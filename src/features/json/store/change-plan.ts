@@ -152,8 +152,10 @@ export class ChangePlan {
     const bytes = edit.kind === 'remove' ? 0 : edit.text.end - edit.text.start + 1;
     this.addedBytes += bytes;
     if (bytes > 0) checkDocumentBytes(this.documentBytes + this.addedBytes);
-    place.work.spend(bytes);
-    place.work.hold(HEAP_BYTES_PER_EDIT);
+    // What the edits replace is not known yet, so only their own bytes are certain.
+    place.budget.checkValue(this.ks, this.addedBytes);
+    place.budget.spend(bytes);
+    place.budget.hold(HEAP_BYTES_PER_EDIT);
     let pieces = this.nodes.get(place.node);
     if (pieces === undefined) this.nodes.set(place.node, (pieces = new Map()));
     let block = pieces.get(place.piece);

@@ -23,9 +23,9 @@ export function pairMembers(object: JsonValue, stored: JsonValue, visit: PairVis
   const count = object.length();
   if (count <= FEW_MEMBERS || count * MEMBERS_PER_LOOK_UP < stored.length())
     return object.each((member) => visit(member, stored.member(member.name)));
-  const { docs, work } = stored.place;
+  const { docs, budget } = stored.place;
   const hashOf = ({ name }: JsonValue): number => docs.hasher.hash(name.buf, name.start, name.end);
-  work.hold(count * HEAP_BYTES_PER_MEMBER);
+  budget.hold(count * HEAP_BYTES_PER_MEMBER);
   const byHash = new Map<number, JsonValue | null>();
   object.each((member) => void byHash.set(hashOf(member), null));
   stored.each((member) => {
@@ -36,7 +36,7 @@ export function pairMembers(object: JsonValue, stored: JsonValue, visit: PairVis
     const found = byHash.get(hashOf(member)) ?? null;
     return visit(member, found === null || isSameText(found.name, member.name) ? found : stored.member(member.name));
   });
-  work.release(count * HEAP_BYTES_PER_MEMBER);
+  budget.release(count * HEAP_BYTES_PER_MEMBER);
   return isEnded;
 }
 
@@ -60,7 +60,7 @@ function pairElements(array: JsonValue, stored: JsonValue, visit: PairVisitor): 
  */
 export function areEqual(a: JsonValue, b: JsonValue, isExact = false): boolean {
   if (a.isNumber && b.isNumber) {
-    a.place.work.spend(a.end - a.start + b.end - b.start + WORK_PER_VALUE);
+    a.place.budget.spend(a.end - a.start + b.end - b.start + WORK_PER_VALUE);
     const x = comparableNumber(a);
     const y = comparableNumber(b);
     return x <= y && x >= y && (!isExact || a.kind === b.kind);

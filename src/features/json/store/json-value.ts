@@ -4,8 +4,7 @@
  */
 import { LiveView } from '../../../../native-free-shm/block-view.ts';
 import { equalBytes } from '../../../../native-free-shm/bytes.ts';
-import { HEAP_SHARE } from '../../../../native-free-shm/heap-budget.ts';
-import { JsonError } from '../json-error.ts';
+import type { Budget } from '../../../engine/api/budget.ts';
 import {
   decodedLength,
   decodeString,
@@ -31,38 +30,10 @@ export const WORK_PER_VALUE = 32;
 /** A value and its place take up to this much of the heap. */
 const HEAP_BYTES_PER_VALUE = 192;
 
-/** Bounds the work of one command, and what it keeps on the heap. The unit of work is the time that it takes to skip one byte. */
-export class Work {
-  left: number;
-  private heapBytesLeft: number;
-
-  constructor(limit: number, heapBytes: number = HEAP_SHARE.request) {
-    this.left = limit;
-    this.heapBytesLeft = heapBytes;
-  }
-
-  /** Counts heap memory that the command keeps (rule "reserve before the heap grows"). Throws JsonError if the limit is passed. */
-  hold(bytes: number): void {
-    this.heapBytesLeft -= bytes;
-    if (this.heapBytesLeft < 0) throw new JsonError('OOM the values need more memory than the heap limit allows');
-  }
-
-  /** Takes back a `hold` whose memory is garbage now. */
-  release(bytes: number): void {
-    this.heapBytesLeft += bytes;
-  }
-
-  /** Throws JsonError if the limit is passed. */
-  spend(units: number): void {
-    this.left -= units;
-    if (this.left < 0) throw new JsonError('ERR the path needs too much work for this document');
-  }
-}
-
 /** A text in which values lie: a piece of `node`, the root block (node 0), or text outside the arena (block 0). */
 export interface Place extends Text {
   readonly docs: Documents;
-  readonly work: Work;
+  readonly budget: Budget;
   readonly block: number;
   readonly node: number;
   readonly piece: number;
@@ -102,19 +73,19 @@ export class JsonValue implements Text {
   }
 
   /** Returns the whole document with this root block. */
-  static ofDocument(docs: Documents, root: number, work: Work): JsonValue {
-    return JsonValue.ofText(docs, docs.text(root), work, root);
+  static ofDocument(docs: Documents, root: number, budget: Budget): JsonValue {
+    return JsonValue.ofText(docs, docs.text(root), budget, root);
   }
 
-  static ofText(docs: Documents, { buf, start, end }: Text, work: Work, block = 0): JsonValue {
-    return new JsonValue({ buf, start, end, docs, work, block, node: 0, piece: 0 }, start, start, end, null);
+  static ofText(docs: Documents, { buf, start, end }: Text, budget: Budget, block = 0): JsonValue {
+    return new JsonValue({ buf, start, end, docs, budget, block, node: 0, piece: 0 }, start, start, end, null);
   }
 
-  /** Counts the heap memory of a value that is kept, and of the values around it, which it keeps alive. Throws JsonError. */
+  /** Counts the heap memory of a value that is kept, and of the values around it, which it keeps alive. */
   hold(): void {
     if (this.isHeld) return;
     this.isHeld = true;
-    this.place.work.hold(HEAP_BYTES_PER_VALUE);
+    this.place.budget.hold(HEAP_BYTES_PER_VALUE);
     this.parent?.hold();
   }
 
@@ -174,7 +145,7 @@ export class JsonValue implements Text {
 
   private countInText(): number {
     const { buf, end } = this;
-    this.place.work.spend(end - this.start);
+    this.place.budget.spend(end - this.start);
     if (this.isString) return decodedLength(buf, this.start + 1, end - 1);
     let count = 0;
     for (let at = this.start + 1; at < end - 1; at = skipValue(buf, at, end) + 1) count++;
@@ -183,10 +154,10 @@ export class JsonValue implements Text {
 
   /** Returns the place of one piece of its node. */
   placeOf(piece: number): Place {
-    const { docs, work } = this.place;
+    const { docs, budget } = this.place;
     const block = docs.entry(this.node, piece, ENTRY.block);
     const { buf, start, end } = docs.text(block);
-    return { buf, start, end, docs, work, block, node: this.node, piece };
+    return { buf, start, end, docs, budget, block, node: this.node, piece };
   }
 
   /** Visits the members of an object, or the elements of an array from index `first` on. Returns true if the visitor has ended the loop. */
@@ -202,15 +173,15 @@ export class JsonValue implements Text {
   }
 
   private eachIn(place: Place, at: number, end: number, skipped: number, visit: Visitor): boolean {
-    const { buf, work } = place;
+    const { buf, budget } = place;
     const { isObject } = this;
     const from = at;
     for (; skipped > 0 && at < end; skipped--) at = skipValue(buf, at, end) + 1;
-    work.spend(at - from);
+    budget.spend(at - from);
     while (at < end) {
       const start = isObject ? skipString(buf, at, end) + 1 : at;
       const valueEnd = skipValue(buf, start, end);
-      work.spend(valueEnd - at + WORK_PER_VALUE);
+      budget.spend(valueEnd - at + WORK_PER_VALUE);
       if (visit(new JsonValue(place, at, start, valueEnd, this)) === true) return true;
       at = valueEnd + 1;
     }
@@ -234,8 +205,8 @@ export class JsonValue implements Text {
   member(name: Text): JsonValue | null {
     if (!this.isObject) return null;
     if (this.node === 0) return this.memberIn(this.place, this.start + 1, this.end - 1, name);
-    const { docs, work } = this.place;
-    work.spend(name.end - name.start + WORK_PER_VALUE);
+    const { docs, budget } = this.place;
+    budget.spend(name.end - name.start + WORK_PER_VALUE);
     for (const id of docs.names.piecesWith(this.node, docs.hasher.hash(name.buf, name.start, name.end))) {
       const place = this.placeOf(docs.pieceWithId(this.node, id));
       const found = this.memberIn(place, place.start, place.end, name);
@@ -256,7 +227,7 @@ export class JsonValue implements Text {
         found = new JsonValue(place, at, nameEnd + 1, valueEnd, this);
       at = valueEnd + 1;
     }
-    place.work.spend(at - from + WORK_PER_VALUE);
+    place.budget.spend(at - from + WORK_PER_VALUE);
     return found;
   }
 
@@ -286,13 +257,13 @@ export class JsonValue implements Text {
     const isDocument = this.parent === null && block !== 0;
     const out = new TextBuffer(isDocument ? docs.documentBytes(block) : this.end - this.start);
     this.write(out);
-    this.place.work.spend(out.end);
+    this.place.budget.spend(out.end);
     return { buf: out.buf, start: 0, end: out.end };
   }
 
   /** Returns the UTF-8 bytes of a string. They may lie in the arena. */
   string(): Buffer {
-    this.place.work.spend(this.end - this.start + WORK_PER_VALUE);
+    this.place.budget.spend(this.end - this.start + WORK_PER_VALUE);
     return decodeString(this.node === 0 ? this : this.copy());
   }
 }

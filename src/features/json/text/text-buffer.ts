@@ -14,8 +14,11 @@ export class TextBuffer implements TextSink, Text {
   buf: Buffer;
   readonly start = 0;
   end = 0;
+  private readonly allow: ((bytes: number) => void) | undefined;
 
-  constructor(capacity: number = FIRST_BYTES) {
+  /** `allow` gets the length of the text before the buffer grows for it, and may throw. */
+  constructor(capacity: number = FIRST_BYTES, allow?: (bytes: number) => void) {
+    this.allow = allow;
     this.buf = Buffer.allocUnsafe(capacity);
   }
 
@@ -41,6 +44,7 @@ export class TextBuffer implements TextSink, Text {
 
   private reserve(bytes: number): void {
     if (this.end + bytes <= this.buf.length) return;
+    this.allow?.(this.end + bytes);
     const next = Buffer.allocUnsafe(Math.max(this.buf.length * 2, this.end + bytes));
     this.buf.copy(next, 0, 0, this.end);
     this.buf = next;

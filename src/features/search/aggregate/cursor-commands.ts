@@ -22,7 +22,7 @@ function findCursor(ctx: CommandContext, words: Words, missing: string): [Cursor
 }
 
 export function cursorRead(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  const words = new Words(textsOf(args), 2);
+  const words = new Words(textsOf(args, ctx.budget), 2);
   const [cursors, cursor] = findCursor(ctx, words, 'Cursor not found');
   const count = (words.takes('COUNT') && words.count('COUNT')) || factOf(cursor, 'count');
   if (!words.isDone) throw words.unknown();
@@ -37,7 +37,7 @@ export function cursorRead(ctx: CommandContext, args: Args, reply: ReplyWriter):
 }
 
 export function cursorDel(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  const [cursors, cursor] = findCursor(ctx, new Words(textsOf(args), 2), 'Cursor does not exist');
+  const [cursors, cursor] = findCursor(ctx, new Words(textsOf(args, ctx.budget), 2), 'Cursor does not exist');
   cursors.clear(cursor);
   reply.ok();
 }

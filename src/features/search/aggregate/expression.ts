@@ -1,6 +1,7 @@
 /** The expressions of APPLY and FILTER. A text becomes a tree of closures; no code is generated. */
+
+import type { Budget } from '../../../engine/api/budget.ts';
 import { SearchError } from '../search-error.ts';
-import type { Allowance } from './allowance.ts';
 import { FUNCTIONS } from './functions.ts';
 import {
   asNumber,
@@ -31,7 +32,7 @@ const MAX_LENGTH = 64 * 1024;
 const TOKEN =
   /\s*((?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?|[@$]?(?:[\w\x80-\xff]|\\.)+|"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|[<>=!]=|&&|\|\||\S|$)/isy;
 
-type Operator = (left: Expression, right: Expression, allowance: Allowance) => Expression;
+type Operator = (left: Expression, right: Expression, budget: Budget) => Expression;
 
 function numberOf(value: Value): number {
   const n = asNumber(value);
@@ -56,10 +57,10 @@ function order(a: Value, b: Value): number {
 
 const comparison =
   (holds: (order: number) => boolean): Operator =>
-  (left, right, allowance) =>
+  (left, right, budget) =>
   (row) => {
     const [a, b] = [left(row), right(row)];
-    allowance.spend(Math.min(valueBytes(a), valueBytes(b)));
+    budget.spend(Math.min(valueBytes(a), valueBytes(b)));
     return Number(holds(order(a, b)));
   };
 
@@ -88,16 +89,16 @@ const OPERATORS = new Map<string, readonly [level: number, make: Operator]>([
 
 const unescaped = (text: string): string => text.replace(/\\(.)/gs, '$1');
 
-/** Returns the evaluator of an expression, which counts its work in `allowance`. Throws SearchError if the text is not valid. */
-export function parseExpression(text: string, scope: Scope, allowance: Allowance): Expression {
+/** Returns the evaluator of an expression, which counts its work in `budget`. Throws SearchError if the text is not valid. */
+export function parseExpression(text: string, scope: Scope, budget: Budget): Expression {
   if (text.length > MAX_LENGTH) throw new SearchError('Syntax error: the expression is longer than 64 KiB');
-  const parser = new Parser(text, scope, allowance);
+  const parser = new Parser(text, scope, budget);
   const expression = parser.binary(0);
   parser.expect('');
   const work = parser.tokens * ENTRY_BYTES;
-  allowance.keep(2 * work + text.length);
+  budget.hold(2 * work + text.length);
   return (row) => {
-    allowance.spend(work / 8);
+    budget.spend(work / 8);
     return expression(row);
   };
 }
@@ -110,12 +111,12 @@ class Parser {
   private depth = 0;
   private readonly text: string;
   private readonly scope: Scope;
-  private readonly allowance: Allowance;
+  private readonly budget: Budget;
 
-  constructor(text: string, scope: Scope, allowance: Allowance) {
+  constructor(text: string, scope: Scope, budget: Budget) {
     this.text = text;
     this.scope = scope;
-    this.allowance = allowance;
+    this.budget = budget;
     this.take();
   }
 
@@ -154,7 +155,7 @@ class Parser {
     ) {
       const [level, make] = next;
       this.take();
-      left = make(left, this.binary(level === POWER_LEVEL ? level : level + 1), this.allowance);
+      left = make(left, this.binary(level === POWER_LEVEL ? level : level + 1), this.budget);
     }
     this.depth--;
     return left;
@@ -222,12 +223,12 @@ class Parser {
     if (name === 'matched_terms') throw new SearchError('The function matched_terms is not supported');
     const known = FUNCTIONS.get(name);
     if (known === undefined) throw new SearchError(`Unknown function name '${name}'`);
-    const [[min, max, run, workOf], { allowance }] = [known, this];
+    const [[min, max, run, workOf], { budget }] = [known, this];
     const args = this.arguments(name, min, max);
     return (row) => {
       const values = args.map((argument) => argument(row));
-      for (const value of values) allowance.spend(4 * valueBytes(value));
-      if (workOf !== undefined) allowance.spend(workOf(...values));
+      for (const value of values) budget.spend(4 * valueBytes(value));
+      if (workOf !== undefined) budget.spend(workOf(...values));
       return run(...values);
     };
   }

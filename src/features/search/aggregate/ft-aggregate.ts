@@ -1,11 +1,12 @@
 /** FT.AGGREGATE: feeds the hits of a query to a pipeline, and replies with its rows or keeps them in a cursor. */
+
+import type { Budget } from '../../../engine/api/budget.ts';
 import { eachHit, type Hit } from '../query/find-hits.ts';
 import { fieldToLoad } from '../query/load-fields.ts';
 import { parseQuery } from '../query/parse-query.ts';
 import { QueryOptions } from '../query/query-options.ts';
 import { NO_LATCH, type SearchCall, type Steps } from '../search-call.ts';
 import { SearchError, shown } from '../search-error.ts';
-import { Allowance } from './allowance.ts';
 import { CURSOR_SHARD, Cursors } from './cursors.ts';
 import { AggregateRequest, type CursorOptions, KEY_PROPERTY, planStages, SCORE_PROPERTY } from './plan.ts';
 import { RowEncoder } from './row-encoder.ts';
@@ -14,26 +15,25 @@ import { asNumber, numberText, type Row, rowBytes, type Value } from './row-valu
 import { Pipeline } from './stages.ts';
 
 export function* ftAggregate(call: SearchCall): Steps {
-  const { index, words, reply } = call;
+  const { index, words, reply, budget } = call;
   const text = words.next('the query');
   const options = new QueryOptions();
   const request = new AggregateRequest(words, options);
   const query = parseQuery(text, index, options);
-  const allowance = new Allowance(call);
   const parameter = (name: string): string => {
     const value = options.params.get(name);
     if (value === undefined) throw new SearchError(`No such parameter \`${shown(name)}\``);
     return value;
   };
   const given = query.distanceNames;
-  const stages = yield* planStages(request, { index, given, allowance, parameter, random32: call.ctx.random32 });
-  const encoder = new RowEncoder(reply.resp, allowance);
-  const pipeline = new Pipeline(stages, allowance, (row) => encoder.add(row));
+  const stages = yield* planStages(request, { index, given, budget, parameter, random32: call.ctx.random32 });
+  const encoder = new RowEncoder(reply.resp, budget);
+  const pipeline = new Pipeline(stages, budget, (row) => encoder.add(row));
 
   const fields = [...request.loads]
     .filter(([, source]) => source !== KEY_PROPERTY)
-    .map(([name, source]) => fieldToLoad(index, source, name));
-  const found = new FoundRows(allowance, rowMaker(call, request, given));
+    .map(([name, source]) => fieldToLoad(call, source, name));
+  const found = new FoundRows(budget, rowMaker(call, request, given));
   const wanted = { fields, loadsAll: request.loadsAll, withScores: request.addsScores };
   const search = eachHit(call, query, wanted, (hit) => found.add(hit));
   // Between the steps of the search, the rows that it has found pass the pipeline without a latch.
@@ -51,24 +51,24 @@ export function* ftAggregate(call: SearchCall): Steps {
 class FoundRows {
   readonly hits: Hit[] = [];
   private bytes = 0;
-  private readonly allowance: Allowance;
+  private readonly budget: Budget;
   private readonly toRow: (hit: Hit) => Row;
 
-  constructor(allowance: Allowance, toRow: (hit: Hit) => Row) {
-    this.allowance = allowance;
+  constructor(budget: Budget, toRow: (hit: Hit) => Row) {
+    this.budget = budget;
     this.toRow = toRow;
   }
 
   add(hit: Hit): void {
     const bytes = rowBytes({ id: hit.key, values: hit.fields });
-    this.allowance.keep(bytes);
+    this.budget.hold(bytes);
     this.bytes += bytes;
     this.hits.push(hit);
   }
 
   *take(): Iterable<Row> {
     for (const hit of this.hits.splice(0)) yield this.toRow(hit);
-    this.allowance.free(this.bytes);
+    this.budget.release(this.bytes);
     this.bytes = 0;
   }
 }
@@ -77,10 +77,7 @@ class FoundRows {
 function* timed(call: SearchCall, timeoutMs: number, steps: Steps): Steps {
   for (let isDone = false; !isDone; ) {
     yield NO_LATCH;
-    call.checkTimeout(timeoutMs);
-    const beganMs = call.uptimeMs();
-    isDone = steps.next().done === true;
-    call.spentMs += call.uptimeMs() - beganMs;
+    isDone = call.timed(timeoutMs, () => steps.next()).done === true;
   }
 }
 

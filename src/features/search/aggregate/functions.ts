@@ -23,7 +23,7 @@ export type ExpressionFunction = readonly [
 ];
 
 /**
- * Returns a part of a text. V8 makes a slice that keeps the whole text alive, while the Allowance counts only the part. So a short part of a
+ * Returns a part of a text. V8 makes a slice that keeps the whole text alive, while the budget counts only the part. So a short part of a
  * long text is copied.
  */
 function partOf(text: string, start: number, end: number): string {

@@ -1,10 +1,11 @@
 /** Reads the arguments of FT.AGGREGATE behind the query, and makes the stages. Expressions are parsed last, because PARAMS may follow them. */
+
+import type { Budget } from '../../../engine/api/budget.ts';
 import { NO_LATCH, type Steps } from '../../../engine/api/command-steps.ts';
 import type { IndexDefinition } from '../definitions/schema.ts';
 import type { QueryOptions } from '../query/query-options.ts';
 import { SearchError, shown } from '../search-error.ts';
 import { Words } from '../words.ts';
-import type { Allowance } from './allowance.ts';
 import { parseExpression } from './expression.ts';
 import { reducerFor } from './reducers.ts';
 import { applyStage, filterStage, GroupStage, LimitStage, type SortKey, SortStage, type Stage } from './stages.ts';
@@ -140,14 +141,14 @@ export interface PlanParts {
   readonly index: IndexDefinition;
   /** The properties that each hit of the query has: its distances. */
   readonly given: readonly string[];
-  readonly allowance: Allowance;
+  readonly budget: Budget;
   parameter(name: string): string;
   random32(): number;
 }
 
 /** Makes the stages of a request. It adds the fields of the schema that they use to the request's `loads`. */
 export function* planStages(request: AggregateRequest, parts: PlanParts): Steps<Stage[]> {
-  const { index, allowance, parameter, random32 } = parts;
+  const { index, budget, parameter, random32 } = parts;
   let known = new Set([...parts.given, ...request.loads.keys(), ...(request.addsScores ? [SCORE_PROPERTY] : [])]);
   let isGrouped = false;
   const use = (name: string): string => {
@@ -166,18 +167,18 @@ export function* planStages(request: AggregateRequest, parts: PlanParts): Steps<
       case 'LIMIT':
         return new LimitStage(step.offset, step.count);
       case 'FILTER':
-        return filterStage(parseExpression(step.text, { use, parameter }, allowance));
+        return filterStage(parseExpression(step.text, { use, parameter }, budget));
       case 'APPLY': {
-        const expression = parseExpression(step.text, { use, parameter }, allowance);
+        const expression = parseExpression(step.text, { use, parameter }, budget);
         known.add(step.name);
         return applyStage(step.name, expression);
       }
       case 'SORTBY':
         for (const { name } of step.keys) use(name);
-        return new SortStage(step.keys, step.max ?? rowsToSort(request.steps.slice(at + 1)), allowance);
+        return new SortStage(step.keys, step.max ?? rowsToSort(request.steps.slice(at + 1)), budget);
       default: {
         const names = step.words.map(property);
-        const scope = { allowance, property, random32 };
+        const scope = { budget, property, random32 };
         const reducers = step.reductions.map(
           ({ name, args, alias }) => [alias, reducerFor(name, args, scope)] as const,
         );
@@ -185,7 +186,7 @@ export function* planStages(request: AggregateRequest, parts: PlanParts): Steps<
         if (known.size < names.length + reducers.length)
           throw new SearchError('A property of GROUPBY is specified more than once');
         isGrouped = true;
-        return new GroupStage(names, reducers, allowance);
+        return new GroupStage(names, reducers, budget);
       }
     }
   };

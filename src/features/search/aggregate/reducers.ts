@@ -1,8 +1,9 @@
 /** The functions of REDUCE. */
+
+import type { Budget } from '../../../engine/api/budget.ts';
 import { NO_LATCH, type Steps } from '../../../engine/api/command-steps.ts';
 import { BestItems } from '../../vectors/best-items.ts';
 import { SearchError } from '../search-error.ts';
-import type { Allowance } from './allowance.ts';
 import {
   asNumber,
   compareValues,
@@ -25,7 +26,7 @@ export interface Accumulator {
 export type Reducer = () => Accumulator;
 
 export interface ReducerScope {
-  readonly allowance: Allowance;
+  readonly budget: Budget;
   /** Returns the name of the property in an argument. Throws SearchError if rows cannot have it. */
   property(word: string): string;
   random32(): number;
@@ -34,20 +35,20 @@ export interface ReducerScope {
 const MAX_SAMPLE_SIZE = 1000;
 
 /** Calls `visit` for a value, or for each element of a list. It leaves out null. */
-function eachElement(value: Value | undefined, allowance: Allowance, visit: (element: Value) => void): void {
+function eachElement(value: Value | undefined, budget: Budget, visit: (element: Value) => void): void {
   if (value === undefined || value === null) return;
-  allowance.spend(valueBytes(value));
-  if (isList(value)) for (const element of value) eachElement(element, allowance, visit);
+  budget.spend(valueBytes(value));
+  if (isList(value)) for (const element of value) eachElement(element, budget, visit);
   else visit(value);
 }
 
 /** Returns the `add` of an accumulator that takes the numbers of a property and leaves out other values. */
-function addingNumbers(name: string, allowance: Allowance, add: (n: number) => void): Accumulator['add'] {
+function addingNumbers(name: string, budget: Budget, add: (n: number) => void): Accumulator['add'] {
   const visit = (element: Value): void => {
     const n = asNumber(element);
     if (n !== null) add(n);
   };
-  return ({ values }) => eachElement(values.get(name), allowance, visit);
+  return ({ values }) => eachElement(values.get(name), budget, visit);
 }
 
 class Moments {
@@ -73,11 +74,11 @@ type Maker = (args: readonly string[], scope: ReducerScope) => Reducer;
 
 const ofMoments =
   (result: (moments: Moments) => number): Maker =>
-  ([word], { allowance, property }) => {
+  ([word], { budget, property }) => {
     const name = property(word);
     return () => {
       const moments = new Moments();
-      return { add: addingNumbers(name, allowance, (n) => moments.add(n)), result: () => result(moments) };
+      return { add: addingNumbers(name, budget, (n) => moments.add(n)), result: () => result(moments) };
     };
   };
 
@@ -88,23 +89,23 @@ const count: Maker = () => () => {
 
 const ofDistinct =
   (result: (values: Value[]) => Value): Maker =>
-  ([word], { allowance, property }) => {
+  ([word], { budget, property }) => {
     const name = property(word);
     return () => {
       const [seen, distinct] = [new Set<string>(), [] as Value[]];
       const visit = (element: Value): void => {
         const identity = identityOf(element);
         if (seen.has(identity)) return;
-        allowance.keep(2 * valueBytes(element));
+        budget.hold(2 * valueBytes(element));
         seen.add(identity);
         distinct.push(element);
       };
-      return { add: ({ values }) => eachElement(values.get(name), allowance, visit), result: () => result(distinct) };
+      return { add: ({ values }) => eachElement(values.get(name), budget, visit), result: () => result(distinct) };
     };
   };
 
 /** `FIRST_VALUE property [BY property [ASC | DESC]]`. Rows that lack the second property come last. */
-const firstValue: Maker = ([word, by, byWord, direction = 'ASC'], { allowance, property }) => {
+const firstValue: Maker = ([word, by, byWord, direction = 'ASC'], { budget, property }) => {
   if (by !== undefined && (by.toUpperCase() !== 'BY' || byWord === undefined || !/^(ASC|DESC)$/i.test(direction)))
     throw new SearchError(
       'Bad arguments for FIRST_VALUE: expected a property, and then BY, a property and ASC or DESC',
@@ -124,8 +125,8 @@ const firstValue: Maker = ([word, by, byWord, direction = 'ASC'], { allowance, p
         return;
       const value = values.get(name) ?? null;
       const bytes = id.length + valueBytes(value) + valueBytes(rank);
-      allowance.keep(bytes);
-      allowance.free(best?.bytes ?? 0);
+      budget.hold(bytes);
+      budget.release(best?.bytes ?? 0);
       best = { id, value, rank, bytes };
     };
     return { add, result: () => best?.value ?? null };
@@ -133,26 +134,26 @@ const firstValue: Maker = ([word, by, byWord, direction = 'ASC'], { allowance, p
 };
 
 /** The result is the least number that at least this share of the numbers does not exceed. */
-const quantile: Maker = ([word, shareWord], { allowance, property }) => {
+const quantile: Maker = ([word, shareWord], { budget, property }) => {
   const [name, share] = [property(word), asNumber(shareWord) ?? -1];
   if (share < 0 || share > 1) throw new SearchError('Bad arguments for QUANTILE: the quantile must be between 0 and 1');
   return () => {
     const numbers = new BestItems<number>(Number.POSITIVE_INFINITY, compareValues);
     return {
-      add: addingNumbers(name, allowance, (n) => {
-        allowance.keep(ENTRY_BYTES / 2);
+      add: addingNumbers(name, budget, (n) => {
+        budget.hold(ENTRY_BYTES / 2);
         numbers.offer(n);
       }),
       *prepare() {
         for (const rank = Math.max(Math.ceil(share * numbers.size), 1); numbers.size > rank; numbers.takeLast())
-          if (allowance.needsPause(2 * ENTRY_BYTES)) yield NO_LATCH;
+          if (budget.needsPause(2 * ENTRY_BYTES)) yield NO_LATCH;
       },
       result: () => (numbers.size === 0 ? Number.NaN : numbers.takeLast()),
     };
   };
 };
 
-const randomSample: Maker = ([word, sizeWord], { allowance, property, random32 }) => {
+const randomSample: Maker = ([word, sizeWord], { budget, property, random32 }) => {
   const [name, size] = [property(word), asNumber(sizeWord) ?? -1];
   if (!Number.isInteger(size) || size < 0 || size > MAX_SAMPLE_SIZE)
     throw new SearchError(`Bad arguments for RANDOM_SAMPLE: the size must be between 0 and ${MAX_SAMPLE_SIZE}`);
@@ -162,11 +163,11 @@ const randomSample: Maker = ([word, sizeWord], { allowance, property, random32 }
     const visit = (element: Value): void => {
       const at = seen++ < size ? sample.length : random32() % seen;
       if (at >= size) return;
-      allowance.keep(valueBytes(element));
-      if (at < sample.length) allowance.free(valueBytes(sample[at]));
+      budget.hold(valueBytes(element));
+      if (at < sample.length) budget.release(valueBytes(sample[at]));
       sample[at] = element;
     };
-    return { add: ({ values }) => eachElement(values.get(name), allowance, visit), result: () => sample };
+    return { add: ({ values }) => eachElement(values.get(name), budget, visit), result: () => sample };
   };
 };
 

@@ -1,7 +1,8 @@
 /** Turns the rows that leave a pipeline into pages (row-pages.ts). */
+
+import type { Budget } from '../../../engine/api/budget.ts';
 import { NO_LATCH, type Steps } from '../../../engine/api/command-steps.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
-import type { Allowance } from './allowance.ts';
 import { LENGTH_BYTES } from './row-pages.ts';
 import { ENTRY_BYTES, isList, numberText, type Row, rowBytes, type Value } from './row-values.ts';
 
@@ -13,19 +14,19 @@ export class RowEncoder {
   rows = 0;
   private readonly pages: Buffer[] = [];
   private readonly out = new ReplyWriter(1024);
-  private readonly allowance: Allowance;
+  private readonly budget: Budget;
 
-  constructor(resp: 2 | 3, allowance: Allowance) {
+  constructor(resp: 2 | 3, budget: Budget) {
     this.out.resp = resp;
-    this.allowance = allowance;
+    this.budget = budget;
   }
 
   *add(row: Row): Steps {
-    const { out, allowance } = this;
+    const { out, budget } = this;
     const start = out.pos;
     let maxBytes = rowBytes(row);
     for (const name of row.values.keys()) maxBytes += name.length;
-    allowance.keep(maxBytes);
+    budget.hold(maxBytes);
     out.raw(NO_LENGTH, 0, LENGTH_BYTES);
     if (out.resp === 3) {
       out.map(2);
@@ -40,10 +41,10 @@ export class RowEncoder {
       else this.write(value);
     }
     out.buf.writeUInt32LE(out.pos - start - LENGTH_BYTES, start);
-    allowance.free(maxBytes - (out.pos - start));
+    budget.release(maxBytes - (out.pos - start));
     this.rows++;
     if (out.pos >= PAGE_BYTES) this.endPage();
-    if (allowance.needsPause(maxBytes)) yield NO_LATCH;
+    if (budget.needsPause(maxBytes)) yield NO_LATCH;
   }
 
   /** Returns all pages. No row may follow. */
@@ -62,7 +63,7 @@ export class RowEncoder {
     for (const element of list) {
       if (isList(element)) yield* this.writeList(element);
       else this.write(element);
-      if (this.allowance.needsPause(ENTRY_BYTES)) yield NO_LATCH;
+      if (this.budget.needsPause(ENTRY_BYTES)) yield NO_LATCH;
     }
   }
 

@@ -1,7 +1,8 @@
 /** The stages of a pipeline. They know rows only: no index, shard or reply. */
+
+import type { Budget } from '../../../engine/api/budget.ts';
 import { NO_LATCH, type Steps } from '../../../engine/api/command-steps.ts';
 import { BestItems } from '../../vectors/best-items.ts';
-import type { Allowance } from './allowance.ts';
 import type { Expression } from './expression.ts';
 import type { Accumulator, Reducer } from './reducers.ts';
 import {
@@ -63,14 +64,14 @@ export interface SortKey {
 export class SortStage implements Stage {
   seen = 0;
   private readonly best: BestItems<Row>;
-  private readonly allowance: Allowance;
+  private readonly budget: Budget;
 
-  constructor(keys: readonly SortKey[], max: number, allowance: Allowance) {
-    this.allowance = allowance;
+  constructor(keys: readonly SortKey[], max: number, budget: Budget) {
+    this.budget = budget;
     this.best = new BestItems(max, (first, second) => {
       for (const { name, isDescending } of keys) {
         const [a, b] = [first.values.get(name) ?? null, second.values.get(name) ?? null];
-        allowance.spend(typeof a === 'string' ? 16 + (a.length >> 4) : 16);
+        budget.spend(typeof a === 'string' ? 16 + (a.length >> 4) : 16);
         const order = compareValues(a, b);
         if (order !== 0) return isDescending || a === null || b === null ? -order : order;
       }
@@ -82,8 +83,8 @@ export class SortStage implements Stage {
     this.seen++;
     const dropped = this.best.offer(row);
     if (dropped === row) return null;
-    if (dropped !== undefined) this.allowance.free(rowBytes(dropped));
-    this.allowance.keep(rowBytes(row));
+    if (dropped !== undefined) this.budget.release(rowBytes(dropped));
+    this.budget.hold(rowBytes(row));
     return null;
   }
 
@@ -91,10 +92,10 @@ export class SortStage implements Stage {
     const reversed: Row[] = [];
     while (this.best.size > 0) {
       reversed.push(this.best.takeLast());
-      if (this.allowance.needsPause(ENTRY_BYTES)) yield NO_LATCH;
+      if (this.budget.needsPause(ENTRY_BYTES)) yield NO_LATCH;
     }
     for (let row = reversed.pop(); row !== undefined; row = reversed.pop()) {
-      this.allowance.free(rowBytes(row));
+      this.budget.release(rowBytes(row));
       yield row;
     }
   }
@@ -110,12 +111,12 @@ export class GroupStage implements Stage {
   private readonly groups = new Map<string, Group>();
   private readonly names: readonly string[];
   private readonly reducers: readonly (readonly [name: string, reducer: Reducer])[];
-  private readonly allowance: Allowance;
+  private readonly budget: Budget;
 
-  constructor(names: readonly string[], reducers: GroupStage['reducers'], allowance: Allowance) {
+  constructor(names: readonly string[], reducers: GroupStage['reducers'], budget: Budget) {
     this.names = names;
     this.reducers = reducers;
-    this.allowance = allowance;
+    this.budget = budget;
   }
 
   take(row: Row): null {
@@ -128,7 +129,7 @@ export class GroupStage implements Stage {
     if (chosen.length === this.names.length) return this.addTo(row, chosen, id);
     const value = row.values.get(this.names[chosen.length]) ?? null;
     for (const element of !isList(value) ? [value] : value.length === 0 ? [null] : value) {
-      this.allowance.spend(valueBytes(element));
+      this.budget.spend(valueBytes(element));
       chosen.push(element);
       this.spread(row, chosen, id + identityOf(element));
       chosen.pop();
@@ -138,9 +139,9 @@ export class GroupStage implements Stage {
   private addTo(row: Row, values: readonly Value[], id: string): void {
     let group = this.groups.get(id);
     const stateBytes = (1 + this.reducers.length) * STATE_BYTES;
-    this.allowance.spend(id.length + (group === undefined ? stateBytes : stateBytes / 8));
+    this.budget.spend(id.length + (group === undefined ? stateBytes : stateBytes / 8));
     if (group === undefined) {
-      this.allowance.keep(2 * id.length + values.length * ENTRY_BYTES + stateBytes);
+      this.budget.hold(2 * id.length + values.length * ENTRY_BYTES + stateBytes);
       group = { values: [...values], accumulators: this.reducers.map(([, reducer]) => reducer()) };
       this.groups.set(id, group);
     }
@@ -162,13 +163,13 @@ export class GroupStage implements Stage {
 /** Passes rows through stages, and gives those that come out to `emit`. */
 export class Pipeline {
   private readonly stages: readonly Stage[];
-  private readonly allowance: Allowance;
+  private readonly budget: Budget;
   private readonly emit: (row: Row) => Steps<void>;
   private emitted = 0;
 
-  constructor(stages: readonly Stage[], allowance: Allowance, emit: (row: Row) => Steps<void>) {
+  constructor(stages: readonly Stage[], budget: Budget, emit: (row: Row) => Steps<void>) {
     this.stages = stages;
-    this.allowance = allowance;
+    this.budget = budget;
     this.emit = emit;
   }
 
@@ -186,18 +187,18 @@ export class Pipeline {
 
   /** Passes rows through the stages from `first` on. */
   *feed(rows: Iterable<Row | typeof NO_LATCH>, first = 0): Steps<void> {
-    const { stages, allowance } = this;
+    const { stages, budget } = this;
     for (const given of rows) {
       let row = given === NO_LATCH ? null : given;
       for (let i = first; i < stages.length && row !== null; i++) {
         row = stages[i].take(row);
-        if (allowance.needsPause(0)) yield NO_LATCH;
+        if (budget.needsPause(0)) yield NO_LATCH;
       }
       if (row !== null) {
         this.emitted++;
         yield* this.emit(row);
       }
-      if (given === NO_LATCH || allowance.needsPause(4 * ENTRY_BYTES)) yield NO_LATCH;
+      if (given === NO_LATCH || budget.needsPause(4 * ENTRY_BYTES)) yield NO_LATCH;
     }
   }
 

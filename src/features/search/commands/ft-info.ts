@@ -126,7 +126,7 @@ export function* ftTagvals(call: SearchCall): Steps {
       const terms = dictionary.withPrefix(part.get(PART.dictionary), tagSpace(field), '', TAGS_PER_STEP, first);
       for (const term of terms) {
         const tag = dictionary.textOf(term);
-        if (!tags.has(tag)) call.reserve(TAG_BYTES + tag.length);
+        if (!tags.has(tag)) call.budget.hold(TAG_BYTES + tag.length);
         tags.add(tag);
         first = `${tag}\0`;
       }

@@ -14,7 +14,8 @@ const MISSING_OPTIONS = [
   ...['FILTER', 'GEOFILTER', 'SLOP', 'INORDER', 'HIGHLIGHT', 'SUMMARIZE', 'EXPANDER', 'EXPLAINSCORE'],
   ...['PAYLOAD', 'WITHPAYLOADS', 'NOSTOPWORDS'],
 ];
-const HITS_PER_STEP = 256;
+const WORK_PER_HIT = 512;
+const WORK_PER_FIELD = 64;
 
 class SearchRequest extends QueryOptions {
   hasContent = true;
@@ -27,20 +28,21 @@ class SearchRequest extends QueryOptions {
   offset = 0;
   limit = 10;
 
-  constructor(words: Words, index: IndexDefinition) {
+  constructor(call: SearchCall) {
     super();
-    while (!words.isDone) if (!this.take(words)) this.takeOwn(words, index);
+    const { words } = call;
+    while (!words.isDone) if (!this.take(words)) this.takeOwn(words, call);
     if (this.returned?.length === 0) this.hasContent = false;
     if (this.offset + this.limit > MAX_RESULTS) throw new SearchError(`LIMIT exceeds maximum of ${MAX_RESULTS}`);
   }
 
-  private takeOwn(words: Words, index: IndexDefinition): void {
+  private takeOwn(words: Words, call: SearchCall): void {
     if (words.takes('NOCONTENT')) this.hasContent = false;
     else if (words.takes('WITHSCORES')) this.withScores = true;
     else if (words.takes('WITHSORTKEYS')) this.withSortKeys = true;
     else if (words.takes('INKEYS')) this.inKeys = words.list('INKEYS');
     else if (words.takes('INFIELDS')) this.inFields = words.list('INFIELDS');
-    else if (words.takes('RETURN')) this.returned = returnedFields(new Words(words.list('RETURN')), index);
+    else if (words.takes('RETURN')) this.returned = returnedFields(new Words(words.list('RETURN')), call);
     else if (words.takes('LIMIT')) [this.offset, this.limit] = [words.count('LIMIT'), words.count('LIMIT')];
     else if (words.takes('SORTBY')) {
       this.sortBy = words.next('SORTBY').replace(/^@/, '');
@@ -58,20 +60,20 @@ class SearchRequest extends QueryOptions {
     return { by, isDescending };
   }
 
-  contents(index: IndexDefinition): HitContents {
+  contents(call: SearchCall): HitContents {
     const { hasContent, returned, sortBy, withScores } = this;
     const loadsAll = hasContent && returned === null;
-    const sorted = loadsAll && sortBy !== null ? [fieldToLoad(index, sortBy)] : [];
+    const sorted = loadsAll && sortBy !== null ? [fieldToLoad(call, sortBy)] : [];
     return { fields: hasContent ? (returned ?? sorted) : [], loadsAll, withScores, omitsDistances: !loadsAll };
   }
 }
 
-function returnedFields(words: Words, index: IndexDefinition): LoadedField[] {
+function returnedFields(words: Words, call: SearchCall): LoadedField[] {
   const fields: LoadedField[] = [];
   while (!words.isDone) {
     if (fields.length === MAX_FIELDS) throw new SearchError(`ERR RETURN can have at most ${MAX_FIELDS} fields`);
     const source = words.next('RETURN');
-    fields.push(fieldToLoad(index, source, words.takes('AS') ? words.next('RETURN') : source));
+    fields.push(fieldToLoad(call, source, words.takes('AS') ? words.next('RETURN') : source));
   }
   return fields;
 }
@@ -79,10 +81,10 @@ function returnedFields(words: Words, index: IndexDefinition): LoadedField[] {
 export function* ftSearch(call: SearchCall): Steps {
   const { words, index, reply } = call;
   const text = words.next('the query');
-  const request = new SearchRequest(words, index);
+  const request = new SearchRequest(call);
   const query = parseQuery(text, index, request);
   const count = request.limit === 0 ? 0 : request.offset + request.limit;
-  const best = yield* bestHits(call, query, request.contents(index), request.order(index, query), count);
+  const best = yield* bestHits(call, query, request.contents(call), request.order(index, query), count);
   const hits = best.hits.slice(request.offset);
   if (reply.resp === 3) {
     reply.map(5);
@@ -94,9 +96,10 @@ export function* ftSearch(call: SearchCall): Steps {
     reply.array(1 + hits.length * (1 + +request.withScores + +request.withSortKeys + +request.hasContent));
     reply.integer(best.total);
   }
-  for (const [i, hit] of hits.entries()) {
-    if (i % HITS_PER_STEP === 0) yield NO_LATCH;
+  for (const hit of hits) {
+    const start = reply.pos;
     replyHit(reply, hit, request);
+    if (call.budget.needsPause(WORK_PER_HIT + hit.fields.size * WORK_PER_FIELD + reply.pos - start)) yield NO_LATCH;
   }
   if (reply.resp === 2) return;
   reply.simple('total_results');

@@ -9,25 +9,30 @@ import { catalogOf } from '../definitions/catalog.ts';
 import type { IndexPart } from '../index/index-part.ts';
 import { typeOfKeys } from '../index/key-reader.ts';
 import { PART, PART_STATE } from '../index/part-layout.ts';
-import { indexesOf } from '../index/shard-indexes.ts';
+import { indexesOf, STEP_MS } from '../index/shard-indexes.ts';
 import { checkRights } from '../index-rights.ts';
-import { currentPart, nextStep } from '../query/open-part.ts';
+import { currentPart, nextStep, pause } from '../query/open-part.ts';
 import { checkAllShards, IndexReplaced, SearchCall, type Steps } from '../search-call.ts';
 import { SearchError } from '../search-error.ts';
 import { Words } from '../words.ts';
 
-const KEYS_PER_STEP = 8;
 const DELETED_PER_STEP = 128;
 const RECORD_BYTES = 64;
 
 /** Reads the keys that have changed so far, in all shards. */
 export function* takeChangedKeys(ctx: CommandContext): Steps {
-  for (const ks of ctx.spaces) {
-    const indexes = indexesOf(ks, ctx.scripting!.store);
+  const { server } = ctx.session!;
+  const uptimeMs = (): number => server.uptimeMs();
+  for (const { shard } of ctx.spaces) {
+    const indexes = indexesOf(ctx, shard);
     for (const { end } = indexes.keys; !indexes.keys.hasTaken(end); ) {
-      yield ks.shard;
+      yield* pause(ctx, indexes, uptimeMs);
       indexes.follow();
-      for (let i = 0; i < KEYS_PER_STEP && indexes.keys.pending > 0; i++) indexes.takeChangedKey(ctx.nowMs);
+      const endMs = uptimeMs() + STEP_MS;
+      while (!indexes.keys.hasTaken(end)) {
+        indexes.takeChangedKey(ctx.nowMs);
+        if (indexes.mustPause() || uptimeMs() >= endMs) break;
+      }
     }
   }
 }
@@ -35,7 +40,7 @@ export function* takeChangedKeys(ctx: CommandContext): Steps {
 /** Lets `create` store the definition of an index, whose parts then begin empty and complete (SKIPINITIALSCAN). All latches must be held. */
 export function createEmpty(ctx: CommandContext, name: string, create: () => void): void {
   const { store } = ctx.scripting!;
-  const all = ctx.spaces.map((ks) => indexesOf(ks, store));
+  const all = ctx.spaces.map(({ shard }) => indexesOf(ctx, shard));
   for (const indexes of all) {
     indexes.follow();
     while (indexes.keys.pending > 0) indexes.takeChangedKey(ctx.nowMs);

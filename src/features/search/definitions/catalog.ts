@@ -6,6 +6,7 @@ import { createHash } from 'node:crypto';
 import type { ScriptStore } from '../../../engine/scripting/script-store.ts';
 import type { Definition } from '../../../storage/keyspace/definitions.ts';
 import { SearchError } from '../search-error.ts';
+import { PrefixTable } from './prefix-table.ts';
 import { IndexDefinition } from './schema.ts';
 
 const NAME_PREFIX = 'search:';
@@ -32,12 +33,15 @@ export class Catalog {
   entries: ReadonlyMap<string, CatalogEntry> = new Map();
   /** The sum of all ids, by which a shard knows quickly whether it has the right parts. */
   signature = 0;
+  /** About what the parsed indexes take of the heap. */
+  heapBytes = 0;
   /** Why definitions of a file cannot be used, by the name of the index. A later version may have written them. */
   readonly errors = new Map<string, string>();
   private readonly store: ScriptStore;
   private readonly parsed = new WeakMap<Definition, CatalogEntry>();
   private readonly byAlias = new Map<string, CatalogEntry>();
   private changes = -1;
+  private prefixTable: PrefixTable<CatalogEntry> | null = null;
 
   constructor(store: ScriptStore) {
     this.store = store;
@@ -51,15 +55,21 @@ export class Catalog {
     const entries = new Map<string, CatalogEntry>();
     this.byAlias.clear();
     this.errors.clear();
-    this.signature = 0;
+    this.signature = this.heapBytes = 0;
+    this.prefixTable = null;
     for (const [name, definition] of store.definitions) {
       const entry = name.startsWith(NAME_PREFIX) ? this.entryOf(definition) : null;
       if (entry === null) continue;
       entries.set(entry.index.name, entry);
       for (const alias of entry.aliases) this.byAlias.set(alias, entry);
+      this.heapBytes += entry.index.heapBytes;
       this.signature = (this.signature + entry.id) % 2 ** 52;
     }
     this.entries = entries;
+  }
+
+  get prefixes(): PrefixTable<CatalogEntry> {
+    return (this.prefixTable ??= new PrefixTable(this.entries.values(), ({ index }) => index.prefixes));
   }
 
   private entryOf(definition: Definition): CatalogEntry | null {

@@ -3,12 +3,13 @@
  * records of shard 0 only. A replay may meet what it is about to create (DEBUG RELOAD), so it replaces and never refuses.
  */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
+import { CommandError, replyingErrors } from '../../../engine/api/command-error.ts';
 import { resultOfSteps, type Steps } from '../../../engine/api/command-steps.ts';
 import type { DataHandler } from '../../../engine/api/spec.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { checkRights } from '../index-rights.ts';
-import { checkAllShards, loadedCode, replyingErrors } from '../search-call.ts';
+import { checkAllShards, loadedCode } from '../search-call.ts';
 import { SearchError } from '../search-error.ts';
 import { textsOf, Words } from '../words.ts';
 import { type Catalog, type CatalogEntry, catalogOf } from './catalog.ts';
@@ -20,6 +21,7 @@ const MAX_ALIASES = 64;
 const MAX_NAME_BYTES = 1024;
 const MAX_DEFINITION_BYTES = 128 * 1024;
 const MAX_CATALOG_BYTES = 8 * 2 ** 20;
+const NO_ROOM = 'OOM there is no room for the definition of the index';
 const UNKNOWN_INDEX = 'Unknown index name';
 
 /** Changes the catalog, and returns the record of that, or null if nothing has changed. */
@@ -30,7 +32,7 @@ function changing(change: Change, worksInCluster = false): DataHandler {
   return replyingErrors((ctx, args, reply) => {
     if (ctx.replaysRecords && ctx.held[0] !== 0) return reply.ok();
     if (!ctx.isRecord && !(worksInCluster && ctx.splitsBySlot)) checkAllShards(ctx);
-    const record = change(ctx, catalogOf(ctx.scripting!.store), textsOf(args));
+    const record = change(ctx, catalogOf(ctx.scripting!.store), textsOf(args, ctx.budget));
     if (record !== null) {
       const effect = ctx.effectInAll(0, record.length);
       for (const word of record) effect.argText(word);
@@ -57,8 +59,13 @@ function checkSize(ctx: CommandContext, name: string, words: readonly string[]):
   if (name.length > MAX_NAME_BYTES) throw new SearchError(`ERR a name can have at most ${MAX_NAME_BYTES} bytes`);
   if (words.reduce((bytes, word) => bytes + word.length + 4, 0) > MAX_DEFINITION_BYTES)
     throw new SearchError(`ERR the definition of an index can have at most ${MAX_DEFINITION_BYTES} bytes`);
-  if (ctx.scripting!.store.definitionBytes > MAX_CATALOG_BYTES)
-    throw new SearchError('OOM there is no room for the definition of the index');
+  if (ctx.scripting!.store.definitionBytes > MAX_CATALOG_BYTES) throw new SearchError(NO_ROOM);
+}
+
+/** Checks that each thread can keep a client's new definitions. They add `bytes` to its heap, now and after each restart. */
+function checkHeap(ctx: CommandContext, catalog: Catalog, bytes: number): void {
+  if (!ctx.isRecord && catalog.heapBytes + bytes > ctx.scripting!.store.maxDefinitionHeapBytes)
+    throw new SearchError(NO_ROOM);
 }
 
 export const ftCreate = changing((ctx, catalog, [, ...rest]) => {
@@ -70,9 +77,12 @@ export const ftCreate = changing((ctx, catalog, [, ...rest]) => {
     throw new SearchError(`ERR there can be at most ${MAX_INDEXES} indexes`);
   const index = new IndexDefinition(words);
   checkClient(ctx, { index });
+  checkHeap(ctx, catalog, index.heapBytes);
   const create = (): void => catalog.put(words, []);
-  if (index.skipsInitialScan && !ctx.isRecord) loadedCode().createEmpty(ctx, words[1], create);
-  else create();
+  if (index.skipsInitialScan && !ctx.isRecord) {
+    resultOfSteps(ctx, () => createSteps(ctx));
+    loadedCode().createEmpty(ctx, words[1], create);
+  } else create();
   return words;
 });
 
@@ -92,7 +102,9 @@ export const ftAlter = changing((ctx, catalog, texts) => {
   checkSize(ctx, index.name, words);
   // The new words must be fields by themselves, and not further options of the last field.
   const added = new IndexDefinition(['FT.CREATE', '', 'SCHEMA', ...texts.slice(4)]).fields.length;
-  if (new IndexDefinition(words).fields.length !== index.fields.length + added)
+  const altered = new IndexDefinition(words);
+  checkHeap(ctx, catalog, altered.heapBytes - index.heapBytes);
+  if (altered.fields.length !== index.fields.length + added)
     throw new SearchError('ERR the name of a field cannot be that of an option');
   catalog.put(words, aliases);
   return ['FT.ALTER', index.name, ...texts.slice(2)];
@@ -108,7 +120,7 @@ export function* dropSteps(ctx: CommandContext, args: Args): Steps<string | null
     if (deletesDocuments(args)) yield* loadedCode().deleteDocuments(ctx, args);
     return null;
   } catch (error) {
-    if (error instanceof SearchError) return error.message;
+    if (error instanceof CommandError) return error.message;
     throw error;
   }
 }

@@ -1,17 +1,19 @@
 /** The definition of an index, and how it is read from the arguments of FT.CREATE. All texts are latin1. */
 import { isUtf8 } from 'node:buffer';
+import type { Budget } from '../../../engine/api/budget.ts';
 import { JsonError } from '../../json/json-error.ts';
-import { parsePath } from '../../json/path/parse-path.ts';
+import { heldPath, parsePath } from '../../json/path/parse-path.ts';
 import type { Path } from '../../json/path/path-syntax.ts';
 import { MAX_DIMENSIONS, METRICS, type Metric, type NumberType } from '../../vectors/distances.ts';
 import { notSupported, SearchError, shown } from '../search-error.ts';
 import { numberOf, Words } from '../words.ts';
 
 export const MAX_FIELDS = 1024;
-/** Each write of a hash or a document is compared with the prefixes of all indexes. */
 const MAX_PREFIXES = 128;
 /** All vectors of a document are read at once, under the latch. */
 const MAX_TOTAL_DIMENSIONS = 4 * MAX_DIMENSIONS;
+const HEAP_BYTES_PER_WORD = 96;
+const HEAP_BYTES_PER_FIELD = 384;
 const FIELD_TYPES = ['TEXT', 'TAG', 'NUMERIC', 'GEO', 'VECTOR'] as const;
 export type FieldType = (typeof FIELD_TYPES)[number];
 
@@ -81,6 +83,8 @@ export class IndexDefinition {
   /** The index is dropped when it was not used for this long. It is 0 for an index that stays. */
   temporarySeconds = 0;
   skipsInitialScan = false;
+  /** About what it takes of the heap, with its words. */
+  readonly heapBytes: number;
   private readonly byName = new Map<string, Field>();
 
   /** Throws SearchError if the words are wrong. */
@@ -93,6 +97,9 @@ export class IndexDefinition {
     while (!rest.isDone) this.readField(rest);
     if (this.fields.reduce((sum, { vector }) => sum + (vector?.dimensions ?? 0), 0) > MAX_TOTAL_DIMENSIONS)
       throw new SearchError(`ERR the DIM of all vector fields can add up to at most ${MAX_TOTAL_DIMENSIONS}`);
+    this.heapBytes =
+      words.reduce((sum, word) => sum + HEAP_BYTES_PER_WORD + 2 * word.length, 0) +
+      this.fields.reduce((sum, { jsonPath }) => sum + HEAP_BYTES_PER_FIELD + (jsonPath?.heapBytes ?? 0), 0);
   }
 
   field(name: string): Field | undefined {
@@ -131,7 +138,7 @@ export class IndexDefinition {
     const type = FIELD_TYPES.find((one) => words.takes(one));
     if (type === undefined) throw new SearchError(`Invalid field type for field \`${shown(name)}\``);
     const field = new Field(this.fields.length, path, name, type);
-    if (this.isJson) field.jsonPath = jsonPathOf(path);
+    if (this.isJson) field.jsonPath = jsonPathOf(path, null);
     if (type === 'TAG' && !this.isJson) field.separator = ',';
     if (type === 'VECTOR') field.vector = readVectorOptions(words);
     while (readFieldOption(field, words));
@@ -191,10 +198,11 @@ export function takeLanguage(words: Words): void {
   if (!words.takes('ENGLISH')) throw notSupported(`the language '${words.next('LANGUAGE')}'`);
 }
 
-/** Throws SearchError if the path is wrong. */
-export function jsonPathOf(path: string): Path {
+/** A path that a command keeps needs its `budget`. Throws SearchError if the path is wrong. */
+export function jsonPathOf(path: string, budget: Budget | null): Path {
+  const buf = Buffer.from(path, 'latin1');
   try {
-    return parsePath(Buffer.from(path, 'latin1'), 0, path.length);
+    return budget === null ? parsePath(buf, 0, buf.length) : heldPath(budget, buf, 0, buf.length);
   } catch (error) {
     throw error instanceof JsonError ? new SearchError(`Invalid JSONPath '${shown(path)}'`) : error;
   }

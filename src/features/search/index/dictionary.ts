@@ -2,7 +2,7 @@
  * The terms of one part: words, tags, and marks for missing fields. A term is a handle that stays the same while a document has the term.
  *
  *   root   | hash table | tree in the order of the bytes | tree of the words by the hash of their stem |
- *   term   | hash | key bytes | postings | hash of the stem | key: space in two bytes, then the text |
+ *   term   | hash | key bytes | postings | hash of the stem, and in its low bits the memory rule plus 1 | key: space in two bytes, then the text |
  */
 import type { Arena } from '../../../../native-free-shm/arena.ts';
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
@@ -19,6 +19,7 @@ const ROOT = { table: 0, ordered: 1, stems: 2 } as const;
 const TERM = { hash: 0, keyBytes: 1, postings: 2, stemHash: 3 } as const;
 const KEY_AT = 16;
 const SPACE_BYTES = 2;
+const RULE_MASK = 31;
 /** The number by which the tree is ordered has this many bytes of the key. */
 const ORDER_BYTES = 6;
 
@@ -66,8 +67,8 @@ export class Dictionary extends Blocks {
     return this.table.find(this.word(root, ROOT.table), this.hasher.hash(key, 0, keyBytes), key, 0, keyBytes);
   }
 
-  /** Adds a term that is absent. Returns 0 if there is no memory. It must get a document, or be passed to `dropIfUnused`. */
-  add(root: number, space: number, text: string): number {
+  /** Adds a term that is absent, for a key of a memory rule or -1. Returns 0 if there is no memory. It must get a document, or be dropped. */
+  add(root: number, space: number, text: string, rule: number): number {
     const { arena, ordered, stems, table } = this;
     const tableRoot = this.word(root, ROOT.table);
     const orderedRoot = this.word(root, ROOT.ordered);
@@ -85,21 +86,25 @@ export class Dictionary extends Blocks {
     copyInto(this.bufferOf(term), this.startOf(term) + KEY_AT, this.key, 0, this.keyBytes);
     table.insert(tableRoot, hash, term);
     ordered.insert(orderedRoot, this.orderOfKey(), term);
+    this.setWord(term, TERM.stemHash, (space === TEXT_SPACE ? this.hashOfText(stemOf(text)) : 0) | (rule + 1));
     if (space !== TEXT_SPACE) return term;
-    this.setWord(term, TERM.stemHash, this.hashOfText(stemOf(text)));
     this.probedTerm = term;
-    stems.insert(stemsRoot, this.word(term, TERM.stemHash), term);
+    stems.insert(stemsRoot, this.word(term, TERM.stemHash) & ~RULE_MASK, term);
     return term;
   }
 
-  dropIfUnused(root: number, term: number): void {
-    if (this.postingsOf(term) !== 0) return;
+  ruleOf(term: number): number {
+    return (this.word(term, TERM.stemHash) & RULE_MASK) - 1;
+  }
+
+  /** The term must have no document. */
+  drop(root: number, term: number): void {
     this.setKey(this.spaceOf(term), this.textOf(term));
     this.table.remove(this.word(root, ROOT.table), this.word(term, TERM.hash), term);
     this.ordered.remove(this.word(root, ROOT.ordered), this.orderOfKey());
     this.probedTerm = term;
     if (this.spaceOf(term) === TEXT_SPACE)
-      this.stems.remove(this.word(root, ROOT.stems), this.word(term, TERM.stemHash));
+      this.stems.remove(this.word(root, ROOT.stems), this.word(term, TERM.stemHash) & ~RULE_MASK);
     this.arena.release(term);
   }
 
@@ -173,7 +178,7 @@ export class Dictionary extends Blocks {
   }
 
   private hashOfText(text: string): number {
-    return this.hasher.hash(bytesOfText(text), 0, text.length) | 0;
+    return this.hasher.hash(bytesOfText(text), 0, text.length) & ~RULE_MASK;
   }
 
   private setKey(space: number, text: string, start = 0, end = text.length): void {

@@ -2,6 +2,8 @@
 import { type Field, lowerCase } from '../definitions/schema.ts';
 import { type FieldTexts, MISSING_SPACE, TEXT_SPACE } from './contents.ts';
 import type { Dictionary } from './dictionary.ts';
+import type { IndexPart } from './index-part.ts';
+import { PART } from './part-layout.ts';
 import type { TermCounts } from './term-counts.ts';
 import { eachTag, eachWordRange } from './tokens.ts';
 
@@ -13,13 +15,15 @@ export class DocumentTerms {
   isComplete = true;
   private readonly dictionary: Dictionary;
   private readonly root: number;
-  private readonly stopWords: ReadonlySet<string>;
+  private readonly part: IndexPart;
+  private readonly rule: number;
 
-  /** It clears `counts`. */
-  constructor(dictionary: Dictionary, root: number, stopWords: ReadonlySet<string>, counts: TermCounts) {
-    this.dictionary = dictionary;
-    this.root = root;
-    this.stopWords = stopWords;
+  /** `rule` is the memory rule of the document's key, or -1. It clears `counts`. */
+  constructor(part: IndexPart, rule: number, counts: TermCounts) {
+    this.part = part;
+    this.rule = rule;
+    this.dictionary = part.tools.dictionary;
+    this.root = part.get(PART.dictionary);
     this.counts = counts;
     counts.clear();
   }
@@ -46,8 +50,7 @@ export class DocumentTerms {
 
   /** Removes the terms without a document from the dictionary, from position `first` of `counts` on. */
   dropUnused(first: number): void {
-    for (const term of new Set(this.counts.terms.subarray(first, this.counts.size)))
-      this.dictionary.dropIfUnused(this.root, term);
+    for (const term of new Set(this.counts.terms.subarray(first, this.counts.size))) this.part.dropIfUnused(term);
   }
 
   /** Adds the terms that begin in text[from, to), and returns the next `from`. */
@@ -67,8 +70,8 @@ export class DocumentTerms {
     if (term === 0) {
       // No stop word is in the dictionary, so only the words that are not there need a string.
       const whole = text.slice(start, end);
-      if (!this.isComplete || (isWord && this.stopWords.has(whole))) return;
-      term = this.dictionary.add(this.root, space, whole);
+      if (!this.isComplete || (isWord && this.part.index.stopWords.has(whole))) return;
+      term = this.part.addTerm(space, whole, this.rule);
     }
     if (term === 0) this.isComplete = false;
     else this.counts.add(term, field);

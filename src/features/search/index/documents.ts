@@ -9,6 +9,7 @@
  * A key that cannot be indexed has a block with the length FAILED, and no terms or numbers.
  */
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
+import type { NotedKey } from '../../../storage/keyspace/key-index.ts';
 import { Blocks } from './blocks.ts';
 import { textOfBytes } from './key-reader.ts';
 import type { TermCounts } from './term-counts.ts';
@@ -19,13 +20,7 @@ export const KEY_AT = 32;
 export const FAILED = -1;
 const FIELD_BITS_AT = 24;
 
-/** A key, as a range of bytes, with its hash. */
-export interface Key {
-  readonly hash: number;
-  readonly buf: Buffer;
-  readonly start: number;
-  readonly end: number;
-}
+export type Key = NotedKey;
 
 /** What is written into a block. */
 export interface DocumentParts {
@@ -74,6 +69,10 @@ export class Documents extends Blocks {
     for (const word of vectors) this.setWord(doc, at++, word);
     this.setWord(doc, at, -1);
     return doc;
+  }
+
+  numberCount(doc: number): number {
+    return this.word(doc, DOC.numbers);
   }
 
   numberOf(doc: number): number {

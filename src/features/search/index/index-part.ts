@@ -9,6 +9,9 @@
  */
 import { HashTable } from '../../../../native-free-shm/hash-table.ts';
 import { OrderedTree } from '../../../../native-free-shm/ordered-tree.ts';
+import { type Budget, BudgetError } from '../../../engine/api/budget.ts';
+import type { CommandContext } from '../../../engine/api/command-context.ts';
+import { MAX_RULES } from '../../../storage/keyspace/key-accounts.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { NUMBER_BYTES } from '../../vectors/distances.ts';
 import { VectorRows } from '../../vectors/vector-rows.ts';
@@ -32,6 +35,9 @@ const PLACEHOLDER: Indexed = { ...UNFIT };
 const GONE: Version = { contents: PLACEHOLDER, expiry: Number.POSITIVE_INFINITY };
 /** A document with more text, or whose old version has more terms, is indexed in steps. */
 const LONG = { textBytes: 8192, terms: 1024 } as const;
+/** About what the shared tables and trees take for each item. Memory rules count this, besides the blocks of documents and terms. */
+const SHARED_BYTES = { document: 24, term: 52, posting: 2, number: 18, vector: 32 } as const;
+const WORK_PER_TEXT_BYTE = 16;
 const DRAFT_STEP = { textBytes: 1024, terms: 128 } as const;
 
 type Indexed = Pick<Contents, 'texts' | 'textBytes' | 'numbers' | 'vectors' | 'digest'>;
@@ -55,10 +61,16 @@ export class PartTools extends Blocks {
   readonly tree: OrderedTree;
   readonly rows: VectorRows;
   probe = 0;
+  /** The names of the indexes for which this thread has found no memory. The upkeep takes them for the log. */
+  readonly stopped = new Set<string>();
+  private readonly ctx: CommandContext;
+  /** The memory rule of the last key that has found room only by evictions to come, or null. */
+  private crowdedRule: number | null = null;
 
-  constructor(ks: Keyspace) {
+  constructor(ctx: CommandContext, ks: Keyspace) {
     const { arena } = ks.index!;
     super(arena);
+    this.ctx = ctx;
     this.ks = ks;
     this.docs = new Documents(arena);
     this.dictionary = new Dictionary(arena, ks.hasher);
@@ -67,10 +79,42 @@ export class PartTools extends Blocks {
     this.rows = new VectorRows(arena);
   }
 
+  /** That of the query or the background step that works on the indexes now. */
+  get budget(): Budget {
+    return this.ctx.budget;
+  }
+
+  /** Returns the memory rule of a key, or -1. */
+  ruleOf({ buf, start, end }: Key): number {
+    return this.ks.accounts.rules?.ruleOf(0, buf, start, end) ?? -1;
+  }
+
+  /** Returns true if the limits of memory let the indexes grow for a key of this rule. */
+  hasRoom(rule: number): boolean {
+    const room = this.budget.roomFor(rule);
+    if (room === 'soon') this.crowdedRule = rule;
+    return room !== 'none';
+  }
+
+  /** Returns true if no more keys may be indexed until some are evicted. */
+  awaitsEviction(): boolean {
+    if (this.crowdedRule !== null && this.budget.roomFor(this.crowdedRule) !== 'soon') this.crowdedRule = null;
+    return this.crowdedRule !== null;
+  }
+
+  /** Takes a part that is dropped off the memory rules. */
+  uncharge(part: number): void {
+    for (let rule = 0; rule < MAX_RULES; rule++)
+      this.ks.index!.charge(rule, -this.double(part, PART_F64.ruleBytes + rule));
+  }
+
   /** Returns the block of an empty part, or 0 if there is no memory. */
   createPart(index: IndexDefinition, id: number, serial: number): number {
     const bytes = (PART.fields + 2 * index.fields.length) * 4;
-    if (!this.arena.reserve(bytes + 4096)) return 0;
+    if (!this.hasRoom(-1) || !this.arena.reserve(bytes + 4096)) {
+      this.stopped.add(index.name);
+      return 0;
+    }
     const part = this.arena.allocateZeroed(bytes);
     this.setWord(part, PART.serial, serial);
     this.setWord(part, PART.keys, this.table.create());
@@ -106,14 +150,12 @@ export class IndexPart {
   readonly serial: number;
   readonly index: IndexDefinition;
   readonly draft = new Draft(this);
-  private readonly prefixes: readonly Buffer[];
 
   constructor(tools: PartTools, block: number, index: IndexDefinition) {
     this.tools = tools;
     this.block = block;
     this.serial = tools.word(block, PART.serial);
     this.index = index;
-    this.prefixes = index.prefixes.map((prefix) => Buffer.from(prefix, 'latin1'));
   }
 
   /** Returns one of the words of PART. */
@@ -142,7 +184,7 @@ export class IndexPart {
     const doc = this.get(PART.lastFailed) && this.slotAt(this.get(PART.lastFailed) - 1);
     const entry = doc !== 0 && docs.lengthOf(doc) === FAILED ? this.entryOf(doc) : 0;
     if (entry === 0 || ks.typeOf(entry) !== typeOfKeys(this.index)) return null;
-    const contents = this.read(new KeyReader(ks, entry, nowMs));
+    const contents = this.tools.budget.apart((budget) => this.read(new KeyReader(ks, entry, nowMs, budget)));
     return typeof contents === 'string' ? { key: docs.keyText(doc), error: contents } : null;
   }
 
@@ -151,7 +193,7 @@ export class IndexPart {
     try {
       return new Contents(this.index, reader);
     } catch (error) {
-      if (isBadValue(error)) return error.message;
+      if (isBadValue(error) || error instanceof BudgetError) return error.message;
       throw error;
     }
   }
@@ -185,15 +227,6 @@ export class IndexPart {
     return this.tools.ks.find(0, hash, buf, start, end);
   }
 
-  covers({ buf, start, end }: Key): boolean {
-    for (const prefix of this.prefixes) {
-      let same = 0;
-      while (same < prefix.length && start + same < end && prefix[same] === buf[start + same]) same++;
-      if (same === prefix.length) return true;
-    }
-    return false;
-  }
-
   /** Returns a document whose key or field has expired at unix time `nowMs`, or 0. */
   firstExpired(nowMs: number): number {
     const { tree } = this.tools;
@@ -220,14 +253,14 @@ export class IndexPart {
   /** Reads the key of the draft, and installs its new block. Each step needs the latch, and that the same draft is still splitting. */
   *splitDraft(nowMs: number): Generator<void, void, void> {
     const { draft } = this;
-    const { arena, docs } = this.tools;
+    const { docs } = this.tools;
     const old = this.slotAt(draft.number);
     const key = this.copyOfKey(old);
     const version = this.versionOf(key, nowMs);
     const { contents } = version;
     // Other documents are read between the steps.
     for (const [field, vector] of contents.vectors) contents.vectors.set(field, vector.slice());
-    const terms = this.newTerms(new TermCounts());
+    const terms = new DocumentTerms(this, this.tools.ruleOf(key), new TermCounts());
     const { counts } = terms;
     const steps = terms.split(contents.texts, DRAFT_STEP.textBytes);
     for (let added = 0, isDone = false; !isDone; ) {
@@ -241,7 +274,7 @@ export class IndexPart {
     yield;
     counts.sort();
     yield;
-    if (!draft.makeRoom(docs.termCount(old)) || !arena.reserve(...this.growthBytes(key, contents, counts.size, 0)))
+    if (!draft.makeRoom(docs.termCount(old)) || !this.reserve(key, old, contents, counts.size, 0))
       return this.giveUp(key);
     draft.endSplitting(old, version === GONE ? PHASE.removing : PHASE.cleaning);
     this.install(key, old, version, counts, terms.words);
@@ -280,13 +313,18 @@ export class IndexPart {
   private versionOf(key: Key, nowMs: number): Version {
     const { ks } = this.tools;
     const entry = ks.find(0, key.hash, key.buf, key.start, key.end);
-    const reader = entry !== 0 && ks.typeOf(entry) === typeOfKeys(this.index) ? new KeyReader(ks, entry, nowMs) : null;
-    const expiry = reader?.nextExpiry() ?? 0;
-    if (reader === null || expiry === 0) return GONE;
-    const contents = this.read(reader);
-    if (typeof contents === 'string') return { contents: UNFIT, expiry };
-    contents.addDigest(key.hash);
-    return { contents, expiry };
+    if (entry === 0 || ks.typeOf(entry) !== typeOfKeys(this.index)) return GONE;
+    return this.tools.budget.apart((budget) => {
+      const reader = new KeyReader(ks, entry, nowMs, budget);
+      const expiry = reader.nextExpiry();
+      if (expiry === 0) return GONE;
+      const contents = this.read(reader);
+      if (typeof contents === 'string') return { contents: UNFIT, expiry };
+      contents.addDigest(key.hash);
+      // This stands for the splitting that follows. That of a long text has steps of its own, or at least ends this one.
+      budget.needsPause(Math.min(contents.textBytes, LONG.textBytes) * WORK_PER_TEXT_BYTE);
+      return { contents, expiry };
+    });
   }
 
   private apply(key: Key, version: Version): void {
@@ -298,6 +336,7 @@ export class IndexPart {
   private giveUp(key: Key): void {
     this.remove(this.find(key));
     this.set(PART.state, PART_STATE.incomplete);
+    this.tools.stopped.add(this.index.name);
   }
 
   /** Removes a document, or does nothing for 0. */
@@ -320,20 +359,20 @@ export class IndexPart {
 
   /** Replaces the block `old`, which may be 0, in one piece. Returns false, and changes no document, if there is no memory. */
   private put(key: Key, old: number, version: Version): boolean {
-    const { arena, dictionary, docs } = this.tools;
+    const { dictionary, docs } = this.tools;
     const { contents } = version;
     if (old !== 0 && docs.firstNumber(old, DIGEST) === contents.digest) {
-      if (!arena.reserve(...this.growthBytes(key, contents, docs.termCount(old), 0))) return false;
+      if (!this.reserve(key, old, contents, docs.termCount(old), 0)) return false;
       this.install(key, old, version, old, docs.lengthOf(old));
       return true;
     }
-    const terms = this.newTerms(sharedCounts);
+    const terms = new DocumentTerms(this, this.tools.ruleOf(key), sharedCounts);
     const { counts } = terms;
     terms.split(contents.texts, Number.POSITIVE_INFINITY).next();
     let postingsBytes = 0;
     for (let i = 0, end = this.get(PART.end) + 1; i < counts.size; i++)
       postingsBytes += dictionary.postings.growthBytes(dictionary.postingsOf(counts.terms[i]), end);
-    if (!terms.isComplete || !arena.reserve(...this.growthBytes(key, contents, counts.size, postingsBytes))) {
+    if (!terms.isComplete || !this.reserve(key, old, contents, counts.size, postingsBytes)) {
       terms.dropUnused(0);
       return false;
     }
@@ -342,8 +381,55 @@ export class IndexPart {
     return true;
   }
 
-  private newTerms(counts: TermCounts): DocumentTerms {
-    return new DocumentTerms(this.tools.dictionary, this.get(PART.dictionary), this.index.stopWords, counts);
+  /** Reserves memory for the new block of a key. Beyond a limit of memory only a document that does not grow gets it, as after HDEL or EXPIRE. */
+  private reserve(key: Key, old: number, contents: Indexed, terms: number, postingsBytes: number): boolean {
+    const { tools } = this;
+    const { docs } = tools;
+    const grows = old === 0 || terms > docs.termCount(old) || contents.numbers.length > 2 * docs.numberCount(old);
+    if (grows && !tools.hasRoom(tools.ruleOf(key))) return false;
+    return tools.arena.reserve(...this.growthBytes(key, contents, terms, postingsBytes));
+  }
+
+  /** Adds a term that is absent, for a key of a memory rule or -1. Returns 0 if there is no memory. It must get a document, or go to `dropIfUnused`. */
+  addTerm(space: number, text: string, rule: number): number {
+    const { tools } = this;
+    const term = tools.hasRoom(rule) ? tools.dictionary.add(this.get(PART.dictionary), space, text, rule) : 0;
+    if (term !== 0) this.chargeTerm(term, 1);
+    return term;
+  }
+
+  dropIfUnused(term: number): void {
+    const { dictionary } = this.tools;
+    if (dictionary.postingsOf(term) !== 0) return;
+    this.chargeTerm(term, -1);
+    dictionary.drop(this.get(PART.dictionary), term);
+  }
+
+  /** A term counts for the rule of the key that had it first. */
+  private chargeTerm(term: number, sign: number): void {
+    const { arena, dictionary } = this.tools;
+    const rule = dictionary.ruleOf(term);
+    if (rule >= 0) this.charge(rule, sign * (arena.blockBytes(term) + SHARED_BYTES.term));
+  }
+
+  private chargeDocument(doc: number, sign: number): void {
+    const { tools, index } = this;
+    const { arena, docs } = tools;
+    const rule = tools.ks.accounts.rules === null ? -1 : tools.ruleOf(docs.keyOf(doc));
+    if (rule < 0) return;
+    let bytes = arena.blockBytes(doc) + SHARED_BYTES.document;
+    bytes += docs.termCount(doc) * SHARED_BYTES.posting + docs.numberCount(doc) * SHARED_BYTES.number;
+    // The rows of a field have a place for each document, also for those without a vector.
+    for (const { vector } of index.fields)
+      if (vector !== null)
+        bytes += SHARED_BYTES.vector + vector.dimensions * (1 + (index.isJson ? NUMBER_BYTES[vector.numberType] : 0));
+    this.charge(rule, sign * bytes);
+  }
+
+  private charge(rule: number, bytes: number): void {
+    const at = PART_F64.ruleBytes + rule;
+    this.tools.setDouble(this.block, at, this.getDouble(at) + bytes);
+    this.tools.ks.index!.charge(rule, bytes);
   }
 
   /** Creates the block of a document, in place of `old` if that is not 0. The memory is reserved. */
@@ -457,7 +543,7 @@ export class IndexPart {
   removePosting(term: number, number: number): void {
     const { dictionary } = this.tools;
     dictionary.setPostings(term, dictionary.postings.remove(dictionary.postingsOf(term), number));
-    dictionary.dropIfUnused(this.get(PART.dictionary), term);
+    this.dropIfUnused(term);
   }
 
   /** Adds a document to the trees and the totals. */
@@ -491,6 +577,7 @@ export class IndexPart {
     const { tools, block } = this;
     const { docs } = tools;
     this.set(PART.changes, this.get(PART.changes) + 1);
+    this.chargeDocument(doc, sign);
     if (docs.lengthOf(doc) === FAILED) return;
     this.set(PART.documents, this.get(PART.documents) + sign);
     const terms = docs.termCount(doc);

@@ -1,11 +1,14 @@
 /** Reads the fields of one hash or JSON document, under its shard's latch. All texts are latin1. */
+
+import type { Budget } from '../../../engine/api/budget.ts';
 import { TYPE_HASH } from '../../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { JsonError } from '../../json/json-error.ts';
 import type { Path } from '../../json/path/path-syntax.ts';
+import { allMatches } from '../../json/path/select-values.ts';
 import { TYPE_JSON } from '../../json/store/documents.ts';
 import type { JsonValue } from '../../json/store/json-value.ts';
-import { selectValues } from '../../json/stored-documents.ts';
+import { openDocument } from '../../json/stored-documents.ts';
 import { NUMBER_BYTES, readVector } from '../../vectors/distances.ts';
 import type { Field, IndexDefinition } from '../definitions/schema.ts';
 import { SearchError } from '../search-error.ts';
@@ -16,11 +19,13 @@ export const MAX_INDEXED_BYTES = 4 * 2 ** 20;
 const MAX_LOADED_BYTES = 256 * 2 ** 20;
 /** Each value of an array counts as this many bytes more. */
 const VALUE_BYTES = 16;
+const LONG_VALUE_BYTES = 16 * 1024;
+const WORK_PER_LOOK_UP = 64;
 
 /** A value that keeps its document out of the index. */
 export class BadValue extends Error {}
 
-/** Returns true for the errors of `values` and `vector` that are due to the document. A JSON path may need too much work. */
+/** Returns true for the errors of `values` and `vector` that are due to the document alone. */
 export function isBadValue(error: unknown): error is Error {
   return error instanceof BadValue || error instanceof JsonError;
 }
@@ -33,10 +38,12 @@ export class KeyReader {
   private readonly ks: Keyspace;
   private readonly entry: number;
   private readonly nowMs: number;
+  private readonly budget: Budget;
   private indexedBytes = 0;
 
-  /** Fields that have expired at unix time `nowMs` are absent. */
-  constructor(ks: Keyspace, entry: number, nowMs: number) {
+  /** Fields that have expired at unix time `nowMs` are absent. All methods draw from `budget`, and throw its errors. */
+  constructor(ks: Keyspace, entry: number, nowMs: number, budget: Budget) {
+    this.budget = budget;
     this.ks = ks;
     this.entry = entry;
     this.nowMs = nowMs;
@@ -152,11 +159,20 @@ export class KeyReader {
     const location = hashes.find(bytesOfText(name), 0, name.length);
     if (location === 0) return null;
     hashes.loadValue(location);
+    // A long value allows more work, but only once for each field.
+    const bytes = hashes.vEnd - hashes.vStart;
+    if (bytes > LONG_VALUE_BYTES) this.budget.allowFor(2 ** 32 * (1 + this.ks.shard) + (location >>> 0), bytes);
+    this.budget.spend(bytes + name.length + WORK_PER_LOOK_UP);
     return hashes;
   }
 
   private select(path: Path): JsonValue[] {
-    return selectValues(this.ks, this.entry, path);
+    const { budget } = this;
+    const { heapBytes } = budget;
+    const matches = allMatches(openDocument(this.ks, this.entry, budget), path.segments);
+    // The caller drops the matches before it asks for others, so they only had to fit.
+    budget.releaseTo(heapBytes);
+    return matches;
   }
 }
 

@@ -1,4 +1,5 @@
 /** The block with the state of a part (index-part.ts): the indexes of its words, and of its doubles. */
+import { MAX_RULES } from '../../../storage/keyspace/key-accounts.ts';
 
 export const PART = {
   next: 0,
@@ -27,7 +28,8 @@ export const PART = {
   draft: 22,
   drafts: 23,
   /** Two words for each field: the root of its tree of numbers, and that of its rows of vectors. Each is 0 until it is needed. */
-  fields: 24,
+  fields: 24 + 2 * MAX_RULES,
 } as const;
-export const PART_F64 = { id: 7, totalLength: 8, lastUseMs: 9, postings: 10 } as const;
+/** From `ruleBytes` on it has the bytes that it has charged to each memory rule. */
+export const PART_F64 = { id: 7, totalLength: 8, lastUseMs: 9, postings: 10, ruleBytes: 12 } as const;
 export const PART_STATE = { building: 0, ready: 1, incomplete: 2 } as const;

@@ -1,4 +1,6 @@
 /** Turns the matches of a query into hits with their fields: all of them, or the best by some order. */
+
+import { isSingular } from '../../json/path/path-syntax.ts';
 import { Nearest } from '../../vectors/nearest.ts';
 import { type Field, jsonPathOf, lowerCase } from '../definitions/schema.ts';
 import { KeyReader } from '../index/key-reader.ts';
@@ -10,10 +12,11 @@ import type { Query, VectorQuery } from './syntax.ts';
 /** What a hit and each of its fields take in the heap, besides their texts. */
 const HIT_BYTES = 320;
 const FIELD_BYTES = 96;
-/** A step copies the fields of at most about this many hits. */
+/** A step copies the fields of at most about this many hits. It cannot end among them, so they wait for its end only if they are few and plain. */
 const LOADS_PER_STEP = 64;
+const FEW_FIELDS = 16;
 const SORTED_PER_STEP = 1024;
-const WHOLE_DOCUMENT = jsonPathOf('$');
+const WHOLE_DOCUMENT = jsonPathOf('$', null);
 
 export interface HitContents {
   readonly fields: readonly LoadedField[];
@@ -54,7 +57,7 @@ interface Candidate extends RankedHit {
 }
 
 function readerOf({ part, call }: ShardWalk, doc: number): KeyReader {
-  return new KeyReader(part.tools.ks, part.entryOf(doc), call.ctx.nowMs);
+  return new KeyReader(part.tools.ks, part.entryOf(doc), call.ctx.nowMs, call.budget);
 }
 
 /** Copies the fields of a document. `reserve` gets the bytes of each. */
@@ -107,10 +110,10 @@ export function* eachHit(call: SearchCall, query: Query, wanted: HitContents, ta
       const hit = { key: walk.part.tools.docs.keyText(doc), score: walk.scoreOf(doc), fields: new Map() };
       let reserved = 0;
       load(walk, doc, query, wanted, hit, (bytes) => {
-        call.reserve(bytes);
+        call.budget.hold(bytes);
         reserved += bytes;
       });
-      call.release(reserved);
+      call.budget.release(reserved);
       take(hit);
     },
     endStep() {},
@@ -181,6 +184,7 @@ class BestHits implements MatchSink {
   private readonly wanted: HitContents;
   private readonly order: HitOrder | null;
   private readonly count: number;
+  private readonly defersLoads: boolean;
   private readonly unloaded = new Set<Candidate>();
 
   constructor(call: SearchCall, query: Query, wanted: HitContents, order: HitOrder | null, count: number) {
@@ -189,6 +193,9 @@ class BestHits implements MatchSink {
     this.wanted = wanted;
     this.order = order;
     this.count = count;
+    this.defersLoads =
+      wanted.fields.length <= FEW_FIELDS &&
+      wanted.fields.every(({ jsonPath }) => jsonPath?.segments.every(isSingular) ?? true);
     this.heap = new Nearest<Candidate>(count, tieBreak(query.nearest === null ? order : null));
   }
 
@@ -217,9 +224,11 @@ class BestHits implements MatchSink {
     if (dropped === hit) return;
     this.reserve(hit, HIT_BYTES + key.length + (typeof sortKey === 'string' ? sortKey.length : 0));
     this.unloaded.add(hit);
-    if (dropped === null) return;
-    this.unloaded.delete(dropped);
-    this.call.release(dropped.reservedBytes);
+    if (dropped !== null) {
+      this.unloaded.delete(dropped);
+      this.call.budget.release(dropped.reservedBytes);
+    }
+    if (!this.defersLoads) this.endStep(walk);
   }
 
   endStep(walk: ShardWalk): void {
@@ -231,7 +240,7 @@ class BestHits implements MatchSink {
   }
 
   private reserve(hit: Candidate, bytes: number): void {
-    this.call.reserve(bytes);
+    this.call.budget.hold(bytes);
     hit.reservedBytes += bytes;
   }
 }

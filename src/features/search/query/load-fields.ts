@@ -2,6 +2,7 @@
 import type { Path } from '../../json/path/path-syntax.ts';
 import { type IndexDefinition, jsonPathOf } from '../definitions/schema.ts';
 import type { KeyReader } from '../index/key-reader.ts';
+import type { SearchCall } from '../search-call.ts';
 
 export interface LoadedField {
   /** Its name in the hit. */
@@ -13,11 +14,11 @@ export interface LoadedField {
 }
 
 /** `nameOrPath` is a field of the schema, another field of the hashes, or a JSON path. Throws SearchError if a path is wrong. */
-export function fieldToLoad(index: IndexDefinition, nameOrPath: string, name = nameOrPath): LoadedField {
+export function fieldToLoad({ index, budget }: SearchCall, nameOrPath: string, name = nameOrPath): LoadedField {
   const field = index.field(nameOrPath);
   if (field !== undefined) return { name, source: field.path, jsonPath: field.jsonPath };
   const isPath = index.isJson && nameOrPath.startsWith('$');
-  return { name, source: nameOrPath, jsonPath: isPath ? jsonPathOf(nameOrPath) : null };
+  return { name, source: nameOrPath, jsonPath: isPath ? jsonPathOf(nameOrPath, budget) : null };
 }
 
 export function loadField(index: IndexDefinition, reader: KeyReader, { source, jsonPath }: LoadedField): string | null {

@@ -2,8 +2,11 @@
  * The nodes of a query, bound to the terms of one part. A matcher is valid until the part changes. Its `test` decides, from the block of a
  * document; `collect` only says which documents are worth a test.
  */
+
+import type { Budget } from '../../../engine/api/budget.ts';
 import { degreesOf, distanceMeters } from '../../../storage/types/geo-hash.ts';
 import { distance, readVector } from '../../vectors/distances.ts';
+import type { Field } from '../definitions/schema.ts';
 import { TEXT_SPACE } from '../index/contents.ts';
 import type { IndexPart } from '../index/index-part.ts';
 import { bytesOfText, isBadValue, KeyReader, typeOfKeys } from '../index/key-reader.ts';
@@ -35,6 +38,13 @@ const MAX_RANGE_SIZE = 8192;
 /** Fewer terms are looked for one by one in a document. */
 const FEW_TERMS = 8;
 const MAX_REMEMBERED_TERMS = 2 ** 16;
+/** A query can look at the same document thousands of times, so each look counts. */
+const WORK = { term: 4, number: 2, patternTest: 64, patternByte: 8, phraseByte: 16 } as const;
+/** A document with more terms or numbers allows more work. */
+const MANY_ITEMS = 1024;
+
+/** No byte is this character, so it cannot be part of a word. */
+const GAP = String.fromCodePoint(256);
 
 const testing = (test: (doc: number) => boolean): Matcher => ({ size: UNKNOWN, collect() {}, test });
 
@@ -43,8 +53,12 @@ export class Binder {
   readonly bound = new Map<Node, TermMatcher>();
   private readonly part: IndexPart;
   private readonly nowMs: number;
+  private readonly budget: Budget;
+  /** The words of the document that was last searched for a phrase. */
+  private split = { doc: 0, byField: new Map<Field, string[]>() };
 
-  constructor(part: IndexPart, nowMs: number) {
+  constructor(part: IndexPart, nowMs: number, budget: Budget) {
+    this.budget = budget;
     this.part = part;
     this.nowMs = nowMs;
   }
@@ -123,7 +137,9 @@ export class Binder {
     const entry = this.part.entryOf(doc);
     try {
       return (
-        entry !== 0 && ks.typeOf(entry) === typeOfKeys(this.part.index) && ask(new KeyReader(ks, entry, this.nowMs))
+        entry !== 0 &&
+        ks.typeOf(entry) === typeOfKeys(this.part.index) &&
+        ask(new KeyReader(ks, entry, this.nowMs, this.budget))
       );
     } catch (error) {
       if (isBadValue(error)) return false;
@@ -132,21 +148,34 @@ export class Binder {
   }
 
   private hasPhrase(doc: number, { words, scope }: Extract<Node, { kind: 'phrase' }>): boolean {
-    const { fields, stopWords } = this.part.index;
-    // No byte is this character, so it cannot be part of a word.
-    const gap = String.fromCodePoint(256);
-    const wanted = gap + words.map(({ text }) => text + gap).join('');
+    const wanted = GAP + words.map(({ text }) => text + GAP).join('');
     const isInText = (text: string): boolean => {
-      let all = gap;
-      eachWord(text, (word) => {
-        if (!stopWords.has(word)) all += word + gap;
-      });
-      return all.includes(wanted);
+      this.budget.spend(text.length + wanted.length);
+      return text.includes(wanted);
     };
-    const searched = fields.filter(
+    const searched = this.part.index.fields.filter(
       (one) => one.type === 'TEXT' && !one.flags.has('NOINDEX') && isIn(scope, one.number),
     );
-    return this.reading(doc, (reader) => searched.some((field) => reader.values(field)?.some(isInText)));
+    this.budget.spend(this.part.index.fields.length * WORK.term);
+    return this.reading(doc, (reader) => searched.some((field) => this.wordsOf(doc, field, reader).some(isInText)));
+  }
+
+  /** Returns each text of a field as its words between gaps. All phrases of a query share them. */
+  private wordsOf(doc: number, field: Field, reader: KeyReader): string[] {
+    if (this.split.doc !== doc) this.split = { doc, byField: new Map() };
+    const { stopWords } = this.part.index;
+    const known = this.split.byField.get(field);
+    if (known !== undefined) return known;
+    const texts = (reader.values(field) ?? []).map((text) => {
+      this.budget.spend(text.length * WORK.phraseByte);
+      let all = GAP;
+      eachWord(text, (word) => {
+        if (!stopWords.has(word)) all += word + GAP;
+      });
+      return all;
+    });
+    this.split.byField.set(field, texts);
+    return texts;
   }
 
   private numberOfKey(key: string): number {
@@ -206,15 +235,24 @@ export class Binder {
     return counts(docs.word(doc, at), field) ? docs.countAt(doc, at) * this.part.index.fields[field].weight : 0;
   }
 
+  /** Counts a loop over terms or numbers of a document. */
+  private spendOn(doc: number, items: number, workPerItem: number): void {
+    const { arena, docs } = this.part.tools;
+    if (items > MANY_ITEMS) this.budget.allowFor(docs.keyOf(doc).hash, arena.blockBytes(doc));
+    this.budget.spend(items * workPerItem);
+  }
+
   /** Returns a matcher that looks at all terms of a document. */
   private byTerms(isWanted: (term: number) => boolean, counts: Counts): TermMatcher {
     const { docs } = this.part.tools;
     const test = (doc: number): boolean => {
+      this.spendOn(doc, docs.termCount(doc), WORK.term);
       for (let at = docs.termsAt(doc), end = docs.termsEnd(doc); at < end; at++)
         if (isWanted(docs.word(doc, at)) && counts(docs.word(doc, at), docs.fieldAt(doc, at))) return true;
       return false;
     };
     const frequency = (doc: number): number => {
+      this.spendOn(doc, docs.termCount(doc), WORK.term);
       let sum = 0;
       for (let at = docs.termsAt(doc), end = docs.termsEnd(doc); at < end; at++)
         if (isWanted(docs.word(doc, at))) sum += this.weighed(doc, at, counts);
@@ -227,6 +265,11 @@ export class Binder {
     const { dictionary } = this.part.tools;
     const terms = dictionary.withPrefix(this.part.get(PART.dictionary), space, prefix, MAX_EXPANSIONS);
     const counts: Counts = (_term, field) => isIn(scope, field);
+    const isFitting = (term: number): boolean => {
+      const text = dictionary.textOf(term);
+      this.budget.spend(WORK.patternTest + text.length * WORK.patternByte);
+      return fits(text);
+    };
     if (terms.length < MAX_EXPANSIONS) {
       const fitting = terms.filter((term) => fits(dictionary.textOf(term)));
       return this.ofTerms(fitting, counts);
@@ -236,7 +279,7 @@ export class Binder {
       let isMatch = known.get(term);
       if (isMatch === undefined) {
         if (known.size * this.bound.size >= MAX_REMEMBERED_TERMS) known.clear();
-        isMatch = dictionary.spaceOf(term) === space && fits(dictionary.textOf(term));
+        isMatch = dictionary.spaceOf(term) === space && isFitting(term);
         known.set(term, isMatch);
       }
       return isMatch;
@@ -273,7 +316,8 @@ export class Binder {
         for (let has = tree.seek(root, min, false); has && tree.key() <= max; has = tree.next())
           if (tree.entry() > from && tree.entry() <= to) out.push(tree.entry() - 1);
       },
-      test(doc) {
+      test: (doc) => {
+        this.spendOn(doc, docs.numberCount(doc), WORK.number);
         for (let at = docs.numbersAt(doc), end = docs.numbersEnd(doc); at < end; at += 2)
           if (
             docs.double(doc, at) === field &&

@@ -1,5 +1,6 @@
 /** How a call gets the part of its index in a shard. */
 
+import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { catalogOf } from '../definitions/catalog.ts';
 import { PHASE } from '../index/draft.ts';
 import type { IndexPart } from '../index/index-part.ts';
@@ -8,10 +9,12 @@ import { indexesOf, type ShardIndexes, STEP_MS } from '../index/shard-indexes.ts
 import { IndexReplaced, type SearchCall, type Steps } from '../search-call.ts';
 import { SearchError } from '../search-error.ts';
 
-const NO_MEMORY = 'OOM there is not enough memory for the index';
+const NO_MEMORY = 'OOM the index is incomplete, because there is not enough memory for it';
+/** Evictions can pause, for example during CLIENT PAUSE. */
+const EVICTION_TIMEOUT_MS = 1000;
 
 function indexesIn({ ctx }: SearchCall, shard: number): ShardIndexes {
-  return indexesOf(ctx.spaces[shard], ctx.scripting!.store);
+  return indexesOf(ctx, shard);
 }
 
 /** Returns the part, under the shard's latch. Throws IndexReplaced unless it is the one of the call's earlier steps. */
@@ -40,13 +43,10 @@ export function* currentPart(call: SearchCall, shard: number): Steps<IndexPart> 
   const { end } = keys;
   let part = partOf(call, shard);
   indexes.noteUse(part, call.uptimeMs());
-  if (part.get(PART.state) === PART_STATE.incomplete) {
-    // There may be memory again.
-    part.set(PART.state, PART_STATE.building);
-    part.set(PART.cursor, 0);
-  }
+  // There may be memory again.
+  if (part.get(PART.state) === PART_STATE.incomplete) indexes.buildAgain(part);
   let endMs = call.uptimeMs() + STEP_MS;
-  const isLate = (): boolean => call.uptimeMs() >= endMs;
+  const isLate = (): boolean => indexes.mustPause() || call.uptimeMs() >= endMs;
   let awaitedDraft: number | undefined;
   // A draft that opens later is that of a write that came after the call.
   const awaitsDraft = ({ draft }: IndexPart): boolean =>
@@ -55,15 +55,23 @@ export function* currentPart(call: SearchCall, shard: number): Steps<IndexPart> 
     const { nowMs } = call.ctx;
     if (part.get(PART.state) === PART_STATE.incomplete) throw new SearchError(NO_MEMORY);
     if (!keys.hasTaken(end)) indexes.takeChangedKey(nowMs);
-    else if (part.get(PART.state) === PART_STATE.building) indexes.buildSome(part, nowMs, isLate);
+    else if (part.get(PART.state) === PART_STATE.building) indexes.buildSome([part], nowMs, isLate);
     else if (awaitsDraft(part)) indexes.continueDraft(nowMs);
     else if (part.firstExpired(nowMs) !== 0) part.refresh(part.firstExpired(nowMs), nowMs);
     else return part;
     if (!isLate()) continue;
-    yield shard;
+    yield* pause(call.ctx, indexes, call.uptimeMs);
     part = partOf(call, shard);
     endMs = call.uptimeMs() + STEP_MS;
   }
+}
+
+/** Ends a step that has indexed keys. The next one holds the same latch, and begins when evictions have caught up. Throws SearchError. */
+export function* pause(ctx: CommandContext, indexes: ShardIndexes, uptimeMs: () => number): Steps {
+  const endMs = uptimeMs() + EVICTION_TIMEOUT_MS;
+  for (yield indexes.shard; indexes.tools.awaitsEviction(); yield indexes.shard)
+    // No key is evicted during a transaction or script.
+    if (ctx.isBatch || uptimeMs() > endMs) throw new SearchError(NO_MEMORY);
 }
 
 /** Works like `currentPart` for a later step of the same call. It does not wait for newer writes. */

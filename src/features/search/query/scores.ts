@@ -1,4 +1,6 @@
 /** BM25. Its counts are summed over all shards, so a score does not depend on their number. */
+
+import type { Budget } from '../../../engine/api/budget.ts';
 import type { IndexPart } from '../index/index-part.ts';
 import { PART, PART_F64 } from '../index/part-layout.ts';
 import { Binder } from './matchers.ts';
@@ -38,10 +40,10 @@ export class Scorer {
   }
 
   /** Adds the counts of a part. Call it for each shard before the first `score`. */
-  count(part: IndexPart): void {
+  count(part: IndexPart, budget: Budget): void {
     this.documents += part.get(PART.documents);
     this.totalLength += part.getDouble(PART_F64.totalLength);
-    const binder = new Binder(part, 0);
+    const binder = new Binder(part, 0, budget);
     for (const term of this.terms) if (term.node.kind === 'word') term.documents += binder.word(term.node).size;
   }
 

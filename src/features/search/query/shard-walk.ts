@@ -64,7 +64,7 @@ export class ShardWalk {
   private matcher!: Matcher;
   /** PART.changes when `matcher` was bound. */
   private boundChanges = Number.NaN;
-  /** The numbers of the matches of this step whose keys have changed. */
+  /** The numbers of the matches whose keys have changed. They are reindexed and tested before the walk goes on. */
   private readonly stale: number[] = [];
 
   constructor(call: SearchCall, query: Query, sink: MatchSink, withScores: boolean) {
@@ -84,40 +84,46 @@ export class ShardWalk {
   *run(): Steps {
     const { call, scorer } = this;
     const { shards } = call.ctx;
-    if (scorer?.needsCounts) for (let shard = 0; shard < shards; shard++) scorer.count(yield* currentPart(call, shard));
+    if (scorer?.needsCounts)
+      for (let shard = 0; shard < shards; shard++) scorer.count(yield* currentPart(call, shard), call.budget);
     for (let shard = 0; shard < shards; shard++) {
       this.part = yield* currentPart(call, shard);
       this.boundChanges = Number.NaN;
       // Later numbers belong to documents that came after the query.
       const end = this.part.get(PART.end);
-      for (let from = end === 0 ? 0 : this.step(0, end); from < end; from = this.step(from, end))
+      const step = (from: number): number => call.timed(this.query.timeoutMs, () => this.step(from, end));
+      for (let from = end === 0 ? 0 : step(0); from < end || this.stale.length > 0; from = step(from))
         this.part = yield* nextStep(call, shard);
     }
   }
 
   /** Returns the number with which the next step begins. */
   private step(from: number, end: number): number {
-    const { call, query, part, scanned } = this;
-    const beganMs = call.uptimeMs();
-    call.checkTimeout(query.timeoutMs);
+    const { call, part, scanned, stale } = this;
     this.bind();
     const scans = scanned !== null && this.matcher.size * ROWS_PER_DISTANCE > part.get(PART.documents);
-    const next = scans ? this.scanVectors(scanned, from, end) : this.testCandidates(from, end);
-    for (const number of this.stale.splice(0)) {
-      part.refresh(part.documentAt(number), call.ctx.nowMs);
-      this.bind();
-      const doc = part.documentAt(number);
-      if (doc !== 0 && this.matcher.test(doc)) this.sink.add(this, doc);
-    }
+    let next = from;
+    if (stale.length > 0) this.refresh(stale.pop()!);
+    else next = scans ? this.scanVectors(scanned, from, end) : this.testCandidates(from, end);
+    while (stale.length > 0 && !call.budget.needsPause()) this.refresh(stale.pop()!);
     this.sink.endStep(this);
-    call.spentMs += call.uptimeMs() - beganMs;
     return next;
+  }
+
+  /** The document may have been removed since an earlier step. */
+  private refresh(number: number): void {
+    const { part } = this;
+    if (part.documentAt(number) === 0) return;
+    part.refresh(part.documentAt(number), this.call.ctx.nowMs);
+    this.bind();
+    const doc = part.documentAt(number);
+    if (doc !== 0 && this.matcher.test(doc)) this.sink.add(this, doc);
   }
 
   private bind(): void {
     if (this.part.get(PART.changes) === this.boundChanges) return;
     this.boundChanges = this.part.get(PART.changes);
-    this.binder = new Binder(this.part, this.call.ctx.nowMs);
+    this.binder = new Binder(this.part, this.call.ctx.nowMs, this.call.budget);
     this.matcher = this.binder.bind(this.query.filter);
   }
 
@@ -160,7 +166,7 @@ export class ShardWalk {
       this.consider(number);
       // A test can take long, so the clock is read more often at first.
       const isLate = ((i & 15) === 0 || (i & (i - 1)) === 0) && call.uptimeMs() >= endMs;
-      if (isLate || this.stale.length >= MAX_STALE || this.sink.isFull) return number + 1;
+      if (isLate || call.budget.needsPause() || this.stale.length >= MAX_STALE || this.sink.isFull) return number + 1;
     }
     return to;
   }

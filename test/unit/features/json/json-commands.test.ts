@@ -1,8 +1,9 @@
 /** The replies and records of the JSON commands, as RedisJSON's documentation and the tests of its clients give them. */
 import { expect, test, vi } from 'vitest';
 import { parsePath } from '../../../../src/features/json/path/parse-path.ts';
+import { allMatches } from '../../../../src/features/json/path/select-values.ts';
 import { JsonValue } from '../../../../src/features/json/store/json-value.ts';
-import { documentBytes, selectValues } from '../../../../src/features/json/stored-documents.ts';
+import { documentBytes, openDocument } from '../../../../src/features/json/stored-documents.ts';
 import { bytesOf } from '../../../../src/features/json/text/compact-text.ts';
 import { JsonServer } from './json-server.ts';
 
@@ -210,9 +211,9 @@ test('hostile documents and paths get errors', () => {
   expect(server.call('JSON.ARRAPPEND', 'k', '$', nested(128))).toMatch(/^-ERR recursion limit/);
   expect(server.call('JSON.SET', 'k', '$[0][0]', nested(127))).toMatch(/^-ERR recursion limit/);
   for (const command of ['JSON.GET', 'JSON.DEL', 'JSON.RESP'])
-    expect(server.call(command, 'k', '$..*..*..*..*..*')).toMatch(/^-ERR the path needs too much work/);
+    expect(server.call(command, 'k', '$..*..*..*..*..*')).toMatch(/^-ERR the command needs too much work/);
   server.call('JSON.SET', 'shallow', '$', nested(38));
-  expect(server.call('JSON.GET', 'shallow', '$..[?$..[?$..[?$..x]]]')).toMatch(/^-ERR the path needs too much work/);
+  expect(server.call('JSON.GET', 'shallow', '$..[?$..[?$..[?$..x]]]')).toMatch(/^-ERR the command needs too much work/);
   const restarting = `$${'[0]'.repeat(100)}[?$${'[0]'.repeat(100)}]`;
   expect(server.call('JSON.MSET', 'new', '$', '1', 'k', restarting, '1')).toMatch(/more than 160 levels/);
   expect(server.call('JSON.GET', 'k', 'INDENT', ' '.repeat(1e6))).toMatch(/^-ERR the reply would be longer/);
@@ -241,7 +242,10 @@ test('other features select values from a stored document, also where they lie i
   const path = Buffer.from('$["o","n"]');
   ks.forEach(0, (entry) => {
     expect(documentBytes(ks, entry)).toBe(Buffer.byteLength(DOCUMENT));
-    for (const value of selectValues(ks, entry, parsePath(path, 0, path.length)))
+    for (const value of allMatches(
+      openDocument(ks, entry, server.parts().executor.ctx.budget),
+      parsePath(path, 0, path.length).segments,
+    ))
       texts.push(String(bytesOf(value.copy())));
   });
   expect(texts).toEqual(['{"a":true,"s":"é\\n"}', '9007199254740993']);

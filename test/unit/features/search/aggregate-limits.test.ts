@@ -2,9 +2,9 @@
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
-import { Allowance } from '../../../../src/features/search/aggregate/allowance.ts';
 import { MAX_CURSORS } from '../../../../src/features/search/aggregate/cursors.ts';
 import { parseExpression } from '../../../../src/features/search/aggregate/expression.ts';
+import { budgetWith } from '../../../support/budgets.ts';
 import type { Reply } from '../../../support/reply-reader.ts';
 import { SearchServer } from './search-server.ts';
 
@@ -21,12 +21,12 @@ test.each(['substr(format("%s%s", @n, $p), 0, 20)', 'split(format("%s is the fir
     setFlagsFromString('--expose-gc');
     const collect = runInNewContext('gc') as () => void;
     const long = 'x'.repeat(900_000);
-    const allowance = new Allowance({ reserve() {}, release() {} });
-    const expression = parseExpression(text, { use() {}, parameter: () => long }, allowance);
+    const budget = budgetWith();
+    const expression = parseExpression(text, { use() {}, parameter: () => long }, budget);
     collect();
     const before = getHeapStatistics().used_heap_size;
     const kept = Array.from({ length: 50 }, (_, n) => {
-      allowance.needsPause(0);
+      budget.endStep();
       return expression({ id: '', values: new Map([['n', n]]) });
     });
     collect();
@@ -39,7 +39,7 @@ test('many long searches in one row count as its work', () => {
   const run = (calls: number) =>
     serverWith(1).line(`FT.AGGREGATE i * APPLY 0${'+contains($a,$b)'.repeat(calls)} AS x`, ...params);
   expect(run(1)).toEqual([1, ['x', '0']]);
-  expect(run(10)).toMatch('too much work');
+  expect(run(16)).toMatch('too much work');
 });
 
 test('the timeout counts the work of the stages, but not the build of the index', () => {

@@ -22,17 +22,21 @@ function setUp() {
   server.line(`FT.CREATE i ${SCHEMA}`);
   const [ks] = server.access.spaces;
   const { store } = server.session.server.scripting;
-  const own = indexesOf(ks, store);
+  const { ctx } = server.parts().executor;
+  const own = indexesOf(ctx, 0);
   let clock = 0;
   // Each reading of this clock ends a step.
   const uptimeMs = () => ++clock;
   const entry = () => catalogOf(store).entries.get('i')!;
-  const step = (thread = own) => thread.maintain(server.nowMs, uptimeMs);
+  const step = (thread = own) => {
+    ctx.beginBackgroundStep();
+    return thread.maintain(server.nowMs, uptimeMs);
+  };
   const part = () => {
     own.follow();
     return own.part(entry().id)!;
   };
-  return { server, ks, own, other: new ShardIndexes(ks, store), uptimeMs, entry, step, part };
+  return { server, ks, own, other: new ShardIndexes(ctx, 0), uptimeMs, entry, step, part };
 }
 
 const wordsFrom = (first: number, count: number) => Array.from({ length: count }, (_, i) => `word${first + i}`);
@@ -86,7 +90,6 @@ test('a query that is under way does not report the new text for a word of the o
   for (let i = 0; i < 5; i++) step();
   expect(part().draft.phase).toBe(PHASE.splitting);
   while (steps.next().done !== true);
-  call.release();
   expect(call.reply.buf.toString('latin1', 0, call.reply.pos)).toMatch(/^\*5\r\n:2\r\n(?!.*word)/s);
   expect(server.keys('word1999')).toEqual([last]);
 });

@@ -1,6 +1,6 @@
 /** Expressions and stages, without a server. */
 import { describe, expect, test } from 'vitest';
-import { Allowance } from '../../../../src/features/search/aggregate/allowance.ts';
+import type { Budget } from '../../../../src/engine/api/budget.ts';
 import { parseExpression } from '../../../../src/features/search/aggregate/expression.ts';
 import { reducerFor } from '../../../../src/features/search/aggregate/reducers.ts';
 import { numberText, type Row, type Value } from '../../../../src/features/search/aggregate/row-values.ts';
@@ -11,8 +11,8 @@ import {
   SortStage,
   type Stage,
 } from '../../../../src/features/search/aggregate/stages.ts';
+import { budgetWith, pausesOf } from '../../../support/budgets.ts';
 
-const HEAP = { reserve() {}, release() {} };
 /** This is 2024-02-29T13:05:09Z, a Thursday. */
 const TIME = 1_709_211_909;
 
@@ -20,7 +20,7 @@ function evaluate(
   text: string,
   values: Record<string, Value> = { n: 7, digits: '12', t: TIME, 'a-b': 1, none: null },
 ): Value {
-  const expression = parseExpression(text, { use() {}, parameter: (name) => `<${name}>` }, new Allowance(HEAP));
+  const expression = parseExpression(text, { use() {}, parameter: (name) => `<${name}>` }, budgetWith());
   return expression({ id: '', values: new Map(Object.entries(values)) });
 }
 
@@ -76,7 +76,7 @@ describe('an expression', () => {
     expect(() => evaluate('format("%s%s", @s, @s)', long)).toThrow('longer than');
     expect(() => evaluate('split(@s)', long)).toThrow('more than');
     expect(evaluate('contains(@s, substr(@s, 0, 400000))', long)).toBe(200_001);
-    expect(() => evaluate('format(@s)', { s: '%%'.repeat(200_000) })).toThrow('too much work');
+    expect(() => evaluate('format(@s)', { s: '%%'.repeat(320_000) })).toThrow('too much work');
     expect(() => evaluate('upper(@s)', { s: '\xc3\x9f'.repeat(2 ** 20) })).toThrow('too much work');
     expect(() => evaluate(`0${'+strlen(@s)'.repeat(100)}`, long)).toThrow('too much work');
   });
@@ -102,59 +102,56 @@ describe('stages', () => {
   const ROWS = 20_000;
 
   /** Returns the rows that come out, and the number of pauses while rows went in and after that. */
-  function run(allowance: Allowance, stage: Stage, valueAt: (i: number) => Value = (i) => (i * 7919) % ROWS) {
+  function run(budget: Budget, stage: Stage, valueAt: (i: number) => Value = (i) => (i * 7919) % ROWS) {
     const out: Row[] = [];
-    const pipeline = new Pipeline([stage], allowance, function* (row) {
+    const pipeline = new Pipeline([stage], budget, function* (row) {
       out.push(row);
       yield* [];
     });
     const rows = Array.from({ length: ROWS }, (_, i) => ({ id: String(i), values: new Map([['n', valueAt(i)]]) }));
-    return { out, pauses: [[...pipeline.feed(rows)].length, [...pipeline.finish()].length] };
+    return { out, pauses: [pausesOf(budget, pipeline.feed(rows)), pausesOf(budget, pipeline.finish())] };
   }
 
-  const sorting = (max: number, allowance: Allowance) =>
-    new SortStage([{ name: 'n', isDescending: false }], max, allowance);
+  const sorting = (max: number, budget: Budget) => new SortStage([{ name: 'n', isDescending: false }], max, budget);
 
-  function reducing(name: string, args: string[], allowance: Allowance): Stage {
-    const reducer = reducerFor(name, args, { allowance, property: (word) => word, random32: () => 0 });
-    return new GroupStage([], [['result', reducer]], allowance);
+  function reducing(name: string, args: string[], budget: Budget): Stage {
+    const reducer = reducerFor(name, args, { budget, property: (word) => word, random32: () => 0 });
+    return new GroupStage([], [['result', reducer]], budget);
   }
 
   test('sort and find a quantile in many steps', () => {
-    const allowance = new Allowance(HEAP);
-    const sorted = run(allowance, sorting(ROWS, allowance));
+    const budget = budgetWith();
+    const sorted = run(budget, sorting(ROWS, budget));
     expect(sorted.out.map(({ values }) => values.get('n'))).toEqual([...Array(ROWS).keys()]);
-    const median = run(allowance, reducing('QUANTILE', ['n', '0.5'], allowance));
+    const median = run(budget, reducing('QUANTILE', ['n', '0.5'], budget));
     expect(median.out[0].values.get('result')).toBe(ROWS / 2 - 1);
-    expect(Math.min(...sorted.pauses, ...median.pauses)).toBeGreaterThan(10);
+    expect(Math.min(...sorted.pauses, ...median.pauses)).toBeGreaterThan(5);
   });
 
   test('stop at the limit of memory, unless they keep little', () => {
-    const withLimit = (make: (allowance: Allowance) => Stage) => () => {
-      const allowance = new Allowance(HEAP, 100_000);
-      return run(allowance, make(allowance)).out.length;
+    const withLimit = (make: (budget: Budget) => Stage) => () => {
+      const budget = budgetWith(100_000);
+      return run(budget, make(budget)).out.length;
     };
-    expect(withLimit((allowance) => sorting(50, allowance))()).toBe(50);
-    expect(withLimit((allowance) => reducing('FIRST_VALUE', ['n', 'BY', 'n', 'DESC'], allowance))()).toBe(1);
-    expect(withLimit((allowance) => sorting(ROWS, allowance))).toThrow('too much memory');
-    expect(withLimit((allowance) => new GroupStage(['n'], [], allowance))).toThrow('too much memory');
-    expect(withLimit((allowance) => reducing('TOLIST', ['n'], allowance))).toThrow('too much memory');
-    expect(withLimit((allowance) => reducing('QUANTILE', ['n', '1'], allowance))).toThrow('too much memory');
+    expect(withLimit((budget) => sorting(50, budget))()).toBe(50);
+    expect(withLimit((budget) => reducing('FIRST_VALUE', ['n', 'BY', 'n', 'DESC'], budget))()).toBe(1);
+    expect(withLimit((budget) => sorting(ROWS, budget))).toThrow('more memory');
+    expect(withLimit((budget) => new GroupStage(['n'], [], budget))).toThrow('more memory');
+    expect(withLimit((budget) => reducing('TOLIST', ['n'], budget))).toThrow('more memory');
+    expect(withLimit((budget) => reducing('QUANTILE', ['n', '1'], budget))).toThrow('more memory');
   });
 
   test('pause between each other when one row is much work', () => {
-    const allowance = new Allowance(HEAP);
-    const stage = filterStage(parseExpression('strlen(@s)', { use() {}, parameter: () => '' }, allowance));
-    const pipeline = new Pipeline(Array(10).fill(stage), allowance, function* () {});
+    const budget = budgetWith();
+    const stage = filterStage(parseExpression('strlen(@s)', { use() {}, parameter: () => '' }, budget));
+    const pipeline = new Pipeline(Array(10).fill(stage), budget, function* () {});
     const row = { id: '', values: new Map([['s', 'x'.repeat(2 ** 22)]]) };
-    expect([...pipeline.feed([row])]).toHaveLength(10);
+    expect(pausesOf(budget, pipeline.feed([row]))).toBe(10);
   });
 
   test('refuse a row whose lists make too many groups', () => {
-    const allowance = new Allowance(HEAP);
+    const budget = budgetWith();
     const list = Array<Value>(1000).fill('same');
-    expect(() => run(allowance, new GroupStage(['n', 'n', 'n', 'n'], [], allowance), () => list)).toThrow(
-      'too much work',
-    );
+    expect(() => run(budget, new GroupStage(['n', 'n', 'n', 'n'], [], budget), () => list)).toThrow('too much work');
   });
 });

@@ -269,9 +269,10 @@ test('a step of a build ends after the document with which its time is over', ()
   const server = new SearchServer({ shards: 1 });
   for (let n = 0; n < 100; n++) server.call('HSET', `k${n}`, 't', 'word');
   server.line('FT.CREATE i SCHEMA t TEXT');
-  const indexes = indexesOf(server.access.spaces[0], server.session.server.scripting.store);
+  const { ctx } = server.parts().executor;
+  const indexes = indexesOf(ctx, 0);
   let [steps, uptimeMs] = [0, 0];
-  while (indexes.maintain(server.nowMs, () => ++uptimeMs)) steps++;
+  for (ctx.beginBackgroundStep(); indexes.maintain(server.nowMs, () => ++uptimeMs); ctx.beginBackgroundStep()) steps++;
   expect(steps).toBeGreaterThanOrEqual(100);
   expect(server.keys('word')).toHaveLength(100);
 });

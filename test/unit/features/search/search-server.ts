@@ -37,11 +37,13 @@ export class SearchServer extends JsonServer {
 
   /** Does what the workers do between commands, and returns the bytes of all indexes. `onStep` gets the ms of each step. */
   indexBytes(onStep: (ms: number) => void = () => {}): number {
+    const { ctx } = this.parts().executor;
     let bytes = 0;
     for (const ks of this.access.spaces) {
-      const indexes = indexesOf(ks, this.session.server.scripting.store);
+      const indexes = indexesOf(ctx, ks.shard);
       for (let hasMore = true; hasMore; ) {
         const beganMs = performance.now();
+        ctx.beginBackgroundStep();
         hasMore = indexes.maintain(this.nowMs, () => performance.now());
         onStep(performance.now() - beganMs);
       }

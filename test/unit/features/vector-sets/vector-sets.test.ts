@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { Peer } from '../../../../src/engine/api/session.ts';
 import { Filter } from '../../../../src/features/vector-sets/filter.ts';
 import { Args } from '../../../../src/resp/args.ts';
+import { budgetWith } from '../../../support/budgets.ts';
 import { decodeReply, type Reply } from '../../../support/reply-reader.ts';
 import { InProcess } from '../../commands/in-process.ts';
 
@@ -208,7 +209,8 @@ describe('a set', () => {
 });
 
 describe('a filter', () => {
-  const matches = (expression: string, attributes = '{}'): boolean => new Filter(expression).matches(attributes);
+  const matches = (expression: string, attributes = '{}'): boolean =>
+    new Filter(expression, budgetWith()).matches(attributes);
   const utf8 = (text: string): string => Buffer.from(text).toString('latin1');
 
   test('has the literals and escapes of JSON, which Redis lacks', () => {
@@ -217,7 +219,7 @@ describe('a filter', () => {
   });
 
   test.each(['1 1', '1 +', '(1', '1)', '[1 2]', '"a', '1 not in [2]', '.a.b', 'x'])('refuses %s', (text) => {
-    expect(() => new Filter(text)).toThrow('syntax error');
+    expect(() => new Filter(text, budgetWith())).toThrow('syntax error');
   });
 
   test('needs no stack for deep nesting, and stops at too much work', () => {

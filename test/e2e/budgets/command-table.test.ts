@@ -1,0 +1,112 @@
+/**
+ * Every command of the table gets its hardest lines, on large values, in a server with a small heap and small limits (rule "one budget"). No line may
+ * end the server, hold up other clients for long, or take much memory. BUDGET_COMMANDS selects commands by a pattern for their names.
+ */
+import { afterAll, describe, expect, test } from 'vitest';
+import type { Command } from '../../../src/engine/api/command.ts';
+import { COMMANDS } from '../../../src/features/list.ts';
+import type { Plant } from '../../support/planted-server.ts';
+import { hostileLines, REPEATS } from './hostile-lines.ts';
+import { MAX_PIECE_MS, WatchedServer } from './watched-server.ts';
+
+/** The heap of 256 MB, the 100 MB of maxmemory, and the server itself. */
+const MAX_PEAK_BYTES = 600 * 2 ** 20;
+
+/** These take the product of their arguments and their data, in one piece, as in Redis and Valkey. They get short lists only. */
+const BLOCKS_BY_NATURE: Readonly<Record<string, string>> = {
+  keys: 'It compares each key with its pattern.',
+  'sort sort_ro': 'They look up each pattern for each element.',
+  bitop: 'It reads each input.',
+  'zunion zunionstore zinter zinterstore zintercard': 'They read each input, because each has a weight of its own.',
+  'geosearch geosearchstore': 'They compare each member with each edge of a polygon.',
+  exec: 'Each of its commands has a budget, and it has any number of them.',
+  'eval eval_ro evalsha evalsha_ro fcall fcall_ro': 'Scripts have limits of their own, and can be killed.',
+};
+
+/** These do not run, because the next lines would meet another server. */
+const LEFT_OUT: Readonly<Record<string, string>> = {
+  'shutdown replicaof slaveof failover config|set acl|setuser client|pause client|kill': 'They change the server.',
+  'flushall flushdb swapdb move': 'They would take the large values away, and no argument can multiply their work.',
+  'monitor sync psync replconf client|reply wait waitaof': 'The connection would not end.',
+  migrate: 'It connects to the host that it is given. test/e2e/clients/heap-limits.test.ts has its keys.',
+  trimslots: 'Only a master can send it.',
+};
+
+const namesIn = (table: Readonly<Record<string, string>>): string[] =>
+  Object.keys(table).flatMap((names) => names.split(' '));
+const isLeftOut = ({ fullName }: Command): boolean => /^debug\b/.test(fullName) || namesIn(LEFT_OUT).includes(fullName);
+const SELECTED = new RegExp(process.env['BUDGET_COMMANDS'] ?? '');
+const TESTED = COMMANDS.byId.filter(
+  (command) => !command.isContainer && !isLeftOut(command) && SELECTED.test(command.fullName),
+);
+
+/** Returns what is wrong with a command. It ends at the first line that the server does not survive. */
+async function faultsOf(server: WatchedServer, command: Command): Promise<string[]> {
+  const faults: string[] = [];
+  let [hasList, hasRun] = [false, false];
+  for (const line of hostileLines(command, namesIn(BLOCKS_BY_NATURE).includes(command.fullName) ? [10] : REPEATS)) {
+    const { pieceMs, peakBytes, reply } = await server.run(line, command.isWrite);
+    const shown = `${line.words
+      .slice(0, 8)
+      .map((word) => word.slice(0, 30))
+      .join(' ')} (${line.words.length} words)`;
+    if (pieceMs > MAX_PIECE_MS) faults.push(`${shown} holds up others for ${pieceMs} ms`);
+    if (peakBytes > MAX_PEAK_BYTES) faults.push(`${shown} takes ${peakBytes} bytes`);
+    if (reply.startsWith('-ERR internal')) faults.push(`${shown} gets ${reply}`);
+    if (!server.isAlive) return faults;
+    hasList ||= line.words.length > REPEATS[0];
+    hasRun ||= !reply.startsWith('-');
+  }
+  if (hasList && !hasRun && command.run !== null)
+    faults.push('All lines are refused: hostile-lines.ts needs ordinary values for it');
+  return faults;
+}
+
+test('the lists name commands of the table', () => {
+  const names = [...namesIn(BLOCKS_BY_NATURE), ...namesIn(LEFT_OUT)];
+  expect(names.filter((name) => !COMMANDS.byId.some(({ fullName }) => fullName === name))).toEqual([]);
+});
+
+describe.runIf(process.platform === 'linux')('within its budget stays', () => {
+  let server: WatchedServer | null = null;
+  afterAll(() => server?.remove());
+
+  test.each(TESTED.map((command) => [command.fullName, command] as const))('%s', async (_, command) => {
+    if (server?.isAlive === false) await server.remove();
+    if (server?.isAlive !== true) server = await WatchedServer.start();
+    expect(await faultsOf(server, command)).toEqual([]);
+  });
+});
+
+const EXISTS = 'export function exists(ctx: CommandContext, args: Args, reply: ReplyWriter): void {';
+/** Each makes EXISTS a command without a bound. */
+const UNBOUNDED: readonly (readonly [what: string, code: string, fault: RegExp])[] = [
+  [
+    'work',
+    'for (let i = 1; i < args.count; i++) for (let k = 1; k < args.count; k++) ctx.findRead(k);',
+    /holds up others/,
+  ],
+  [
+    'heap',
+    'const kept = []; for (let i = 1; i < args.count; i++) kept.push(new Array(100_000).fill(i));',
+    /takes Infinity bytes/,
+  ],
+  [
+    'buffers',
+    'const kept = []; for (let i = 1; i < args.count && i < 800; i++) kept.push(Buffer.alloc(2 ** 20, 1));',
+    /takes \d+ bytes/,
+  ],
+];
+
+test.runIf(process.platform === 'linux').each(UNBOUNDED)(
+  'a planted command without a bound for its %s is found',
+  async (_, code, fault) => {
+    const plant: Plant = { file: 'src/commands/generic/keys.ts', text: EXISTS, replacement: EXISTS + code };
+    const server = await WatchedServer.start([plant]);
+    try {
+      expect((await faultsOf(server, COMMANDS.byName('exists')!)).join('\n')).toMatch(fault);
+    } finally {
+      await server.remove();
+    }
+  },
+);

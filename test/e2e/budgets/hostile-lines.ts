@@ -1,0 +1,203 @@
+/**
+ * Makes the hardest lines of a command from its description in the table, so that a new command meets them without an edit here. Each line has the
+ * required arguments and one optional part. At most one argument has a hostile value, and all that can be repeated is.
+ */
+import type { Command } from '../../../src/engine/api/command.ts';
+import type { CommandDocArgument } from '../../../src/engine/api/spec.ts';
+import { poolOf } from '../fuzz/argument-values.ts';
+import { nestedArrays, TYPES } from './large-values.ts';
+
+/** Gets the number of the repetition, for arguments that must differ. */
+type Value = (n: number) => string;
+
+/** Features refuse lists beyond their own limits, so shorter ones are tried, too. */
+export const REPEATS = [90, 1000, 20_000];
+const MAX_LINE_BYTES = 6 * 2 ** 20;
+
+const fixed = (...texts: string[]): Value[] => texts.map((text) => () => text);
+const times = (count: number, text: string, between: string): string => Array(count).fill(text).join(between);
+const numbered = (...texts: string[]): Value[] => texts.map((text) => (n) => `${text}.x${n}`);
+
+const LONG_TEXT = 'a'.repeat(2 ** 20);
+const DEEP = '$..*..*..*..*..*';
+const WIDE = `$[${times(21_000, '""', ',')}]`;
+const PATHS = [
+  ...numbered(DEEP, '$..*..*..*', WIDE, `$..[?${'$..[?'.repeat(20)}@${']'.repeat(21)}`),
+  ...fixed('$..*', `$[${times(16_000, '"b"', ',')}]`, `$[${times(16_000, '"a"', ',')}][*]`, '$..[?@=~"(x+x+){20}y"]'),
+];
+const QUERIES = fixed(
+  times(1000, '"w1 w0"', '|'),
+  Array.from({ length: 120 }, (_, i) => `%%%zzzzz${i}%%%`).join('|'),
+  Array.from({ length: 120 }, (_, i) => `*zz${i}*`).join('|'),
+  times(2000, '-@n:[-9,-1]', ' '),
+  `${'-('.repeat(60)}w1${')'.repeat(60)}`,
+);
+const EXPRESSIONS = fixed(
+  times(500, 'strlen(upper(@a))', '+'),
+  `${'format("%s%s",@a,'.repeat(60)}@a${')'.repeat(60)}`,
+  `split(@a," ")`,
+);
+const FILTERS = fixed(
+  times(10_000, '0.5 in .a', ' or '),
+  times(10_000, '"xy" in .b', ' or '),
+  `${'!('.repeat(9000)}1${')'.repeat(9000)}`,
+);
+
+/** The first pattern that matches `<command> <argument>` gives the hostile values. Other arguments get those of their type. */
+const HOSTILE: readonly (readonly [RegExp, readonly Value[]])[] = [
+  [/^json\.\S+ path$/, PATHS],
+  [/^ft\.\S+ (identifier|field)$/, [...PATHS, ...fixed('$')]],
+  [/^json\.\S+ value$/, fixed(nestedArrays(60), `"${LONG_TEXT}"`, `[${times(300_000, '{}', ',')}]`)],
+  [/^ft\.\S+ query$/, QUERIES],
+  [/^ft\.\S+ expression$/, EXPRESSIONS],
+  [/^vsim expression$/, FILTERS],
+  [/ pattern$/, fixed(`${'*a'.repeat(200)}b`, `*${'a'.repeat(20_000)}b`, '#')],
+  // These are the names of things, times to wait, and programs.
+  [/ (index|timeout|script|function|function-code|sha1)$/, []],
+];
+
+/** Arguments whose first ordinary value of the fuzzer would end the command early. */
+const ORDINARY: readonly (readonly [RegExp, Value])[] = [
+  [/^ft\.create index$/, () => 'new'],
+  [/^ft\.(alter|dropindex|alias\w+) index$/, () => 'old'],
+  [/^ft\.\S+ identifier$/, (n) => `$.x${n}`],
+  [/^ft\.\S+ attribute$/, (n) => `x${n}`],
+  [/^ft\.\S+ (field|property|arg)$/, () => '@a'],
+  [/^ft\.\S+ expression$/, () => 'strlen(@a)'],
+  [/^ft\.\S+ function$/, () => 'TOLIST'],
+  [/^ft\.\S+ name$/, (n) => `x${n}`],
+  [/^json\.(arr\w+) path$/, () => '$..a'],
+  [/^json\.\S+ path$/, () => '$.*'],
+  [/^json\.strappend value$/, () => '"x"'],
+  [/^x\w+ id$/, () => '1-1'],
+  [/^xread id$/, () => '0'],
+  [/^(xrange|xrevrange|vrange) start$/, () => '-'],
+  [/^(xrange|xrevrange|vrange) end$/, () => '+'],
+  [/ start$/, () => '0'],
+  [/ (end|stop)$/, () => '-1'],
+  [/^(?!bit|x|json).* (count|num|rows)$/, () => '100000'],
+];
+
+const BY_TYPE: Partial<Record<CommandDocArgument['type'], readonly Value[]>> = {
+  integer: fixed('4000000000', '-4000000000', '100000000'),
+  double: fixed('1e-18', '1e18'),
+  string: [() => LONG_TEXT, (n) => `a${n}`],
+};
+
+interface Choices {
+  readonly command: Command;
+  /** The key, or the index. */
+  readonly subject: string;
+  /** The optional parts and the choices that are taken, which lie inside each other. */
+  readonly taken: readonly CommandDocArgument[];
+  readonly hostile: readonly [CommandDocArgument, Value] | null;
+  readonly repeats: number;
+}
+
+export interface Line {
+  readonly words: readonly string[];
+  readonly subject: string;
+}
+
+function hostileValues({ fullName }: Command, argument: CommandDocArgument): readonly Value[] {
+  const named = HOSTILE.find(([pattern]) => pattern.test(`${fullName} ${argument.name}`));
+  return named?.[1] ?? BY_TYPE[argument.type] ?? [];
+}
+
+function valueOf(argument: CommandDocArgument, { command, subject, hostile }: Choices): Value {
+  if (hostile?.[0] === argument) return hostile[1];
+  const named = ORDINARY.find(([pattern]) => pattern.test(`${command.fullName} ${argument.name}`));
+  if (named !== undefined) return named[1];
+  const isTarget = /dest/.test(argument.name) || argument.token !== undefined;
+  if (argument.type === 'key') return fixed(isTarget ? 'target' : subject)[0];
+  const isIndex = argument.name === 'index' && argument.type === 'string';
+  return fixed(isIndex ? subject : poolOf(command.fullName, argument).ordinary[0])[0];
+}
+
+/** Lists lie inside each other, and only the innermost one that is taken is repeated. */
+function isRepeated(argument: CommandDocArgument, choices: Choices): boolean {
+  return argument.multiple === true && !partsOf(argument, choices).some((part) => hasList(part, choices));
+}
+
+function hasList(argument: CommandDocArgument, choices: Choices): boolean {
+  return argument.multiple === true || partsOf(argument, choices).some((part) => hasList(part, choices));
+}
+
+function partsOf(
+  { type, arguments: parts = [] }: Pick<CommandDocArgument, 'type' | 'arguments'>,
+  { taken }: Choices,
+): CommandDocArgument[] {
+  if (type === 'oneof') return [parts.find((part) => taken.includes(part)) ?? parts[0]];
+  // The fields of an index need different names.
+  return parts.filter((part) => !part.optional || taken.includes(part) || part.name === 'attribute');
+}
+
+/** Gets the number of the repetition. */
+type Words = (n: number) => string[];
+
+function wordsOfList(parts: readonly CommandDocArgument[], choices: Choices): Words {
+  const makers = parts.map((part) => wordsOf(part, choices));
+  const counts = [...parts.keys()].filter((i) => /^(num|nargs)/.test(parts[i].name) && parts[i + 1]?.multiple);
+  return (n) => {
+    const groups = makers.map((make) => make(n));
+    for (const i of counts) {
+      const items = isRepeated(parts[i + 1], choices) ? choices.repeats : 1;
+      groups[i].splice(-1, 1, String(parts[i].name === 'nargs' ? groups[i + 1].length : items));
+    }
+    return ([] as string[]).concat(...groups);
+  };
+}
+
+function wordsOf(argument: CommandDocArgument, choices: Choices): Words {
+  const token = argument.token === undefined ? [] : [argument.token];
+  if (argument.type === 'pure-token') return () => token;
+  const parts = partsOf(argument, choices);
+  const value = valueOf(argument, choices);
+  const one: Words = parts.length > 0 ? wordsOfList(parts, choices) : (n) => [value(n)];
+  if (!isRepeated(argument, choices)) return (n) => [...token, ...one(n)];
+  return () => {
+    const words: string[] = [];
+    for (let n = 0; n < choices.repeats; n++)
+      words.push(...(n === 0 || argument.multipleToken ? token : []), ...one(n));
+    return words;
+  };
+}
+
+/** Yields each argument, behind those that it lies in. */
+function* pathsOf(
+  list: readonly CommandDocArgument[] = [],
+  outer: CommandDocArgument[] = [],
+): Iterable<CommandDocArgument[]> {
+  for (const argument of list) {
+    yield [...outer, argument];
+    yield* pathsOf(argument.arguments, [...outer, argument]);
+  }
+}
+
+function subjectsOf({ spec }: Command): string[] {
+  if (spec.group === 'search') return ['documents', 'hashes'];
+  if (spec.group === 'bitmap') return ['string'];
+  if (TYPES.includes(spec.group)) return [spec.group];
+  return spec.group === 'generic' && spec.keys.length > 0 ? ['list', 'json'] : ['string'];
+}
+
+/** Yields the lines of a command, each only once. `repeats` are the lengths of lists. */
+export function* hostileLines(command: Command, repeats: readonly number[] = REPEATS): Iterable<Line> {
+  const name = command.fullName.toUpperCase().split('|');
+  const seen = new Set<string>();
+  const top = { type: 'block', arguments: command.spec.arguments } as const;
+  for (const subject of subjectsOf(command))
+    for (const taken of [[], ...pathsOf(command.spec.arguments)]) {
+      const last = taken.at(-1);
+      for (const value of [null, ...(last === undefined ? [] : hostileValues(command, last))]) {
+        const choices: Choices = { command, subject, taken, hostile: value && [last!, value], repeats: 1 };
+        const wordsFor = (count: number): string[] =>
+          wordsOfList(partsOf(top, choices), { ...choices, repeats: count })(0);
+        const [once, twice] = [wordsFor(1).join(' '), wordsFor(2).join(' ')];
+        if (seen.size === seen.add(twice).size) continue;
+        const most = once === twice ? 1 : Math.ceil(MAX_LINE_BYTES / (twice.length - once.length + 8));
+        for (const count of new Set(repeats.map((count) => Math.min(count, most))))
+          yield { words: [...name, ...wordsFor(count)], subject };
+      }
+    }
+}

@@ -1,0 +1,61 @@
+/** The keys on which the commands of the table run: one of each type, large and awkward. Database 1 keeps the originals. */
+import type { Command } from '../../support/resp-client.ts';
+
+const ELEMENTS = 30_000;
+const numbers = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
+const words = (count: number): string =>
+  numbers(count)
+    .map((i) => `w${i.toString(36)}`)
+    .join(' ');
+export const nestedArrays = (depth: number): string => `${'['.repeat(depth)}1${']'.repeat(depth)}`;
+const DOCUMENT = `{"a":[${numbers(ELEMENTS / 3)}],"b":"${'x'.repeat(2 ** 17)}","c":true,"n":1,"d":${nestedArrays(60)}}`;
+
+/** The commands that make each key, by its name, which is also the group of its commands. */
+const KEYS: Readonly<Record<string, (key: string) => Command[]>> = {
+  string: (key) => [['SET', key, 'a'.repeat(2 ** 21)]],
+  list: (key) => [['RPUSH', key, ...numbers(ELEMENTS), 'a'.repeat(2 ** 20)]],
+  set: (key) => [['SADD', key, 'a', 'a'.repeat(2 ** 20), ...numbers(ELEMENTS)]],
+  'sorted-set': (key) => [['ZADD', key, 1, 'a', 1, 'a'.repeat(2 ** 20), ...numbers(ELEMENTS).flatMap((i) => [i, i])]],
+  hash: (key) => [['HSET', key, 'a', 'a'.repeat(2 ** 20), ...numbers(ELEMENTS).flatMap((i) => [i, i])]],
+  geo: (key) => [['GEOADD', key, 1, 1, 'a', ...numbers(ELEMENTS).flatMap((i) => [i / ELEMENTS, 0, i])]],
+  hyperloglog: (key) => [['PFADD', key, ...numbers(ELEMENTS)]],
+  bf: (key) => [['BF.INSERT', key, 'CAPACITY', 100, 'EXPANSION', 1, 'ITEMS', ...numbers(ELEMENTS / 2)]],
+  json: (key) => [['JSON.SET', key, '$', DOCUMENT]],
+  stream: (key) => [
+    ['XADD', key, '1-1', 'a', 'a'.repeat(2 ** 20)],
+    ...numbers(ELEMENTS / 4).map((i) => ['XADD', key, `2-${i}`, 'a', i]),
+    ['XGROUP', 'CREATE', key, 'a', 0],
+    ['XREADGROUP', 'GROUP', 'a', 'a', 'COUNT', ELEMENTS / 8, 'STREAMS', key, '>'],
+  ],
+  'vector-set': (key) => [
+    ['VADD', key, 'VALUES', 1, 1, 'a', 'SETATTR', `{"a":[${numbers(ELEMENTS)}],"b":"${'x'.repeat(2 ** 19)}","n":1}`],
+    ...numbers(ELEMENTS / 10).map((i) => ['VADD', key, 'VALUES', 1, i, i, 'SETATTR', `{"a":[],"b":"x","n":${i}}`]),
+  ],
+};
+
+export const TYPES = Object.keys(KEYS);
+
+/** Returns the commands that give these keys their first values again. */
+export function restoring(types: readonly string[]): Command[] {
+  return [['SELECT', 1], ...types.map((type) => ['COPY', type, type, 'DB', 0, 'REPLACE']), ['SELECT', 0]];
+}
+
+/** Returns the commands that make all keys, and the indexes `hashes` and `documents`, whose keys begin with `doc:`. */
+export function filling(): Command[] {
+  const shortKeys = numbers(200).flatMap((i) => [
+    ['HSET', `doc:hash:${i}`, 'a', words(20), 'n', i],
+    ['JSON.SET', `doc:json:${i}`, '$', `{"a":"${words(20)}","n":${i},"d":${nestedArrays(i % 50 === 0 ? 60 : 1)}}`],
+  ]);
+  return [
+    ['SELECT', 1],
+    ...TYPES.flatMap((type) => KEYS[type](type)),
+    ...restoring(TYPES),
+    ...shortKeys,
+    ['HSET', 'doc:hash', 'a', `${words(ELEMENTS)} `.repeat(2), 'n', 1],
+    ['JSON.SET', 'doc:json', '$', `{"a":"${`${words(ELEMENTS)} `.repeat(2)}","n":[${numbers(ELEMENTS)}]}`],
+    'FT.CREATE hashes PREFIX 1 doc: SCHEMA a TEXT n NUMERIC'.split(' '),
+    'FT.CREATE documents ON JSON PREFIX 1 doc: SCHEMA $.a AS a TEXT $.n AS n NUMERIC'.split(' '),
+    ['FT.INFO', 'hashes'],
+    ['FT.INFO', 'documents'],
+  ];
+}

@@ -1,0 +1,137 @@
+/** The budget of a command: its work, its heap, its reply, and values that can never fit. */
+import { describe, expect, test } from 'vitest';
+import { HEAP_SHARE } from '../../../../native-free-shm/heap-budget.ts';
+import {
+  Budget,
+  FREE_WORK,
+  NEVER_FITS,
+  NO_SHARD_LIMITS,
+  TOO_MUCH_HEAP,
+  TOO_MUCH_WORK,
+} from '../../../../src/engine/api/budget.ts';
+import { countByRules } from '../../../../src/server/persistence/memory-rule-switch.ts';
+import { InProcess } from '../../commands/in-process.ts';
+
+const MIB = 2 ** 20;
+
+describe('a budget', () => {
+  test('allows more work for each value only once, and anew in each step', () => {
+    const budget = new Budget('steps', NO_SHARD_LIMITS);
+    for (const id of [1, 2, 1, 2, 1, 2]) budget.allowFor(id, 600_000);
+    budget.spend(2 * FREE_WORK);
+    expect(() => budget.spend(FREE_WORK / 2)).toThrow(TOO_MUCH_WORK);
+    budget.endStep();
+    budget.spend(FREE_WORK);
+    expect(() => budget.spend(FREE_WORK / 2)).toThrow(TOO_MUCH_WORK);
+  });
+
+  test('shares its heap with the other commands in steps', () => {
+    const [first, second] = [new Budget('steps', NO_SHARD_LIMITS), new Budget('steps', NO_SHARD_LIMITS)];
+    first.hold(HEAP_SHARE.request);
+    expect(() => second.hold(1)).toThrow(TOO_MUCH_HEAP);
+    first.releaseTo(0);
+    second.hold(HEAP_SHARE.request);
+    second.releaseTo(0);
+  });
+
+  test('gives work for everybody limits of its own, but not without end', () => {
+    const budget = new Budget('onePiece', NO_SHARD_LIMITS);
+    budget.hold(HEAP_SHARE.request);
+    const useAll = (own: Budget): void => {
+      own.hold(HEAP_SHARE.request);
+      own.spend(FREE_WORK);
+    };
+    budget.apart(useAll);
+    expect(budget.needsPause()).toBe(true);
+    budget.spend(FREE_WORK);
+    budget.apart(useAll);
+    expect(() => budget.apart(useAll)).toThrow(TOO_MUCH_WORK);
+  });
+
+  test('never refuses a record', () => {
+    const budget = new Budget('record', { maxBytesOf: () => 1, roomFor: () => 'none' }, 0, 1);
+    budget.spend(2 ** 50);
+    budget.hold(2 ** 50);
+    budget.checkReply(2 ** 50);
+    budget.checkValue(new InProcess().access.spaces[0], 2 ** 50);
+    expect(budget.heapBytes).toBe(2 ** 50);
+  });
+});
+
+describe('a value that can never fit', () => {
+  const LARGE: (string | number)[][] = [
+    ['BF.RESERVE', 'k', 0.01, 100_000_000],
+    ['BF.INSERT', 'k', 'CAPACITY', 100_000_000, 'ITEMS', 'a'],
+    ['SETRANGE', 'k', 20 * MIB, 'a'],
+    ['SETBIT', 'k', 160 * MIB, 1],
+    ['BITFIELD', 'k', 'SET', 'u8', 160 * MIB, 1],
+    ['SET', 'k', 'a'.repeat(11 * MIB)],
+    ['RPUSH', 'k', 'a'.repeat(11 * MIB)],
+    ['JSON.SET', 'kj', '$[*]', `"${'a'.repeat(MIB)}"`],
+    ['SORT', 'list', 'BY', 'nosort', ...Array(200).fill(['GET', '#']).flat(), 'STORE', 'k'],
+  ];
+  const LIMITS: Record<string, (server: InProcess) => unknown> = {
+    maxmemory: (server) => server.run('CONFIG', 'SET', 'maxmemory', '10mb', 'maxmemory-policy', 'allkeys-lru'),
+    'a memory rule': (server) => {
+      server.run('CONFIG', 'SET', 'memory-rule', 'k* 10mb allkeys-lru');
+      countByRules(server.access, `k* ${10 * MIB} allkeys-lru`);
+    },
+  };
+
+  test.each(Object.keys(LIMITS))('into %s is refused, and evicts nothing', (limit) => {
+    const server = new InProcess();
+    LIMITS[limit](server);
+    server.run('JSON.SET', 'kj', '$', `[${Array(20).fill(1)}]`);
+    server.run('RPUSH', 'list', 'a'.repeat(100_000));
+    for (const line of LARGE) expect(server.run(...line), String(line[0])).toBe(`-${NEVER_FITS}\r\n`);
+    expect(server.run('DBSIZE')).toBe(':2\r\n');
+    expect(server.run('SETRANGE', 'k', 5 * MIB, 'a')).toBe(`:${5 * MIB + 1}\r\n`);
+  });
+
+  test('may be the next layer of a Bloom filter, which then keeps its items', () => {
+    const server = new InProcess();
+    LIMITS['maxmemory'](server);
+    server.run('BF.RESERVE', 'k', 0.01, 1000, 'EXPANSION', 32_768);
+    const replies = Array.from({ length: 1100 }, (_, i) => server.run('BF.ADD', 'k', i));
+    expect(replies.at(-1)).toBe(`-${NEVER_FITS}\r\n`);
+    expect(server.run('BF.EXISTS', 'k', 0)).toBe(':1\r\n');
+  });
+
+  test('is still loaded from a journal', () => {
+    const server = new InProcess({ replays: true, settings: { maxmemory: '10mb' } });
+    expect(server.run('SETRANGE', 'k', 20 * MIB, 'a')).toBe(`:${20 * MIB + 1}\r\n`);
+  });
+});
+
+describe('a reply that is built outside the reply buffer', () => {
+  function setUp() {
+    const server = new InProcess();
+    server.run('JSON.SET', 'j', '$', `[${Array(4).fill(`["${'a'.repeat(MIB)}"]`)}]`);
+    const { reply, executor } = server.parts();
+    reply.max = 2.5 * MIB;
+    return { server, work: () => executor.ctx.budget.work };
+  }
+
+  test('stops at the limit of the client', () => {
+    const { server, work } = setUp();
+    server.run('JSON.GET', 'j', `$[${Array(100).fill(0)}]`);
+    expect(work()).toBeLessThan(5 * MIB);
+  });
+
+  test('does not keep a write from running', () => {
+    const { server } = setUp();
+    server.run('JSON.ARRPOP', 'j', '$[*]');
+    expect(server.run('JSON.GET', 'j')).toMatch('[[],[],[],[]]');
+  });
+
+  test('has no such limit in a script', () => {
+    const { server } = setUp();
+    expect(server.run('EVAL', "return #redis.call('JSON.GET', 'j', '$[*][0]')", 0)).toBe(`:${4 * MIB + 13}\r\n`);
+  });
+});
+
+test('one long element does not make the copy of a collection seem too large', () => {
+  const server = new InProcess({ arenaBytes: 2 ** 28 });
+  server.run('ZADD', 'z', 0, 'a'.repeat(MIB), ...Array.from({ length: 30_000 }, (_, i) => [1, i]).flat());
+  expect(server.run('COPY', 'z', 'copy')).toBe(':1\r\n');
+});
