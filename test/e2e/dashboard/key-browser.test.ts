@@ -1,6 +1,6 @@
 /** The key browser: every data type, changes, hostile names and values. */
 import type { Page } from 'playwright-core';
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
 import type { Argument, RespClient } from '../../support/resp-client.ts';
 import { waitUntil } from '../../support/wait-until.ts';
@@ -166,6 +166,68 @@ describeWith([CHROMIUM], 'the key browser', () => {
     await details(page).getByRole('button', { name: 'Add', exact: true }).click();
     await answer(page, 'Add');
     await details(page).getByText('"ada" was probably added.').waitFor();
+  });
+
+  /** Runs `command` just before the page's request that has `word` reaches the server. */
+  const interfere = (page: Page, word: string, command: Argument[]) =>
+    page.route('**/pipeline', async (route) => {
+      if (route.request().postData()?.includes(word)) await client.must(...command);
+      await route.continue();
+    });
+  /** Fills the dialog "New key", and presses its button. */
+  const addKey = async (page: Page, type: string, ...values: string[]) => {
+    await page.getByRole('button', { name: 'New key' }).click();
+    const dialog = page.getByRole('dialog');
+    await dialog.getByLabel('Type').selectOption(type);
+    for (const [i, value] of values.entries()) await dialog.getByRole('textbox').nth(i).fill(value);
+    await dialog.getByRole('button', { name: 'Add' }).click();
+    return dialog;
+  };
+
+  test('adds a key of each type with its expiry time', async () => {
+    const page = await tests.open(address);
+    for (const type of ['string', 'list', 'hash', 'set', 'zset', 'stream', 'JSON']) {
+      await (await addKey(page, type, type, '5000', '1')).waitFor({ state: 'detached' });
+      expect(Number(await client.must('TTL', type)), type).toBeGreaterThan(4000);
+    }
+  });
+
+  test('a new key does not change one that somebody creates at the last moment', async () => {
+    const page = await tests.open(address);
+    await interfere(page, 'mine', ['RPUSH', 'k', 'theirs']);
+    await (await addKey(page, 'list', 'k', '5000', 'mine')).getByText('exists already').waitFor();
+    expect(String(await client.must('LRANGE', 'k', 0, -1))).toBe('theirs');
+    expect(await client.must('TTL', 'k')).toBe(-1);
+  });
+
+  test('a key whose expiry time cannot be set is not added', async () => {
+    const page = await tests.open(address);
+    await client.must('ACL', 'SETUSER', 'default', '-pexpire');
+    onTestFinished(async () => void (await client.must('ACL', 'SETUSER', 'default', '+@all')));
+    await (await addKey(page, 'set', 'k', '5000', 'member')).getByText(/no permissions.*pexpire/i).waitFor();
+    expect(await client.must('EXISTS', 'k')).toBe(0);
+  });
+
+  test.each<[string, Argument[], Argument[]]>([
+    ['string', ['SET', 'k'], ['GET', 'k']],
+    ['hash', ['HSET', 'k', 'field'], ['HGET', 'k', 'field']],
+    ['sorted set', [], ['ZSCORE', 'k', 'member']],
+    ['document', ['JSON.SET', 'k', '$'], ['JSON.GET', 'k']],
+  ])('an edit of a %s does not overwrite a change at the last moment', async (type, start, read) => {
+    const write = (value: number) => (type === 'sorted set' ? ['ZADD', 'k', value, 'member'] : [...start, value]);
+    await client.must(...write(1.5));
+    const page = await openKey('k');
+    await details(page).getByRole('button', { name: /^Edit/ }).click();
+    await interfere(page, '777', write(2.5));
+    const dialog = page.getByRole('dialog');
+    await dialog.getByRole('textbox').fill('777');
+    await dialog.getByRole('button', { name: 'Save' }).click();
+    await dialog.getByText('Somebody else has changed').waitFor();
+    expect(String(await client.must(...read))).toBe('2.5');
+    await page.unrouteAll();
+    await client.must(...write(1.5));
+    await answer(page, 'Save');
+    expect(String(await client.must(...read))).toBe('777');
   });
 
   test('pages through a long list', async () => {

@@ -1,11 +1,11 @@
 /** The dialog that creates a key with its first value. */
 import type { Action, ActionField } from './action-dialog.tsx';
 import { type Bytes, bytesOfText } from './byte-string.ts';
+import { writeIf } from './checked-write.ts';
 import type { Command, ServerApi } from './server-api.ts';
 
 interface NewValue {
   readonly fields: readonly ActionField[];
-  /** Returns a command that overwrites nothing, also if somebody else creates the key at the same moment. */
   readonly write: (key: Bytes, values: Bytes[]) => Command;
 }
 
@@ -16,17 +16,24 @@ const MEMBER: ActionField = { label: 'Member' };
 const NEW_VALUES: Readonly<Record<string, NewValue>> = {
   string: { fields: [VALUE], write: (key, [value]) => ['SET', key, value, 'NX'] },
   list: { fields: [VALUE], write: (key, [value]) => ['RPUSH', key, value] },
-  hash: { fields: [FIELD, VALUE], write: (key, [field, value]) => ['HSETNX', key, field, value] },
+  hash: { fields: [FIELD, VALUE], write: (key, [field, value]) => ['HSET', key, field, value] },
   set: { fields: [MEMBER], write: (key, [member]) => ['SADD', key, member] },
   zset: {
     fields: [MEMBER, { label: 'Score', value: '0' }],
-    write: (key, [member, score]) => ['ZADD', key, 'NX', score, member],
+    write: (key, [member, score]) => ['ZADD', key, score, member],
   },
   stream: { fields: [FIELD, VALUE], write: (key, [field, value]) => ['XADD', key, '*', field, value] },
-  JSON: { fields: [VALUE], write: (key, [value]) => ['JSON.SET', key, '$', value, 'NX'] },
+  JSON: { fields: [VALUE], write: (key, [value]) => ['JSON.SET', key, '$', value] },
 };
 
-const EXISTS = 'A key with this name exists already.';
+/** Creates a key together with its expiry time, in one step. Returns false if the key exists. Throws CommandError. */
+async function createKey(api: ServerApi, db: number, write: Command, ttlMs: number | null): Promise<boolean> {
+  const name = String(write[1]);
+  // SET can do all of it, so a string needs no right to run scripts.
+  if (write[0] === 'SET') return (await api.run(ttlMs === null ? write : [...write, 'PX', ttlMs], db)) !== null;
+  const writes = ttlMs === null ? [write] : [write, ['PEXPIRE', name, ttlMs]];
+  return writeIf(api, db, { name, read: ['EXISTS', name], expected: '0', writes });
+}
 
 export function addKey(api: ServerApi, db: number, onAdded: (name: Bytes) => void): Action {
   return {
@@ -43,12 +50,9 @@ export function addKey(api: ServerApi, db: number, onAdded: (name: Bytes) => voi
       if (ttlMs !== null && !(ttlMs > 0 && Number.isSafeInteger(ttlMs)))
         throw new Error('The seconds must be a number above 0.');
       const name = bytesOfText(text);
-      if ((await api.run(['TYPE', name], db)) !== 'none') throw new Error(EXISTS);
-      const reply = await api.run(NEW_VALUES[type].write(name, values.map(bytesOfText)), db);
-      if (reply === null || reply === 0) throw new Error(EXISTS);
-      const [expiry] = await api.runAll(ttlMs === null ? [] : [['PEXPIRE', name, ttlMs]], db);
+      const write = NEW_VALUES[type].write(name, values.map(bytesOfText));
+      if (!(await createKey(api, db, write, ttlMs))) throw new Error('A key with this name exists already.');
       onAdded(name);
-      if (expiry instanceof Error) throw new Error(`The key is added, but it does not expire. ${expiry.message}`);
     },
   };
 }

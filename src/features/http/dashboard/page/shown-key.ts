@@ -1,6 +1,7 @@
 /** The key whose value is on the screen: what the views of values need, and how they change it. */
 import type { Action } from './action-dialog.tsx';
 import type { Bytes } from './byte-string.ts';
+import { writeIf } from './checked-write.ts';
 import type { Command, ServerApi } from './server-api.ts';
 
 export interface ShownKey {
@@ -17,12 +18,15 @@ export interface ShownKey {
 
 /** Refuses to replace a value that is not the one that the user has seen, such as that of a list element that has moved. */
 export async function saveUnlessChanged(
-  { api, db }: ShownKey,
+  { api, db, name }: ShownKey,
   read: Command,
   seen: Bytes,
   write: Command,
 ): Promise<void> {
-  const current = await api.run(read, db);
-  if (current !== seen) throw new Error('Somebody else has changed this value. Close this dialog to see the new one.');
-  await api.run(write, db);
+  // SET can compare by itself, so a string needs no right to run scripts.
+  const isSaved =
+    write[0] === 'SET'
+      ? (await api.run([...write, 'IFEQ', seen], db)) !== null
+      : await writeIf(api, db, { name, read, expected: seen, writes: [write] });
+  if (!isSaved) throw new Error('Somebody else has changed this value. Close this dialog to see the new one.');
 }

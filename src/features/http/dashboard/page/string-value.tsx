@@ -75,7 +75,7 @@ function editString(shown: ShownKey, old: Bytes): Action {
     title: 'Edit value',
     fields: [{ label: 'Value', value: textOfBytes(old) ?? '', isLong: true }],
     confirm: 'Save',
-    run: ([text]) => saveUnlessChanged(shown, ['GET', name], old, ['SET', name, bytesOfText(text), 'KEEPTTL', 'XX']),
+    run: ([text]) => saveUnlessChanged(shown, ['GET', name], old, ['SET', name, bytesOfText(text), 'KEEPTTL']),
   };
 }
 
