@@ -6,7 +6,7 @@
  */
 import fs from 'node:fs';
 import { constants as osConstants } from 'node:os';
-import { basename, dirname } from 'node:path';
+import { basename, dirname, isAbsolute } from 'node:path';
 import { getSystemErrorMessage } from 'node:util';
 import { isError } from './thrown.ts';
 
@@ -16,7 +16,7 @@ export type OpenMode = (typeof OPEN)[keyof typeof OPEN];
 
 /** All calls throw the system's error (see `errnoOf`). Reads and writes may handle fewer bytes than requested: call them in a loop. */
 export interface Files {
-  /** Opens a file and returns its number. A new file gets `permissions` (default 0644), less the umask. */
+  /** Opens a file and returns its number. A new file gets `permissions` (default: `dataPermissions`), less the umask. */
   open(path: string, mode: OpenMode, permissions?: number): number;
   close(fd: number): void;
   size(fd: number): number;
@@ -44,7 +44,8 @@ export interface Files {
 }
 
 export const systemFiles: Files = {
-  open(path, mode, permissions = 0o644) {
+  open(path, mode, permissions) {
+    if (mode === OPEN.create) permissions ??= dataPermissions(path);
     return fs.openSync(path, mode === OPEN.read ? 'r' : mode === OPEN.update ? 'r+' : 'wx+', permissions);
   },
   close(fd) {
@@ -101,7 +102,18 @@ export const systemFiles: Files = {
 
 /** The permissions of a new file with passwords or other secrets. */
 export const OWNER_ONLY = 0o600;
+const OWNER_AND_GROUP = 0o660;
 const GROUP_BITS = 0o070;
+const SET_GROUP_ID = 0o2000;
+
+/**
+ * Returns the permissions for a new file with data at `path`. Only its owner may use it, unless its directory is shared with a group by the
+ * set-group-ID bit. Journals and logs get new names all the time, so a mode that the operator gives to a file could not last.
+ */
+export function dataPermissions(path: string): number {
+  const directory = fs.statSync(dirname(path), { throwIfNoEntry: false });
+  return ((directory?.mode ?? 0) & SET_GROUP_ID) === 0 ? OWNER_ONLY : OWNER_AND_GROUP;
+}
 
 /** Gives `replacement` the permissions, owner and group of the file at `path`, if there is one. Throws the system's error. */
 export function inheritPermissions(replacement: string, path: string): void {
@@ -231,14 +243,25 @@ export function replaceFile(
  * whatever else reads the target sees the change.
  */
 export function replaceSettingsFile(path: string, content: Buffer): void {
-  const target = fs.existsSync(path) ? fs.realpathSync(path) : path;
+  const target = linkTarget(path);
   replaceFile(systemFiles, dirname(target), basename(target), content, OWNER_ONLY);
+}
+
+/** Follows symbolic links to a path that is none, and need not exist. Throws the system's error, also for a loop. */
+function linkTarget(path: string): string {
+  if (fs.statSync(path, { throwIfNoEntry: false }) !== undefined) return fs.realpathSync.native(path);
+  if (fs.lstatSync(path, { throwIfNoEntry: false }) === undefined) return path;
+  const next = fs.readlinkSync(path);
+  // The path is not normalized, because `..` behind a linked directory is the parent of that link's target.
+  return linkTarget(isAbsolute(next) ? next : `${dirname(path)}/${next}`);
 }
 
 /** Works like `replaceFile` in the thread pool, so a slow disk does not hold up the calling thread. */
 export async function replaceFileInPool(path: string, content: Buffer, permissions?: number): Promise<void> {
   const temporary = `${dirname(path)}/temp-${basename(path)}`;
-  await fs.promises.writeFile(temporary, content, { flush: true, mode: permissions });
+  // A file that a crash has left would keep its permissions.
+  await fs.promises.rm(temporary, { force: true });
+  await fs.promises.writeFile(temporary, content, { flush: true, mode: permissions ?? dataPermissions(path) });
   inheritPermissions(temporary, path);
   await fs.promises.rename(temporary, path);
   // See `systemFiles.syncDirectory`.

@@ -19,7 +19,6 @@ import type { Snapshots } from './snapshots.ts';
 const RETRY_MS = 60_000;
 /** The log must not take the last space, without which writes are refused. */
 const MIN_FREE_BYTES = 16 * 2 ** 20;
-const PERMISSION_BITS = 0o777;
 
 export interface CommitLogParts {
   host: Host;
@@ -91,7 +90,7 @@ export class CommitLogKeeper {
     const { bavail, bsize } = statfsSync(location.directory);
     if (bavail * bsize < MIN_FREE_BYTES) return this.warn('the disk is nearly full');
     this.close();
-    const fd = createCommitLog(location, fstatSync(journalFd).mode & PERMISSION_BITS);
+    const fd = createCommitLog(location);
     this.file = { fd, location, state: 'syncing' };
     this.parts.host.watch(this.sync(this.file).catch((error) => this.giveUp(error)));
   }

@@ -32,11 +32,11 @@ export function commitLogPath({ directory }: DataSetLocation): string {
  * Creates an empty log in place of one that is not needed, and returns its descriptor. The caller syncs it and its directory before it is
  * used. Throws system errors.
  */
-export function createCommitLog(location: DataSetLocation, permissions?: number): number {
+export function createCommitLog(location: DataSetLocation): number {
   const { files } = location;
   const path = commitLogPath(location);
   files.remove(path);
-  const fd = files.open(path, OPEN.create, permissions);
+  const fd = files.open(path, OPEN.create);
   try {
     const zeros = Buffer.alloc(FILL_BYTES);
     for (let at = 0; at < COMMIT_LOG_BYTES; at += FILL_BYTES) writeAllParts(files, fd, [zeros], at);

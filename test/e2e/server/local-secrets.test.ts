@@ -93,6 +93,54 @@ test.each([
   expect(readFileSync(target, 'latin1')).toContain(line);
 });
 
+test('ACL SAVE creates the target of a dangling link, and keeps the links', async () => {
+  const elsewhere = mkdtempSync(join(directory, 'elsewhere-'));
+  const link = join(directory, 'users.acl');
+  rmSync(link);
+  symlinkSync(join(elsewhere, 'second'), link);
+  symlinkSync('target', join(elsewhere, 'second'));
+  await client.must('ACL', 'SAVE');
+  expect(readlinkSync(link)).toBe(join(elsewhere, 'second'));
+  expect(readFileSync(join(elsewhere, 'target'), 'latin1')).toContain('user default');
+  expect(statSync(link).mode & 0o777).toBe(0o600);
+});
+
+/** Returns the modes of the files below `home`, each once and in octal. The file with the settings is the test's own. */
+function modesIn(home: string): string[] {
+  const names = readdirSync(home, { recursive: true, encoding: 'utf8' }).filter((name) => name !== 'server.conf');
+  const files = names.map((name) => statSync(join(home, name), { throwIfNoEntry: false }));
+  return [...new Set(files.flatMap((file) => (file?.isFile() ? [(file.mode & 0o777).toString(8)] : [])))];
+}
+
+test.each([
+  ['a private directory', 0o755, '600'],
+  ['a directory that is shared with a group', 0o2755, (0o660 & ~process.umask()).toString(8)],
+])('the journal, its rewrite and a snapshot in %s', async (_, mode, expected) => {
+  const home = mkdtempSync(join(directory, 'data-'));
+  chmodSync(home, mode);
+  const [options, skeinOptions] = [{ appendonly: 'yes' }, { workers: 1, shards: 2 }];
+  const writer = await (await servers.start({ command, directory: home, options, skeinOptions })).connect();
+  for (const words of [['SET', 'a', 'secret'], ['SAVE'], ['BGREWRITEAOF']]) await writer.must(...words);
+  await waitUntil('the rewrite', async () =>
+    /aof_rewrite_in_progress:0\s+aof_rewrite_scheduled:0/.test(String(await writer.must('INFO', 'persistence'))),
+  );
+  expect(readdirSync(join(home, 'appendonlydir/shard-0')).join()).toContain('.base.');
+  expect(modesIn(home)).toEqual([expected]);
+});
+
+test('the snapshot that a replica receives keeps the mode of the one that it replaces', async () => {
+  const skeinOptions = { workers: 1, shards: 1 };
+  const options = { save: '3600 1', 'repl-diskless-load': 'disabled', 'repl-diskless-sync-delay': 0 };
+  const [master, replica] = await Promise.all([0, 1].map(() => servers.start({ command, options, skeinOptions })));
+  const [admin, path] = [await replica.connect(), join(replica.directory, 'dump.rdb')];
+  await admin.must('SAVE');
+  chmodSync(path, 0o640);
+  const { ino } = statSync(path);
+  await admin.must('REPLICAOF', '127.0.0.1', master.port);
+  await waitUntil('the new snapshot', () => statSync(path).ino !== ino);
+  expect(statSync(path).mode & 0o777).toBe(0o640);
+});
+
 test('a Raft member restricts an identity file of an earlier version to mode 600', async () => {
   const member = await servers.start({
     command,
@@ -100,6 +148,7 @@ test('a Raft member restricts an identity file of an earlier version to mode 600
   });
   const path = join(member.directory, 'raft', 'identity');
   await member.kill();
+  expect(modesIn(join(member.directory, 'raft'))).toEqual(['600']);
   chmodSync(path, 0o644);
   servers.add(await member.restart());
   expect(statSync(path).mode & 0o777).toBe(0o600);

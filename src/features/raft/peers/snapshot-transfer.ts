@@ -6,6 +6,7 @@
 import { createReadStream, fstatSync, openSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
+import { dataPermissions } from '../../../env/files.ts';
 import { DamageError } from '../../../storage/files/damage.ts';
 import { Crc64 } from '../../../storage/types/crc64.ts';
 import type { SnapshotOffer } from '../core/raft-types.ts';
@@ -68,7 +69,7 @@ export async function sendSnapshot(
 
 /** Writes and syncs the file that a notice has announced. The caller sends the last answer, or removes the file. */
 export async function receiveSnapshotFile(frames: FrameSocket, bytes: number, path: string): Promise<void> {
-  const file = await open(path, 'wx');
+  const file = await open(path, 'wx', dataPermissions(path));
   try {
     let sum = 0;
     for (let written = 0, pieces = 1; written < bytes; pieces++) {

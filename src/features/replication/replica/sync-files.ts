@@ -1,7 +1,7 @@
 /** The files of a replica after a full synchronization: its journal, and the snapshot that it has received. This runs on the acceptor. */
 import { open, rename } from 'node:fs/promises';
 import { SAVE } from '../../../engine/stats/save-state.ts';
-import { errnoOf, removeQuietly, systemFiles } from '../../../env/files.ts';
+import { errnoOf, inheritPermissions, removeQuietly, systemFiles } from '../../../env/files.ts';
 import { isSystemError } from '../../../env/thrown.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { dataSetLocation } from '../../../server/persistence/data-directory.ts';
@@ -75,7 +75,9 @@ export async function keepSyncFile({ settings, log }: Acceptor, source: SyncSour
   try {
     const file = await open(source, 'r+');
     await file.datasync().finally(() => file.close());
-    await rename(source, `${settings.path('dir')}/${settings.path('dbfilename')}`);
+    const path = `${settings.path('dir')}/${settings.path('dbfilename')}`;
+    inheritPermissions(source, path);
+    await rename(source, path);
   } catch (error) {
     log.line('warning', `The snapshot of the master cannot be kept: ${(error as Error).message}`);
   }
