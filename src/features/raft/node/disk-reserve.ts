@@ -5,6 +5,7 @@
 import { randomBytes } from 'node:crypto';
 import { constants } from 'node:fs';
 import { type FileHandle, open, statfs } from 'node:fs/promises';
+import { dataPermissions } from '../../../env/files.ts';
 import type { DiskSpace } from '../region-ports.ts';
 import { RESERVE_FILE } from '../store/node-identity.ts';
 import { lacksSpace } from '../store/store-disk.ts';
@@ -204,7 +205,8 @@ export class DiskReserve implements DiskSpace {
   /** Runs `change` on the open file after all earlier steps. An error is logged, and a later check tries again. */
   private step(change: (file: FileHandle) => Promise<void>): Promise<void> {
     const run = async (): Promise<void> => {
-      const file = await open(`${this.parts.directory}/${RESERVE_FILE}`, constants.O_RDWR | constants.O_CREAT);
+      const path = `${this.parts.directory}/${RESERVE_FILE}`;
+      const file = await open(path, constants.O_RDWR | constants.O_CREAT, dataPermissions(path));
       try {
         this.reservedBytes = (await file.stat()).size;
         await change(file);
