@@ -4,6 +4,7 @@ import type { Feature } from '../../server/main/feature.ts';
 import { createHttpMemory, HISTORY_STEP_MS, type HttpMemory } from './http-memory.ts';
 import { HTTP_SETTINGS } from './http-settings.ts';
 import { HttpSockets } from './http-sockets.ts';
+import { refuseHttp } from './refused-request.ts';
 
 declare module '../../server/threads/thread-messages.ts' {
   interface FeatureMemory {
@@ -15,7 +16,7 @@ export const HTTP: Feature = {
   isOn: () => true,
   settings: HTTP_SETTINGS,
   settingsTitle: 'HTTP',
-  main: async () => ({ createMemory: () => ({ http: createHttpMemory() }), createPart: () => ({}) }),
+  main: async () => ({ createMemory: () => ({ http: createHttpMemory() }), createPart: () => ({ refuseHttp }) }),
   async worker(worker) {
     const { server, settings, clients, handshakes, start } = worker;
     // HttpSockets loads the HTTP server only when there is a port.

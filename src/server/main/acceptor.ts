@@ -24,9 +24,11 @@ import { randomHex } from '../../env/random.ts';
 import { StreamLog } from '../../storage/backlog/stream-log.ts';
 import { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { ACCEPTOR, FIRST_WORKER, STATE } from '../../storage/shard/shared-memory.ts';
+import { closeWith } from '../net/refused-connections.ts';
 import { readerWorks } from '../net/socket-adoption.ts';
 import { NOTICES, SocketPassage, socketWay } from '../net/socket-passage.ts';
 import { TcpListeners } from '../net/tcp-listeners.ts';
+import { TlsHandshakes } from '../net/tls-handshakes.ts';
 import { TlsStore } from '../net/tls-store.ts';
 import { CommitLogKeeper } from '../persistence/commit-log-keeper.ts';
 import { DataDirectory, dataSetLocation } from '../persistence/data-directory.ts';
@@ -58,6 +60,7 @@ import { LatchHoldReport } from './latch-hold-report.ts';
 import { NewConnections } from './new-connections.ts';
 import { ClientPause } from './pause-switch.ts';
 import { createProcessMemory, type ProcessMemory } from './process-memory.ts';
+import { Refusals } from './refusals.ts';
 import { ServiceManager } from './service-manager.ts';
 import { ShardBalancer } from './shard-balancer.ts';
 import { Shutdown } from './shutdown.ts';
@@ -215,6 +218,13 @@ export class Acceptor {
     });
     this.freePages = new FreePages(access, settings, host);
     this.latchHolds = new LatchHoldReport(host, this.commands, access, shared, (text) => log.line('warning', text));
+    const tls = new TlsStore(memory.tls);
+    const refusals = new Refusals({
+      ...{ host, settings },
+      handshakes: new TlsHandshakes({ host, settings, store: tls, log: (text) => log.line('verbose', text) }),
+      refuseHttp: (socket, reply) =>
+        (this.featureParts.find((part) => part.refuseHttp)?.refuseHttp ?? closeWith)(socket, reply),
+    });
     this.newConnections = new NewConnections({
       ...{ settings, clock: host.clock, access, workers, counters: counters.own(workers) },
       serving: () => this.router.serving,
@@ -227,7 +237,7 @@ export class Acceptor {
       },
       send: (worker, socket, port, nodePort) => supervisor.send(worker, { kind: 'client', socket, port, nodePort }),
       workerOfNode: (node) => this.listeners.nodePorts!.workerOf(node),
-      denyTls: (worker, socket, reply) => supervisor.send(worker, { kind: 'deny-tls', socket, reply }),
+      refuse: (socket, port, reply) => refusals.refuse(socket, port, reply),
     });
     this.router = new ConnectionRouter({
       ...{ settings, owners: access.owners, counters: counters.own(workers), uptimeMs: host.clock.uptimeMs },
@@ -238,7 +248,7 @@ export class Acceptor {
       send: (worker, message) => supervisor.send(worker, message),
     });
     this.listeners = new TcpListeners({
-      ...{ settings, tls: new TlsStore(memory.tls) },
+      ...{ settings, tls },
       accept: host.guard((socket, port, nodePort) => this.newConnections.accept(socket, port, nodePort), undefined),
       warn: (text) => log.line('warning', text),
     });
@@ -248,6 +258,7 @@ export class Acceptor {
     host.atExit(() => {
       this.listeners.close();
       this.newConnections.dropWaiting();
+      refusals.dropAll();
     });
     const handlers = acceptorHandlers(this);
   }

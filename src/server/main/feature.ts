@@ -3,6 +3,7 @@
  * names them. Declarations are loaded always; `main` and `worker` load their code with `import()`, and only if the feature is on.
  */
 
+import type { Socket } from 'node:net';
 import { CORE_COMMANDS } from '../../commands/command-table.ts';
 import { fixSettings } from '../../config/settings-config.ts';
 import type { LoadedSettings } from '../../config/settings-parser.ts';
@@ -72,6 +73,8 @@ export interface MainPart extends ShutdownHooks {
   onLeadChange?(leads: boolean): void;
   /** Called again and again by a DataKeeper that urgently needs a snapshot while another one runs. */
   onSnapshotDemand?(): void;
+  /** Answers and closes a paused connection of the HTTP port that is not served. `reply` is the error that a Redis client would get. */
+  readonly refuseHttp?: (socket: Socket, reply: string) => void;
   /** Returns false while no worker may end. */
   mayEndWorkers?(): boolean;
 }

@@ -6,7 +6,7 @@ import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Clock } from '../../env/clock.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { FIRST_WORKER, PROCESS } from '../../storage/shard/shared-memory.ts';
-import { closeWith, TOO_MANY } from '../net/refused-connections.ts';
+import { TOO_MANY } from '../net/refused-connections.ts';
 import { ANY_WORKER } from '../threads/routing-messages.ts';
 import type { PortKind } from '../threads/thread-messages.ts';
 
@@ -16,6 +16,8 @@ const DENIED =
   '(CONFIG SET requirepass), or disable protected mode (CONFIG SET protected-mode no) where the network is trusted.\r\n';
 /** A worker whose event loop has not turned for this long gets no new connections (rule "stuck workers"). */
 const STUCK_MS = 500;
+/** If no worker's event loop has turned for this long, the server shows no sign of life. */
+const HUNG_MS = 5000;
 /**
  * Connections beyond this number begin on all workers, because they may become subscribers or track keys, and then cannot move. The others
  * move to the serving workers when they run commands.
@@ -55,8 +57,8 @@ export interface NewConnectionsParts {
   send: (worker: number, socket: net.Socket, port: PortKind, nodePort: number) => void;
   /** Returns the worker that serves the port of a node (cluster-ports). */
   workerOfNode: (node: number) => number;
-  /** Has a worker make the TLS handshake, send the text and disconnect. */
-  denyTls: (worker: number, socket: net.Socket, text: string) => void;
+  /** See Refusals.refuse. */
+  refuse: (socket: net.Socket, port: PortKind, reply: string) => void;
 }
 
 export class NewConnections {
@@ -145,9 +147,9 @@ export class NewConnections {
     return this.handed.reduce((sum, _, worker) => sum + this.openOf(worker), this.held.length);
   }
 
-  isStuck(worker: number): boolean {
+  isStuck(worker: number, maxMs = STUCK_MS): boolean {
     const { access, clock } = this.parts;
-    return access.heartbeats.ageMs(FIRST_WORKER + worker, clock.monotonicMs()) > STUCK_MS;
+    return access.heartbeats.ageMs(FIRST_WORKER + worker, clock.monotonicMs()) > maxMs;
   }
 
   private inService(): number[] {
@@ -161,11 +163,9 @@ export class NewConnections {
 
   private refuse(socket: net.Socket, port: PortKind, text: string): void {
     this.parts.counters[COUNTER.connectionsRejected]++;
-    if (port === 'tcp') closeWith(socket, text);
-    else if (port === 'http' && !this.parts.settings.flag('http-tls')) closeWith(socket, refusalOverHttp(text));
-    // Excess clients get no TLS handshake, which would be more work than serving them.
-    else if (text === TOO_MANY || port === 'http') socket.destroy();
-    else this.parts.denyTls(this.choose(port), socket, text);
+    // Connections pile up at workers that hang. A probe must not take the refusal that follows for a sign of life.
+    if (this.inService().every((worker) => this.isStuck(worker, HUNG_MS))) socket.destroy();
+    else this.parts.refuse(socket, port, text);
   }
 
   /** Returns the number of a worker's open connections. The worker counts the ended ones in 32 bits, which wrap. */
@@ -187,13 +187,6 @@ export class NewConnections {
         : this.inService();
     return candidates.reduce((best, worker) => (this.openOf(worker) < this.openOf(best) ? worker : best));
   }
-}
-
-/** Returns a 503 response for `reply`, which is the error for Redis clients with its minus sign and line end. */
-function refusalOverHttp(reply: string): string {
-  const body = JSON.stringify({ error: reply.slice(1, -2) });
-  const head = ['HTTP/1.1 503 Service Unavailable', 'Content-Type: application/json', 'Connection: close'];
-  return `${[...head, `Content-Length: ${body.length}`].join('\r\n')}\r\n\r\n${body}`;
 }
 
 function isLoopback(socket: net.Socket): boolean {

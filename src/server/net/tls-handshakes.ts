@@ -1,5 +1,5 @@
 /**
- * Begins TLS on new connections of a worker.
+ * Begins TLS on new connections of a thread.
  *
  *   begin ──► the first bytes arrive ──► queue ──► handshake ──► onSecure: the connection is served like any other
  *
@@ -35,7 +35,7 @@ export interface TlsSink {
   onFailure(): void;
 }
 
-/** Runs the server side of the TLS handshakes of one worker, a few per event loop iteration. */
+/** Runs the server side of the TLS handshakes of one thread, a few per event loop iteration. */
 export class TlsHandshakes {
   private readonly parts: TlsHandshakesParts;
   /** The waiting handshakes. Each function starts one. */

@@ -4,8 +4,10 @@
  */
 import { readdirSync, readFileSync } from 'node:fs';
 
+/** The number of refused connections that may be open beside the clients (src/server/main/refusals.ts). */
+export const MAX_REFUSED = 32;
 /** The number of files that are reserved for the server. */
-const RESERVED = 32;
+const RESERVED = 32 + MAX_REFUSED;
 const RESERVED_PER_SHARD = 2;
 /** The number of files that a thread's event loop and its io_uring need. */
 const FILES_PER_WORKER = 7;

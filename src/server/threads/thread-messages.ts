@@ -113,8 +113,6 @@ export type PortKind = 'tcp' | 'tls' | 'http';
 export type CoreToWorker =
   /** Take over a new connection. See Session for `nodePort`. */
   | { kind: 'client'; socket: Socket; port: PortKind; nodePort: number }
-  /** Tell a client that protected mode refuses why it is disconnected, after its TLS handshake. */
-  | { kind: 'deny-tls'; socket: Socket; reply: string }
   | { kind: 'listen-unix'; path: string; mode: number; group: string }
   | { kind: 'scan'; order: ScanOrder }
   | ({ kind: 'replay' } & ReplayRequest)

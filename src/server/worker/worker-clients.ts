@@ -140,14 +140,6 @@ export class WorkerClients {
     handshakes.begin(socket, { onSecure: (secure) => this.adopt(secure, '', nodePort), onFailure: finished });
   }
 
-  /** Tells a client why it is disconnected, after its TLS handshake. */
-  denyTls(socket: Socket, reply: string): void {
-    this.parts.handshakes.begin(socket, {
-      onSecure: (secure) => secure.end(reply, () => secure.destroy()),
-      onFailure() {},
-    });
-  }
-
   /** Called when a connection has closed. */
   forget(session: Session): void {
     const connection = this.connections.get(session.id);

@@ -49,7 +49,6 @@ export function workerHandlers(worker: WorkerThread): MessageHandlers<CoreToWork
     },
     'move-all-clients': ({ to }) => clients.moveAll(to),
     'client-arrives': ({ client }) => clients.unpack(client),
-    'deny-tls': ({ socket, reply }) => clients.denyTls(socket, reply),
     'listen-unix': async (file) => {
       const accept = host.guard((socket: Socket) => clients.adopt(socket, file.path), undefined);
       try {

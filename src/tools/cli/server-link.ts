@@ -17,7 +17,7 @@ export class LinkError extends Error {}
 function linkError(error: Error): LinkError {
   // An AggregateError means that several addresses of one name were tried.
   const first = error instanceof AggregateError ? (error.errors[0] as Error) : error;
-  return new LinkError(systemReason(first));
+  return new LinkError(systemReason(first), { cause: first });
 }
 
 async function openSocket({ host, port, socket, tls }: Address): Promise<net.Socket> {

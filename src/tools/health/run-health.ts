@@ -45,6 +45,10 @@ async function findReasons({ address, isLiveness, login }: HealthOptions): Promi
     return reply.kind === 'error' ? [`refused: ${reply.text}`] : reasonsIn(reply.text);
   } catch (error) {
     if (!(error instanceof LinkError)) throw error;
+    // A server that has too many clients answers TLS with an alert.
+    const code = (error.cause as NodeJS.ErrnoException | undefined)?.code;
+    if (code === 'ERR_SSL_TLSV1_ALERT_INTERNAL_ERROR')
+      return isLiveness ? [] : ['refused: The server takes no TLS connection now, as at maxclients.'];
     return [`no-answer: ${address.socket || `${address.host}:${address.port}`}: ${error.message}`];
   }
 }

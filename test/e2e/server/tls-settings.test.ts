@@ -162,7 +162,7 @@ describe('clients', () => {
     await set('maxclients', '1000');
   });
 
-  // Redis also sends nothing to a TLS client beyond maxclients.
+  // Redis also makes no handshake with a TLS client beyond maxclients.
   test('protected mode and maxclients reject TLS clients, and the server keeps running', async () => {
     const outside = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
     const host = outside.find(({ family, internal }) => family === 'IPv4' && !internal)?.address;

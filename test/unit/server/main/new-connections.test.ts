@@ -13,12 +13,12 @@ function setUp(workers: number, maxclients: number, serving = workers) {
   const stuck = new Set<number>();
   const process = new Int32Array(PROCESS.finished + FIRST_WORKER + workers);
   const heartbeats = {
-    ageMs: (thread: number) => (stuck.has(thread - FIRST_WORKER) ? 1000 : 0),
+    ageMs: (thread: number) => (stuck.has(thread - FIRST_WORKER) ? pool.stuckMs : 0),
   } as unknown as Heartbeats;
   const settings = { flag: () => false, number: () => maxclients } as unknown as SettingsStore;
   const sent: (number | string)[] = [];
   /** The pool starts workers up to `limit`. `asked` is the most that it was asked for. */
-  const pool = { limit: workers, asked: 0, movable: 0, nowMs: 0 };
+  const pool = { limit: workers, asked: 0, movable: 0, nowMs: 0, stuckMs: 1000 };
   const connections = new NewConnections({
     ...{
       settings,
@@ -37,9 +37,9 @@ function setUp(workers: number, maxclients: number, serving = workers) {
     isOpen: () => true,
     workerOfNode: (node) => node,
     send: (worker) => sent.push(worker),
-    denyTls: (worker, _socket, text) => sent.push(worker, text),
+    refuse: (_socket, _port, reply) => sent.push(reply),
   });
-  const socket = { on() {}, write: (text: string) => sent.push(text) } as unknown as Socket;
+  const socket = { destroy: () => sent.push('closed') } as unknown as Socket;
   /** Accepts `count` connections and returns where they were sent. */
   const connect = (count: number, port: PortKind = 'tcp') => {
     for (let i = 0; i < count; i++) connections.accept(socket, port);
@@ -63,6 +63,17 @@ test('the worker with the fewest open connections gets the next one, up to maxcl
   expect(connect(5)).toEqual([0, 1, 2, 0, '-ERR max number of clients reached\r\n']);
   close(1);
   expect(connect(1)).toEqual([1]);
+});
+
+test('a server whose workers all hang gives no reason for a refusal, which a probe would take for life', () => {
+  const { connections, connect, stuck, pool } = setUp(2, 1);
+  connections.acceptAll();
+  connect(1);
+  pool.stuckMs = 6000;
+  stuck.add(0);
+  expect(connect(1, 'http')).toEqual(['-ERR max number of clients reached\r\n']);
+  stuck.add(1);
+  expect(connect(1, 'http')).toEqual(['closed']);
 });
 
 test('a stuck worker gets none, unless all are stuck', () => {
