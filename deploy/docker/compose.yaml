@@ -11,6 +11,8 @@ services:
     secrets: [password]
     ports: ["127.0.0.1:6379:6379", "127.0.0.1:8079:8079"]
     volumes: ["data:/data"]
+    # Compose restarts no unhealthy container, and lets other services wait for a healthy one. So this asks for readiness.
+    healthcheck: {test: [CMD, skein, health], retries: 3}
     mem_limit: 1g
     read_only: true
     tmpfs: [/tmp]

@@ -1,7 +1,7 @@
 /** Checks the files of deploy/ with their own tools, and runs what the image and the chart would run. No container engine is needed. */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
@@ -105,6 +105,21 @@ async function runAsContainer(command: string[], config: string, probes: string[
   }
 }
 
+/**
+ * Returns a function that renders the chart with new values, over a release that has the values `before` and `ready` pods. A copy of the
+ * chart gets these objects in place of those that it would look up in a cluster.
+ */
+function releaseWith(before: string, ready: number): (values: string) => string {
+  const chart = mkdtempSync(join(home, 'chart-'));
+  cpSync(join(PROJECT_DIRECTORY, 'deploy/helm/skein'), chart, { recursive: true });
+  writeFileSync(join(chart, 'ConfigMap'), output('helm', `template ${CHART},${before} -s templates/configmap.yaml`));
+  writeFileSync(join(chart, 'StatefulSet'), `status: {readyReplicas: ${ready}}`);
+  const checks = read('deploy/helm/skein/templates/upgrade-checks.yaml');
+  const fromFiles = checks.replace(/lookup "\S+" ("\w+") \S+ \$name/g, '.Files.Get $1 | fromYaml');
+  writeFileSync(join(chart, 'templates/upgrade-checks.yaml'), fromFiles);
+  return (values) => output('helm', `template ${CHART.replace('deploy/helm/skein', chart)},${values}`);
+}
+
 describeWith(
   [...['helm', 'promtool', 'actionlint', 'docker-compose'].map(tool), 'systemd-analyze'],
   'their own tools',
@@ -153,14 +168,53 @@ describeWith(
       expect(all(objects, /key: \S+, path: ([\w.]+)/g)).toEqual(all(objects, /-file \/run\/secrets\/(\S+)/g));
     });
 
+    const [ONE, GROUP, TLS] = ['raft.enabled=false', 'raft.enabled=true', 'tls.secret=certificate'];
+
+    test.each([
+      [GROUP, ONE, 'raft.members=3'],
+      [`${GROUP},raft.members=5`, GROUP, 'raft.members=5'],
+      [GROUP, `${GROUP},raft.members=7`, 'cannot change its members'],
+      [ONE, GROUP, 'one server'],
+      [`${GROUP},${TLS}`, GROUP, 'cannot turn TLS on or off'],
+      [GROUP, `${GROUP},${TLS}`, 'cannot turn TLS on or off'],
+    ])('the chart never upgrades from %s to %s', (before, after, reason) => {
+      const upgrade = releaseWith(before, 5);
+      expect(upgrade(`${before},image.tag=next`)).toContain('image:next');
+      expect(() => upgrade(`${after},confirmRevision=1`)).toThrow(reason);
+    });
+
+    test.each([
+      [TLS, ONE, 1, 'turns TLS off'],
+      [`${TLS},tls.authClients=true`, TLS, 1, 'need no certificate'],
+      [GROUP, GROUP, 2, 'Only 2 of 3'],
+    ])(
+      'an upgrade from %s to %s with %i ready pods needs the confirmation of its revision',
+      (before, after, ready, reason) => {
+        const upgrade = releaseWith(before, ready);
+        expect(() => upgrade(after)).toThrow(new RegExp(`${reason}.*confirmRevision=1`));
+        expect(() => upgrade(`${after},confirmRevision=7`)).toThrow(reason);
+        expect(upgrade(`${after},confirmRevision=1`)).toContain('kind: StatefulSet');
+      },
+    );
+
+    test('the chart runs as a given user, or as one that the platform picks, but not as root', () => {
+      const ids = (value: string) =>
+        all(output('helm', `template ${CHART},userId=${value}`), /(?:runAsUser|Group): (.*)/g);
+      expect(ids('null')).toEqual(['1000', '1000', '1000']);
+      expect(ids('1000650000')).toEqual(['1000650000', '1000650000', '1000650000']);
+      expect(ids('auto')).toEqual([]);
+      for (const wrong of ['0', 'root']) expect(() => ids(wrong)).toThrow('above 0');
+    });
+
     test.runIf(canIsolateNetwork())("the image's command with the arguments of the Compose file", async () => {
       const { services } = JSON.parse(output('docker-compose', '-f deploy/docker/compose.yaml config --format json'));
       const [check, entry] = all(read('deploy/docker/Dockerfile'), /(?:CMD|ENTRYPOINT) (\[.*\])/g).map((text) =>
         JSON.parse(text),
       );
       // Docker repeats a check that times out, and this test does not.
-      const patient = [...check, '--timeout', '60'];
-      await runAsContainer([...entry, ...services.skein.command], read('deploy/docker/skein.conf'), [patient]);
+      const patient = [check, services.skein.healthcheck.test.slice(1)].map((words) => [...words, '--timeout', '60']);
+      expect(check).toContain('--live');
+      await runAsContainer([...entry, ...services.skein.command], read('deploy/docker/skein.conf'), patient);
     });
 
     test.runIf(canIsolateNetwork())("the chart's command, configuration and probes", async () => {

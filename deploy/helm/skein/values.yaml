@@ -33,6 +33,12 @@ storage:
   size: 8Gi
   className: ""
 
+# The id of the server's user and group. With `auto` the platform picks them, as OpenShift does. It must then set an fsGroup, too.
+userId: 1000
+
+# The chart refuses an upgrade that weakens TLS or restarts a group that is not ready. Its message has the number that overrules it once.
+confirmRevision: 0
+
 # A stop waits for replicas or hands over, and without a journal it writes a snapshot. That must fit into this time.
 terminationGracePeriodSeconds: 120
 podAnnotations: {}

@@ -33,9 +33,13 @@ spec:
       {{- end }}
       securityContext:
         runAsNonRoot: true
-        runAsUser: 1000
-        runAsGroup: 1000
-        fsGroup: 1000
+        {{- if ne (toString .Values.userId) "auto" }}
+        {{- $id := hasKey .Values "userId" | ternary .Values.userId 1000 | int64 }}
+        {{- if le $id 0 }}{{ fail "userId must be a number above 0, or auto" }}{{ end }}
+        runAsUser: {{ $id }}
+        runAsGroup: {{ $id }}
+        fsGroup: {{ $id }}
+        {{- end }}
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
       containers:
