@@ -160,6 +160,7 @@ export class Acceptor {
     this.containerWatch = new ContainerWatch({
       ...{ shared: this.samples.container, log, readLimit: host.memoryLimit },
       measure: () => measureMemory(access),
+      returnPages: (bytes) => this.freePages.returnNow(bytes),
       maxmemory: () => settings.number('maxmemory'),
     });
     this.clientRecords = new ClientRecords(memory.clients, -1);

@@ -9,6 +9,7 @@
  *              of it. Otherwise each eviction would call for the next one.
  * Invariant 2: while the process stays above the soft mark, at most a quarter of the data is evicted for that. The cause may be memory that
  *              no eviction frees.
+ * Invariant 3: free pages stay resident only below the soft mark. They are room for data, but buffers, heaps and the kernel cannot use them.
  */
 import type { ContainerLimit, DataBounds } from '../../engine/stats/container-limit.ts';
 import { humanBytes } from '../../engine/stats/human-bytes.ts';
@@ -33,21 +34,20 @@ const WARN_AGAIN_MS = 60_000;
 export interface ProcessUse {
   /** The resident size without the pages that the allocator can use again. */
   readonly neededBytes: number;
+  /** The pages that are resident, but free for new data. */
+  readonly reusableBytes: number;
   /** The pages that hold data, with the holes in them. */
   readonly pageBytes: number;
   /** See MemoryBudget.dataBytes. */
   readonly dataBytes: number;
 }
 
-/** Returns the bytes of the pages that are resident, but free for new data. */
-function reusableBytes({ pools }: ShardAccess): number {
-  return pools.reduce((sum, pool) => sum + pool.sizes().readyBytes, 0);
-}
-
 /** Measures this process. It takes no latch. */
 export function measureMemory(access: ShardAccess): ProcessUse {
+  const reusableBytes = access.pools.reduce((sum, pool) => sum + pool.sizes().readyBytes, 0);
   return {
-    neededBytes: residentBytes() - reusableBytes(access),
+    neededBytes: residentBytes() - reusableBytes,
+    reusableBytes,
     pageBytes: access.spaces.reduce(
       (sum, { arena, index }) => sum + arena.usedPageBytes() + index!.arena.usedPageBytes(),
       0,
@@ -62,6 +62,8 @@ export interface ContainerWatchParts {
   /** See Host.memoryLimit. */
   readLimit(): number;
   measure(): ProcessUse;
+  /** See FreePages.returnNow. */
+  returnPages(bytes: number): void;
   /** Returns the setting maxmemory. */
   maxmemory(): number;
 }
@@ -104,6 +106,8 @@ export class ContainerWatch {
     const use = parts.measure();
     const bounds = this.boundsFor(use, soft, limitBytes - reserve / 2);
     parts.shared.set(limitBytes, use.neededBytes, bounds);
+    const excessBytes = Math.min(use.neededBytes + use.reusableBytes - soft, use.reusableBytes);
+    if (excessBytes > 0) parts.returnPages(excessBytes);
     this.isNear = soft - use.neededBytes < NEAR_BYTES;
     this.checkMaxmemory(soft - (use.neededBytes - use.pageBytes));
     if (use.neededBytes > soft - MIB) this.warnOfLimit(use, nowMs);

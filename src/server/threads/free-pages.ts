@@ -43,6 +43,14 @@ export class FreePages {
     this.schedule();
   }
 
+  /** Returns up to `bytes` of free pages to the system at once, however recently they were used. Without `node:ffi` it does nothing. */
+  returnNow(bytes: number): void {
+    const discard = pageDiscarder();
+    if (discard === null) return;
+    for (const pool of this.access.pools)
+      for (let step = 1; bytes > 0 && step > 0; bytes -= step) step = pool.purge(bytes, discard);
+  }
+
   /** Asks once, when there is enough data. Without `node:ffi` this does nothing: the C library has then asked for them at the start (src/main.ts). */
   askForHugePages(): void {
     if (this.hasAskedForHugePages || this.access.liveBytes() < MIN_HUGE_BYTES) return;

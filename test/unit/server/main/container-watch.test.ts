@@ -14,7 +14,7 @@ function contained(policy: string) {
   server.run('CONFIG', 'SET', 'maxmemory-policy', policy, 'maxmemory-eviction-tenacity', 100);
   const { memory, ctx } = server.parts().executor;
   memory.container = server.server.samples.container;
-  const system = { limitBytes: LIMIT, otherBytes: 896 * MIB, maxmemory: 0, nowMs: 0 };
+  const system = { limitBytes: LIMIT, otherBytes: 896 * MIB, reusableBytes: 0, maxmemory: 0, nowMs: 0 };
   const lines: string[] = [];
   const pageBytes = (): number => ctx.spaces.reduce((sum, { arena }) => sum + arena.usedPageBytes(), 0);
   const watch = new ContainerWatch({
@@ -23,9 +23,11 @@ function contained(policy: string) {
     readLimit: () => system.limitBytes,
     measure: () => ({
       neededBytes: system.otherBytes + pageBytes(),
+      reusableBytes: system.reusableBytes,
       pageBytes: pageBytes(),
       dataBytes: memory.dataBytes(),
     }),
+    returnPages: (bytes) => void (system.reusableBytes -= bytes),
     maxmemory: () => system.maxmemory,
   });
   /** Measures several times. The commands in between let keys be evicted. */
@@ -54,6 +56,20 @@ test('a burst of writes is refused at the limit, and deleting makes room althoug
   for (let i = 0; i < accepted; i += 2) expect(server.run('DEL', `a${i}`)).toBe(':1\r\n');
   measure(5);
   expect(write('b', 1000)).toBe(1000);
+});
+
+test('free pages are returned as far as they bring the process above the soft mark', () => {
+  const { system, measure } = contained('noeviction');
+  Object.assign(system, { otherBytes: 800 * MIB, reusableBytes: 60 * MIB });
+  measure();
+  expect(system.reusableBytes).toBe(60 * MIB);
+  system.otherBytes = 880 * MIB;
+  measure();
+  expect(system.reusableBytes).toBeGreaterThan(18 * MIB);
+  expect(system.reusableBytes).toBeLessThanOrEqual(20 * MIB);
+  system.otherBytes = 930 * MIB;
+  measure();
+  expect(system.reusableBytes).toBe(0);
 });
 
 test('a cache evicts instead, and the holes of evicted keys evict no more', () => {
