@@ -146,6 +146,17 @@ tests:
       - {alertname: SkeinRaftRemoved, eval_time: 59m}
   - interval: 1m
     input_series:
+      - {series: 'skein_not_ready{instance="a",reason="raft-no-address"}', values: 0x19 1x19 0x19}
+    alert_rule_test:
+      - {alertname: SkeinRaftNoAddress, eval_time: 19m}
+      - alertname: SkeinRaftNoAddress
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning, reason: raft-no-address}
+            exp_annotations: {summary: a has no address for the other Raft members, runbook: 'docs/guide/runbooks.md#skeinraftnoaddress'}
+      - {alertname: SkeinRaftNoAddress, eval_time: 59m}
+  - interval: 1m
+    input_series:
       - {series: 'skein_not_ready{instance="a",reason="raft-behind"}', values: 0x19 1x19 0x19}
     alert_rule_test:
       - {alertname: SkeinRaftBehind, eval_time: 19m}

@@ -93,6 +93,13 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is no longer a member of its Raft group'
           runbook: docs/guide/runbooks.md#skeinraftremoved
+      - alert: SkeinRaftNoAddress
+        expr: skein_not_ready{reason="raft-no-address"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} has no address for the other Raft members'
+          runbook: docs/guide/runbooks.md#skeinraftnoaddress
       - alert: SkeinRaftBehind
         expr: skein_not_ready{reason="raft-behind"} == 1
         for: 10m

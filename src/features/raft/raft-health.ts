@@ -57,6 +57,11 @@ export const RAFT_HEALTH: readonly HealthCheck[] = [
   { reason: 'raft-no-group', text: 'This server has not founded or joined its group yet.', holds: stands('no-group') },
   { reason: 'raft-removed', text: 'This server is no longer a member of its group.', holds: stands('removed') },
   {
+    reason: 'raft-no-address',
+    text: 'Neither an entry of raft-peers nor the address that the group knows leads to this member, so it cannot lead.',
+    holds: ({ features }) => features.raft?.node.read()?.lacksAddress === true,
+  },
+  {
     reason: 'raft-no-majority',
     text: 'This member knows no leader: it does not reach a majority of the voters, or they are electing one.',
     holds: stands('no-leader'),

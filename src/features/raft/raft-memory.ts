@@ -85,6 +85,8 @@ export interface NodeFacts {
   readonly staleDisks?: number;
   /** The members that have announced an earlier version than this node's on an open link. */
   readonly olderMembers?: readonly NodeId[];
+  /** True while this node knows no address at which the other members reach it. */
+  readonly lacksAddress?: boolean;
   /** The revision of the group's users that is in force here, or 0. */
   readonly usersRevision?: number;
   /** The election timeout that is in force here. */

@@ -3,12 +3,15 @@ import { rmSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
 import { freePort } from '../../support/free-port.ts';
 import { SKEIN } from '../../support/server-command.ts';
-import { ServerGroup, ServerProcess } from '../../support/server-process.ts';
+import { type Options, ServerGroup, ServerProcess } from '../../support/server-process.ts';
 import { ask, CALM, RaftGroup, raftInfo } from './raft-group.ts';
 
 const group = new RaftGroup();
 const servers = new ServerGroup();
-afterEach(() => servers.removeAll());
+afterEach(() => {
+  group.nodes.length = 0;
+  return servers.removeAll();
+});
 
 test('peers found one group, replace a wiped first member, and announce the addresses of a new list', async () => {
   const newPorts = async () => [await freePort(), await freePort(), await freePort()];
@@ -62,4 +65,50 @@ test('peers found one group, replace a wiped first member, and announce the addr
       Object.values(await raftInfo(nodes[1])).filter((line) => line.startsWith('host=127.0.0.1')).length === 3,
   );
   for (const node of nodes) await group.until('the lock', async () => (await ask(node, 'GET', 'lock')) === 'a');
+}, 180_000);
+
+test('a member that returns outside the list leads only at an address that the others can use', async () => {
+  const ports = [await freePort(), await freePort(), await freePort()];
+  const raftPorts = [await freePort(), await freePort(), await freePort()];
+  // The tests reach each member at 127.0.0.1, so the list has other hosts.
+  const peers = ports.map((port) => `127.0.0.2:${port}`).join();
+  const { nodes } = group;
+  const start = async (i: number, host: string, options: Options = {}, port = ports[i]) => {
+    await nodes[i]?.kill();
+    const skeinOptions = {
+      ...{ ...CALM, 'raft-election-timeout': 600, 'raft-wait': 30_000, bind: ['127.0.0.1', host] },
+      ...{ 'raft-peers': peers, 'raft-port': raftPorts[i], ...options },
+    };
+    const place = { port, ...(nodes[i] && { directory: nodes[i].directory }) };
+    nodes[i] = servers.add(await ServerProcess.spawn({ command: SKEIN, skeinOptions, ...place }));
+  };
+  const untilReasons = async (node: ServerProcess, reasons: string) => {
+    expect(await node.ready(), group.logs()).toBe(true);
+    await group.until(`the reasons "${reasons}"`, async () =>
+      String(await ask(node, 'INFO', 'health')).includes(`not_ready_reasons:${reasons}\r`),
+    );
+  };
+  const leadsAt = async (address: string) => {
+    await untilReasons(nodes[2], '');
+    await group.until(address, async () => String(await ask(nodes[0], 'INFO', 'raft')).includes(address));
+    await group.takeOver(nodes[2]);
+    for (const node of nodes) await group.until('a write', async () => (await ask(node, 'SET', 'k', 1)) === 'OK');
+  };
+  await Promise.all(ports.map((_, i) => start(i, '127.0.0.2')));
+  for (const node of nodes) await untilReasons(node, '');
+
+  await start(2, '127.0.0.3', { 'cluster-announce-ip': '127.0.0.3' });
+  await leadsAt(`host=127.0.0.3,port=${ports[2]},`);
+
+  // The host that the group knows still leads to it.
+  const otherPort = await freePort();
+  await start(2, '127.0.0.3', {}, otherPort);
+  await leadsAt(`host=127.0.0.3,port=${otherPort},`);
+
+  await start(2, '127.0.0.4');
+  await untilReasons(nodes[2], 'raft-no-address');
+  expect(await ask(nodes[2], 'CLUSTER', 'FAILOVER')).not.toBe('OK');
+  expect(nodes[2].log().split('Raft node').at(-1)).not.toContain('this node leads');
+  await ask(nodes[2], 'CONFIG', 'SET', 'cluster-announce-ip', '127.0.0.4');
+  await leadsAt(`host=127.0.0.4,port=${ports[2]},`);
 }, 180_000);

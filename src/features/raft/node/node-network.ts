@@ -93,9 +93,9 @@ export class NodeNetwork {
     }
   }
 
-  /** True while the node is stuck or shutting down. It still stores log entries and votes for others. */
+  /** True while the node is stuck, is shutting down, or has no address for the others. It still stores log entries and votes for others. */
   private get mustNotLead(): boolean {
-    return this.thread.isStuck || this.thread.regions.isRetiring;
+    return this.thread.isStuck || this.thread.regions.isRetiring || this.thread.addresses.isUnknown;
   }
 
   /** Sends a message unless it is held back. A stuck leader cannot hand over, as that needs the latches, so it falls silent and is replaced. */

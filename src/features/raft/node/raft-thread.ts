@@ -211,6 +211,7 @@ export class RaftThread implements RegionHost {
       unreachable,
       staleDisks,
       olderMembers,
+      lacksAddress: this.addresses.isUnknown,
       usersRevision: this.users.applied,
       electionMs: this.timing.electionMs,
     };
