@@ -1,5 +1,5 @@
 /** The group as this node knows it, read from the shared words. INFO, CLUSTER, SENTINEL and the routing of commands use it. */
-import { NO_MEMBERS } from './core/members.ts';
+import { isVoter, NO_MEMBERS } from './core/members.ts';
 import { type Member, NOBODY, type NodeId } from './core/raft-types.ts';
 import { versionOf } from './group-version.ts';
 import { type RaftWords, type RegionWords, STATUS } from './raft-memory.ts';
@@ -32,6 +32,16 @@ export function leaderOf(raft: RaftWords, region = 0): Member | null {
 /** Returns the regions that have shards. */
 export function openRegions(raft: RaftWords): RegionWords[] {
   return raft.regions.slice(0, raft.count).filter(({ number }) => raft.regionOfShard.includes(number));
+}
+
+/** Returns true if the node `id` is a voter of every region. Each region promotes its learners at its own time. */
+export function votesEverywhere(raft: RaftWords, id: NodeId): boolean {
+  return openRegions(raft).every(({ description }) => isVoter(description.read()?.members ?? NO_MEMBERS, id));
+}
+
+/** Returns the sum of the terms of all regions, which rises with an election in any of them. */
+export function termSum(raft: RaftWords): number {
+  return openRegions(raft).reduce((sum, { status }) => sum + status[STATUS.term], 0);
 }
 
 /** Returns true if the node `id` leads at least one region. */

@@ -3,6 +3,7 @@
 import type { InfoFields } from '../../engine/stats/info-fields.ts';
 import type { InfoSource } from '../../engine/stats/info-source.ts';
 import { historyFields, replicaLine } from '../replication/info-stream.ts';
+import { NOBODY } from './core/raft-types.ts';
 import { OWN_VERSION } from './group-version.ts';
 import {
   dataAgeMs,
@@ -14,10 +15,14 @@ import {
   membersOf,
   openRegions,
   ownId,
+  termSum,
+  votesEverywhere,
 } from './group-view.ts';
 import { MODE, type RaftWords, type RegionWords, STATUS } from './raft-memory.ts';
 
 const MODE_NAMES = Object.keys(MODE);
+/** The worst comes first. */
+const STATES_WITHOUT_DATA = ['repairing', 'loading', 'deposed'];
 
 function roleIn(raft: RaftWords, region: RegionWords): string {
   const description = region.description.read();
@@ -26,11 +31,11 @@ function roleIn(raft: RaftWords, region: RegionWords): string {
   return description.role === 'follower' ? 'follower' : 'candidate';
 }
 
-function regionFields(raft: RaftWords, region: RegionWords, uptimeMs: number): [string, string | number][] {
+function regionFields(raft: RaftWords, region: RegionWords, uptimeMs: number) {
   const { status } = region;
   const description = region.description.read();
   const nodes = description?.members.nodes ?? [];
-  return Object.entries({
+  return {
     role: roleIn(raft, region),
     state: region.isRepairing ? 'repairing' : MODE_NAMES[region.mode],
     term: status[STATUS.term],
@@ -46,10 +51,31 @@ function regionFields(raft: RaftWords, region: RegionWords, uptimeMs: number): [
     lease_ms: Math.max(Math.floor(status[STATUS.leaseUntilMs] - uptimeMs), 0),
     disk: description?.disk ?? 'ok',
     failed_index: description?.failure?.index ?? 0,
-  });
+  };
 }
 
-/** Writes INFO raft. The fields that name no region describe region 0. */
+type RegionFields = ReturnType<typeof regionFields>;
+
+/** Returns the fields of all regions together. Each that can show trouble shows that of any region. The log indexes and the lease are those of region 0. */
+function groupFields(raft: RaftWords, regions: readonly RegionFields[]): RegionFields {
+  const [first] = regions;
+  const voters = membersOf(raft).filter(({ id }) => votesEverywhere(raft, id)).length;
+  const ages = regions.map((one) => one.data_age_ms);
+  return {
+    ...first,
+    role: first.role !== 'leader' && regions.some(({ role }) => role === 'learner') ? 'learner' : first.role,
+    state: STATES_WITHOUT_DATA.find((state) => regions.some((one) => one.state === state)) ?? first.state,
+    term: termSum(raft),
+    leader_id: regions.some((one) => one.leader_id === NOBODY) ? NOBODY : first.leader_id,
+    voters,
+    learners: membersOf(raft).length - voters,
+    data_age_ms: ages.includes(-1) ? -1 : Math.max(...ages),
+    disk: regions.find(({ disk }) => disk !== 'ok')?.disk ?? 'ok',
+    failed_index: regions.find((one) => one.failed_index > 0)?.failed_index ?? 0,
+  };
+}
+
+/** Writes INFO raft. */
 export function raftSection({ features: { raft }, uptimeMs, counters }: InfoSource, fields: InfoFields): void {
   fields.add('raft_enabled', raft === undefined ? 0 : 1);
   if (raft === undefined) return;
@@ -61,7 +87,8 @@ export function raftSection({ features: { raft }, uptimeMs, counters }: InfoSour
   fields.add('raft_older_members', raft.node.read()?.olderMembers?.join() ?? '');
   fields.add('raft_users_revision', raft.node.read()?.usersRevision ?? 0);
   fields.add('raft_election_timeout_ms', raft.node.read()?.electionMs ?? 0);
-  for (const [name, value] of regionFields(raft, raft.regions[0], uptimeMs())) fields.add(`raft_${name}`, value);
+  const ofRegions = regions.map((region) => regionFields(raft, region, uptimeMs()));
+  for (const [name, value] of Object.entries(groupFields(raft, ofRegions))) fields.add(`raft_${name}`, value);
   fields.add('raft_relayed_commands', counters.sum('relayedCommands'));
   const descriptions = regions.map(({ description }) => description.read());
   fields.add(
@@ -71,15 +98,15 @@ export function raftSection({ features: { raft }, uptimeMs, counters }: InfoSour
   fields.add('raft_repair_reason', descriptions.find((one) => one?.failure)?.failure?.message ?? '');
   fields.add('raft_stale_disks', raft.node.read()?.staleDisks ?? 0);
   fields.add('raft_regions', regions.length);
-  for (const region of regions) {
+  for (const [i, region] of regions.entries()) {
     const shards = `${raft.regionOfShard.indexOf(region.number)}-${raft.regionOfShard.lastIndexOf(region.number)}`;
-    const pairs = regionFields(raft, region, uptimeMs()).map((pair) => pair.join('='));
+    const pairs = Object.entries(ofRegions[i]).map((pair) => pair.join('='));
     fields.add(`raft_region${region.number}`, `shards=${shards},${pairs.join()}`);
     const lags = region.followerLags().map((pair) => pair.join('='));
     if (lags.length > 0) fields.add(`raft_lag${region.number}`, lags.join());
   }
-  for (const { id, host, port, raftPort, isVoter } of membersOf(raft)) {
-    const state = `voter=${+isVoter},reachable=${+isReachable(raft, id)}`;
+  for (const { id, host, port, raftPort } of membersOf(raft)) {
+    const state = `voter=${+votesEverywhere(raft, id)},reachable=${+isReachable(raft, id)}`;
     fields.add(`raft_member${id}`, `host=${host},port=${port},raft_port=${raftPort},${state}`);
   }
 }

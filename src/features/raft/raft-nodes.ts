@@ -2,7 +2,7 @@
 import { SLOTS, shardOfSlot } from '../../storage/keyspace/slot.ts';
 import type { ClusterNode, SlotRange, Topology } from '../../storage/shard/topology.ts';
 import type { NodeId } from './core/raft-types.ts';
-import { isReachable, leaderOf, membersOf, nodeName, openRegions, ownId } from './group-view.ts';
+import { isReachable, leaderOf, membersOf, nodeName, ownId, termSum } from './group-view.ts';
 import { type RaftWords, STATUS } from './raft-memory.ts';
 
 function slotsByLeader(raft: RaftWords): Map<NodeId, SlotRange[]> {
@@ -28,7 +28,7 @@ export function raftTopology(raft: RaftWords, ownPort: number, isTls: boolean): 
   };
   const slots = slotsByLeader(raft);
   const leader = leaderOf(raft);
-  const epoch = openRegions(raft).reduce((sum, { status }) => sum + status[STATUS.term], 0);
+  const epoch = termSum(raft);
   const nodes = [myself, ...members.filter((member) => member !== myself)].map((member): ClusterNode => {
     const id = nodeName(raft, member.id);
     const own = (member.raftPort === 0 ? undefined : slots.get(member.id)) ?? [];
