@@ -52,7 +52,7 @@ const BEFORE_MERGE = [
   'test/e2e/health/skein-health.test.ts',
   'test/e2e/http/{http-access,https,upstash-clients,waiting-requests}.test.ts',
   'test/e2e/migrate/keys-of-slots.test.ts',
-  'test/e2e/moving/migrate-safety.test.ts',
+  'test/e2e/moving/{migrate-safety,other-state}.test.ts',
   'test/e2e/raft/{deposed-leader,durability-rules-in-groups,excluded-modes,failed-dump,group-users}.test.ts',
   'test/e2e/raft/{listed-peers,log-compaction,peer-connections,random-entries,region-data,region-slots}.test.ts',
   'test/e2e/raft/{uncommitted-stream,waiting-peer}.test.ts',

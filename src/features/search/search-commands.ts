@@ -150,8 +150,12 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
   definer('ft.aliasadd', 3, ['denyoom'], ftAliasadd, 'Gives an index another name.', [ALIAS, INDEX]),
   definer('ft.aliasupdate', 3, ['denyoom'], ftAliasupdate, 'Adds an alias, or moves it to an index.', [ALIAS, INDEX]),
   definer('ft.aliasdel', 2, [], ftAliasdel, 'Deletes an alias.', [ALIAS]),
-  family('ft._list', '2.0.0', 1, ['readonly', 'module'], [], {
-    ...{ summary: 'Returns the names of all indexes.', complexity: 'O(N) for N indexes', result: 'S[]' },
+  family('ft._list', '2.0.0', -1, ['readonly', 'module'], [], {
+    ...{
+      summary: 'Returns the names of all indexes, or the commands that create them.',
+      complexity: 'O(N) for N indexes',
+    },
+    ...{ arguments: [optionalToken('WITHCODE')], result: { withcode: 'S[][][]', otherwise: 'S[]' } },
     ...{ reach: 'all', run: replyingErrors(ftList) },
   }),
   query(

@@ -30,6 +30,11 @@ export class Words {
     return this.at >= this.texts.length;
   }
 
+  /** The index of the next argument. */
+  get position(): number {
+    return this.at;
+  }
+
   /** The next argument in capitals, without taking it. It is empty at the end, and if it is too long for a keyword. */
   get keyword(): string {
     const text = this.texts[this.at] ?? '';

@@ -24,6 +24,7 @@ import { createSharedMemory } from '../../storage/shard/shared-memory.ts';
 import { DamagedRdbError } from '../../storage/types/rdb-reader.ts';
 import { checkCommitLog, replayDataSet } from './data-set-replay.ts';
 import { replayMember } from './member-replay.ts';
+import { countedItems, OTHER_STATE } from './other-state.ts';
 import { isReplayError, type Replayed, ReplayRefusedError } from './trial-replay.ts';
 
 /** The thread number in the temporary memory that values are read into. */
@@ -146,7 +147,9 @@ function checkRecords(directory: string, options: Options): boolean {
   }
 }
 
-function reportReplay({ skipped, plan, fix }: Replayed, options: Options): boolean {
+function reportReplay({ data, skipped, plan, fix }: Replayed, options: Options): boolean {
+  const held = OTHER_STATE.map((kind) => countedItems(kind, kind.stored(data).length));
+  process.stdout.write(`  beside the keys: ${held.join(', ')}\n`);
   if (skipped.length === 0) {
     process.stdout.write('  all records can be applied\n');
     return true;

@@ -27,6 +27,7 @@ import {
   writeIdentity,
 } from '../../features/raft/store/node-identity.ts';
 import { blockingDisk } from '../../features/raft/store/store-disk.ts';
+import { readUsers } from '../../features/raft/users/users-file.ts';
 import type { ShardRange } from '../../storage/shard/shard-range.ts';
 import { OfflineData } from './offline-data.ts';
 import { type Replayed, ReplayRefusedError, replayByTrial, type Trial } from './trial-replay.ts';
@@ -40,6 +41,7 @@ export function replayMember(directory: string): Replayed {
   const { shards, databases } = member.identity.group;
   return replayByTrial((trial) => {
     const data = new OfflineData({ shards }, databases);
+    data.users = readUsers(systemFiles, directory)?.users.lines ?? [];
     const failing = member.regions.filter((region) => !member.replayRegion(region, data, trial));
     const [lacking] = member.emptyRegions;
     const gap = lacking === undefined ? {} : { gap: `this member lacks the keys of region ${lacking}` };

@@ -13,6 +13,7 @@ import { systemClock } from '../../env/clock.ts';
 import { systemFiles } from '../../env/files.ts';
 import { random32 } from '../../env/random.ts';
 import { COMMANDS } from '../../features/list.ts';
+import type { UserLines } from '../../features/raft/core/raft-types.ts';
 import { Args } from '../../resp/args.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Sharding } from '../../storage/files/data-set.ts';
@@ -25,16 +26,19 @@ import { poolCapacity } from '../../storage/shard/pool-capacity.ts';
 import { ShardAccess } from '../../storage/shard/shard-access.ts';
 import type { ShardRange } from '../../storage/shard/shard-range.ts';
 import { createSharedMemory, FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
+import type { StoredState } from './other-state.ts';
 
 /** No other thread waits for a latch, so a snapshot need not pause. */
 const FULL_SPEED = { uptimeMs: () => 0, nap() {}, afterSlice() {}, isSlow: () => false };
 
-export class OfflineData {
+export class OfflineData implements StoredState {
   readonly access: ShardAccess;
   /** The executor journals nothing, and its clock is at 0. */
   readonly executor: Executor;
+  readonly store = new ScriptStore(createScriptStore());
+  users: UserLines = [];
   private readonly scripting = new ScriptRuntime(
-    new ScriptStore(createScriptStore()),
+    this.store,
     () => {
       throw new Error('a record cannot run a script');
     },

@@ -1,15 +1,19 @@
 /** The command line of `skein migrate`. Its errors never repeat an argument, because that may have a password. */
 import { parseArgs } from 'node:util';
 import { toByteString } from '../../config/settings-words.ts';
+import { OTHER_STATE } from '../check/other-state.ts';
 import { UsageError } from '../cli/option-values.ts';
 import type { Address } from '../cli/server-link.ts';
 import { parseServerUri } from '../cli/server-uri.ts';
 
+const KIND_NAMES = OTHER_STATE.map(({ name }) => name);
+
 export const MIGRATE_USAGE = `Usage: skein migrate --from <url> [--to <url>] [options]    Move into Skein
        skein migrate --to <url> [--from <url>] [options]    Move out of Skein
 
-Moves all databases and functions between Skein and Redis or Valkey (7.0 or later). It looks at both servers and reports,
-copies, and compares. It hands over only when told. It never changes the data of the source.
+Moves all databases and functions between Skein and Redis or Valkey (7.0 or later), and between two of Skein also the search
+indexes. It looks at both servers and reports, copies, and compares.
+It hands over only when told. It never changes the data of the source.
 
 A URL is redis://[[user:]password@]host[:port], or rediss://... for TLS. The one that is left out is redis://127.0.0.1:6379.
 Passwords can also come from SKEIN_FROM_PASSWORD and SKEIN_TO_PASSWORD; then redis://user@host names the user.
@@ -20,6 +24,8 @@ Passwords can also come from SKEIN_FROM_PASSWORD and SKEIN_TO_PASSWORD; then red
   --replace             Delete the data that the target has
   --skip-unknown-types  Leave out keys of types that Skein does not have, and list them
   --accept-losses       Move keys without what the target cannot hold, such as expiry times of hash fields, and list them
+  --accept-missing <kinds>
+                        Go on although the target lacks some of these, and list them: ${KIND_NAMES.join(',')}
   --method <name>       replica: the target follows the source, and the pause is short. scan: SCAN, DUMP and RESTORE, and the
                         pause lasts while all keys are compared. Default: replica if both servers allow it
   --source-address <host:port>
@@ -48,6 +54,8 @@ export interface MigrateOptions {
   readonly replaces: boolean;
   readonly skipsUnknownTypes: boolean;
   readonly acceptsLosses: boolean;
+  /** The names of kinds in OTHER_STATE. */
+  readonly acceptedMissing: readonly string[];
   readonly method: Method | null;
   readonly sourceAddress: { host: string; port: number } | null;
 }
@@ -57,7 +65,7 @@ const FLAG = { type: 'boolean' } as const;
 const OPTIONS = {
   ...{ from: TEXT, to: TEXT, method: TEXT, 'source-address': TEXT, cacert: TEXT, cert: TEXT, key: TEXT },
   ...{ check: FLAG, 'hand-over': FLAG, 'no-pause': FLAG, replace: FLAG, insecure: FLAG },
-  ...{ 'skip-unknown-types': FLAG, 'accept-losses': FLAG },
+  ...{ 'skip-unknown-types': FLAG, 'accept-losses': FLAG, 'accept-missing': { ...TEXT, multiple: true } as const },
 };
 const LOCAL = { host: '127.0.0.1', port: 6379 };
 
@@ -79,9 +87,17 @@ export function parseMigrateOptions(args: readonly string[], env: NodeJS.Process
     replaces: values.replace === true,
     skipsUnknownTypes: values['skip-unknown-types'] === true,
     acceptsLosses: values['accept-losses'] === true,
+    acceptedMissing: parseKinds(values['accept-missing']),
     method,
     sourceAddress: values['source-address'] === undefined ? null : hostAndPort(values['source-address']),
   };
+}
+
+/** Returns the names in the values of --accept-missing. Throws UsageError. */
+export function parseKinds(lists: readonly string[] = []): string[] {
+  const names = lists.flatMap((list) => list.split(','));
+  if (names.every((name) => KIND_NAMES.includes(name))) return names;
+  throw new UsageError(`--accept-missing takes some of ${KIND_NAMES.join(',')}.`);
 }
 
 function parseWords(args: readonly string[]) {

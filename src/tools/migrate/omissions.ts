@@ -1,12 +1,13 @@
-/** The keys that cannot move, or not completely. The operator must allow each kind, and gets their list. */
+/** The keys and other items that cannot move, or not completely. The operator must allow each kind, and gets their list. */
 import { quoteWord } from '../../config/settings-words.ts';
+import { countedItems, type StateKind } from '../check/other-state.ts';
 import { showLines } from '../tune/tune-screen.ts';
 import type { MigrateOptions } from './migrate-options.ts';
 import { counted } from './migrate-screen.ts';
 
 const EXAMPLES = 5;
 
-type Allowances = Pick<MigrateOptions, 'skipsUnknownTypes' | 'acceptsLosses'>;
+type Allowances = Pick<MigrateOptions, 'skipsUnknownTypes' | 'acceptsLosses' | 'acceptedMissing'>;
 
 export function keyName(db: number, key: string): string {
   return `${quoteWord(key)} in database ${db}`;
@@ -25,6 +26,9 @@ export class Omissions {
   private readonly lossy = new Set<string>();
   /** How many of each kind have been listed. */
   private listed = { unknown: 0, lossy: 0 };
+  /** For each kind that is not a key, what the target lacked at the last look. */
+  private readonly missing = new Map<StateKind, { sentence: string; names: readonly string[] }>();
+  private readonly listedItems = new Set<string>();
   private readonly options: Allowances;
 
   constructor(options: Allowances) {
@@ -39,7 +43,21 @@ export class Omissions {
     this.lossy.add(keyName(db, key));
   }
 
-  /** Prints the keys that were found since the last call. */
+  /** Notes all items of a kind that the target lacks, or has in another form. */
+  noteMissing(kind: StateKind, names: readonly string[]): void {
+    const quoted = names.map(quoteWord);
+    const sentence = `The target would lack, or differ in, ${countedItems(kind, names.length)} of the source: ${examples(quoted)}.`;
+    if (names.length === 0) this.missing.delete(kind);
+    else this.missing.set(kind, { sentence, names: quoted.map((name) => `${kind.title[0]} ${name}`) });
+  }
+
+  /** Notes that a server does not show the items of a kind, so that any of them may be missing. */
+  noteHidden(kind: StateKind, role: 'source' | 'target'): void {
+    const names = [`any ${kind.title[1]}: the ${role} does not show them`];
+    this.missing.set(kind, { sentence: `The ${role} does not show its ${kind.title[1]}.`, names });
+  }
+
+  /** Prints what was found since the last call. */
   list(): void {
     const { unknown, lossy, listed } = this;
     showLines('Left out, because Skein does not have their type', [...unknown].slice(listed.unknown));
@@ -48,6 +66,12 @@ export class Omissions {
       [...lossy].slice(listed.lossy),
     );
     this.listed = { unknown: unknown.size, lossy: lossy.size };
+    const items = [...this.missing.values()].flatMap(({ names }) => names);
+    showLines(
+      'Not moved',
+      items.filter((item) => !this.listedItems.has(item)),
+    );
+    for (const item of items) this.listedItems.add(item);
   }
 
   /** Returns a sentence for each kind that the operator has not allowed. */
@@ -63,6 +87,9 @@ export class Omissions {
         `The target cannot hold the field expiry times, idempotent producers or nacked entries of ${counted(lossy.size, 'keys')}: ` +
           `${examples(lossy)}. --accept-losses moves them without these.`,
       );
+    for (const [{ name, advice }, { sentence }] of this.missing)
+      if (!options.acceptedMissing.includes(name))
+        obstacles.push(`${sentence} ${advice} --accept-missing ${name} goes on without them.`);
     return obstacles;
   }
 }

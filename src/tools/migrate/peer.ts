@@ -142,18 +142,6 @@ export class Peer {
     return (await this.tryAsk('CONFIG', 'GET', name))?.items[1]?.text ?? null;
   }
 
-  /** Returns the code of the function libraries, sorted. A server that does not count them and lacks FUNCTION has none. */
-  async libraries(): Promise<string[]> {
-    const count = (await this.info('memory')).get('number_of_libraries');
-    if (count === '0') return [];
-    const [reply] = await this.tryAll([['FUNCTION', 'LIST', 'WITHCODE']]);
-    if (reply.kind === 'error' && (count !== undefined || !reply.text.includes('unknown command')))
-      throw this.refusal('FUNCTION LIST', reply);
-    return reply.items
-      .map(({ items }) => items[items.findIndex(({ text }) => text === 'library_code') + 1].text)
-      .sort();
-  }
-
   async select(db: number): Promise<void> {
     if (db !== this.db) await this.ask('SELECT', String(db));
     this.db = db;

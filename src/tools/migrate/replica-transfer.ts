@@ -9,6 +9,7 @@ import type { KeyValues } from './key-values.ts';
 import { counted, say, showBar } from './migrate-screen.ts';
 import { type KeyBatch, MigrateError } from './peer.ts';
 import type { ReplicaPlan } from './replica-plan.ts';
+import { compareState } from './state-transfer.ts';
 import { differenceText, refuseDifferences, type Transfer, watchEvictions } from './transfer.ts';
 
 const POLL_MS = 20;
@@ -45,11 +46,9 @@ export class ReplicaTransfer implements Transfer {
   }
 
   async complete(): Promise<void> {
-    const { source, target } = this.values;
     await this.compareSuspects();
     refuseDifferences(this.suspects);
-    if (JSON.stringify(await source.libraries()) !== JSON.stringify(await target.libraries()))
-      throw new MigrateError('The target has other function libraries than the source.');
+    await compareState(this.values);
     await this.refuseEvictions();
     await this.refuseFullTarget();
   }

@@ -8,11 +8,15 @@ import { isSystemError } from '../../env/thrown.ts';
 import { DIALECTS, type Dialect, isPeerDialectName, PEER_DIALECT_NAMES } from '../../storage/keyspace/dialects.ts';
 import { isLossyIn } from '../../storage/keyspace/rdb-payload.ts';
 import type { OfflineData } from '../check/offline-data.ts';
+import { OTHER_STATE } from '../check/other-state.ts';
 import { isReplayError, ReplayRefusedError } from '../check/trial-replay.ts';
 import { UsageError } from '../cli/option-values.ts';
+import { parseKinds } from './migrate-options.ts';
 import { counted, flushed, say } from './migrate-screen.ts';
 import { Omissions } from './omissions.ts';
 import { type DataSettings, isDataPath, loadStoppedData } from './stopped-data.ts';
+
+const UNEXPORTED = OTHER_STATE.filter(({ isExported }) => !isExported);
 
 const USAGE = `Usage: skein export --rdb <file> --for <server> [--dir <directory>] [options]
 
@@ -22,6 +26,8 @@ It changes nothing in the server's directory, and needs as much memory as the se
   --for <server>     redis-7 (7.0 and 7.2, and Valkey before 9), redis-7.4 (up to 8.6), redis-8 (8.8 and later), or valkey-9
   --dir <directory>  The directory of the server. Default: data
   --accept-losses    Write keys without what that server cannot hold, such as expiry times of hash fields, and list them
+  --accept-missing <kinds>
+                     Go on without what other servers do not load from the file, and list it: ${UNEXPORTED.map(({ name }) => name).join(',')}
   --replace          Overwrite the file if it exists
   --appendonly yes|no, --databases <number>, --appenddirname <name>, --dbfilename <name>
                      The settings of the server. appendonly is needed if there are append-only files and a snapshot
@@ -33,13 +39,14 @@ const TEXT = { type: 'string' } as const;
 const FLAG = { type: 'boolean' } as const;
 const OPTIONS = {
   ...{ rdb: TEXT, for: TEXT, dir: TEXT, appendonly: TEXT, databases: TEXT, appenddirname: TEXT, dbfilename: TEXT },
-  ...{ 'accept-losses': FLAG, replace: FLAG },
+  ...{ 'accept-losses': FLAG, replace: FLAG, 'accept-missing': { ...TEXT, multiple: true } as const },
 };
 
 interface ExportOptions extends DataSettings {
   readonly file: string;
   readonly dialect: Dialect;
   readonly acceptsLosses: boolean;
+  readonly acceptedMissing: readonly string[];
   readonly replaces: boolean;
 }
 
@@ -66,8 +73,9 @@ function exportData(options: ExportOptions): void {
     throw new ReplayRefusedError(`${file} exists. --replace overwrites it.`);
   const { data, path, kind } = loadStoppedData(options);
   const omissions = lossesOf(data, options);
-  const [obstacle] = omissions.obstacles();
-  if (obstacle !== undefined) throw new ReplayRefusedError(obstacle);
+  for (const one of UNEXPORTED) omissions.noteMissing(one, one.stored(data));
+  const obstacles = omissions.obstacles();
+  if (obstacles.length > 0) throw new ReplayRefusedError(obstacles.join('\n'));
   const { keys } = data.saveRdb(file, { first: 0, end: data.access.spaces.length }, dialect);
   omissions.list();
   say(`Wrote ${counted(keys, 'keys')} from ${path} into ${file}, for ${dialect.name}.`);
@@ -78,11 +86,11 @@ function exportData(options: ExportOptions): void {
     say('This is the log of one member. Only the last leader is sure to have all acknowledged writes.');
 }
 
-function lossesOf({ access: { spaces } }: OfflineData, { dialect, acceptsLosses }: ExportOptions): Omissions {
-  const omissions = new Omissions({ acceptsLosses, skipsUnknownTypes: false });
+function lossesOf({ access: { spaces } }: OfflineData, options: ExportOptions): Omissions {
+  const omissions = new Omissions({ ...options, skipsUnknownTypes: false });
   for (let db = 0; db < spaces[0].databases; db++) {
     forEachEntry(spaces, db, (ks, h) => {
-      if (!isLossyIn(ks, h, dialect)) return;
+      if (!isLossyIn(ks, h, options.dialect)) return;
       ks.key(h);
       omissions.noteLossy(db, ks.kBuf.toString('latin1', ks.kStart, ks.kEnd));
     });
@@ -103,6 +111,7 @@ function parse(args: readonly string[]): ExportOptions {
     appendonly: appendonly === undefined ? null : appendonly === 'yes',
     databases: databases === undefined ? null : Number(databases),
     acceptsLosses: values['accept-losses'] === true,
+    acceptedMissing: parseKinds(values['accept-missing']),
     replaces: values.replace === true,
   };
 }

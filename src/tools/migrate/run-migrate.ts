@@ -18,6 +18,7 @@ import {
   unfitServers,
   unfitTarget,
 } from './server-survey.ts';
+import { surveyState } from './state-transfer.ts';
 import type { Transfer } from './transfer.ts';
 import { FINAL_PAUSE_HOURS, WritePause } from './write-pause.ts';
 
@@ -75,6 +76,7 @@ async function chooseTransfer(values: KeyValues, options: MigrateOptions): Promi
   if (options.pauses && !refusal.text.includes('not an integer'))
     obstacles.push('The source forbids CLIENT PAUSE. Add --no-pause, and stop its writers before the hand-over.');
   obstacles.push(...(await surveyKeys(values)));
+  await surveyState(values);
   showSentences('Method', [
     typeof plan === 'string'
       ? `scan, because ${plan}. During the hand-over, writes wait until all keys are compared.`

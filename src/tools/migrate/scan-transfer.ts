@@ -6,6 +6,7 @@ import { quoteWord } from '../../config/settings-words.ts';
 import type { KeyValues } from './key-values.ts';
 import { counted, say } from './migrate-screen.ts';
 import type { KeyBatch, Words } from './peer.ts';
+import { compareState, copyState } from './state-transfer.ts';
 import { refuseDifferences, type Transfer, watchEvictions } from './transfer.ts';
 
 export class ScanTransfer implements Transfer {
@@ -25,7 +26,7 @@ export class ScanTransfer implements Transfer {
     // The target may be the source of an earlier move, which has left it paused.
     await target.tryAsk('CLIENT', 'UNPAUSE');
     if (this.replaces) await target.ask('FLUSHALL', 'ASYNC');
-    await this.copyLibraries();
+    await copyState(this.values);
     let keys = 0;
     for await (const batch of source.scan('Copying')) {
       for (const part of await this.values.split(batch)) await this.copy(part);
@@ -39,7 +40,7 @@ export class ScanTransfer implements Transfer {
     const { source, target } = values;
     let [keys, renewed] = [0, 0];
     const refuseEvictions = await watchEvictions(target);
-    await this.copyLibraries();
+    await copyState(values);
     for await (const batch of target.scan('Looking for deleted keys')) {
       const deleted = await values.absentAtSource(batch);
       await target.askAll(deleted.map((key) => ['DEL', key]));
@@ -54,6 +55,7 @@ export class ScanTransfer implements Transfer {
       }
       keys += batch.keys.length;
     }
+    await compareState(values);
     await refuseEvictions();
     say(
       `Compared ${counted(keys, 'keys')}, and copied ${renewed.toLocaleString('en-US')} of them again. All are equal.`,
@@ -61,13 +63,6 @@ export class ScanTransfer implements Transfer {
   }
 
   async release(): Promise<void> {}
-
-  private async copyLibraries(): Promise<void> {
-    const { source, target } = this.values;
-    const [wanted, present] = await Promise.all([source.libraries(), target.libraries()]);
-    if (JSON.stringify(wanted) === JSON.stringify(present)) return;
-    await target.askAll([['FUNCTION', 'FLUSH'], ...wanted.map((code) => ['FUNCTION', 'LOAD', code])]);
-  }
 
   private async copy(batch: KeyBatch): Promise<void> {
     const { values } = this;

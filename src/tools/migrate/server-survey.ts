@@ -1,5 +1,4 @@
 /** Looks at both servers before anything changes: what stands in the way, and what the operator must move by hand. */
-import { quoteWord } from '../../config/settings-words.ts';
 import { humanBytes } from '../../engine/stats/human-bytes.ts';
 import { MODULES } from '../../engine/stats/modules.ts';
 import { FEATURES } from '../../features/list.ts';
@@ -11,6 +10,7 @@ import type { MigrateOptions } from './migrate-options.ts';
 import { counted } from './migrate-screen.ts';
 import { examples, keyName } from './omissions.ts';
 import type { Peer } from './peer.ts';
+import { heldState } from './state-transfer.ts';
 import { callsByCommand, seemsHandedOver } from './write-pause.ts';
 
 const OLDEST_VERSION = 7;
@@ -19,6 +19,8 @@ const COMPARED_SETTINGS = [
   ...['appendonly', 'appendfsync', 'save', 'maxmemory', 'maxmemory-policy', 'databases', 'notify-keyspace-events'],
   ...['timeout', 'maxclients', 'proto-max-bulk-len', 'busy-reply-threshold', 'min-replicas-to-write'],
 ];
+/** Only Skein has these. */
+const OWN_SETTINGS = ['durability-rule', 'memory-rule', 'history-rule'];
 const NOTABLE_SKEW_MS = 1000;
 
 /** Returns a line such as `Redis 8.8.0 at 10.0.0.1:6379, 17 keys, 1.20M of memory`. */
@@ -70,7 +72,8 @@ export async function unfitTarget(
   resumes: boolean,
 ): Promise<string[]> {
   const obstacles: string[] = [];
-  const [keys, libraries] = [await target.keyCount(), (await target.libraries()).length];
+  const keys = await target.keyCount();
+  const held = [...(keys > 0 ? [counted(keys, 'keys')] : []), ...(await heldState(target))];
   if (!resumes && target.facts.get('role') !== 'master')
     obstacles.push('The target is a replica of another server. REPLICAOF NO ONE ends that.');
   else if (!resumes && keys > 0 && (await source.keyCount()) === 0)
@@ -81,10 +84,8 @@ export async function unfitTarget(
     obstacles.push(
       'The source is paused as after a hand-over, so the target may have newer data. If it has not, send CLIENT UNPAUSE to the source.',
     );
-  else if (!resumes && keys + libraries > 0 && !options.replaces)
-    obstacles.push(
-      `The target has ${counted(keys, 'keys')}${libraries > 0 ? ' and functions' : ''}. --replace deletes them.`,
-    );
+  else if (!resumes && held.length > 0 && !options.replaces)
+    obstacles.push(`The target has ${held.join(' and ')}. --replace deletes them.`);
   const lastDb = Math.max(0, ...(await source.keyCounts()).keys());
   if (
     lastDb > 0 &&
@@ -139,11 +140,7 @@ async function typesLackingAt(target: Peer): Promise<Set<string>> {
 
 /** Returns sentences about what does not move with the data. `skewMs` is the difference between the clocks. */
 export async function notesForOperator(source: Peer, target: Peer, skewMs: number): Promise<string[]> {
-  const notes = [
-    ...(await moduleNotes(source, target)),
-    ...(await settingNotes(source, target)),
-    ...(await userNotes(source, target)),
-  ];
+  const notes = [...(await moduleNotes(source, target)), ...(await settingNotes(source, target))];
   const scripts = Number(source.facts.get('number_of_cached_scripts'));
   if (scripts > 0)
     notes.push(
@@ -168,7 +165,8 @@ async function moduleNotes(source: Peer, target: Peer): Promise<string[]> {
   const used = [...(await callsByCommand(source)).keys()];
   const specs = (await target.tryAsk('COMMAND', 'INFO', 'ping', ...used))?.items.slice(1);
   // These come from this program and from the members of a Raft group, not from clients.
-  const isOwn = (name: string): boolean => name === 'client|no-touch' || name.startsWith('cluster|raft');
+  const isOwn = (name: string): boolean =>
+    ['client|no-touch', 'ft._list'].includes(name) || name.startsWith('cluster|raft');
   const missing = used.filter((name, i) => specs?.[i].kind === 'nil' && !isOwn(name));
   if (missing.length > 0)
     notes.push(`Clients of the source use commands that the target lacks: ${missing.sort().join(', ')}.`);
@@ -177,32 +175,17 @@ async function moduleNotes(source: Peer, target: Peer): Promise<string[]> {
 
 async function settingNotes(source: Peer, target: Peer): Promise<string[]> {
   const notes: string[] = [];
+  const difference = (name: string, from: string, to: string): string =>
+    `The setting ${name} is "${from}" at the source, and "${to}" at the target.`;
   for (const name of COMPARED_SETTINGS) {
     const [from, to] = await Promise.all([source.setting(name), target.setting(name)]);
     if (from === null || to === null)
       return [`The ${from === null ? 'source' : 'target'} does not show its settings. Compare them by hand.`];
-    if (from !== to) notes.push(`The setting ${name} is "${from}" at the source, and "${to}" at the target.`);
+    if (from !== to) notes.push(difference(name, from, to));
+  }
+  for (const name of OWN_SETTINGS) {
+    const [from, to] = await Promise.all([source, target].map(async (peer) => (await peer.setting(name)) ?? ''));
+    if (from !== to) notes.push(difference(name, from, to));
   }
   return notes;
-}
-
-async function userNotes(source: Peer, target: Peer): Promise<string[]> {
-  const [from, to] = await Promise.all([usersOf(source), usersOf(target)]);
-  if (from === null || to === null)
-    return [`The ${from === null ? 'source' : 'target'} does not show its users. Compare them by hand.`];
-  const names = (isMeant: (name: string) => boolean): string =>
-    [...from.keys()].filter(isMeant).map(quoteWord).join(', ');
-  const missing = names((name) => !to.has(name));
-  const changed = names((name) => to.has(name) && to.get(name) !== from.get(name));
-  return [
-    ...(missing === '' ? [] : [`Users are not moved. The target lacks: ${missing}.`]),
-    ...(changed === '' ? [] : [`These users have other passwords or rules at the target: ${changed}.`]),
-  ];
-}
-
-/** Returns the rules of each user, without the words that only some servers write. They have hashes of passwords, and must not be shown. */
-async function usersOf(peer: Peer): Promise<Map<string, string> | null> {
-  const lines = (await peer.tryAsk('ACL', 'LIST'))?.items.map(({ text }) => text.split(' '));
-  const isRule = (word: string): boolean => !['sanitize-payload', 'alldbs', 'resetchannels'].includes(word);
-  return lines ? new Map(lines.map(([, name, ...rules]) => [name, rules.filter(isRule).sort().join(' ')])) : null;
 }

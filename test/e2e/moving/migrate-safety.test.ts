@@ -1,34 +1,15 @@
 /** What `skein migrate` reports, refuses and keeps secret. */
-import { once } from 'node:events';
-import net from 'node:net';
-import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
 import type { RespClient } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
 import { TerminalProgram } from '../../support/terminal-program.ts';
 import { FILES, tlsOptions } from '../../support/tls-server.ts';
-import { PEER_PROGRAMS, REDIS_7, REDIS_8, skein, urlOf } from './moved-data.ts';
+import { PEER_PROGRAMS, REDIS_7, REDIS_8, relayTo, skein, urlOf } from './moved-data.ts';
 
 const PASSWORD = 'se/cr@et-of-the-source';
-
-/** Returns a port that leads to the server. Bytes that contain `word` are passed on only after `interfere`. */
-async function relayTo({ port }: ServerProcess, word: string, interfere: () => Promise<unknown>): Promise<number> {
-  const relay = net.createServer((client) => {
-    const server = net.connect(port, '127.0.0.1');
-    server.on('error', () => {}).pipe(client);
-    client.on('error', () => {}).on('close', () => server.destroy());
-    client.on('data', async (bytes: Buffer) => {
-      client.pause();
-      if (bytes.includes(word)) await interfere();
-      server.write(bytes);
-      client.resume();
-    });
-  });
-  onTestFinished(() => void relay.close());
-  await once(relay.listen(0, '127.0.0.1'), 'listening');
-  return (relay.address() as net.AddressInfo).port;
-}
+const WITHOUT_USERS = ['--accept-missing', 'users'];
 
 describeWith([...PEER_PROGRAMS, 'python3'], 'skein migrate', () => {
   const servers = new ServerGroup();
@@ -39,7 +20,8 @@ describeWith([...PEER_PROGRAMS, 'python3'], 'skein migrate', () => {
 
   const asUser = (user: string, port = redis.port): string =>
     `redis://${user}:${encodeURIComponent(PASSWORD)}@127.0.0.1:${port}`;
-  const moveIn = (from: string, ...args: string[]) => skein('migrate', '--from', from, '--to', urlOf(own), ...args);
+  const moveIn = (from: string, ...args: string[]) =>
+    skein('migrate', '--from', from, '--to', urlOf(own), ...WITHOUT_USERS, ...args);
 
   beforeAll(async () => {
     const tls = await tlsOptions();
@@ -65,12 +47,12 @@ describeWith([...PEER_PROGRAMS, 'python3'], 'skein migrate', () => {
     await atRedis.must('ARSET', 'an array', 0, 'x');
     await atRedis.must('SCRIPT', 'LOAD', 'return 1');
     await atOwn.must('SET', 'mine', 1);
-    const { code, text } = await moveIn(asUser('mover'), '--hand-over');
+    const { code, text } = await skein('migrate', '--from', asUser('mover'), '--to', urlOf(own), '--hand-over');
     expect(code).toBe(1);
     for (const part of [
       'commands that the target lacks: arset',
       'maxmemory-policy is "allkeys-lru" at the source, and "noeviction" at the target',
-      'The target lacks: "cloud", "mover"',
+      '2 users of the source: "cloud", "mover"',
       'cached 1 script',
       'The target has 1 key. --replace deletes them.',
       '"an array" in database 0 (array)',
@@ -93,7 +75,7 @@ describeWith([...PEER_PROGRAMS, 'python3'], 'skein migrate', () => {
 
   test('follows with a password and without unknown types, asks a terminal, and takes its settings back', async () => {
     await atRedis.must('VADD', 'vectors', 'VALUES', 2, 1, 2, 'e');
-    const args = ['migrate', '--from', asUser('mover')];
+    const args = ['migrate', '--from', asUser('mover'), ...WITHOUT_USERS];
     const terminal = new TerminalProgram(
       SKEIN.program,
       [...SKEIN.args, ...args, '--to', urlOf(own), '--skip-unknown-types'],

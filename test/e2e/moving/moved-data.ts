@@ -1,5 +1,7 @@
 /** The servers and the data of the tests that move in and out, and a judge of equal data that shares no code with `skein migrate`. */
-import { expect } from 'vitest';
+import { once } from 'node:events';
+import net from 'node:net';
+import { expect, onTestFinished } from 'vitest';
 import { fill } from '../../compat/sample-values.ts';
 import { ConnectionLost, type RespClient } from '../../support/resp-client.ts';
 import { run } from '../../support/run-program.ts';
@@ -52,6 +54,28 @@ export const urlOf = ({ port }: ServerProcess): string => `redis://127.0.0.1:${p
 export async function skein(...args: string[]): Promise<{ code: number | null; text: string }> {
   const { code, stdout, stderr } = await run(SKEIN.program, [...SKEIN.args, ...args]);
   return { code, text: stdout + stderr };
+}
+
+/** Returns a port that leads to the server. Bytes that contain `word` are passed on only after `interfere`. */
+export async function relayTo(
+  { port }: ServerProcess,
+  word: string,
+  interfere: () => Promise<unknown>,
+): Promise<number> {
+  const relay = net.createServer((client) => {
+    const server = net.connect(port, '127.0.0.1');
+    server.on('error', () => {}).pipe(client);
+    client.on('error', () => {}).on('close', () => server.destroy());
+    client.on('data', async (bytes: Buffer) => {
+      client.pause();
+      if (bytes.includes(word)) await interfere();
+      server.write(bytes);
+      client.resume();
+    });
+  });
+  onTestFinished(() => void relay.close());
+  await once(relay.listen(0, '127.0.0.1'), 'listening');
+  return (relay.address() as net.AddressInfo).port;
 }
 
 /** Writes every type and encoding, a function, and `keys` small keys. */

@@ -4,6 +4,7 @@
  */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { resultOfSteps, type Steps } from '../../../engine/api/command-steps.ts';
+import { ERR } from '../../../engine/api/errors.ts';
 import type { DataHandler } from '../../../engine/api/spec.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
@@ -71,7 +72,7 @@ export const ftCreate = changing((ctx, catalog, [, ...rest]) => {
   const index = new IndexDefinition(words);
   checkClient(ctx, { index });
   const create = (): void => catalog.put(words, []);
-  if (index.skipsInitialScan && !ctx.isRecord) loadedCode().createEmpty(ctx, words[1], create);
+  if (index.skipsAt.size > 0 && !ctx.isRecord) loadedCode().createEmpty(ctx, words[1], create);
   else create();
   return words;
 });
@@ -170,11 +171,26 @@ export const ftAliasdel = changing((ctx, catalog, [, alias]) => {
   return ['FT.ALIASDEL', alias];
 });
 
-export function ftList(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
+export function ftList(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   // The names need no right to a key, but that to their database.
   checkClient(ctx, { index: { prefixes: [] } });
   const catalog = catalogOf(ctx.scripting!.store);
   const names = [...catalog.entries.keys(), ...catalog.errors.keys()].sort();
+  if (args.count > 1) return listWithCode(ctx, catalog, names, reply);
   reply.set(names.length);
   for (const name of names) reply.bulkText(name);
+}
+
+/** Replies with the commands that create each index and its aliases. Equal indexes get equal commands. */
+function listWithCode(ctx: CommandContext, catalog: Catalog, names: readonly string[], reply: ReplyWriter): void {
+  if (ctx.args.count > 2 || !ctx.args.equalsIgnoreCase(1, 'withcode')) throw new SearchError(ERR.SYNTAX);
+  const entries = names.map((name) => existing(catalog, name));
+  for (const entry of entries) checkClient(ctx, entry);
+  reply.array(entries.length);
+  for (const { index, aliases } of entries) {
+    reply.array(1 + aliases.length);
+    // A copy that skipped its keys would lack the documents that this index has got since.
+    reply.bulkTexts(index.words.filter((_, at) => !index.skipsAt.has(at)));
+    for (const alias of aliases.toSorted()) reply.bulkTexts(['FT.ALIASADD', alias, index.name]);
+  }
 }

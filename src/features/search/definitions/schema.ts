@@ -80,7 +80,8 @@ export class IndexDefinition {
   score = 1;
   /** The index is dropped when it was not used for this long. It is 0 for an index that stays. */
   temporarySeconds = 0;
-  skipsInitialScan = false;
+  /** The positions of the option SKIPINITIALSCAN in `words`. */
+  readonly skipsAt = new Set<number>();
   private readonly byName = new Map<string, Field>();
 
   /** Throws SearchError if the words are wrong. */
@@ -110,7 +111,7 @@ export class IndexDefinition {
     else if (words.takes('PREFIX')) this.readPrefixes(words.list('PREFIX'));
     else if (words.takes('STOPWORDS')) this.stopWords = new Set(words.list('STOPWORDS').map(lowerCase));
     else if (words.takes('TEMPORARY')) this.temporarySeconds = words.count('TEMPORARY');
-    else if (words.takes('SKIPINITIALSCAN')) this.skipsInitialScan = true;
+    else if (words.takes('SKIPINITIALSCAN')) this.skipsAt.add(words.position - 1);
     else if (words.takes('LANGUAGE')) takeLanguage(words);
     else if (words.takes('SCORE')) this.score = words.number('SCORE');
     else if (!words.takes('MAXTEXTFIELDS') && !words.takes('NOHL')) throw words.unknown();

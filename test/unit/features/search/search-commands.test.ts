@@ -253,6 +253,18 @@ test('indexes belong to database 0, whichever the client has selected', () => {
   for (const line of changes) expect(server.line(line), line).toBe('OK');
 });
 
+test('the commands of the indexes are shown only to a user who may use them all', () => {
+  const server = new SearchServer();
+  server.line('FT.CREATE i PREFIX 1 p: SCHEMA t TEXT');
+  for (const alias of ['b', 'a']) server.line(`FT.ALIASADD ${alias} i`);
+  const lines = ['FT.CREATE i PREFIX 1 p: SCHEMA t TEXT', 'FT.ALIASADD a i', 'FT.ALIASADD b i'];
+  expect(server.line('FT._LIST withcode')).toEqual([lines.map((line) => line.split(' '))]);
+  for (const line of ['FT._LIST other', 'FT._LIST WITHCODE more']) expect(server.line(line)).toMatch(/^-ERR syntax/);
+  server.line('ACL SETUSER some on nopass ~q:* +@all');
+  server.line('AUTH some x');
+  expect(server.line('FT._LIST WITHCODE')).toMatch(/^-NOPERM/);
+});
+
 test('dropping an index whose definition cannot be read needs the right to all keys', () => {
   const server = new SearchServer();
   catalogOf(server.session.server.scripting.store).put(['FT.CREATE', 'later', 'OF', 'A', 'LATER', 'VERSION'], []);
