@@ -104,7 +104,7 @@ function hostileValues({ fullName }: Command, argument: CommandDocArgument): rea
   return named?.[1] ?? BY_TYPE[argument.type] ?? [];
 }
 
-function valueOf(argument: CommandDocArgument, { command, subject, hostile }: Choices): Value {
+function valueFor(argument: CommandDocArgument, { command, subject, hostile }: Choices): Value {
   if (hostile?.[0] === argument) return hostile[1];
   const named = ORDINARY.find(([pattern]) => pattern.test(`${command.fullName} ${argument.name}`));
   if (named !== undefined) return named[1];
@@ -152,7 +152,7 @@ function wordsOf(argument: CommandDocArgument, choices: Choices): Words {
   const token = argument.token === undefined ? [] : [argument.token];
   if (argument.type === 'pure-token') return () => token;
   const parts = partsOf(argument, choices);
-  const value = valueOf(argument, choices);
+  const value = valueFor(argument, choices);
   const one: Words = parts.length > 0 ? wordsOfList(parts, choices) : (n) => [value(n)];
   if (!isRepeated(argument, choices)) return (n) => [...token, ...one(n)];
   return () => {
