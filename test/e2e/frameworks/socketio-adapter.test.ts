@@ -79,6 +79,14 @@ describe.each(ADAPTERS)('$name', ({ make }) => {
       const counts = await Promise.all(nodes.map((node) => node.of('/').adapter.serverCount()));
       return counts.every((count) => count === COUNT);
     });
+    // Until it has got a first entry, the streams adapter reads from `$`, and so misses what is added between two of its reads.
+    const greeted = new Set<number>();
+    for (const [i, client] of clients.entries())
+      client.on('greeting', (from: number) => from !== Math.floor(i / 2) && greeted.add(i));
+    await waitUntil('a message from another server', () => {
+      for (const [n, node] of nodes.entries()) node.emit('greeting', n);
+      return greeted.size === clients.length;
+    });
   }
 
   function addClient(port: number): void {

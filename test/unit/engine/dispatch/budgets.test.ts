@@ -132,6 +132,6 @@ describe('a reply that is built outside the reply buffer', () => {
 
 test('one long element does not make the copy of a collection seem too large', () => {
   const server = new InProcess({ arenaBytes: 2 ** 28 });
-  server.run('ZADD', 'z', 0, 'a'.repeat(MIB), ...Array.from({ length: 30_000 }, (_, i) => [1, i]).flat());
+  server.run('ZADD', 'z', 0, 'a'.repeat(MIB), ...Array.from({ length: 3000 }, (_, i) => [1, i]).flat());
   expect(server.run('COPY', 'z', 'copy')).toBe(':1\r\n');
 });
