@@ -5,6 +5,7 @@
  * reads only the streams whose shards are held.
  */
 
+import { WORK_PER_STEP } from '../../engine/api/budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { typedWrite } from '../../engine/api/typed-entry.ts';
@@ -43,6 +44,9 @@ let key = 0;
 export function xreadgroup(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const error = request.parse(args, true);
   if (error !== null) return reply.error(error);
+  // The names of the group and the consumer are looked up several times in each stream.
+  const work = 4 * request.keys * (args.length(request.group) + args.length(request.group + 1));
+  if (work > WORK_PER_STEP) ctx.budget.spend(work);
   reserveForIds(after, request.keys);
   let bytes = 0;
   for (let i = 0; i < request.keys; i++) {
