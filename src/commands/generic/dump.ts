@@ -1,5 +1,6 @@
 /** DUMP and RESTORE, in Redis's format. */
 
+import { NEVER_FITS } from '../../engine/api/budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { dumpDialect } from '../../engine/api/dump-dialect.ts';
 import { ERR } from '../../engine/api/errors.ts';
@@ -112,6 +113,12 @@ export function restore(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
     value.drop();
     return reply.error(BAD_FORMAT);
   }
+  // A payload may be compressed, so its length says nothing.
+  const maxBytes = ctx.budget.maxValueBytes(ks);
+  if (maxBytes < Number.POSITIVE_INFINITY && bytesOf(ks, value, reader) > maxBytes) {
+    value.drop();
+    return reply.error(NEVER_FITS);
+  }
   const expiry = ttl === 0 ? NO_EXPIRY : Math.min(options.absolute ? ttl : ctx.nowMs + ttl, MAX_EXPIRY_MS);
   if (expiry !== NO_EXPIRY && expiry <= ctx.expiryMs) {
     value.drop();
@@ -152,6 +159,11 @@ function createKey(
   if (value.type === TYPE_STRING)
     return ks.setString(db, hash, buf, start, end, reader.sBuf, reader.sStart, reader.sEnd, expiry, 0);
   return ks.createStructure(db, hash, buf, start, end, value.type, value.root, value.encoding, expiry, 0);
+}
+
+function bytesOf(ks: Keyspace, { type, block, root, encoding }: RdbValueReader, reader: RdbReader): number {
+  if (block !== 0) return ks.arena.blockBytes(block);
+  return type === TYPE_STRING ? reader.sEnd - reader.sStart : ks.values.kind(type).memoryBytes(root, encoding, 0);
 }
 
 /** Records the same payload with an absolute expiry time and REPLACE. */

@@ -94,6 +94,14 @@ function writeCopy(
   return true;
 }
 
+/** Throws if entry `h` of `from`, at key argument 1, can never fit the memory rule of key argument `arg` in database `dbTo`. */
+function checkRule(ctx: CommandContext, from: Keyspace, h: number, arg: number, dbTo: number): void {
+  const { memoryRules: rules, args } = ctx;
+  if (rules === null) return;
+  const ruleOf = (db: number, at: number): number => rules.ruleOf(db, args.buf, args.starts[at], args.ends[at]);
+  if (ruleOf(ctx.db, 1) !== ruleOf(dbTo, arg)) ctx.budget.checkValue(ctx.space(arg, dbTo), from.memoryOf(h, 0));
+}
+
 /** Runs RENAME and RENAMENX. */
 export function rename(ctx: CommandContext, args: Args, onlyNew: boolean, reply: ReplyWriter): void {
   const db = ctx.db;
@@ -103,6 +111,7 @@ export function rename(ctx: CommandContext, args: Args, onlyNew: boolean, reply:
   const from = ctx.ks;
   const old = ctx.findWrite(2);
   if (old !== 0 && onlyNew) return reply.integer(0);
+  checkRule(ctx, from, h, 2, db);
   const to = ctx.ks;
   const oldType = replacedType(to, old);
   const type = from.typeOf(h);
@@ -151,6 +160,7 @@ export function copy(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   const from = ctx.ks;
   const old = ctx.findWriteIn(dbTo, 2);
   if (old !== 0 && !replace) return reply.integer(0);
+  checkRule(ctx, from, h, 2, dbTo);
   const oldType = replacedType(ctx.ks, old);
   if (!reserveCopy(ctx, ctx.ks, from, h, args, reply)) return;
   if (!writeCopy(ctx, args, from, h, dbTo, old, reply)) return;
@@ -167,6 +177,7 @@ export function move(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   if (dbTo === ctx.db) return reply.error(SAME_OBJECT);
   const h = ctx.findWrite(1);
   if (h === 0 || ctx.findWriteIn(dbTo, 1) !== 0) return reply.integer(0);
+  checkRule(ctx, ctx.ks, h, 1, dbTo);
   // A key is in the same shard in every database.
   ctx.ks.rename(ctx.db, h, dbTo, ctx.hashOf(1), args.buf, args.starts[1], args.ends[1]);
   ctx.signalModified(1, GENERIC_EVENT.move_from);

@@ -16,7 +16,7 @@ import { CommandError } from './command-error.ts';
 /** Each step may do this much work, and more for the bytes that it has to read. */
 export const FREE_WORK = 2 ** 25;
 const WORK_PER_BYTE = 32;
-/** Work that cannot pause gets more for the first bytes, so that a filter with a few conditions can visit a million values of one digit. */
+/** The first bytes allow more, so that a filter with a few conditions can visit a million values of one digit. */
 const FIRST_BYTES = 2 ** 21;
 const WORK_PER_FIRST_BYTE = 160;
 /** A step that can end should do so after this much work, which takes some tenths of a millisecond. */
@@ -26,14 +26,14 @@ export const MIN_REFUSED_VALUE_BYTES = 2 ** 20;
 
 export const TOO_MUCH_WORK = 'ERR the command needs too much work for its arguments and data';
 export const TOO_MUCH_HEAP = 'OOM the command needs more memory than the heap limit allows';
-export const NEVER_FITS = 'OOM the value would be larger than the limit of memory';
+export const NEVER_FITS = 'OOM the value is too large for the limit of memory';
 
 /** Whether data that the server derives from keys can grow: yes, after evictions that are under way, or not at all. */
 export type Room = 'now' | 'soon' | 'none';
 
 /** The limits of the memory of the shards. `rule` is the index of a memory rule, or negative for keys without one. */
 export interface ShardLimits {
-  /** Returns the least limit that applies, in bytes, or Infinity. */
+  /** Returns the size of the largest value that can stay under all limits that apply, or Infinity. */
   maxBytesOf(rule: number): number;
   roomFor(rule: number): Room;
 }
@@ -59,6 +59,8 @@ class ReplyLimitError extends CommandError {
 
 /** What the commands in steps of this thread keep in its heap. */
 const steppedHeap = new HeapBudget(HEAP_SHARE.request);
+/** One of them leaves the rest to the others. */
+const MAX_OWN_SHARE = 0.75;
 
 /** `record` has no limits: it has succeeded before, and must not fail because the pieces of its data lie differently here. */
 export type BudgetKind = 'onePiece' | 'steps' | 'record';
@@ -113,7 +115,7 @@ export class Budget {
   }
 
   private allowForBytes(bytes: number): void {
-    const firstBytes = this.kind === 'steps' ? 0 : Math.max(Math.min(bytes, FIRST_BYTES - this.readBytes), 0);
+    const firstBytes = Math.max(Math.min(bytes, FIRST_BYTES - this.readBytes), 0);
     this.maxWork += bytes * WORK_PER_BYTE + firstBytes * WORK_PER_FIRST_BYTE;
     this.readBytes += bytes;
   }
@@ -153,7 +155,9 @@ export class Budget {
   /** Counts bytes of the heap before the command keeps them (rule "reserve before the heap grows"). Throws BudgetError if there are too few. */
   hold(bytes: number): void {
     const usedBytes = this.kind === 'steps' ? steppedHeap.usedBytes : this.heapBytes;
-    if (usedBytes + bytes > steppedHeap.maxBytes && this.kind !== 'record') throw new BudgetError(TOO_MUCH_HEAP);
+    const isGreedy = this.kind === 'steps' && this.heapBytes + bytes > steppedHeap.maxBytes * MAX_OWN_SHARE;
+    if ((isGreedy || usedBytes + bytes > steppedHeap.maxBytes) && this.kind !== 'record')
+      throw new BudgetError(TOO_MUCH_HEAP);
     this.release(-bytes);
   }
 
@@ -178,8 +182,12 @@ export class Budget {
    * the server would evict all other keys, and then this one.
    */
   checkValue(ks: Keyspace, bytes: number): void {
-    if (bytes >= MIN_REFUSED_VALUE_BYTES && bytes > this.limits.maxBytesOf(ks.arena.account - FIRST_RULE))
-      throw new CommandError(NEVER_FITS);
+    if (bytes > MIN_REFUSED_VALUE_BYTES && bytes > this.maxValueBytes(ks)) throw new CommandError(NEVER_FITS);
+  }
+
+  /** Returns the size beyond which `checkValue` throws, or Infinity. */
+  maxValueBytes(ks: Keyspace): number {
+    return Math.max(this.limits.maxBytesOf(ks.arena.account - FIRST_RULE), MIN_REFUSED_VALUE_BYTES);
   }
 
   /** Returns whether data that is derived from the keys of a memory rule can grow. A negative `rule` stands for none. */

@@ -20,7 +20,7 @@ import { NOTIFY, PROCESS, SHARD } from '../../storage/shard/shared-memory.ts';
 import type { ReadTracking } from '../pubsub/read-tracking.ts';
 import type { ScriptRuntime } from '../scripting/script-runtime.ts';
 import { COUNTER } from '../stats/server-counters.ts';
-import { Budget, type BudgetKind, NO_SHARD_LIMITS, type ShardLimits } from './budget.ts';
+import { Budget, type BudgetKind, NO_SHARD_LIMITS, type ShardLimits, WORK_PER_STEP } from './budget.ts';
 import type { Command } from './command.ts';
 import { DurabilityRules } from './durability-rules.ts';
 import { removeExpiredKey } from './expired-keys.ts';
@@ -207,6 +207,11 @@ export class CommandContext {
   /** What the running command, or step of background work, may use. Code in steps keeps it, because the context serves others between them. */
   get budget(): Budget {
     return (this.openBudget ??= this.newBudget('onePiece', this.args, this.reply));
+  }
+
+  /** True if the last command has counted so much work that a pipeline should let other clients in. */
+  get hasWorkedLong(): boolean {
+    return this.openBudget !== null && this.openBudget.work >= WORK_PER_STEP;
   }
 
   /** Returns a budget for a command whose reply will be written at the present end of `reply`. */

@@ -37,6 +37,13 @@ const EVICTIONS_PER_HOLD = 8;
 const BUSY_TIMEOUT_MS = 10;
 /** Indexes follow the writes with a delay, so they may pass a limit by this share. Otherwise no full server could answer queries. */
 const DERIVED_SHARE = 1 / 16;
+/** A key that waits to be indexed is taken to need up to this much. */
+const DERIVED_BYTES_PER_KEY = 64 * 1024;
+/** A write helps the indexes for this long. A step that takes longer is followed by a rest of several times the excess. */
+const HELP_MS = 10;
+const REST_FACTOR = 4;
+/** A single value can take this share of a limit. Tables and the rounding of blocks need the rest. */
+const VALUE_SHARE = 15 / 16;
 const NO_LIMIT = Number.POSITIVE_INFINITY;
 
 // These are the outcomes of an attempt to evict.
@@ -61,6 +68,9 @@ export class Evictor implements ShardLimits {
   timeoutMs = 0.5;
   /** Memory is still to be freed: call `ensureCapacity` again in about a millisecond. */
   isBehind = false;
+  /** A feature sets this. It does one step for the keys that wait to be indexed, and returns false if it could do none. */
+  indexSome: (() => boolean) | null = null;
+  private restsUntilMs = 0;
   private readonly executor: Executor;
   private readonly ctx: CommandContext;
   private readonly budget: MemoryBudget;
@@ -110,6 +120,7 @@ export class Evictor implements ShardLimits {
   /** Works like ensureCapacity, before a command of a client in database `db`. Reads are not delayed, unless their steps may build an index. */
   ensureCapacityFor(command: Command, args: Args, db: number): void {
     if ((command.flagBits & FLAG.readonly) !== 0 && !command.hasSteps) return;
+    if (this.indexSome !== null && (command.flagBits & FLAG.denyoom) !== 0) this.helpIndexes(this.indexSome);
     this.ensureCapacity();
     if (!this.isBehind) return;
     // The commands of a script or a transaction are checked under its latches, where it is too late to free memory.
@@ -121,6 +132,28 @@ export class Evictor implements ShardLimits {
         (!budget.canEvict && budget.isExceeded()) ||
         (isBatch ? budget.rules.hasFullLimit() : budget.rules.fullLimit(command, args, db) !== null),
     );
+  }
+
+  /**
+   * Near a limit, lets the indexes catch up before a write. Otherwise writes would be taken up to the limit, and leave no room for the indexes of
+   * the last ones.
+   */
+  private helpIndexes(indexSome: () => boolean): void {
+    if (!this.budget.isLimited || this.ctx.inScript || !this.isBacklogTooLong()) return;
+    const beganMs = this.uptimeMs();
+    if (beganMs < this.restsUntilMs) return;
+    do this.ensureCapacity();
+    while (indexSome() && this.uptimeMs() < beganMs + HELP_MS && this.isBacklogTooLong());
+    const endMs = this.uptimeMs();
+    this.restsUntilMs = endMs + REST_FACTOR * (endMs - beganMs - 2 * HELP_MS);
+  }
+
+  private isBacklogTooLong(): boolean {
+    if (this.ctx.scripting!.store.definitionBytes === 0) return false;
+    let bytes = 0;
+    for (const { index } of this.ctx.spaces) bytes += (index?.pending ?? 0) * DERIVED_BYTES_PER_KEY;
+    const isThreatened = (limit: MemoryLimit): boolean => limit.isExceeded(bytes - limit.maxBytes * DERIVED_SHARE);
+    return bytes > 0 && (isThreatened(this.budget) || this.budget.rules.limits.some(isThreatened));
   }
 
   /** Evicts keys, if needed, until `bytes` more would fit. The caller holds no latch. */
@@ -147,9 +180,10 @@ export class Evictor implements ShardLimits {
     this.noteMs(this.uptimeMs() - began);
   }
 
-  /** Returns true if `bytes` more fit, for any key. Evicts for maxmemory first if that is needed. */
+  /** Returns true if `bytes` more fit, for any key, and no index must catch up first. Evicts for maxmemory first if that is needed. */
   hasCapacity(bytes: number): boolean {
     if (!this.budget.isLimited) return true;
+    if (this.isBacklogTooLong()) return false;
     if (!this.isBehind) this.ensureCapacity(bytes);
     const { budget } = this;
     return !budget.isExceeded(bytes) && !budget.rules.isExceeded(bytes) && !budget.isContainerFull(bytes);
@@ -159,7 +193,10 @@ export class Evictor implements ShardLimits {
     const { budget } = this;
     if (!budget.isLimited) return NO_LIMIT;
     const ruleBytes = rule < 0 ? 0 : (this.ctx.memoryRules?.rules[rule]?.maxBytes ?? 0);
-    return Math.min(budget.maxBytes || NO_LIMIT, ruleBytes || NO_LIMIT, budget.container.limitBytes || NO_LIMIT);
+    return (
+      VALUE_SHARE *
+      Math.min(budget.maxBytes || NO_LIMIT, ruleBytes || NO_LIMIT, budget.container.limitBytes || NO_LIMIT)
+    );
   }
 
   roomFor(rule: number): Room {
@@ -178,8 +215,10 @@ export class Evictor implements ShardLimits {
     return limit.maxBytes !== 0 && limit.isExceeded(-limit.maxBytes * DERIVED_SHARE);
   }
 
-  private roomAfterEviction({ canEvict }: MemoryLimit): Room {
-    return canEvict || this.ctx.spaces.some((ks) => ks.hasDropped) ? 'soon' : 'none';
+  private roomAfterEviction(limit: MemoryLimit): Room {
+    if (this.ctx.spaces.some((ks) => ks.hasDropped)) return 'soon';
+    // A transaction cannot wait for evictions, so it may go on to twice the limit.
+    return limit.canEvict && !(this.ctx.isBatch && limit.isExceeded(-limit.maxBytes)) ? 'soon' : 'none';
   }
 
   private evictUntil({ limit, keys }: Eviction, bytes: number, endMs: number): void {

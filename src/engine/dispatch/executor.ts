@@ -309,13 +309,23 @@ export class Executor {
     return true;
   }
 
-  /** Returns true if a client's arguments alone exceed a limit of memory. Storing them would evict all other keys, and then their own. */
+  /**
+   * Returns true if a client's arguments exceed maxmemory, or one of them the memory rule of the key before it. Storing that would evict all other
+   * keys, and then its own.
+   */
   private neverFits(command: Command, args: Args, frameBytes: number): boolean {
-    const { ctx } = this;
+    const { ctx, router } = this;
+    const { memoryRules, shardLimits } = ctx;
     if (ctx.isRecord) return false;
-    const key = command.oneKey ? command.firstKey : 0;
-    const rule = key === 0 ? -1 : (ctx.memoryRules?.ruleOf(ctx.db, args.buf, args.starts[key], args.ends[key]) ?? -1);
-    return frameBytes > ctx.shardLimits.maxBytesOf(rule);
+    if (frameBytes > shardLimits.maxBytesOf(-1)) return true;
+    const keys = memoryRules === null ? 0 : router.keysOf(command, args);
+    for (let i = 0; i < keys; i++) {
+      const key = router.keyArgs[i];
+      const maxBytes = shardLimits.maxBytesOf(memoryRules!.ruleOf(ctx.db, args.buf, args.starts[key], args.ends[key]));
+      for (let arg = key; arg < (i + 1 < keys ? router.keyArgs[i + 1] : args.count); arg++)
+        if (args.length(arg) > Math.max(maxBytes, MIN_REFUSED_BYTES)) return true;
+    }
+    return false;
   }
 
   private refuse(why: string): false {

@@ -20,6 +20,7 @@ const STALLED_BITS = WAIT_BITS | STATE.loading | STATE.shuttingDown | STATE.disk
 export function searchPart(worker: WorkerThread): WorkerPart {
   const upkeep = new Upkeep(worker);
   worker.executor.code.beforeBatch = () => void upkeep.code();
+  worker.evictor.indexSome = () => upkeep.indexSome();
   worker.server.features.search = { indexCount: () => catalogOf(worker.scripting.store).entries.size };
   return {
     tasks: [
@@ -97,13 +98,32 @@ class Upkeep {
         hasMore ||= spaces[shard].index!.pending > 0;
         continue;
       }
-      executor.ctx.held[0] = shard;
-      executor.ctx.heldCount = 1;
-      executor.ctx.beginBackgroundStep();
-      if (indexes.maintain(executor.enterShards(), uptimeMs)) hasMore = true;
-      latches[shard].release();
+      if (this.step(code, shard)) hasMore = true;
     }
     return hasMore;
+  }
+
+  /** Does one step in a shard, and releases its latch. Returns true if there is more to do at once. */
+  private step(code: SearchCode, shard: number): boolean {
+    const { access, executor, host } = this.worker;
+    const { ctx } = executor;
+    ctx.held[0] = shard;
+    ctx.heldCount = 1;
+    ctx.beginBackgroundStep();
+    const hasMore = code.indexesOf(ctx, shard).maintain(executor.enterShards(), host.clock.uptimeMs);
+    access.latches[shard].release();
+    return hasMore;
+  }
+
+  /** See Evictor.indexSome. It works in the shard where most keys wait, whoever owns that. */
+  indexSome(): boolean {
+    const code = this.code();
+    const { access, executor } = this.worker;
+    const { shard } = access.spaces.reduce((most, ks) => (ks.index!.pending > most.index!.pending ? ks : most));
+    const isLoading = (access.stateBits() & STATE.loading) !== 0 || executor.ctx.placement?.isLoading(shard) === true;
+    if (code === null || isLoading || !access.latches[shard].tryAcquire()) return false;
+    this.step(code, shard);
+    return true;
   }
 
   private reportStopped(names: Set<string>): void {

@@ -20,7 +20,7 @@ export interface ConnectionThread {
   readonly host: Pick<Host, 'soon' | 'guard'>;
   readonly dispatcher: Dispatcher;
   readonly outbox: Outbox;
-  readonly executor: Pick<Executor, 'batch'>;
+  readonly executor: Pick<Executor, 'batch' | 'ctx'>;
   readonly pushes: PushHub;
   readonly reply: ReplyWriter;
   readonly pipeline: PipelineReader;

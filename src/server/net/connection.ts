@@ -227,6 +227,7 @@ export class Connection implements Peer, OutputOwner {
   private runCommands(buf: Buffer, pos: number, end: number, pipeline: PipelineReader): number {
     const { thread, session, reader } = this;
     const { dispatcher, reply, limits } = thread;
+    const { ctx } = thread.executor;
     const open = session.server.users.isOpen;
     const { isAnonymous } = this;
     const capacity = this.output.hardCapacity();
@@ -261,6 +262,10 @@ export class Connection implements Peer, OutputOwner {
         if (ran === 0 && dispatcher.dispatchCommand(session, pipeline.commands[i], args) !== ANSWERED) {
           this.parkedBytes = args.ends[args.count - 1] - args.starts[0];
           return pos;
+        }
+        if (ctx.hasWorkedLong) {
+          ctx.openBudget = null;
+          untilClock = 0;
         }
         if (session.tracking !== null && thread.pushes.log.hasNews()) {
           this.takeInvalidations();

@@ -14,7 +14,7 @@ const MAX_PEAK_BYTES = 600 * 2 ** 20;
 
 /** These take the product of their arguments and their data, in one piece, as in Redis and Valkey. They get short lists only. */
 const BLOCKS_BY_NATURE: Readonly<Record<string, string>> = {
-  keys: 'It compares each key with its pattern.',
+  'keys scan hscan sscan zscan': 'A pattern can be tried at each byte of each name.',
   'sort sort_ro': 'They look up each pattern for each element.',
   bitop: 'It reads each input.',
   'zunion zunionstore zinter zinterstore zintercard': 'They read each input, because each has a weight of its own.',

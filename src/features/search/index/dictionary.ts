@@ -97,6 +97,10 @@ export class Dictionary extends Blocks {
     return (this.word(term, TERM.stemHash) & RULE_MASK) - 1;
   }
 
+  clearRule(term: number): void {
+    this.setWord(term, TERM.stemHash, this.word(term, TERM.stemHash) & ~RULE_MASK);
+  }
+
   /** The term must have no document. */
   drop(root: number, term: number): void {
     this.setKey(this.spaceOf(term), this.textOf(term));

@@ -405,7 +405,7 @@ export class IndexPart {
     dictionary.drop(this.get(PART.dictionary), term);
   }
 
-  /** A term counts for the rule of the key that had it first. */
+  /** A term counts for the rule of the key that had it first, until a key of that rule lets go of it. */
   private chargeTerm(term: number, sign: number): void {
     const { arena, dictionary } = this.tools;
     const rule = dictionary.ruleOf(term);
@@ -541,8 +541,19 @@ export class IndexPart {
 
   /** Takes a document out of the postings of a term, and frees the term if that was its last one. */
   removePosting(term: number, number: number): void {
-    const { dictionary } = this.tools;
+    const { tools } = this;
+    const { dictionary } = tools;
     dictionary.setPostings(term, dictionary.postings.remove(dictionary.postingsOf(term), number));
+    // Evicting all keys of a rule must take back all that it was charged, also for terms that other keys keep.
+    const rule = dictionary.ruleOf(term);
+    if (
+      rule >= 0 &&
+      dictionary.postingsOf(term) !== 0 &&
+      rule === tools.ruleOf(tools.docs.keyOf(this.slotAt(number)))
+    ) {
+      this.chargeTerm(term, -1);
+      dictionary.clearRule(term);
+    }
     this.dropIfUnused(term);
   }
 

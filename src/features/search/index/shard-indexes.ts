@@ -2,7 +2,7 @@
  * The parts of all indexes in one shard. They are derived from the definitions and the keys, and `follow` brings them in line with both.
  *
  *   KeyIndex.root   | first part | first dropped part | Float64: signature of the catalog that the parts follow | last serial number |
- *                   | 1 if a part may need building | Float64: id of the part that has opened the last draft |
+ *                   | 1 if a part may need building | Float64: id of the part that has opened the last draft | 1 if a part found no memory |
  *
  * All methods need the shard's latch, and draw from the budget of the context. Their cost follows the parts that have a key, not all parts.
  */
@@ -18,10 +18,10 @@ import { IndexPart, PartTools } from './index-part.ts';
 import { typeOfKeys } from './key-reader.ts';
 import { PART, PART_F64, PART_STATE } from './part-layout.ts';
 
-const ROOT = { parts: 0, dropped: 1, serial: 4, mayBuild: 5 } as const;
+const ROOT = { parts: 0, dropped: 1, serial: 4, mayBuild: 5, lacksParts: 8 } as const;
 const SIGNATURE = 1;
 const DRAFT_ID = 3;
-const ROOT_BYTES = 32;
+const ROOT_BYTES = 48;
 /** A step holds the latch for about this long, unless one document takes longer. */
 export const STEP_MS = 0.4;
 const RELEASED_PER_STEP = 32;
@@ -76,7 +76,11 @@ export class ShardIndexes {
     const { keys, tools } = this;
     const catalog = (this.catalog = catalogOf(this.store));
     keys.hasReadKeys = true;
-    const isInLine = keys.root !== 0 && keys.isFollowing && tools.double(keys.root, SIGNATURE) === catalog.signature;
+    const isInLine =
+      keys.root !== 0 &&
+      keys.isFollowing &&
+      tools.double(keys.root, SIGNATURE) === catalog.signature &&
+      (tools.word(keys.root, ROOT.lacksParts) === 0 || !tools.hasRoom(-1));
     if (!isInLine) this.changeParts(catalog);
     const serial = keys.root === 0 ? 0 : tools.word(keys.root, ROOT.serial);
     if (
@@ -122,11 +126,12 @@ export class ShardIndexes {
     };
     tools.setWord(root, ROOT.parts, 0);
     tools.setDouble(root, SIGNATURE, signature);
+    tools.setWord(root, ROOT.lacksParts, 0);
     for (const { id, index } of keys.isFollowing ? entries.values() : []) {
       const isKept = wasFollowing && old.has(id);
       const part = isKept ? old.get(id)! : tools.createPart(index, id, this.nextSerial());
       if (isKept) old.delete(id);
-      if (part === 0) tools.setDouble(root, SIGNATURE, -1);
+      if (part === 0) tools.setWord(root, ROOT.lacksParts, 1);
       else push(ROOT.parts, part);
     }
     for (const part of old.values()) {

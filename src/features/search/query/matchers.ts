@@ -40,7 +40,7 @@ const FEW_TERMS = 8;
 const MAX_REMEMBERED_TERMS = 2 ** 16;
 /** A query can look at the same document thousands of times, so each look counts. */
 const WORK = { term: 4, number: 2, patternTest: 64, patternByte: 8, phraseByte: 16 } as const;
-/** A document with more terms or numbers allows more work. */
+/** A document with more terms or numbers, or a term with more bytes, allows more work. */
 const MANY_ITEMS = 1024;
 
 /** No byte is this character, so it cannot be part of a word. */
@@ -267,11 +267,12 @@ export class Binder {
     const counts: Counts = (_term, field) => isIn(scope, field);
     const isFitting = (term: number): boolean => {
       const text = dictionary.textOf(term);
+      if (text.length > MANY_ITEMS) this.budget.allowFor(2 ** 32 + (term >>> 0), text.length);
       this.budget.spend(WORK.patternTest + text.length * WORK.patternByte);
       return fits(text);
     };
     if (terms.length < MAX_EXPANSIONS) {
-      const fitting = terms.filter((term) => fits(dictionary.textOf(term)));
+      const fitting = terms.filter(isFitting);
       return this.ofTerms(fitting, counts);
     }
     const known = new Map<number, boolean>();

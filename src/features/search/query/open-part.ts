@@ -69,15 +69,23 @@ export function* currentPart(call: SearchCall, shard: number): Steps<IndexPart> 
 /** Ends a step that has indexed keys. The next one holds the same latch, and begins when evictions have caught up. Throws SearchError. */
 export function* pause(ctx: CommandContext, indexes: ShardIndexes, uptimeMs: () => number): Steps {
   const endMs = uptimeMs() + EVICTION_TIMEOUT_MS;
-  for (yield indexes.shard; indexes.tools.awaitsEviction(); yield indexes.shard)
-    // No key is evicted during a transaction or script.
-    if (ctx.isBatch || uptimeMs() > endMs) throw new SearchError(NO_MEMORY);
+  yield indexes.shard;
+  // No key is evicted during a transaction or script.
+  while (!ctx.isBatch && indexes.tools.awaitsEviction()) {
+    if (uptimeMs() > endMs) throw new SearchError(NO_MEMORY);
+    yield indexes.shard;
+  }
 }
 
 /** Works like `currentPart` for a later step of the same call. It does not wait for newer writes. */
 export function* nextStep(call: SearchCall, shard: number): Steps<IndexPart> {
   yield shard;
   const part = partOf(call, shard);
-  if (part.get(PART.state) !== PART_STATE.ready) throw new SearchError(NO_MEMORY);
+  checkComplete(part);
   return part;
+}
+
+/** Throws SearchError if the part has lost a document for lack of memory since `currentPart` returned it. */
+export function checkComplete(part: IndexPart): void {
+  if (part.get(PART.state) !== PART_STATE.ready) throw new SearchError(NO_MEMORY);
 }

@@ -4,6 +4,8 @@
  * The index may lag behind writes that came after the query. A document that matches all the time also matches in the version that the index has.
  * If its key has changed since, it is reindexed and tested again before it is reported, so each hit is one whole version that matched.
  */
+
+import { WORK_PER_STEP } from '../../../engine/api/budget.ts';
 import { SCAN_END, VectorScan } from '../../vectors/vector-scan.ts';
 import { PHASE } from '../index/draft.ts';
 import type { IndexPart } from '../index/index-part.ts';
@@ -12,7 +14,7 @@ import { STEP_MS } from '../index/shard-indexes.ts';
 import type { SearchCall, Steps } from '../search-call.ts';
 import { notSupported } from '../search-error.ts';
 import { Binder, type Matcher } from './matchers.ts';
-import { currentPart, nextStep } from './open-part.ts';
+import { checkComplete, currentPart, nextStep } from './open-part.ts';
 import { Scorer } from './scores.ts';
 import type { Node, Query, VectorQuery, VectorRangeNode } from './syntax.ts';
 
@@ -115,6 +117,7 @@ export class ShardWalk {
     const { part } = this;
     if (part.documentAt(number) === 0) return;
     part.refresh(part.documentAt(number), this.call.ctx.nowMs);
+    checkComplete(part);
     this.bind();
     const doc = part.documentAt(number);
     if (doc !== 0 && this.matcher.test(doc)) this.sink.add(this, doc);
@@ -148,6 +151,8 @@ export class ShardWalk {
   private testCandidates(from: number, end: number): number {
     const { call, matcher } = this;
     const endMs = call.uptimeMs() + STEP_MS;
+    // Binding may be the work of a whole step, and under writes each step has to do it.
+    const endWork = call.budget.work + WORK_PER_STEP;
     let to = end;
     let candidates: Int32Array | null = null;
     if (matcher.size * 2 < end) {
@@ -166,7 +171,8 @@ export class ShardWalk {
       this.consider(number);
       // A test can take long, so the clock is read more often at first.
       const isLate = ((i & 15) === 0 || (i & (i - 1)) === 0) && call.uptimeMs() >= endMs;
-      if (isLate || call.budget.needsPause() || this.stale.length >= MAX_STALE || this.sink.isFull) return number + 1;
+      if (isLate || call.budget.work >= endWork || this.stale.length >= MAX_STALE || this.sink.isFull)
+        return number + 1;
     }
     return to;
   }

@@ -17,7 +17,7 @@ const MIB = 2 ** 20;
 describe('a budget', () => {
   test('allows more work for each value only once, and anew in each step', () => {
     const budget = new Budget('steps', NO_SHARD_LIMITS);
-    for (const id of [1, 2, 1, 2, 1, 2]) budget.allowFor(id, 600_000);
+    for (const id of [1, 2, 1, 2, 1, 2]) budget.allowFor(id, 100_000);
     budget.spend(2 * FREE_WORK);
     expect(() => budget.spend(FREE_WORK / 2)).toThrow(TOO_MUCH_WORK);
     budget.endStep();
@@ -27,10 +27,11 @@ describe('a budget', () => {
 
   test('shares its heap with the other commands in steps', () => {
     const [first, second] = [new Budget('steps', NO_SHARD_LIMITS), new Budget('steps', NO_SHARD_LIMITS)];
-    first.hold(HEAP_SHARE.request);
-    expect(() => second.hold(1)).toThrow(TOO_MUCH_HEAP);
+    expect(() => first.hold(HEAP_SHARE.request)).toThrow(TOO_MUCH_HEAP);
+    first.hold(HEAP_SHARE.request * 0.6);
+    expect(() => second.hold(HEAP_SHARE.request * 0.6)).toThrow(TOO_MUCH_HEAP);
     first.releaseTo(0);
-    second.hold(HEAP_SHARE.request);
+    second.hold(HEAP_SHARE.request * 0.6);
     second.releaseTo(0);
   });
 
@@ -62,7 +63,9 @@ describe('a value that can never fit', () => {
   const LARGE: (string | number)[][] = [
     ['BF.RESERVE', 'k', 0.01, 100_000_000],
     ['BF.INSERT', 'k', 'CAPACITY', 100_000_000, 'ITEMS', 'a'],
-    ['SETRANGE', 'k', 20 * MIB, 'a'],
+    ['BF.RESERVE', 'k', 0.01, 7_265_000],
+    ['SETRANGE', 'k', 10 * MIB - 1000, 'a'],
+    ['MSET', 'other', 1, 'k', 'a'.repeat(11 * MIB)],
     ['SETBIT', 'k', 160 * MIB, 1],
     ['BITFIELD', 'k', 'SET', 'u8', 160 * MIB, 1],
     ['SET', 'k', 'a'.repeat(11 * MIB)],
@@ -86,6 +89,28 @@ describe('a value that can never fit', () => {
     for (const line of LARGE) expect(server.run(...line), String(line[0])).toBe(`-${NEVER_FITS}\r\n`);
     expect(server.run('DBSIZE')).toBe(':2\r\n');
     expect(server.run('SETRANGE', 'k', 5 * MIB, 'a')).toBe(`:${5 * MIB + 1}\r\n`);
+  });
+
+  test('does not come under a rule by another name or in a short payload, but many short arguments may', () => {
+    const server = new InProcess({ shards: 2 });
+    server.run('CONFIG', 'SET', 'memory-rule', 'k* 1mb allkeys-lru db:1 1mb allkeys-lru');
+    countByRules(server.access, `k* ${MIB} allkeys-lru db:1 ${MIB} allkeys-lru`);
+    server.run('SETRANGE', 'large', 5 * MIB, 'a');
+    const payload = server
+      .run('DUMP', 'large')
+      .replace(/^.*\r\n/, '')
+      .slice(0, -2);
+    expect(payload.length).toBeLessThan(MIB);
+    for (const line of [
+      ...['k1', 'k2', 'k3', 'k4'].flatMap((key) => [
+        ['COPY', 'large', key],
+        ['RENAME', 'large', key],
+      ]),
+      ['MOVE', 'large', 1],
+      ['RESTORE', 'k', 0, payload],
+    ])
+      expect(server.run(...line), String(line[0])).toBe(`-${NEVER_FITS}\r\n`);
+    expect(server.run('PFADD', 'k', ...Array(2000).fill('a'.repeat(1000)))).toBe(':1\r\n');
   });
 
   test('may be the next layer of a Bloom filter, which then keeps its items', () => {

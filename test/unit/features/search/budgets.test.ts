@@ -1,8 +1,13 @@
 /** What indexes and queries may take of a shard's time and memory. */
 import { expect, test } from 'vitest';
 import { FREE_WORK, TOO_MUCH_WORK, WORK_PER_STEP } from '../../../../src/engine/api/budget.ts';
+import { inOnePiece } from '../../../../src/engine/api/command-steps.ts';
+import { ftSearch } from '../../../../src/features/search/commands/ft-search.ts';
+import { catalogOf } from '../../../../src/features/search/definitions/catalog.ts';
 import { PrefixTable } from '../../../../src/features/search/definitions/prefix-table.ts';
 import { indexesOf, ShardIndexes } from '../../../../src/features/search/index/shard-indexes.ts';
+import { SearchCall } from '../../../../src/features/search/search-call.ts';
+import { Words } from '../../../../src/features/search/words.ts';
 import { countByRules } from '../../../../src/server/persistence/memory-rule-switch.ts';
 import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import { seedOf } from '../../../support/property-seed.ts';
@@ -87,6 +92,34 @@ test('a query that needs too much work for one document fails, and does not leav
   expect(server.keys(`${'"w1 w0"|'.repeat(500)}"w0 w1"`)).toBe(`-${TOO_MUCH_WORK}`);
 });
 
+test('patterns count their work also for few terms', () => {
+  const { server } = setUp();
+  server.line('FT.CREATE i SCHEMA t TAG');
+  for (const i of numbers(40)) server.call('HSET', `k${i}`, 't', 'a'.repeat(100_000) + i);
+  const query = (patterns: number): string =>
+    numbers(patterns)
+      .map((i) => `@t:{*a${i + 39}*}`)
+      .join('|');
+  expect(server.keys(query(2), 'DIALECT', 2)).toEqual(['k39']);
+  expect(server.keys(query(128), 'DIALECT', 2)).toBe(`-${TOO_MUCH_WORK}`);
+});
+
+test('a query fails if a match has changed and finds no memory, also in the last step', () => {
+  const { server, ctx } = setUp();
+  server.line('FT.CREATE i SCHEMA t TEXT');
+  for (const key of ['a', 'b']) server.call('HSET', key, 't', 'word');
+  server.indexBytes();
+  const { index, id } = catalogOf(ctx.scripting!.store).entries.get('i')!;
+  let clock = 0;
+  const call = new SearchCall(ctx, new Words(['word', 'LIMIT', '0', '0']), index, id, () => ++clock);
+  const steps = ftSearch(call);
+  while (call.spentMs === 0) steps.next();
+  for (const key of ['a', 'b']) server.call('HSET', key, 't', 'word other');
+  server.line('CONFIG SET maxmemory 1');
+  server.line('PING');
+  expect(() => inOnePiece(ctx, steps)).toThrow('incomplete');
+});
+
 test.each([
   ['short', 100],
   ['long', 50_000],
@@ -113,8 +146,10 @@ test('with an eviction policy a build waits for the evictions', () => {
   server.line('FT.CREATE i SCHEMA t TEXT');
   server.indexBytes();
   expect(memory.usedBytes()).toBeLessThan(4.5 * MIB);
+  // A transaction cannot wait for them.
   for (const line of ['MULTI', 'FT.SEARCH i * NOCONTENT']) server.line(line);
   expect(JSON.stringify(server.line('EXEC'))).toMatch('incomplete');
+  expect(memory.usedBytes()).toBeLessThan(8.5 * MIB);
   server.keys('*');
   expect(memory.usedBytes()).toBeLessThan(4.5 * MIB);
   expect((server.keys('*') as string[]).length).toBeGreaterThan(100);
@@ -140,14 +175,14 @@ test('an index counts for the memory rules of its keys, until they or it are gon
   for (const i of numbers(3000)) server.call('HSET', `a:${i}`, 't', wordsFrom(i * 5, 20), 'n', i, 'v', vector);
   const bytes = server.indexBytes();
   expect(Math.abs(charged()[0] / bytes - 1)).toBeLessThan(0.2);
-  // These keys free words that the others have added.
+  // These keys keep words that the others have added.
   for (const i of numbers(100)) server.call('HSET', `b:${i}`, 't', wordsFrom(i * 5, 2000));
-  for (const prefix of ['a', 'b']) {
+  for (const [rule, prefix] of ['a', 'b'].entries()) {
     server.indexBytes();
     server.call('DEL', ...(server.line(`KEYS ${prefix}:*`) as string[]));
+    server.indexBytes();
+    expect(charged()[rule]).toBe(0);
   }
-  server.indexBytes();
-  expect(charged()).toEqual([0, 0]);
   server.line('HSET a:1 t word');
   server.indexBytes();
   const [one] = charged();
