@@ -21,7 +21,7 @@ const PROJECT = join(import.meta.dirname, '..');
 const EXPORTS = join(PROJECT, 'src/embedded/exports');
 
 /** The files of workers/ that the library starts. They cannot use top-level await. */
-const THREADS = ['embedded', 'journal', 'sync-lane', 'background'];
+const THREADS = ['embedded', 'journal', 'sync-lane', 'background', 'claim-probe'];
 
 /** Modules that every embedded server loads. With all that they import they are one file, because each file costs the start time. */
 const ALWAYS_LOADED = [

@@ -21,6 +21,7 @@ const ENTRIES = [
   ['workers/shard'],
   ['workers/journal', 'workers/sync-lane'],
   ['workers/background'],
+  ['workers/claim-probe'],
   ['workers/load'],
   ['workers/raft'],
   ['workers/cluster'],

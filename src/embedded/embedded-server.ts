@@ -13,6 +13,7 @@ import { giveBackPages } from '../../native-free-shm/shared-bytes.ts';
 import { FEATURES } from '../features/list.ts';
 import { Acceptor } from '../server/main/acceptor.ts';
 import { prepareFeatures } from '../server/main/feature.ts';
+import { claimsOf } from '../server/persistence/directory-claim.ts';
 import type { WorkerThread } from '../server/worker/worker-thread.ts';
 import { ConnectionStream } from './adapters/connection-stream.ts';
 import { linkInThread, servePort } from './adapters/pipe-links.ts';
@@ -38,6 +39,9 @@ import { settingsOf } from './server-options.ts';
 import type { SharedClock } from './shared-clock.ts';
 import { checkOptionTypes, checkThreadsAllowed, startError, warnIfUnwatched } from './start-checks.ts';
 import { startThread } from './thread-server.ts';
+
+/** How this machine reaches a socket that listens on all addresses. */
+const LOOPBACK_OF: Readonly<Record<string, string>> = { '0.0.0.0': '127.0.0.1', '::': '::1' };
 
 // Servers come and go in this process, so their memory must be given back.
 giveBackPages();
@@ -81,6 +85,7 @@ export async function startInThisThread(options: ServerOptions, own: OwnOptions 
   const worker = new LocalWorker(host);
   try {
     const acceptor = new Acceptor(await prepareFeatures(FEATURES, loaded, host), [worker], host);
+    claimUnixSocket(acceptor);
     if (loaded.values.get('port') === 0 && settings.port !== false) await acceptor.listeners.openFreePort();
     // A failure may end the server while `run` stays pending.
     await Promise.race([acceptor.run().then(() => acceptor.journalThreads.running), host.closed]);
@@ -95,6 +100,16 @@ export async function startInThisThread(options: ServerOptions, own: OwnOptions 
   }
 }
 
+/** A start takes the path of its Unix socket over, as in Redis. Copies of one program would so lead each other's clients to the wrong data. */
+function claimUnixSocket({ settings, host, startup }: Acceptor): void {
+  const path = settings.path('unixsocket');
+  // A named pipe cannot be taken over.
+  if (path === '' || process.platform === 'win32') return;
+  const title = `Failed opening Unix socket ${path}`;
+  const errorText = startup.step(title, () => claimsOf(host).takePath('socket', path, 'another server listens there'));
+  if (errorText !== null) startup.fatal(`${title}: ${errorText}`);
+}
+
 export class EmbeddedServer implements SkeinServer {
   readonly closed: Promise<void>;
   readonly clock: ProgramClock;
@@ -106,6 +121,7 @@ export class EmbeddedServer implements SkeinServer {
   private readonly worker: WorkerThread;
   private threads: AttachedThreads | null = null;
   private ownDb: Db | null = null;
+  private lastHost = '127.0.0.1';
 
   constructor(host: EmbeddedHost, acceptor: Acceptor, worker: WorkerThread, plan: ReplicaPlan | null) {
     this.embeddedHost = host;
@@ -130,10 +146,11 @@ export class EmbeddedServer implements SkeinServer {
     return this.acceptor.settings.number('port');
   }
 
-  /** The first address on which it listens. */
+  /** The first address on which it listens. A name in `bind` could also lead to another address, where another server has this port. */
   get host(): string {
-    const [address] = this.acceptor.settings.text('bind').split(' ');
-    return address === '*' || address === '0.0.0.0' ? '127.0.0.1' : address;
+    const [open] = this.acceptor.listeners.addressesOf('tcp');
+    if (open !== undefined) this.lastHost = LOOPBACK_OF[open.address] ?? open.address;
+    return this.lastHost;
   }
 
   get url(): string {
@@ -194,9 +211,12 @@ export class EmbeddedServer implements SkeinServer {
           stop(true);
         }),
       );
-    stop(false);
     // If the server ended earlier, `closed` has the cause.
-    await this.closed.catch(() => {});
+    const wasRunning = !embeddedHost.hasEnded;
+    if (wasRunning) stop(false);
+    await this.closed.catch(({ message }: Error) => {
+      if (wasRunning) errorText ||= message;
+    });
     if (errorText !== '') throw skeinError('SKEIN_SAVE_FAILED', `The data could not be saved: ${errorText}`);
   }
 

@@ -37,7 +37,9 @@ export class LocalWorker implements WorkerLink {
 
   private start(memory: ThreadStart): void {
     const acceptor: AcceptorLink = {
-      postMessage: (message) => this.deliver(() => this.onMessage(message)),
+      // The worker stands still until it has its claim, so that message cannot wait.
+      postMessage: (message) =>
+        message.kind === 'claim' ? this.onMessage(message) : this.deliver(() => this.onMessage(message)),
       on: (_, listener) => {
         this.receive = listener;
       },

@@ -31,6 +31,10 @@ const LONG_RUNS: NamedRuns = {
     'kills and power failures, for hours',
     `CRASH_ROUNDS=50 CRASH_CUTS=100 POWER_ROUNDS=25 CRASH_PASSAGES=100 ${vitest('e2e/crash', 'unit/storage/files')}`,
   ],
+  'directory-race': [
+    'eight processes in different namespaces race for one directory, through OWNER_KILLS (1,000) kills of its owner',
+    `OWNER_KILLS=\${OWNER_KILLS:-1000} ${vitest('e2e/directory/directory-race')}`,
+  ],
   race: [
     'concurrent clients under the checkers',
     `CHURN_THREADS=100 MOVES=10000 RACE_ROUNDS=210 RACE_TRANSACTIONS=100000 HUNT_SECONDS=120 ${vitest('e2e/checkers')}`,

@@ -5,6 +5,7 @@ import { failed } from '../../config/settings-config.ts';
 import type { Asker } from '../../engine/api/acceptor-requests.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { LOADING_BITS } from '../../storage/shard/shared-memory.ts';
+import { answerClaim, claimsOf } from '../persistence/directory-claim.ts';
 import { reloadJournals } from '../persistence/journal-reload.ts';
 import { awaitedElsewhere, type MessageHandlers } from '../threads/message-handlers.ts';
 import type { CoreFromWorker, FromWorker } from '../threads/thread-messages.ts';
@@ -23,6 +24,7 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
   const own: MessageHandlers<CoreFromWorker> = {
     'load-failed': ({ message }) => startup.fatal(`${CANNOT_LOAD}: ${message}`),
     log: ({ level, text }) => log.line(level, text),
+    claim: (request) => answerClaim(claimsOf(acceptor.host), request),
     'load-report': ({ worker, report }) => acceptor.router.noteReport(worker, report),
     'client-leaves': ({ from, to, client }) =>
       supervisor.send(acceptor.newConnections.pass(from, to), { kind: 'client-arrives', client }, [client.handle]),
@@ -79,6 +81,7 @@ async function reload(acceptor: Acceptor, loadsAof: boolean): Promise<string> {
   if (acceptor.shutdown.hasBegun) return '-ERR The server is shutting down\r\n';
   const errorText = await reloadJournals({
     ...{ supervisor, access, memory: memory.journal, snapshots, settings, log, loadsAof },
+    claims: claimsOf(acceptor.host),
   });
   return errorText === null ? '+OK\r\n' : `-ERR ${errorText}\r\n`;
 }

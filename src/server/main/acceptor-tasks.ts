@@ -3,6 +3,7 @@
 import { ROUND_MS } from '../net/load-meter.ts';
 import { TlsReload } from '../net/tls-reload.ts';
 import { TlsStore } from '../net/tls-store.ts';
+import { WATCH_EVERY_MS } from '../persistence/directory-watch.ts';
 import type { PeriodicTask } from '../threads/periodic-tasks.ts';
 import type { Acceptor } from './acceptor.ts';
 import { dialectWarnings } from './dialect-warnings.ts';
@@ -41,6 +42,7 @@ export function acceptorTasks(acceptor: Acceptor): PeriodicTask[] {
     },
     { name: 'start journal threads that are needed', everyMs: 100, run: () => journalThreads.tick() },
     { name: 'create the commit log when it is needed', everyMs: 100, run: () => acceptor.commitLog.tick() },
+    { name: 'notice that the data was removed', everyMs: WATCH_EVERY_MS, run: () => acceptor.directoryWatch.check() },
     { name: 'start and end workers', everyMs: 100, run: () => acceptor.pool.tick() },
     {
       name: 'give out connections that wait for a worker',

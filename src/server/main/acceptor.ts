@@ -30,7 +30,8 @@ import { TcpListeners } from '../net/tcp-listeners.ts';
 import { TlsStore } from '../net/tls-store.ts';
 import { CommitLogKeeper } from '../persistence/commit-log-keeper.ts';
 import { DataDirectory, dataSetLocation } from '../persistence/data-directory.ts';
-import { claimNumber, noteClaim } from '../persistence/directory-claim.ts';
+import { noteClaim } from '../persistence/directory-claim.ts';
+import { DirectoryWatch } from '../persistence/directory-watch.ts';
 import { JournalRenewal } from '../persistence/journal-renewal.ts';
 import { baseBytes } from '../persistence/journal-rewrite.ts';
 import { switchMemoryRules } from '../persistence/memory-rule-switch.ts';
@@ -96,6 +97,7 @@ export class Acceptor {
   readonly freePages: FreePages;
   readonly journalThreads: JournalThreads;
   readonly commitLog: CommitLogKeeper;
+  readonly directoryWatch: DirectoryWatch;
   readonly latchHolds: LatchHoldReport;
   readonly clientPause: ClientPause;
   readonly newConnections: NewConnections;
@@ -150,7 +152,6 @@ export class Acceptor {
     const users = (this.users = threadUsers(memory.users, this.commands, settings, access));
     const errorText = loadUsers(settings, users);
     if (errorText !== null) startup.fatal(`The users cannot be loaded: ${errorText}`);
-    if (settings.flag('appendonly')) noteClaim(access.process, claimNumber(dataDirectory.location));
     const saves = (this.saves = new Float64Array(memory.saves));
     const counters = (this.counters = new Counters(memory.counters, COUNTER_NAMES, workers + 1));
     this.samples = new ServerSamples(memory.samples);
@@ -197,9 +198,11 @@ export class Acceptor {
     this.stream = new StreamLog(memory.replication, (worker) => access.wakeWorker(worker));
     log.isReplica = () => this.stream.follows;
     this.commitLog = new CommitLogKeeper({ host, settings, log, access, memory: journal, snapshots });
+    this.directoryWatch = new DirectoryWatch({ host, settings, log, access, memory: journal, snapshots });
     this.shutdown = new Shutdown({
       ...{ host, log, settings, access, journal, supervisor },
       hooks: this.featureParts,
+      checkDirectory: () => this.directoryWatch.check(),
       removeCommitLog: () => this.commitLog.remove(),
       isBusy: () => runningScripts.isBusy(settings.number('busy-reply-threshold'), host.clock.uptimeMs()),
       hasJournalThread: () => this.journalThreads.startIfNeeded(),
@@ -308,6 +311,7 @@ export class Acceptor {
     const errorText = switchRules({ access, memory: this.memory.journal }, settings.text('durability-rule'));
     if (errorText !== null) startup.fatal(`The durability rules cannot be put in force: ${errorText}`);
     switchMemoryRules(access, settings.text('memory-rule'));
+    startup.hasWriters = true;
     for (const part of featureParts) await part.afterLoad?.();
     await underAllLatchesSoon(access, () => {
       for (const part of featureParts) part.endLoading?.();
@@ -355,6 +359,7 @@ export class Acceptor {
       saves[SAVE.expiredKeys] = loaded?.expired ?? 0;
       await dataDirectory.takeOver(supervisor, access, journal, snapshots);
       dataDirectory.fence();
+      if (dataDirectory.hasDataSet) noteClaim(access.process, dataDirectory.location);
       if (dataDirectory.hasDataSet) saves[SAVE.baseBytes] = baseBytes(dataSetLocation(this.settings), journal.shards);
     } catch (error) {
       this.startup.fail(CANNOT_LOAD, error);

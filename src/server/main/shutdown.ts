@@ -22,6 +22,7 @@ import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { type JournalMemory, POLICY } from '../../storage/journal/journal-memory.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { PROCESS, SHARD, STATE } from '../../storage/shard/shared-memory.ts';
+import { claimsOf } from '../persistence/directory-claim.ts';
 import { writeOutJournals } from '../persistence/journal-write-out.ts';
 import { WORKING_NAME } from '../persistence/snapshots.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
@@ -65,6 +66,8 @@ export interface ShutdownParts {
   isBusy: () => boolean;
   /** Starts the journal thread if the journal has just been turned on. Returns false if there never was a journal. */
   hasJournalThread: () => boolean;
+  /** Makes the journal fail if its files were removed or replaced. */
+  checkDirectory: () => void;
   /** Called when the files of all shards are complete and synced. */
   removeCommitLog: () => void;
   /** Takes a snapshot. Returns null, or why it failed. */
@@ -161,6 +164,7 @@ export class Shutdown {
       if (isUrgent && !this.interruptDrain('hurried')) supervisor.broadcast({ kind: 'stop', now: true });
       return;
     }
+    this.parts.checkDirectory();
     if (this.control.state !== 0 && !request.force) {
       log.line(
         'warning',
@@ -237,6 +241,7 @@ export class Shutdown {
 
   /** Syncs the journals and exits. All workers must have stopped. */
   private async finish(): Promise<never> {
+    this.parts.checkDirectory();
     const clean = await this.stopJournal();
     if (clean) this.parts.removeCommitLog();
     if (clean) for (const hook of this.parts.hooks) hook.afterStop?.();
@@ -245,6 +250,8 @@ export class Shutdown {
       clean ? 'Skein is now ready to exit, bye bye...' : 'The journal could not be written to its end',
     );
     this.removeFiles();
+    // After any other end threads may still write, so the locks last as long as the process.
+    if (clean) claimsOf(this.parts.host).releaseAll();
     if (clean || this.forced) this.parts.host.exit(0, '');
     this.parts.host.exit(1, 'The journal could not be written to its end');
   }

@@ -13,6 +13,7 @@ import { LostDurableDataError } from '../../storage/files/greatest-cut.ts';
 import { raftDirectory } from '../../storage/files/raft-directory.ts';
 import { TruncatedError } from '../../storage/files/recovery.ts';
 import { mayHaveUring, uringError } from '../net/io-backend.ts';
+import { claimsOf } from '../persistence/directory-claim.ts';
 import { logSink } from '../threads/log-sink.ts';
 import { isDaemon } from './daemon.ts';
 
@@ -21,6 +22,8 @@ export const CANNOT_LOAD = 'The data cannot be loaded';
 /** Enters the data directory, opens the log, and ends the server with a clear message if a step of the start fails. */
 export class Startup {
   readonly log: Log;
+  /** True once other threads may write files. Until then a start that fails takes its locks out of the directory. */
+  hasWriters = false;
   private readonly settings: SettingsStore;
   private readonly host: Host;
   private announced = false;
@@ -138,6 +141,7 @@ export class Startup {
   private end(text: string): never {
     this.log.line('warning', text);
     if (this.settings.path('logfile') !== '' || isDaemon()) this.host.complain(this.log.shown(text));
+    if (!this.hasWriters) claimsOf(this.host).releaseAll();
     this.host.exit(1, text);
   }
 }

@@ -1,4 +1,7 @@
-/** Listening sockets: TCP on the acceptor, the Unix socket on a worker. */
+/**
+ * Listening sockets: TCP on the acceptor, the Unix socket on a worker. All are `exclusive`: otherwise the workers of node:cluster would share
+ * one socket, also for port 0, and a client would reach any of their servers.
+ */
 import { chmodSync, chownSync, readFileSync } from 'node:fs';
 import net from 'node:net';
 import { systemClock } from '../../env/clock.ts';
@@ -39,7 +42,8 @@ export async function listenTcp(options: ListenOptions, accept: Accept, warn: Wa
     );
     try {
       // `*` and `::*` listen side by side.
-      await listen(server, () => server.listen({ host, port, backlog, ipv6Only: host.includes(':') }), warn);
+      const ipv6Only = host.includes(':');
+      await listen(server, () => server.listen({ host, port, backlog, ipv6Only, exclusive: true }), warn);
       servers.push(server);
       ({ port } = server.address() as net.AddressInfo);
     } catch (error) {
@@ -67,7 +71,10 @@ export async function listenUnix(file: SocketFile, accept: Accept, warn: Warn): 
   const server = net.createServer({ pauseOnConnect: true, allowHalfOpen: true }, accept);
   await listen(
     server,
-    () => (file.mode === 0 && file.group === '' ? server.listen({ path: file.path }) : listenWithRights(server, file)),
+    () =>
+      file.mode === 0 && file.group === ''
+        ? server.listen({ path: file.path, exclusive: true })
+        : listenWithRights(server, file),
     warn,
   );
   return server;

@@ -8,6 +8,7 @@ import { once } from 'node:events';
 import { readSync } from 'node:fs';
 import net from 'node:net';
 import type { Host } from '../../env/host.ts';
+import { clearTimeout, setTimeout } from '../../env/real-time.ts';
 import { IS_NODE } from '../../env/runtime.ts';
 import { decryptInto, decryptNow } from './tls-reading.ts';
 
@@ -145,6 +146,7 @@ export function watchForClose(host: Pick<Host, 'guard'>, socket: net.Socket, sin
   socket.on('error', () => socket.destroy());
 }
 
+const TRIAL_TIMEOUT_MS = 10_000;
 let outcome: Promise<boolean> | null = null;
 
 /** Tests over the loopback interface whether wrapped handles read into a static buffer; takes a few milliseconds, once. */
@@ -153,30 +155,35 @@ export function readerWorks(): Promise<boolean> {
   return (outcome ??= IS_NODE ? tryReader() : Promise.resolve(false));
 }
 
+/** Never waits for long: a sandbox may have no loopback interface, and a firewall may drop its packets. */
 async function tryReader(): Promise<boolean> {
   const server = net.createServer({ pauseOnConnect: true });
+  const sockets: net.Socket[] = [];
+  const { promise, resolve } = Promise.withResolvers<boolean>();
+  const watch = (socket: net.Socket): net.Socket => {
+    sockets.push(socket);
+    return socket.on('error', () => resolve(false));
+  };
+  const timeout = setTimeout(() => resolve(false), TRIAL_TIMEOUT_MS);
   try {
-    await once(server.listen(0, '127.0.0.1'), 'listening');
+    await once(server.listen({ host: '127.0.0.1', port: 0, exclusive: true }), 'listening');
     const { port } = server.address() as net.AddressInfo;
-    const client = net.connect(port, '127.0.0.1', () => client.write('ping'));
-    client.on('error', () => client.destroy());
-    const [socket] = (await once(server, 'connection')) as [net.Socket];
+    watch(net.connect(port, '127.0.0.1')).write('ping');
+    const arrived = await Promise.race([once(server, 'connection'), promise]);
+    if (typeof arrived === 'boolean') return arrived;
     const buffer = Buffer.alloc(64);
-    const text = await new Promise<string>((resolve) => {
-      const wrapped = wrap(takeHandle(socket), buffer, (bytes, buf) => {
-        resolve(buf === buffer ? buffer.toString('latin1', 0, bytes) : '');
-        wrapped.destroy();
-        return false;
-      });
-      wrapped.on('error', () => resolve(''));
-      wrapped.on('close', () => resolve(''));
-      wrapped.resume();
+    const wrapped = wrap(takeHandle(arrived[0]), buffer, (bytes, buf) => {
+      resolve(buf === buffer && buffer.toString('latin1', 0, bytes) === 'ping');
+      return false;
     });
-    client.destroy();
-    return text === 'ping';
+    watch(wrapped).on('close', () => resolve(false));
+    wrapped.resume();
+    return await promise;
   } catch {
     return false;
   } finally {
+    clearTimeout(timeout);
+    for (const socket of sockets) socket.destroy();
     server.close();
   }
 }

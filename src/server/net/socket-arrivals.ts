@@ -24,7 +24,7 @@ export async function receiveSockets({ way, path }: SocketSource, take: Take): P
     server.close();
     receiveDescriptors(local, take);
   });
-  await once(server.listen(path), 'listening');
+  await once(server.listen({ path, exclusive: true }), 'listening');
 }
 
 function receiveDescriptors(local: net.Socket, take: Take): void {

@@ -35,7 +35,7 @@ import { type JournalMemory, openJournal } from '../../storage/journal/journal-m
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import type { Supervisor } from '../threads/supervisor.ts';
 import { writeDataSet } from './data-set-writer.ts';
-import { claimDirectory } from './directory-claim.ts';
+import { claimsOf } from './directory-claim.ts';
 import { wantedPolicies } from './journal-switch.ts';
 import { loadRdbFile, replayShards, scanShards } from './load-requests.ts';
 import { type LoadTotals, loadRedisData } from './redis-takeover.ts';
@@ -55,6 +55,27 @@ export function dataSetLocation(settings: SettingsStore): DataSetLocation {
   const parent = resolve(settings.path('dir'));
   const directory = resolve(parent, settings.path('appenddirname'));
   return { files: systemFiles, parent, directory, prefix: settings.path('appendfilename') };
+}
+
+/**
+ * Claims the files that a server with these settings writes unasked. Returns null, or why it cannot. Throws system errors. Any other server
+ * claims a file when a command first writes it.
+ */
+export function claimData(settings: SettingsStore, host: Host): string | null {
+  const claims = claimsOf(host);
+  const { parent, directory } = dataSetLocation(settings);
+  // A Raft member writes the fence into the directory of the journals.
+  const keepsLog = settings.flag('appendonly') || settings.flag('raft');
+  const inUse = keepsLog ? claims.takePath('journal', directory) : null;
+  const name = settings.path('dbfilename');
+  if (inUse !== null || name === '' || (!keepsLog && settings.text('save') === '')) return inUse;
+  try {
+    return claims.take('snapshot', parent, name);
+  } catch (error) {
+    // A snapshot can be served from a directory that takes no files. Each save tries again, and reports the error.
+    if (isSystemError(error)) return null;
+    throw error;
+  }
 }
 
 /** Brings the data on disk into memory at the start. Call `open`, `recover`, `load`, `takeOver` and `fence`, in this order. */
@@ -84,13 +105,12 @@ export class DataDirectory {
    * another number. Throws if the data set cannot be read.
    */
   open(requested: number, insists: boolean): number {
+    const inUse = claimData(this.settings, this.host);
+    if (inUse !== null) throw new DataSetError(inUse);
     if (this.skipsFiles) return requested;
     // A new Raft group takes over what it finds, and makes no data set.
     const hasRaft = this.settings.flag('raft');
     if (!hasRaft && !this.settings.flag('appendonly')) return requested;
-    const inUse =
-      hasRaft && !systemFiles.exists(this.location.directory) ? null : claimDirectory(this.location, this.host);
-    if (inUse !== null) throw new DataSetError(inUse);
     this.dataSet = readDataSet(this.location);
     if (!this.settings.flag('appendonly')) this.refuseTwoSources();
     this.redis = this.findRedisData();

@@ -7,7 +7,7 @@
 import { PROCESS } from '../../storage/shard/shared-memory.ts';
 
 /** What the lock is held for. 0 means that it is free. */
-export const WORK = { rewrite: 1, journalSwitch: 2, reload: 3, renewal: 4, commitLog: 5 } as const;
+export const WORK = { rewrite: 1, journalSwitch: 2, reload: 3, renewal: 4, commitLog: 5, watch: 6 } as const;
 export type Work = (typeof WORK)[keyof typeof WORK];
 
 /** Tries to take the lock. Returns 0 if this thread has it now, otherwise the work of its holder. */

@@ -1,76 +1,135 @@
 /**
- * Ensures that one server at a time uses a data set. The server listens on an abstract Unix socket whose name contains the directory.
- * Only one process of a machine can have that name; it needs no file and disappears with the process. Servers in other network
- * namespaces, or on other machines with a shared disk, are not detected.
+ * Ensures that one server or tool at a time writes the data in a directory. Each kind of files has its own lock (src/env/file-lock.ts), so
+ * servers can share a directory as in Redis, if all their file names differ.
+ *
+ * Invariant 1: the acceptor holds the locks, because a lock ends with its thread, and workers come and go.
+ * Invariant 2: a lock is released early only when no thread writes its files any more.
  */
-import { mkdirSync, statSync } from 'node:fs';
-import net from 'node:net';
-import { basename } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
+import { type FileLock, fileIdentity, LockError, lockFile } from '../../env/file-lock.ts';
 import type { Host } from '../../env/host.ts';
+import { isSystemError } from '../../env/thrown.ts';
 import type { DataSetLocation } from '../../storage/files/data-set.ts';
-import { CLAIMS, PROCESS } from '../../storage/shard/shared-memory.ts';
+import { PROCESS } from '../../storage/shard/shared-memory.ts';
 
 /** Why the journal files cannot be used where `isClaimed` is false. */
-export const ELSEWHERE = 'the journal is in another directory, because the setting dir has changed since';
+export const ELSEWHERE =
+  'the journal is in another directory, because the setting dir has changed since, or the directory was removed';
 
-/** The sockets of the claims. They stay open until their servers end. */
-const held = new Set<net.Server>();
+const ANSWER_BYTES = 4096;
+const ANSWER_TIMEOUT_MS = 60_000;
 
-/** Returns the name of the socket. Two paths to the same directory give the same name. */
-function nameOf({ parent, directory }: Pick<DataSetLocation, 'parent' | 'directory'>): string {
-  mkdirSync(parent, { recursive: true });
-  const { dev, ino } = statSync(parent, { bigint: true });
-  return `skein:${dev}:${ino}:${basename(directory)}`;
-}
+/** What a claim is for: `journal`, `snapshot`, or a word of a feature. A server has at most one claim for each. */
+export type Purpose = string;
 
-/** Claims a directory unless this process has it already. Returns null, or why it cannot. `process` holds the shared PROCESS words. */
-export function claimOnce(process: Int32Array, location: DataSetLocation, host: Host): string | null {
-  const number = claimNumber(location);
-  if (!process.subarray(PROCESS.claims, PROCESS.claims + CLAIMS).includes(number)) {
-    const errorText = claimDirectory(location, host);
-    if (errorText !== null) return errorText;
+/** The locks of one server or tool. */
+export class Claims {
+  private readonly held = new Map<Purpose, { path: string; lock: FileLock }>();
+
+  /**
+   * Claims the file or directory `name` in `parent`, in place of the last one for this purpose. Returns null, or why it cannot. `inUse` replaces
+   * the text for a lock that another holds. Throws system errors, as where nothing can be written.
+   */
+  take(purpose: Purpose, parent: string, name: string, inUse?: string): string | null {
+    const path = join(parent, name);
+    if (this.pathOf(purpose) === path && !this.isLost(purpose)) return null;
+    this.release(purpose);
+    try {
+      const lock = lockFile(parent, name);
+      if (lock === null)
+        return inUse ?? `The data in ${path} are in use by another server. Stop it, or choose another dir.`;
+      this.held.set(purpose, { path, lock });
+      return null;
+    } catch (error) {
+      if (error instanceof LockError) return error.message;
+      throw error;
+    }
   }
-  noteClaim(process, number);
-  return null;
-}
 
-/** Notes for all threads that this process has claimed a directory, and now uses it. Beyond CLAIMS directories it is only noted as used. */
-export function noteClaim(process: Int32Array, number: number): void {
-  for (let at = PROCESS.claims; at < PROCESS.claims + CLAIMS; at++) {
-    const there = Atomics.compareExchange(process, at, 0, number);
-    if (there === 0 || there === number) break;
+  /** Works like `take` for an absolute path. */
+  takePath(purpose: Purpose, path: string, inUse?: string): string | null {
+    return this.take(purpose, dirname(path), basename(path), inUse);
   }
-  process[PROCESS.claimedDirectory] = number;
+
+  /** Works like `take`, but returns the text of a system error, too. */
+  attempt(purpose: Purpose, parent: string, name: string): string | null {
+    try {
+      return this.take(purpose, parent, name);
+    } catch (error) {
+      if (isSystemError(error)) return error.message;
+      throw error;
+    }
+  }
+
+  /** Returns what is claimed for a purpose, or ''. */
+  pathOf(purpose: Purpose): string {
+    return this.held.get(purpose)?.path ?? '';
+  }
+
+  /** Returns true if there is a claim whose lock was removed or replaced, alone or with its directory. Throws system errors. */
+  isLost(purpose: Purpose): boolean {
+    return this.held.get(purpose)?.lock.isLost() === true;
+  }
+
+  release(purpose: Purpose): void {
+    this.held.get(purpose)?.lock.release();
+    this.held.delete(purpose);
+  }
+
+  releaseAll(): void {
+    for (const purpose of [...this.held.keys()].reverse()) this.release(purpose);
+  }
 }
 
-/** Returns true if this is the directory that the process uses now. Its journal, if any, is there. */
-export function isClaimed(process: Int32Array, location: DataSetLocation): boolean {
-  return process[PROCESS.claimedDirectory] === claimNumber(location);
+const claimsByHost = new WeakMap<Host, Claims>();
+
+/** Returns the claims of the server with this host. Call it on the acceptor only. */
+export function claimsOf(host: Host): Claims {
+  const known = claimsByHost.get(host);
+  if (known !== undefined) return known;
+  const claims = new Claims();
+  claimsByHost.set(host, claims);
+  host.atExit(() => claims.releaseAll());
+  return claims;
 }
 
-/** Returns the number that identifies a directory in shared memory. It is never 0. */
-export function claimNumber(location: DataSetLocation): number {
-  return crc32(nameOf(location)) | 1;
+/** A worker's request for a claim. The first word of `answer` becomes 1 plus the length of the error text that follows it. */
+export interface ClaimRequest {
+  kind: 'claim';
+  purpose: Purpose;
+  parent: string;
+  name: string;
+  answer: SharedArrayBuffer;
 }
 
-/** Claims a directory until the server ends. Returns null, or why it cannot. */
-export function claimDirectory(
-  location: Pick<DataSetLocation, 'parent' | 'directory'>,
-  host: Pick<Host, 'atExit'>,
+/** Works like `Claims.attempt` on a worker, which stands still until the acceptor has answered. It must hold no latch. */
+export function askForClaim(
+  send: (request: ClaimRequest) => void,
+  purpose: Purpose,
+  parent: string,
+  name: string,
 ): string | null {
-  if (process.platform !== 'linux') return null;
-  const server = net.createServer((socket) => socket.destroy());
-  server.unref();
-  // `listen` takes the name before it returns; its error event comes later.
-  server.on('error', () => {});
-  server.listen(`\0${nameOf(location)}`);
-  if (!server.listening)
-    return `The data in ${location.directory} are in use by another server. Stop it, or choose another dir.`;
-  held.add(server);
-  host.atExit(() => {
-    held.delete(server);
-    server.close();
-  });
-  return null;
+  const answer = new SharedArrayBuffer(ANSWER_BYTES);
+  const word = new Int32Array(answer, 0, 1);
+  send({ kind: 'claim', purpose, parent, name, answer });
+  if (Atomics.wait(word, 0, 0, ANSWER_TIMEOUT_MS) === 'timed-out') return `${parent} could not be locked in time`;
+  return word[0] === 1 ? null : Buffer.from(answer, 4, word[0] - 1).toString();
+}
+
+export function answerClaim(claims: Claims, { purpose, parent, name, answer }: ClaimRequest): void {
+  const word = new Int32Array(answer, 0, 1);
+  Atomics.store(word, 0, 1 + Buffer.from(answer, 4).write(claims.attempt(purpose, parent, name) ?? ''));
+  Atomics.notify(word, 0);
+}
+
+/** Notes for all threads that the journals have been opened in `directory`. `process` holds the shared PROCESS words. */
+export function noteClaim(process: Int32Array, { directory }: Pick<DataSetLocation, 'directory'>): void {
+  process[PROCESS.claimedDirectory] = crc32(fileIdentity(directory)) | 1;
+}
+
+/** Returns true if this is the very directory in which the journals were opened last, and its claim has not been lost. */
+export function isClaimed(process: Int32Array, { directory }: Pick<DataSetLocation, 'directory'>): boolean {
+  const identity = fileIdentity(directory);
+  return identity !== '' && process[PROCESS.claimedDirectory] === (crc32(identity) | 1);
 }

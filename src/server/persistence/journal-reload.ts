@@ -17,9 +17,9 @@ import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { SHARD_F64, STATE } from '../../storage/shard/shared-memory.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
 import type { ReplayRequest } from '../threads/thread-messages.ts';
-import { dataSetLocation } from './data-directory.ts';
+import { dataSetLocation, hasNoDirectory } from './data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK } from './data-set-lock.ts';
-import { ELSEWHERE, isClaimed } from './directory-claim.ts';
+import { type Claims, ELSEWHERE, isClaimed } from './directory-claim.ts';
 import { CANNOT_WRITE, turnJournalOffSoon, turnJournalOnSoon } from './journal-switch.ts';
 import { writeOutJournals } from './journal-write-out.ts';
 import { type Loaders, replayShards } from './load-requests.ts';
@@ -32,6 +32,7 @@ export interface ReloadParts extends Loaders {
   settings: SettingsStore;
   memory: JournalMemory;
   snapshots: Snapshots;
+  claims: Claims;
   /** True for DEBUG LOADAOF. */
   loadsAof: boolean;
 }
@@ -62,6 +63,10 @@ async function reloadLocked(parts: ReloadParts): Promise<string | null> {
   const isOn = new JournalControl(memory).policy(0) !== POLICY.none;
   // The directory of the start may be out of date, because `dir` may have changed since.
   const home = dataSetLocation(settings);
+  if (!isOn && !hasNoDirectory(settings)) {
+    const inUse = parts.claims.attempt('journal', home.parent, settings.path('appenddirname'));
+    if (inUse !== null) return inUse;
+  }
   const written = !isOn && loadsAof ? readDataSet(home) : null;
   if (isOn && !isClaimed(access.process, home)) return ELSEWHERE;
   if (written !== null && written.shards !== memory.shards) return `the data set has ${written.shards} shards`;

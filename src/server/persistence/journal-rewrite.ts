@@ -47,7 +47,7 @@ import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { type SaveFile, STOPPED } from '../threads/background-tasks.ts';
 import { dataSetLocation } from './data-directory.ts';
 import { writeBases } from './data-set-writer.ts';
-import { claimOnce, ELSEWHERE, isClaimed } from './directory-claim.ts';
+import { claimsOf, ELSEWHERE, isClaimed } from './directory-claim.ts';
 import { CANNOT_WRITE } from './journal-switch.ts';
 import { type Cut, type Snapshots, WORKING_NAME } from './snapshots.ts';
 
@@ -104,10 +104,10 @@ export async function trackRewrite(
 
 /** Runs BGREWRITEAOF with the journal off: writes a data set that a start with `appendonly yes` would load, as in Redis. */
 export function writeUnused(parts: RewriteParts, started: () => void): Promise<string | null> {
-  const { host, settings, access, memory, snapshots } = parts;
+  const { host, settings, memory, snapshots } = parts;
   return trackRewrite(parts, async () => {
     const location = dataSetLocation(settings);
-    const inUse = claimOnce(access.process, location, host);
+    const inUse = claimsOf(host).takePath('journal', location.directory);
     if (inUse !== null) return inUse;
     try {
       const written = await writeBases(location, memory.shards, snapshots, started);

@@ -30,6 +30,7 @@ import {
   type SyncTask,
 } from '../threads/background-tasks.ts';
 import { BackgroundThread } from './background-thread.ts';
+import { claimsOf } from './directory-claim.ts';
 
 /** With less data a snapshot is over before clients notice it. */
 const LARGE_BYTES = 64 * 1024 * 1024;
@@ -120,10 +121,12 @@ export class Snapshots {
   async save(started: () => void, inBackground = true): Promise<string | null> {
     const { settings, access, log, saves } = this.parts;
     if (this.parts.isDiskFull()) return this.noteFailure('the disk is full', inBackground);
+    const [directory, name] = [settings.path('dir'), settings.path('dbfilename')];
+    const inUse = claimsOf(this.parts.host).attempt('snapshot', directory, name);
+    if (inUse !== null) return this.noteFailure(inUse, inBackground);
     const begunMs = this.nowMs();
     const begunUnixMs = this.parts.host.clock.wallMs();
     saves[SAVE.begunMs] = begunMs;
-    const name = settings.path('dbfilename');
     let cut: Cut | null;
     try {
       cut = await this.cut(() => !this.parts.isBehind());
@@ -139,7 +142,7 @@ export class Snapshots {
     this.savesInBackground = inBackground;
     started();
     const shards = access.spaces.map((_, shard) => shard);
-    const file = { shards, directory: settings.path('dir'), workingName: WORKING_NAME, finalName: name };
+    const file = { shards, directory, workingName: WORKING_NAME, finalName: name };
     const result = await this.write(cut, [file], true);
     saves[SAVE.begunMs] = 0;
     saves[SAVE.lastSeconds] = Math.round((this.nowMs() - begunMs) / 1000);
@@ -161,7 +164,8 @@ export class Snapshots {
     return null;
   }
 
-  private async noteFailure(errorText: string, inBackground: boolean): Promise<string> {
+  /** Logs why a save has failed, and returns that. `inBackground` is that of `save`. */
+  async noteFailure(errorText: string, inBackground: boolean): Promise<string> {
     if (inBackground) await this.noteOutcome(true);
     this.lastFailureMs = this.nowMs();
     this.parts.log.line('warning', `Error saving DB on disk: ${errorText}`);

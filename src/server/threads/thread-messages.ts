@@ -24,6 +24,7 @@ import type { ScanResult } from '../../storage/files/scan.ts';
 import type { JournalMemory } from '../../storage/journal/journal-memory.ts';
 import type { ShardRange } from '../../storage/shard/shard-range.ts';
 import type { SharedMemory } from '../../storage/shard/shared-memory.ts';
+import type { ClaimRequest } from '../persistence/directory-claim.ts';
 import type { RoutingFromWorker, RoutingToWorker } from './routing-messages.ts';
 
 // Each feature adds its shared memory and the unions of its messages to these, under its own name, by declaration merging.
@@ -153,6 +154,7 @@ export type CoreFromWorker =
   | { kind: 'listening' }
   | { kind: 'listen-failed'; message: string }
   | (CoreRequest & Asker)
+  | ClaimRequest
   | { kind: 'quiet' }
   | RoutingFromWorker
   | { kind: 'subscriptions-checked' }

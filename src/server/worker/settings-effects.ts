@@ -16,7 +16,7 @@ import { TLS_MATERIAL } from '../net/tls-material.ts';
 import { TLS_REFUSED, type TlsStore, updateTls } from '../net/tls-store.ts';
 import { dataSetLocation, hasNoDirectory, NEEDS_DIRECTORY } from '../persistence/data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK, workUnderWay } from '../persistence/data-set-lock.ts';
-import { claimOnce } from '../persistence/directory-claim.ts';
+import { noteClaim } from '../persistence/directory-claim.ts';
 import { turnJournalOff, turnJournalOn, wantedPolicies } from '../persistence/journal-switch.ts';
 import { switchMemoryRules } from '../persistence/memory-rule-switch.ts';
 import { switchRules } from '../persistence/rule-switch.ts';
@@ -47,6 +47,8 @@ export interface SettingsTargets {
   tls: TlsStore;
   log: (text: string) => void;
   featureParts: readonly WorkerPart[];
+  /** Has the acceptor claim the directory `name` in `parent` for the journal. Returns null, or why it cannot. */
+  claimJournal: (parent: string, name: string) => string | null;
   /** Has the acceptor listen as the settings say. */
   listen: () => void;
 }
@@ -149,7 +151,7 @@ function applyPolicies({ settings, journal }: SettingsTargets): string | null {
 }
 
 function switchJournal(targets: SettingsTargets): string | null {
-  const { host, settings, access, journal, journalMemory, saves, libraries } = targets;
+  const { settings, access, journal, journalMemory, saves, libraries } = targets;
   const isDone = (): boolean => settings.flag('appendonly') === (journal.policy(0) !== POLICY.none);
   if (!THREADS_SHARE_FILES && !isDone()) return NO_JOURNAL;
   if (hasNoDirectory(settings) && !isDone()) return NEEDS_DIRECTORY;
@@ -162,9 +164,11 @@ function switchJournal(targets: SettingsTargets): string | null {
     if (!settings.flag('appendonly')) return turnJournalOff(access, journalMemory);
     const location = dataSetLocation(settings);
     const policies = wantedPolicies(settings, journal.shards);
-    return (
-      claimOnce(access.process, location, host) ?? turnJournalOn(location, access, journalMemory, policies, libraries)
-    );
+    const errorText =
+      targets.claimJournal(location.parent, settings.path('appenddirname')) ??
+      turnJournalOn(location, access, journalMemory, policies, libraries);
+    if (errorText === null) noteClaim(access.process, location);
+    return errorText;
   } catch (error) {
     if (isSystemError(error)) return error.message;
     throw error;

@@ -15,6 +15,7 @@ import { JournalControl } from '../../storage/journal/journal-control.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { PROCESS } from '../../storage/shard/shared-memory.ts';
 import { TlsStore } from '../net/tls-store.ts';
+import { askForClaim, type Purpose } from '../persistence/directory-claim.ts';
 import { crashReport } from '../threads/crash-report.ts';
 import { logSink } from '../threads/log-sink.ts';
 import { RunningScripts } from '../threads/running-scripts.ts';
@@ -90,6 +91,11 @@ export class WorkerControl implements ServerControl {
     this.onErrors.delete(session);
   }
 
+  /** Has the acceptor claim the file `name` in `parent`, and waits for that. Returns null, or why it cannot. */
+  claim(purpose: Purpose, parent: string, name: string): string | null {
+    return askForClaim((request) => this.send(request), purpose, parent, name);
+  }
+
   stuckError(): string | null {
     return this.stuckThreads.error();
   }
@@ -142,6 +148,7 @@ export class WorkerControl implements ServerControl {
       featureParts: this.featureParts,
       tls: new TlsStore(start.tls),
       log: (text) => this.logAt('warning', text),
+      claimJournal: (parent, name) => this.claim('journal', parent, name),
       listen: () => this.send({ kind: 'listen', worker: start.worker, session: NO_SESSION }),
     });
   }

@@ -54,7 +54,7 @@ export const PROCESS = {
   durabilityRules: 6,
   /** The same as `durabilityRules`, for the memory rules. */
   memoryRules: 9,
-  /** The data set directory that this process claimed last (src/server/persistence/directory-claim.ts), 0 = none. */
+  /** The directory in which the journals were opened last (src/server/persistence/directory-claim.ts), 0 = none. */
   claimedDirectory: 7,
   /** The work on all files of the data set that is in progress (src/server/persistence/data-set-lock.ts), 0 = none. Taken by compare-exchange. */
   dataSetTurn: 8,
@@ -85,12 +85,8 @@ export const PROCESS = {
   /** The same for the memory rules. */
   memoryRulesText: RULES_AT + RULES_WORDS,
   historyRulesText: RULES_AT + 2 * RULES_WORDS,
-  /** All data set directories that this process has claimed, at most CLAIMS, then 0. */
-  claims: RULES_AT + 3 * RULES_WORDS,
 } as const;
-/** Claimed directories that are remembered. A journal that moves through more of them cannot return to the later ones. */
-export const CLAIMS = 64;
-const PROCESS_WORDS = PROCESS.claims + CLAIMS;
+const PROCESS_WORDS = PROCESS.historyRulesText + RULES_WORDS;
 
 /** The thread number of the acceptor. Worker i has FIRST_WORKER + i, the journal thread the number after the workers. */
 export const ACCEPTOR = 1;

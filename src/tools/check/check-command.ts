@@ -9,7 +9,7 @@ import { COMMANDS } from '../../features/list.ts';
 import { checkNodeDirectory } from '../../features/raft/store/directory-check.ts';
 import { IDENTITY_FILE } from '../../features/raft/store/node-identity.ts';
 import type { Args } from '../../resp/args.ts';
-import { claimDirectory } from '../../server/persistence/directory-claim.ts';
+import { Claims } from '../../server/persistence/directory-claim.ts';
 import { loadableCommand } from '../../server/persistence/redis-records.ts';
 import { DamageError } from '../../storage/files/damage.ts';
 import { COMMIT_LOG, DataSetError, TOP_MANIFEST } from '../../storage/files/data-set.ts';
@@ -70,12 +70,15 @@ export function runCheck(args: readonly string[]): number {
   };
   let allValid = true;
   for (const path of options.paths) {
+    const claims = new Claims();
     try {
-      allValid = checkPath(path, validators, options) && allValid;
+      allValid = checkPath(path, validators, options, claims) && allValid;
     } catch (error) {
       if (!isSystemError(error)) throw error;
       process.stdout.write(`${path}: ${error.message}\n`);
       allValid = false;
+    } finally {
+      claims.releaseAll();
     }
   }
   process.stdout.write(allValid ? 'All files are valid\n' : 'Not all files are valid\n');
@@ -83,13 +86,13 @@ export function runCheck(args: readonly string[]): number {
 }
 
 /** Checks what an argument names, and prints the results. Returns true if all of it is valid now. Throws system errors. */
-function checkPath(path: string, validators: RecordValidators, options: Options): boolean {
+function checkPath(path: string, validators: RecordValidators, options: Options, claims: Claims): boolean {
   const files = filesOf(resolve(path));
   if (files.length === 0) return complain(`${path}: this directory has no manifest and no RDB file`);
   const directories = files.map(replayableDirectory).filter((directory) => directory !== null);
-  for (const directory of options.fix ? directories : []) {
-    const inUse = claimDirectory({ parent: dirname(directory), directory }, { atExit() {} });
-    if (inUse !== null) return complain(`${directory} is in use by a server. Stop it first.`);
+  for (const directory of options.fix ? files.flatMap(enclosingData) : []) {
+    const errorText = claims.takePath(directory, directory, `${directory} is in use by a server. Stop it first.`);
+    if (errorText !== null) return complain(errorText);
   }
   for (const directory of directories) if (!settleCommitLog(directory, options)) return false;
   let isValid = true;
@@ -132,6 +135,12 @@ function complain(line: string): false {
 function replayableDirectory(file: string): string | null {
   if (isNodeDirectory(file)) return file;
   return basename(file) === TOP_MANIFEST ? dirname(file) : null;
+}
+
+/** Returns the directory of the data set or Raft member that `file` is, or belongs to. A file of a shard or region lies two levels below it. */
+function enclosingData(file: string): string[] {
+  const hasData = (path: string): boolean => isNodeDirectory(path) || systemFiles.exists(join(path, TOP_MANIFEST));
+  return [file, dirname(file), dirname(dirname(file))].filter(hasData).slice(0, 1);
 }
 
 /** Runs the records in `directory`, prints those that fail and, if requested, skips them for good. Returns true if none fails now. */

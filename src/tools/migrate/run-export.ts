@@ -71,7 +71,7 @@ function exportData(options: ExportOptions): void {
   const { keys } = data.saveRdb(file, { first: 0, end: data.access.spaces.length }, dialect);
   omissions.list();
   say(`Wrote ${counted(keys, 'keys')} from ${path} into ${file}, for ${dialect.name}.`);
-  // A server without append-only files does not claim its directory, so it may still run.
+  // A snapshot is replaced as a whole, so it can be read while its server runs.
   if (kind === 'snapshot')
     say(`This is the snapshot of ${statSync(path).mtime.toISOString()}. Later writes are not in it.`);
   if (kind === 'raft')

@@ -1,8 +1,9 @@
 /** Loads the data in the directory of a stopped server as a start does, without changing a file. */
 import { basename, dirname, join, resolve } from 'node:path';
 import { realDirectory, systemFiles } from '../../env/files.ts';
+import { isSystemError } from '../../env/thrown.ts';
 import { IDENTITY_FILE } from '../../features/raft/store/node-identity.ts';
-import { claimDirectory } from '../../server/persistence/directory-claim.ts';
+import { Claims } from '../../server/persistence/directory-claim.ts';
 import { TOP_MANIFEST } from '../../storage/files/data-set.ts';
 import { raftDirectory } from '../../storage/files/raft-directory.ts';
 import { checkCommitLog, refuseForeignFiles, replayDataSet } from '../check/data-set-replay.ts';
@@ -38,15 +39,34 @@ export function isDataPath(file: string, { dir, appenddirname, dbfilename }: Dat
 
 /** Throws ReplayRefusedError, and the errors of a start. */
 export function loadStoppedData(settings: DataSettings): StoppedData {
-  const { dir, databases } = settings;
+  const { dir } = settings;
   if (realDirectory(dir) === null)
     throw new ReplayRefusedError(`${resolve(dir)} is no directory. Name that of the server with --dir.`);
+  const claims = new Claims();
+  try {
+    for (const directory of [raftDirectory(dir), resolve(dir, settings.appenddirname)])
+      keepServersOut(claims, directory);
+    return loadClaimed(settings);
+  } finally {
+    claims.releaseAll();
+  }
+}
+
+function keepServersOut(claims: Claims, directory: string): void {
+  const inUse = `${directory} is in use by a server. Stop it first, or use skein migrate.`;
+  try {
+    const errorText = claims.takePath(directory, directory, inUse);
+    if (errorText !== null) throw new ReplayRefusedError(errorText);
+  } catch (error) {
+    // The data is only read, so it may be on a disk that takes no files. A server that runs there is found before the lock is written.
+    if (!isSystemError(error) || !['EROFS', 'EACCES', 'ENOSPC'].includes(error.code ?? '')) throw error;
+  }
+}
+
+function loadClaimed(settings: DataSettings): StoppedData {
+  const { dir, databases } = settings;
   const raft = raftDirectory(dir);
   const [journals, snapshot] = [resolve(dir, settings.appenddirname), resolve(dir, settings.dbfilename)];
-  for (const directory of [raft, journals]) {
-    if (claimDirectory({ parent: dirname(directory), directory }, { atExit() {} }) !== null)
-      throw new ReplayRefusedError(`${directory} is in use by a server. Stop it first, or use skein migrate.`);
-  }
   if (systemFiles.exists(`${raft}/${IDENTITY_FILE}`))
     return { data: wholeData(raft, replayMember(raft)), path: raft, kind: 'raft' };
   if (choosesJournals(journals, snapshot, settings.appendonly))

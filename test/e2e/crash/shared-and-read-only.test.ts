@@ -89,11 +89,10 @@ describeSkein('two servers in one directory', () => {
       await client.must('CONFIG', 'SET', 'appendonly', 'yes');
       await client.must('SET', `k${round}`, '1');
     }
-    // Both directories stay locked against other servers.
-    for (const directory of [first, second]) {
-      const other = servers.add(await ServerProcess.spawn(options(directory)));
-      expect((await other.exit()).code).toBe(1);
-    }
+    // The lock has moved with the journal.
+    const other = servers.add(await ServerProcess.spawn(options(first)));
+    expect((await other.exit()).code).toBe(1);
+    await (await servers.start(options(second))).kill();
     await server.kill();
     for (const [directory, keys] of [
       [first, 4],

@@ -4,12 +4,12 @@
  * Invariant: outputs run one after the other. So the role changes between the right two slot tables, and a reply follows its effects.
  */
 
-import { dirname, resolve } from 'node:path';
+import { resolve } from 'node:path';
 import type { Worker } from 'node:worker_threads';
 import { newThread } from '../../../env/new-thread.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { dataSetLocation } from '../../../server/persistence/data-directory.ts';
-import { claimDirectory } from '../../../server/persistence/directory-claim.ts';
+import { claimsOf } from '../../../server/persistence/directory-claim.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
 import { NodeListCodec } from '../../../storage/keyspace/slot-text.ts';
 import { databaseWithKeys, slotsWithKeys } from '../../../storage/shard/held-slots.ts';
@@ -71,10 +71,11 @@ export class ClusterMember {
 
   private claimAndRead(path: string): ClusterConfig | null {
     const { settings, startup, host } = this.acceptor;
-    let errorText = 'it is already used by a different node. Choose another cluster-config-file.';
+    const inUse = 'it is already used by a different node. Choose another cluster-config-file.';
+    let errorText: string | null;
     try {
-      if (claimDirectory({ ...dataSetLocation(settings), parent: dirname(path), directory: path }, host) === null)
-        return readNodesFile(path, settings.flag('tls-cluster'));
+      errorText = claimsOf(host).takePath('nodes', path, inUse);
+      if (errorText === null) return readNodesFile(path, settings.flag('tls-cluster'));
     } catch (error) {
       errorText = (error as Error).message;
     }

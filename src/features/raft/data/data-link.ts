@@ -91,6 +91,13 @@ export class DataLink {
   wakeWorkers(): void {
     for (let thread = FIRST_WORKER; thread < this.doorbells.length; thread++) this.ring(thread);
   }
+
+  /** Lets the workers answer as those of a single server after a failed sync, so that no write waits for its commit for ever. `errno` is negative. */
+  refuseWrites(errno: number): void {
+    if (this.control.state !== 0) return;
+    this.control.reportSyncFailure(0, errno);
+    this.wakeWorkers();
+  }
 }
 
 function errorOf({ errorText }: RegionOutcome): Error | null {

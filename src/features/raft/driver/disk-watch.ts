@@ -35,6 +35,11 @@ export class DiskWatch {
     return this.region.host.space.isLow ? 'low' : 'ok';
   }
 
+  /** Counts the disk as failed for a reason that no write reports. */
+  fail(reason: string): void {
+    this.writer.giveUp(reason);
+  }
+
   tick(nowMs: number): void {
     const { region, space } = this;
     const { core } = region;
@@ -54,6 +59,12 @@ export class DiskWatch {
     const { core, host } = this.region;
     if (this.writer.disk !== 'full' || host.space.reservedBytes === 0 || !core.leadership?.knowsCommit) return false;
     return core.log.stored < core.log.lastIndex && votersOf(core.log.members).length === 1;
+  }
+
+  /** True if the disk of the only voter has failed. No write can be committed any more, and nobody can take over. */
+  get hasFailedAlone(): boolean {
+    const { core } = this.region;
+    return this.writer.disk === 'failed' && core.leadership !== null && votersOf(core.log.members).length === 1;
   }
 
   /** Returns true if the leader's disk takes no writes, and another voter can take over. */

@@ -109,7 +109,7 @@ export class LogWriter {
   }
 
   /** Marks the disk as failed until the next start. Rule "a failed fsync is final" gives the reason. */
-  private giveUp(reason: string): void {
+  giveUp(reason: string): void {
     this.setDisk('failed', `the disk has failed (${reason}). This node takes no part until it is restarted`);
   }
 

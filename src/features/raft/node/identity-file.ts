@@ -21,7 +21,7 @@ export class IdentityFile {
   /** Returns true if the change is on stable storage. Otherwise the error is logged, and the caller tries again later. */
   change(fields: Partial<NodeIdentity>): boolean {
     const { thread } = this;
-    if (thread.nowMs() < this.retryAtMs) return false;
+    if (thread.nowMs() < this.retryAtMs || thread.directoryLoss !== null) return false;
     const identity = { ...this.stored, ...fields };
     try {
       writeIdentity(systemFiles, thread.data.directory, identity);

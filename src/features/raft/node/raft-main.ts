@@ -5,6 +5,8 @@ import type { Host } from '../../../env/host.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { oneReply } from '../../../server/main/acceptor-failures.ts';
 import type { MainPart, MainStart } from '../../../server/main/feature.ts';
+import { claimsOf } from '../../../server/persistence/directory-claim.ts';
+import { WATCH_EVERY_MS } from '../../../server/persistence/directory-watch.ts';
 import { awaitedElsewhere } from '../../../server/threads/message-handlers.ts';
 import { beginProof } from '../data/data-proof.ts';
 import { closedRaftMemory, RaftWords } from '../raft-memory.ts';
@@ -28,7 +30,7 @@ function raftMainPart(acceptor: Acceptor, node: RaftNode): MainPart {
   const words = new RaftWords(acceptor.memory.features.raft!);
   const users = acceptor.startup.step(
     'The users of the group cannot be loaded',
-    () => new UserChanges(acceptor, node.directory, (request) => node.ask(request)),
+    () => new UserChanges(acceptor, node, (request) => node.ask(request)),
   );
   return {
     messages: {
@@ -38,6 +40,13 @@ function raftMainPart(acceptor: Acceptor, node: RaftNode): MainPart {
       'region-stepped': awaitedElsewhere,
     },
     recoverable: { raft: oneReply, 'change-users': oneReply },
+    tasks: [
+      {
+        name: 'notice that the Raft directory was removed',
+        everyMs: WATCH_EVERY_MS,
+        run: () => node.checkDirectory(claimsOf(acceptor.host)),
+      },
+    ],
     dataKeeper: {
       durability: 'Raft: a reply waits until a majority has synced its write, unless a durability-rule says otherwise',
       reloadError: 'ERR A member of a Raft group loads its data only at the start',

@@ -1,13 +1,16 @@
 /** Raft as the acceptor sees it: starts the Raft thread, passes requests to it, and stops it. */
 
 import type { Worker } from 'node:worker_threads';
+import { fileIdentity } from '../../../env/file-lock.ts';
 import { systemFiles } from '../../../env/files.ts';
 import { newThread } from '../../../env/new-thread.ts';
 import { pause } from '../../../env/pauses.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
+import type { Claims } from '../../../server/persistence/directory-claim.ts';
+import { lossOf } from '../../../server/persistence/directory-watch.ts';
 import type { Members } from '../core/raft-types.ts';
 import { RegionTasks } from '../data/region-tasks.ts';
-import type { NodeIdentity } from '../store/node-identity.ts';
+import { IDENTITY_FILE, type NodeIdentity, regionDirectory } from '../store/node-identity.ts';
 import type { UserChanges } from '../users/user-changes.ts';
 import type { FromRaftThread, RaftThreadData, ThreadRequest, ToRaftThread } from './raft-thread-messages.ts';
 
@@ -19,6 +22,9 @@ export class RaftNode {
   /** The first members if this node creates a new group, with the data that the directory has. Otherwise it is null. */
   readonly founds: Members | null;
   readonly directory: string;
+  /** True once the directory was removed or replaced. */
+  hasLostDirectory = false;
+  private directoryIdentity = '';
   private readonly waiting = new Map<number, (reply: string) => void>();
   private thread: Worker | null = null;
   private isOpen = false;
@@ -50,8 +56,24 @@ export class RaftNode {
     });
     supervisor.watch(this.thread, 'the Raft thread', () => false);
     this.thread.on('message', (message: FromRaftThread) => this.onMessage(message, acceptor, users));
+    this.directoryIdentity = fileIdentity(directory);
     await this.send({ kind: 'start' });
     this.isOpen = true;
+  }
+
+  /** Makes the disk count as failed if the directory was removed or replaced. Writes to the open logs would still succeed. */
+  checkDirectory(claims: Claims): void {
+    if (!this.isOpen || this.hasLostDirectory) return;
+    const { directory } = this;
+    const isEmptied = (): boolean =>
+      [`${directory}/${IDENTITY_FILE}`, regionDirectory(directory, 0)].some((path) => fileIdentity(path) === '');
+    const reason = lossOf(
+      directory,
+      () => claims.isLost('raft') || fileIdentity(directory) !== this.directoryIdentity || isEmptied(),
+    );
+    if (reason === null) return;
+    this.hasLostDirectory = true;
+    void this.send({ kind: 'lose-directory', reason });
   }
 
   private async saveOldData(tasks: RegionTasks, { log, startup }: Acceptor): Promise<string | null> {

@@ -13,8 +13,8 @@ import { Startup } from '../../../server/main/startup.ts';
 import { listenTcp } from '../../../server/net/listener.ts';
 import { transportOf } from '../../../server/net/peer-transport.ts';
 import { TlsSettingsError } from '../../../server/net/tls-material.ts';
-import { dataSetLocation } from '../../../server/persistence/data-directory.ts';
-import { claimDirectory } from '../../../server/persistence/directory-claim.ts';
+import { claimData, dataSetLocation } from '../../../server/persistence/data-directory.ts';
+import { claimsOf } from '../../../server/persistence/directory-claim.ts';
 import { TOP_MANIFEST } from '../../../storage/files/data-set.ts';
 import { raftDirectory } from '../../../storage/files/raft-directory.ts';
 import { findRedisJournal } from '../../../storage/files/redis-files.ts';
@@ -69,7 +69,7 @@ async function findNode(
   log: (text: string) => void,
 ): Promise<RaftNode> {
   const directory = raftDirectory(settings.path('dir'));
-  const errorText = conflictOf(settings) ?? claimDirectory({ ...dataSetLocation(settings), directory }, host);
+  const errorText = conflictOf(settings) ?? claimsOf(host).takePath('raft', directory) ?? claimData(settings, host);
   if (errorText !== null) throw new RaftStartError(errorText);
   // Certificates and ports must work before the group hears of this node.
   transportOf(settings);

@@ -32,6 +32,8 @@ export type ThreadRequest =
   | { kind: 'users-applied'; revision: number }
   /** The answer comes when the reserve of the disk has given up this many bytes, or cannot. */
   | { kind: 'make-room'; bytes: number }
+  /** The directory was removed or replaced: count the disk as failed, and write nothing more there. */
+  | { kind: 'lose-directory'; reason: string }
   /** The answer comes when the regions are open. */
   | { kind: 'start' }
   /** A shutdown begins: hand over, and do not lead again. */

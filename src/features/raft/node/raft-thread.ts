@@ -1,5 +1,6 @@
 /** The Raft thread: gives the regions their files, links, data and time. */
 
+import { constants } from 'node:os';
 import type { MessagePort } from 'node:worker_threads';
 import { SettingsStore } from '../../../config/settings-store.ts';
 import { RUNS, ScriptStore } from '../../../engine/scripting/script-store.ts';
@@ -59,6 +60,8 @@ export class RaftThread implements RegionHost {
   readonly random = Math.random;
   /** True while a thread of this process keeps clients waiting (rule "stuck workers"). */
   isStuck = false;
+  /** Why nothing may be written in the directory any more, or null. */
+  directoryLoss: string | null = null;
   private readonly acceptor: MessagePort;
   private readonly stores: NodeStores;
   private readonly dataLink: DataLink;
@@ -125,6 +128,7 @@ export class RaftThread implements RegionHost {
     else if (request.kind === 'retire') await new Promise<void>((resolve) => this.regions.retire(resolve));
     else if (request.kind === 'resume') this.regions.isRetiring = false;
     else if (request.kind === 'stop') await this.stop();
+    else if (request.kind === 'lose-directory') this.directoryLoss = request.reason;
     else if (request.kind === 'await-users') return this.users.awaitFirst();
     else if (request.kind === 'set-users') return this.users.propose(request.users);
     else if (request.kind === 'users-applied') this.noteUsers(request.revision);
@@ -188,7 +192,10 @@ export class RaftThread implements RegionHost {
     this.network.links.dialMissing();
     this.addresses.search();
     this.stores.seal();
-    void this.space.upkeep();
+    if (this.directoryLoss === null) void this.space.upkeep();
+    else for (const { disks } of this.regions.all) disks.fail(this.directoryLoss);
+    if (this.regions.all.some(({ disks }) => disks.hasFailedAlone))
+      this.dataLink.refuseWrites(-constants.errno[this.directoryLoss === null ? 'EIO' : 'ENOENT']);
     this.requests.announceAddress();
     this.versions.upkeep();
     this.followTimeout();

@@ -13,7 +13,7 @@ import { AGAIN, type ThreadRequest } from '../node/raft-thread-messages.ts';
 import { nextRevision } from './former-users.ts';
 import { MemberUsers } from './member-users.ts';
 import { fitsGroup, TOO_MANY_USERS } from './user-lines.ts';
-import { readUsers, UsersFile } from './users-file.ts';
+import { readUsers, type StoredUsers, UsersFile } from './users-file.ts';
 
 const MAX_WAITING = 1024;
 const RETRY_MS = 500;
@@ -41,15 +41,20 @@ export class UserChanges {
   private lastError = '';
 
   /** Puts the stored users in force, so it must be created before a port opens. `ask` sends a request to the Raft thread. Throws DamageError. */
-  constructor(acceptor: Acceptor, directory: string, ask: (request: ThreadRequest) => Promise<string>) {
+  constructor(
+    acceptor: Acceptor,
+    place: { directory: string; hasLostDirectory: boolean },
+    ask: (request: ThreadRequest) => Promise<string>,
+  ) {
     this.acceptor = acceptor;
     this.ask = ask;
     const warn = (text: string): void => acceptor.log.line('warning', text);
+    const { directory } = place;
+    const store = (stored: StoredUsers): void => {
+      if (!place.hasLostDirectory) this.file.store(stored);
+    };
     this.file = new UsersFile({ directory, makeRoom: (bytes) => ask({ kind: 'make-room', bytes }), warn });
-    this.member = new MemberUsers(
-      { users: acceptor.users, store: (stored) => this.file.store(stored), warn },
-      readUsers(systemFiles, directory),
-    );
+    this.member = new MemberUsers({ users: acceptor.users, store, warn }, readUsers(systemFiles, directory));
     if (!fitsGroup([...this.member.wanted()])) acceptor.startup.fatal(`${TOO_MANY_USERS}. The configuration has more.`);
   }
 

@@ -83,11 +83,14 @@ export class ApplyErrors {
 
   /** Runs a change of the file. A replica needs no writable disk, so a failure only gets a warning. */
   private changeFile(change: () => void): void {
+    const { control, settings } = this.worker;
+    let errorText = control.claim('snapshot', settings.path('dir'), settings.path('dbfilename'));
     try {
-      change();
+      if (errorText === null) change();
     } catch (error) {
       if (!isSystemError(error)) throw error;
-      this.worker.control.logAt('warning', `A restart will not know of this change: ${error.message}`);
+      errorText = error.message;
     }
+    if (errorText !== null) control.logAt('warning', `A restart will not know of this change: ${errorText}`);
   }
 }

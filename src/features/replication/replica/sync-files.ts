@@ -6,6 +6,7 @@ import { isSystemError } from '../../../env/thrown.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { dataSetLocation } from '../../../server/persistence/data-directory.ts';
 import { writeBases } from '../../../server/persistence/data-set-writer.ts';
+import { claimsOf } from '../../../server/persistence/directory-claim.ts';
 import { closeUnwritten, wantedPolicies } from '../../../server/persistence/journal-switch.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
 import { STOPPED } from '../../../server/threads/background-tasks.ts';
@@ -69,10 +70,12 @@ function installDataSet(
 }
 
 /** Renames the received file to `dbfilename`, as Redis does, unless rdb-del-sync-files is set on a server without persistence. */
-export async function keepSyncFile({ settings, log }: Acceptor, source: SyncSource): Promise<void> {
+export async function keepSyncFile({ host, settings, log }: Acceptor, source: SyncSource): Promise<void> {
   const isPersistent = settings.flag('appendonly') || settings.text('save') !== '';
   if (typeof source !== 'string' || (settings.flag('rdb-del-sync-files') && !isPersistent)) return;
   try {
+    const inUse = claimsOf(host).take('snapshot', settings.path('dir'), settings.path('dbfilename'));
+    if (inUse !== null) throw new Error(inUse);
     const file = await open(source, 'r+');
     await file.datasync().finally(() => file.close());
     await rename(source, `${settings.path('dir')}/${settings.path('dbfilename')}`);

@@ -1,0 +1,101 @@
+/**
+ * Notices that the data was removed or replaced under the running server. The system reports no error then: writes and syncs of open files
+ * succeed, although no start will find them.
+ */
+import { fstatSync } from 'node:fs';
+import { constants } from 'node:os';
+import { join } from 'node:path';
+import type { SettingsStore } from '../../config/settings-store.ts';
+import type { Log } from '../../engine/stats/log.ts';
+import type { Host } from '../../env/host.ts';
+import { isSystemError } from '../../env/thrown.ts';
+import { JournalControl } from '../../storage/journal/journal-control.ts';
+import { JOURNAL_STATE, type JournalMemory, JournalWords, POLICY } from '../../storage/journal/journal-memory.ts';
+import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import { PROCESS, STATE } from '../../storage/shard/shared-memory.ts';
+import { lockDataSet, unlockDataSet, WORK } from './data-set-lock.ts';
+import { type Claims, claimsOf, isClaimed } from './directory-claim.ts';
+import type { Snapshots } from './snapshots.ts';
+
+export const WATCH_EVERY_MS = 500;
+
+/**
+ * Returns why the data at `path` cannot be used any more, or null. `isGone` may throw system errors. They count as a loss, because what cannot
+ * be found must not be promised.
+ */
+export function lossOf(path: string, isGone: () => boolean): string | null {
+  try {
+    return isGone() ? `${path} or its lock was removed or replaced while the server ran` : null;
+  } catch (error) {
+    if (isSystemError(error)) return `${path} cannot be reached: ${error.message}`;
+    throw error;
+  }
+}
+
+export interface WatchParts {
+  host: Host;
+  settings: SettingsStore;
+  log: Log;
+  access: ShardAccess;
+  memory: JournalMemory;
+  snapshots: Snapshots;
+}
+
+/** Turns the loss of the journal into a failed sync, and that of the snapshot's directory into a failed save. It runs on the acceptor. */
+export class DirectoryWatch {
+  private readonly parts: WatchParts;
+  private readonly claims: Claims;
+  private readonly control: JournalControl;
+  private readonly journals: JournalWords[];
+
+  constructor(parts: WatchParts) {
+    this.parts = parts;
+    this.claims = claimsOf(parts.host);
+    this.control = new JournalControl(parts.memory);
+    this.journals = Array.from({ length: parts.memory.shards }, (_, shard) => new JournalWords(parts.memory, shard));
+  }
+
+  check(): void {
+    const { access, memory } = this.parts;
+    if (memory.feedsRaftLog || (access.stateBits() & STATE.loading) !== 0) return;
+    const work = lockDataSet(access.process, WORK.watch);
+    // These two close and open the files. Other work runs on this thread, and leaves them open whenever it pauses.
+    if (work === WORK.journalSwitch || work === WORK.reload) return;
+    try {
+      if (this.control.policy(0) === POLICY.none) this.checkSnapshot();
+      else this.checkJournal();
+    } finally {
+      if (work === 0) unlockDataSet(access.process);
+    }
+  }
+
+  private checkJournal(): void {
+    const { claims, control } = this;
+    const { access, log } = this.parts;
+    if (access.process[PROCESS.claimedDirectory] === 0 && (control.state & JOURNAL_STATE.syncFailed) !== 0) return;
+    const directory = claims.pathOf('journal');
+    const isRemoved = ({ i32, fd }: JournalWords): boolean => i32[fd] >= 0 && fstatSync(i32[fd]).nlink === 0;
+    const loss = lossOf(
+      directory,
+      () => claims.isLost('journal') || !isClaimed(access.process, { directory }) || this.journals.some(isRemoved),
+    );
+    if (loss === null) return;
+    // What is there now may be a backup, or another server's. So no rewrite or renewal may replace it.
+    access.process[PROCESS.claimedDirectory] = 0;
+    control.reportSyncFailure(0, -constants.errno.ENOENT);
+    control.wakeJournalThread();
+    log.line('warning', `The disk has failed: ${loss}. The data is only in memory: save it before a restart.`);
+  }
+
+  private checkSnapshot(): void {
+    const { claims } = this;
+    const { host, settings, snapshots } = this.parts;
+    const path = claims.pathOf('snapshot');
+    if (settings.text('save') === '' || path !== join(settings.path('dir'), settings.path('dbfilename'))) return;
+    const loss = lossOf(path, () => claims.isLost('snapshot'));
+    if (loss === null || snapshots.running) return;
+    // The next save claims the file again. If it succeeds, nothing is lost.
+    claims.release('snapshot');
+    host.watch(snapshots.noteFailure(loss, true));
+  }
+}

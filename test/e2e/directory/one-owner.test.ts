@@ -1,0 +1,130 @@
+/** Whatever writes the files of a directory holds their lock, and the second one gets a clear refusal. */
+import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
+import { appendFileSync, mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import net from 'node:net';
+import { join } from 'node:path';
+import { afterEach, expect, onTestFinished, test } from 'vitest';
+import { freePort } from '../../support/free-port.ts';
+import { ReplyError } from '../../support/reply-reader.ts';
+import { run } from '../../support/run-program.ts';
+import { SKEIN } from '../../support/server-command.ts';
+import { type Options, ServerGroup, ServerProcess, type StartOptions } from '../../support/server-process.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+import { lastIncrement } from '../crash/data-files.ts';
+import { CONTAINER, canUnshare, newDirectory, posingAs } from './surroundings.ts';
+
+const servers = new ServerGroup();
+afterEach(() => servers.removeAll());
+
+const JOURNAL = { appendonly: 'yes' };
+const SNAPSHOTS = { save: [900, 1] };
+const IN_USE = /are in use by another server/;
+const ELSEWHERE = canUnshare
+  ? { command: { ...SKEIN, program: 'unshare', args: [...CONTAINER, SKEIN.program, ...SKEIN.args] } }
+  : {};
+
+function inside(directory: string, options: Options, more: Partial<StartOptions> = {}): StartOptions {
+  return { command: SKEIN, directory, options, skeinOptions: { workers: 1, shards: 1, 'warm-up': 'no' }, ...more };
+}
+
+/** Returns the log of a start that must fail. */
+async function refusal(start: StartOptions): Promise<string> {
+  const server = servers.add(await ServerProcess.spawn(start));
+  expect(await server.ready()).toBe(false);
+  expect((await server.exit()).code).toBe(1);
+  return server.log();
+}
+
+test('a server in another container or on another platform is refused, also while the owner is stopped', async () => {
+  // The path is too long for the address of a socket.
+  const directory = join(newDirectory(), 'deep'.repeat(30));
+  mkdirSync(directory);
+  const owner = await servers.start(inside(directory, JOURNAL, { nodeOptions: posingAs('darwin') }));
+  await (await owner.connect()).must('SET', 'k', 1);
+  const files = readdirSync(directory);
+  expect(await refusal(inside(directory, JOURNAL, { nodeOptions: posingAs('darwin') }))).toMatch(IN_USE);
+  owner.signal('SIGSTOP');
+  expect(await refusal(inside(directory, JOURNAL, ELSEWHERE))).toMatch(IN_USE);
+  expect(readdirSync(directory)).toEqual(files);
+  await owner.kill();
+  const next = await servers.start(inside(directory, JOURNAL));
+  expect(await (await next.connect()).must('GET', 'k')).toBe('1');
+  await next.stop();
+  expect(readdirSync(directory)).toEqual(['appendonlydir']);
+});
+
+test('a server with save points keeps those of all modes out, unless their files have other names', async () => {
+  const directory = newDirectory();
+  await servers.start(inside(directory, SNAPSHOTS));
+  for (const options of [SNAPSHOTS, JOURNAL, { raft: 'yes', 'raft-port': await freePort() }])
+    expect(await refusal(inside(directory, options, ELSEWHERE))).toMatch(/dump\.rdb are in use by another server/);
+  await servers.start(inside(directory, { ...SNAPSHOTS, dbfilename: 'other.rdb' }));
+});
+
+test('a server that writes only when asked is refused then, until the owner is dead', async () => {
+  const directory = newDirectory();
+  const owner = await servers.start(inside(directory, JOURNAL));
+  await (await owner.connect()).must('SAVE');
+  const saved = readFileSync(join(directory, 'dump.rdb'));
+  const guest = await servers.start(inside(directory, { 'enable-debug-command': 'yes' }));
+  const client = await guest.connect();
+  await client.must('SET', 'k', 'guest');
+  expect(await client.call('SAVE')).toBeInstanceOf(ReplyError);
+  for (const command of ['BGSAVE', 'BGREWRITEAOF', 'DEBUG RELOAD', 'CONFIG SET appendonly yes'])
+    await expect(client.must(...command.split(' ')), command).rejects.toThrow(IN_USE);
+  expect(readFileSync(join(directory, 'dump.rdb'))).toEqual(saved);
+  await owner.kill();
+  await client.must('CONFIG', 'SET', 'appendonly', 'yes');
+  expect(await refusal(inside(directory, JOURNAL, ELSEWHERE))).toMatch(IN_USE);
+});
+
+test('a replica does not put the snapshot of its master over that of another server', async () => {
+  const directory = newDirectory();
+  const owner = await servers.start(inside(directory, SNAPSHOTS));
+  const master = await servers.start(inside(newDirectory(), {}));
+  const options = { replicaof: ['127.0.0.1', master.port], 'repl-diskless-load': 'disabled' };
+  const replica = await servers.start(inside(directory, options));
+  await waitUntil('the refusal', () => /cannot be kept: .* in use by another server/.test(replica.log()));
+  expect(readdirSync(owner.directory)).not.toContain('dump.rdb');
+});
+
+test('the tools leave the files of a running server alone, also a single one', async () => {
+  const directory = newDirectory();
+  await servers.start(inside(directory, JOURNAL));
+  const increment = lastIncrement(directory, 0);
+  appendFileSync(increment, '*3\r\n$3\r\nSET');
+  const { size } = statSync(increment);
+  const { program, args } = ELSEWHERE.command ?? SKEIN;
+  for (const words of [
+    ['check', '--fix', '--yes', directory],
+    ['check', '--fix', '--yes', increment],
+    ['export', '--dir', directory, '--for', 'redis-7', '--rdb', join(newDirectory(), 'out.rdb')],
+  ]) {
+    const { code, stdout, stderr } = await run(program, [...args, ...words]);
+    expect(stdout + stderr).toContain('appendonlydir is in use by a server');
+    expect(code).toBe(1);
+  }
+  expect(statSync(increment).size).toBe(size);
+});
+
+test.runIf(process.platform === 'linux')('a server of an earlier version and this one exclude each other', async () => {
+  const directory = newDirectory();
+  const { dev, ino } = statSync(directory, { bigint: true });
+  const listenAsEarlier = () => net.createServer().listen(`\0skein:${dev}:${ino}:appendonlydir`);
+  const earlier = listenAsEarlier();
+  onTestFinished(() => void earlier.close());
+  expect(await refusal(inside(directory, JOURNAL))).toMatch(IN_USE);
+  await once(earlier.close(), 'close');
+  await servers.start(inside(directory, JOURNAL));
+  await expect(once(listenAsEarlier(), 'listening')).rejects.toThrow('EADDRINUSE');
+});
+
+test('a copy of a directory is not locked by the lock that was copied with it', async () => {
+  const [directory, copy] = [newDirectory(), newDirectory()];
+  const owner = await servers.start(inside(directory, JOURNAL));
+  await (await owner.connect()).must('SET', 'k', 1);
+  execFileSync('cp', ['-a', `${directory}/.`, copy]);
+  expect(await (await (await servers.start(inside(copy, JOURNAL))).connect()).must('GET', 'k')).toBe('1');
+  expect(await refusal(inside(directory, JOURNAL))).toMatch(IN_USE);
+});

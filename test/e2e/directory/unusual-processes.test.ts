@@ -1,0 +1,75 @@
+/** The library in a process that is not a plain one: it starts or says why not, and its address leads to its own data. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { bundleLibrary } from '../../../build/cached-build.ts';
+import { builtLibrary } from '../../support/built-library.ts';
+import { RespClient } from '../../support/resp-client.ts';
+import { run } from '../../support/run-program.ts';
+import { canUnshare, newDirectory, OWN_NETWORK } from './surroundings.ts';
+
+/** Runs a program in which `createServer` and the empty directory `dir` are defined. Returns the lines that it prints, sorted. */
+async function linesOf(code: string, [program, ...args]: string[] = [process.execPath]): Promise<string[]> {
+  const path = join(newDirectory(), 'program.cjs');
+  const [library, dir] = [await bundleLibrary(), newDirectory()].map((text) => JSON.stringify(text));
+  writeFileSync(path, `const { createServer } = require(${library}), dir = ${dir};\n${code}`);
+  const { stdout, stderr } = await run(program, [...args, path]);
+  expect(stderr).toBe('');
+  return stdout.trim().split('\n').sort();
+}
+
+/** Three workers start a server each, and keep it until all have reported what their own address leads to. */
+function inClusterWorkers(options: string): Promise<string[]> {
+  return linesOf(`
+    const cluster = require('node:cluster'), net = require('node:net'), { once } = require('node:events');
+    async function work(id) {
+      const options = ${options};
+      const server = await createServer(options);
+      server.db.set('owner', String(id));
+      const socket = options.unixsocket ? net.connect(options.unixsocket) : net.connect(server.port, server.host);
+      socket.write('GET owner\\r\\n');
+      return { port: server.port, text: String(await once(socket, 'data')).endsWith(id + '\\r\\n') ? 'own data' : 'other data' };
+    }
+    if (cluster.isWorker) work(cluster.worker.id).catch(({ message }) => ({ text: message })).then((result) => process.send(result));
+    else Promise.all([1, 2, 3].map(() => once(cluster.fork(), 'message'))).then((messages) => {
+      const ports = messages.flatMap(([{ port }]) => port ?? []);
+      for (const [{ text }] of messages) console.log(new Set(ports).size === ports.length ? text : 'a shared port');
+      for (const worker of Object.values(cluster.workers)) worker.process.kill('SIGKILL');
+    });
+  `);
+}
+
+test('workers of node:cluster each have their own directory and port', async () => {
+  expect(await inClusterWorkers("{ dir: dir + '/' + id }")).toEqual(['own data', 'own data', 'own data']);
+});
+
+test.each([
+  ['directory', '{ dir }', 'in use by another server'],
+  ['Unix socket', "{ unixsocket: dir + '/socket' }", 'another server listens there'],
+])('of workers with the same %s, one starts and the others say why not', async (_, options, reason) => {
+  const refused = expect.stringContaining(reason);
+  expect(await inClusterWorkers(options)).toEqual([refused, refused, 'own data']);
+});
+
+test.skipIf(!canUnshare)('a server starts and closes without a loopback interface', async () => {
+  const code = `createServer({ dir }).then(async (server) => {
+    console.log(server.db.incr('n'));
+    await server.close();
+  });`;
+  expect(await linesOf(code, ['unshare', ...OWN_NETWORK, process.execPath])).toEqual(['1']);
+});
+
+test('the host is an address on which the server listens', async () => {
+  const { createServer } = await builtLibrary();
+  // The first address is optional, and belongs to no machine.
+  await using server = await createServer({ bind: '-192.0.2.1 127.0.0.1' });
+  expect(server.host).toBe('127.0.0.1');
+});
+
+test('an embedded server can turn its journal on, and holds the lock then', async () => {
+  const { createServer } = await builtLibrary();
+  const dir = newDirectory();
+  await using server = await createServer({ dir, appendonly: false });
+  await (await RespClient.connect(server.port)).must('CONFIG', 'SET', 'appendonly', 'yes');
+  await expect(createServer({ dir })).rejects.toThrow('in use by another server');
+});
