@@ -132,15 +132,18 @@ async function expectTidy(server: ServerProcess): Promise<void> {
   const home = join(server.directory, 'appendonlydir');
   // The partial snapshot of a killed server stays, as in Redis.
   const others = new RegExp(`^(?:dump|temp-(?!${server.pid}\\.)\\d+)\\.rdb$`);
-  const names = (): string[] => readdirSync(server.directory).filter((name) => !others.test(name));
+  const isLock = (name: string): boolean => name.endsWith('.claim');
+  const names = (): string[] => readdirSync(server.directory).filter((name) => !others.test(name) && !isLock(name));
   // a snapshot that was scheduled may be under way
   await waitUntil('nothing else is left', () => names().length === 1, settleMs).catch(() => {});
   expect(names()).toEqual(['appendonlydir']);
+  expect(readdirSync(server.directory).filter(isLock)).toHaveLength(2);
   const always = readdirSync(home).filter((name) => name !== COMMIT_LOG);
   expect(always.sort()).toEqual(['appendonly.aof.manifest', 'shard-0', 'shard-1', 'skein.manifest']);
   for (let shard = 0; shard < SHARDS; shard++) expect(readdirSync(join(home, `shard-${shard}`))).toHaveLength(3);
   const open = readdirSync(`/proc/${server.pid}/fd`).map((fd) => targetOf(`/proc/${server.pid}/fd/${fd}`));
-  expect(open.filter((path) => path.startsWith(server.directory) && !path.includes(COMMIT_LOG))).toHaveLength(SHARDS);
+  const files = open.filter((path) => path.startsWith(`${server.directory}/`));
+  expect(files.filter((path) => !path.includes(COMMIT_LOG))).toHaveLength(SHARDS);
   // The log of the last data set is closed within a tick, and before the next one is opened.
   expect(open.filter((path) => path.includes(COMMIT_LOG)).length).toBeLessThanOrEqual(1);
 }
