@@ -12,6 +12,7 @@ import type { Host } from '../../env/host.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import type { DataSetLocation } from '../../storage/files/data-set.ts';
 import { PROCESS } from '../../storage/shard/shared-memory.ts';
+import type { ClaimRequest } from '../threads/thread-messages.ts';
 
 /** Why the journal files cannot be used where `isClaimed` is false. */
 export const ELSEWHERE =
@@ -92,15 +93,6 @@ export function claimsOf(host: Host): Claims {
   claimsByHost.set(host, claims);
   host.atExit(() => claims.releaseAll());
   return claims;
-}
-
-/** A worker's request for a claim. The first word of `answer` becomes 1 plus the length of the error text that follows it. */
-export interface ClaimRequest {
-  kind: 'claim';
-  purpose: Purpose;
-  parent: string;
-  name: string;
-  answer: SharedArrayBuffer;
 }
 
 /** Works like `Claims.attempt` on a worker, which stands still until the acceptor has answered. It must hold no latch. */

@@ -122,8 +122,15 @@ export class Snapshots {
     const { settings, access, log, saves } = this.parts;
     if (this.parts.isDiskFull()) return this.noteFailure('the disk is full', inBackground);
     const [directory, name] = [settings.path('dir'), settings.path('dbfilename')];
-    const inUse = claimsOf(this.parts.host).attempt('snapshot', directory, name);
-    if (inUse !== null) return this.noteFailure(inUse, inBackground);
+    try {
+      const inUse = claimsOf(this.parts.host).take('snapshot', directory, name);
+      if (inUse !== null) return this.noteFailure(inUse, inBackground);
+    } catch (error) {
+      if (!isSystemError(error)) throw error;
+      // As in Redis, a BGSAVE into a directory that takes no files begins, and then fails.
+      started();
+      return this.noteFailure(error.message, inBackground);
+    }
     const begunMs = this.nowMs();
     const begunUnixMs = this.parts.host.clock.wallMs();
     saves[SAVE.begunMs] = begunMs;

@@ -24,7 +24,6 @@ import type { ScanResult } from '../../storage/files/scan.ts';
 import type { JournalMemory } from '../../storage/journal/journal-memory.ts';
 import type { ShardRange } from '../../storage/shard/shard-range.ts';
 import type { SharedMemory } from '../../storage/shard/shared-memory.ts';
-import type { ClaimRequest } from '../persistence/directory-claim.ts';
 import type { RoutingFromWorker, RoutingToWorker } from './routing-messages.ts';
 
 // Each feature adds its shared memory and the unions of its messages to these, under its own name, by declaration merging.
@@ -163,6 +162,15 @@ export type CoreFromWorker =
   | { kind: 'retired'; ends: boolean }
   | { kind: 'stopped' }
   | { kind: 'log'; level: LogLevel; text: string };
+
+/** A worker's request for a claim (src/server/persistence/directory-claim.ts). The first word of `answer` becomes 1 plus the length of the error text that follows it. */
+export interface ClaimRequest {
+  kind: 'claim';
+  purpose: string;
+  parent: string;
+  name: string;
+  answer: SharedArrayBuffer;
+}
 
 /** The acceptor as a worker sees it: the port of a thread, or the other end of src/embedded/local-worker.ts. */
 export interface AcceptorLink {

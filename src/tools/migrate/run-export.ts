@@ -17,7 +17,7 @@ import { type DataSettings, isDataPath, loadStoppedData } from './stopped-data.t
 const USAGE = `Usage: skein export --rdb <file> --for <server> [--dir <directory>] [options]
 
 Writes all databases and functions of a stopped Skein, or of a stopped member of a Raft group, into one RDB file.
-It changes nothing in the server's directory, and needs as much memory as the server.
+It changes no data in the server's directory, and needs as much memory as the server.
 
   --for <server>     redis-7 (7.0 and 7.2, and Valkey before 9), redis-7.4 (up to 8.6), redis-8 (8.8 and later), or valkey-9
   --dir <directory>  The directory of the server. Default: data

@@ -76,7 +76,10 @@ async function expectFence(directory: string): Promise<void> {
 
 function contentsOf(directory: string): string[] {
   const paths = readdirSync(directory, { recursive: true, encoding: 'utf8' }).map((name) => join(directory, name));
-  return paths.map((path) => `${path} ${statSync(path).isFile() ? readFileSync(path, 'latin1') : ''}`);
+  // The next owner of a directory removes the locks of a killed one.
+  return paths
+    .filter((path) => !path.endsWith('.claim'))
+    .map((path) => `${path} ${statSync(path).isFile() ? readFileSync(path, 'latin1') : ''}`);
 }
 
 describeWith(PEER_PROGRAMS, 'docs/guide/moving.md', () => {
