@@ -151,6 +151,7 @@ export type CoreFromWorker =
   | { kind: 'listening' }
   | { kind: 'listen-failed'; message: string }
   | (CoreRequest & Asker)
+  | ClaimRequest
   | { kind: 'quiet' }
   | RoutingFromWorker
   | { kind: 'subscriptions-checked' }
@@ -159,6 +160,15 @@ export type CoreFromWorker =
   | { kind: 'retired'; ends: boolean }
   | { kind: 'stopped' }
   | { kind: 'log'; level: LogLevel; text: string };
+
+/** A worker's request for a claim (src/server/persistence/directory-claim.ts). The first word of `answer` becomes 1 plus the length of the error text that follows it. */
+export interface ClaimRequest {
+  kind: 'claim';
+  purpose: string;
+  parent: string;
+  name: string;
+  answer: SharedArrayBuffer;
+}
 
 /** The acceptor as a worker sees it: the port of a thread, or the other end of src/embedded/local-worker.ts. */
 export interface AcceptorLink {

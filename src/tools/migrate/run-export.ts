@@ -21,7 +21,7 @@ const UNEXPORTED = OTHER_STATE.filter(({ isExported }) => !isExported);
 const USAGE = `Usage: skein export --rdb <file> --for <server> [--dir <directory>] [options]
 
 Writes all databases and functions of a stopped Skein, or of a stopped member of a Raft group, into one RDB file.
-It changes nothing in the server's directory, and needs as much memory as the server.
+It changes no data in the server's directory, and needs as much memory as the server.
 
   --for <server>     redis-7 (7.0 and 7.2, and Valkey before 9), redis-7.4 (up to 8.6), redis-8 (8.8 and later), or valkey-9
   --dir <directory>  The directory of the server. Default: data
@@ -79,7 +79,7 @@ function exportData(options: ExportOptions): void {
   const { keys } = data.saveRdb(file, { first: 0, end: data.access.spaces.length }, dialect);
   omissions.list();
   say(`Wrote ${counted(keys, 'keys')} from ${path} into ${file}, for ${dialect.name}.`);
-  // A server without append-only files does not claim its directory, so it may still run.
+  // A snapshot is replaced as a whole, so it can be read while its server runs.
   if (kind === 'snapshot')
     say(`This is the snapshot of ${statSync(path).mtime.toISOString()}. Later writes are not in it.`);
   if (kind === 'raft')
