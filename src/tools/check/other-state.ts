@@ -110,9 +110,25 @@ const INDEXES: StateKind = {
 
 /** Only some servers write these rules. */
 const IMPLIED_RULES = ['sanitize-payload', 'alldbs', 'resetchannels'];
-const rulesOf = (words: Words): string[] => words.filter((word) => !IMPLIED_RULES.includes(word)).sort();
-/** Every server begins with this user. */
-const OPEN_DEFAULT = rulesOf(['on', 'nopass', '~*', '&*', '+@all']).join(' ');
+
+/** Returns a user's rules in a form that all servers share. Only the order of the rules for commands has a meaning, within each selector. */
+function rulesOf(words: Words): string[] {
+  const selectors: string[][] = [[]];
+  for (const word of words) {
+    if (word.startsWith('(')) selectors.push([]);
+    selectors.at(-1)!.push(selectors.length === 1 ? word : word.replace(/^\(|\)$/g, ''));
+  }
+  return selectors.map((all) => {
+    const rules = all.filter((rule) => !IMPLIED_RULES.includes(rule));
+    const isForCommands = (rule: string): boolean => /^[+-]/.test(rule);
+    return [...rules.filter((rule) => !isForCommands(rule)).sort(), ...rules.filter(isForCommands)].join(' ');
+  });
+}
+
+const OPEN_RULES = rulesOf(['on', 'nopass', '~*', '&*', '+@all']).join('\n');
+/** Every server begins with this user, so nothing is lost with it. */
+const isOpenDefault = (name: string, rules: Words): boolean =>
+  name === 'default' && rulesOf(rules).join('\n') === OPEN_RULES;
 
 /** Users are not copied, because that could lock the operator out of the target, and a restart there would bring back its own. */
 const USERS: StateKind = {
@@ -123,16 +139,13 @@ const USERS: StateKind = {
     const reply = await server.tryAsk('ACL', 'LIST');
     if (reply === null) return null;
     // The rules have hashes of passwords, and must not be shown.
-    const users = textsOf(reply).map((line): [string, Words[]] => {
+    const users = textsOf(reply).flatMap((line): [string, Words[]][] => {
       const [, name, ...rules] = line.split(' ');
-      return [name, [['ACL', 'SETUSER', name, ...rulesOf(rules)]]];
+      return isOpenDefault(name, rules) ? [] : [[name, [['ACL', 'SETUSER', name, ...rulesOf(rules)]]]];
     });
     return { commands: new Map(users), isExact: true };
   },
-  stored: ({ users }) =>
-    users.flatMap(([name, text]) =>
-      name === 'default' && rulesOf(text.split(' ')).join(' ') === OPEN_DEFAULT ? [] : [name],
-    ),
+  stored: ({ users }) => users.flatMap(([name, text]) => (isOpenDefault(name, text.split(' ')) ? [] : [name])),
   isExported: false,
   advice: 'Users are not moved. Give the new server the same passwords and rules yourself.',
 };

@@ -49,6 +49,8 @@ async function findReasons({ address, isLiveness, login }: HealthOptions): Promi
     const code = (error.cause as NodeJS.ErrnoException | undefined)?.code;
     if (code === 'ERR_SSL_TLSV1_ALERT_INTERNAL_ERROR')
       return isLiveness ? [] : ['refused: The server takes no TLS connection now, as at maxclients.'];
+    // On a Unix socket its refusal can close the connection before the question is written.
+    if (code === 'EPIPE' && isLiveness) return [];
     return [`no-answer: ${address.socket || `${address.host}:${address.port}`}: ${error.message}`];
   }
 }

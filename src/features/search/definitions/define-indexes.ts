@@ -81,7 +81,8 @@ export const ftCreate = changing((ctx, catalog, [, ...rest]) => {
   checkHeap(ctx, catalog, index.heapBytes);
   const create = (): void => catalog.put(words, []);
   if (index.skipsAt.size > 0 && !ctx.isRecord) {
-    resultOfSteps(ctx, () => createSteps(ctx));
+    // The server's own commands restore a snapshot, and then no changed keys wait.
+    if (ctx.session !== null) resultOfSteps(ctx, () => createSteps(ctx));
     loadedCode().createEmpty(ctx, words[1], create);
   } else create();
   return words;

@@ -59,3 +59,15 @@ test.each<[string, Reply, string | undefined, string[] | null]>([
   const items = await OTHER_STATE.find(({ name }) => name === 'indexes')!.read(server);
   expect(items && [...items.commands.keys()]).toEqual(names);
 });
+
+test('users differ by the order of their rules for commands, and by their selectors', async () => {
+  const read = async (line: string) => {
+    const reply = { kind: 'array', text: '', items: [{ kind: 'bulk', text: line, items: [] }] } as unknown as Reply;
+    const server = { tryAsk: async () => reply } as unknown as AskedServer;
+    return (await OTHER_STATE.find(({ name }) => name === 'users')!.read(server))!.commands;
+  };
+  expect(await read('user u on ~a ~b resetchannels +get')).toEqual(await read('user u ~b ~a on +get'));
+  expect(await read('user u -@string +@fast')).not.toEqual(await read('user u +@fast -@string'));
+  expect(await read('user u (~a +get) (~b +set)')).not.toEqual(await read('user u (~a +set) (~b +get)'));
+  expect((await read('user default on nopass sanitize-payload ~* &* +@all')).size).toBe(0);
+});
