@@ -12,7 +12,7 @@
 import fs from 'node:fs';
 import net from 'node:net';
 import { type } from 'node:os';
-import { join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { removeQuietly, systemFiles } from './files.ts';
 import { newThread } from './new-thread.ts';
@@ -40,14 +40,32 @@ const EXCLUSIVE = IS_WINDOWS ? 0x10000000 : 0x20 | fs.constants.O_NONBLOCK;
 const CLAIM = /^\.skein-[0-9a-f]+-[0-9a-f]+\.(claim|new)$/;
 /** The address of a socket has room for 104 bytes on some systems, and for 108 on Linux. */
 const MAX_ADDRESS_BYTES = 100;
+const MOUNTS = '/proc/self/mountinfo';
 const MAX_ATTEMPTS = 20;
 const MAX_BACKOFF_MS = 50;
 const PROBE_TIMEOUT_MS = 30_000;
 
-/** Locks `name`, which need not exist, in `directory`. Returns null if another holds the lock. Throws LockError and system errors. */
-export function lockFile(directory: string, name: string): FileLock | null {
+/** Locks `givenName`, which need not exist, in `parent`. Returns null if another holds the lock. Throws LockError and system errors. */
+export function lockFile(parent: string, givenName: string): FileLock | null {
+  const [directory, name] = placeOfLock(parent, givenName);
   const lock = process.platform === 'linux' ? 'no effect' : lockByFlag(join(directory, `.skein-${name}.lock`));
   return lock === 'no effect' ? lockByClaim(directory, name) : lock;
+}
+
+/** A directory that is a link or a mount has other parents, too. So its lock lies beside the real one, or for a mount inside it. */
+function placeOfLock(parent: string, name: string): [directory: string, name: string] {
+  const path = join(parent, name);
+  if (fs.statSync(path, { throwIfNoEntry: false })?.isDirectory() !== true) return [parent, name];
+  const real = fs.realpathSync(path);
+  return isMount(real) ? [real, 'directory'] : [dirname(real), basename(real)];
+}
+
+function isMount(path: string): boolean {
+  if (fs.statSync(path).dev !== fs.statSync(dirname(path)).dev) return true;
+  // A directory can also be mounted within its own file system, which only the list of Linux shows.
+  const list = type() === 'Linux' && fs.existsSync(MOUNTS) ? fs.readFileSync(MOUNTS, 'utf8') : '';
+  const listed = path.replace(/[ \t\n\\]/g, (one) => `\\${one.charCodeAt(0).toString(8).padStart(3, '0')}`);
+  return list.split('\n').some((line) => line.split(' ')[4] === listed);
 }
 
 /** Returns a text that differs for any two files that exist at the same time, or '' if nothing is at `path`. Throws other system errors. */

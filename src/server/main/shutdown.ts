@@ -24,7 +24,7 @@ import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { PROCESS, SHARD, STATE } from '../../storage/shard/shared-memory.ts';
 import { claimsOf } from '../persistence/directory-claim.ts';
 import { writeOutJournals } from '../persistence/journal-write-out.ts';
-import { WORKING_NAME } from '../persistence/snapshots.ts';
+import { temporaryName } from '../persistence/snapshots.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
 import { crashReport } from '../threads/crash-report.ts';
 import { stackOf } from '../threads/source-locations.ts';
@@ -287,7 +287,7 @@ export class Shutdown {
 
   private removeFiles(): void {
     const { settings } = this.parts;
-    const snapshot = `${settings.path('dir')}/${WORKING_NAME}`;
+    const snapshot = `${settings.path('dir')}/${temporaryName(settings)}`;
     for (const path of [settings.path('pidfile'), settings.path('unixsocket'), snapshot]) {
       try {
         if (path !== '') rmSync(path, { force: true });

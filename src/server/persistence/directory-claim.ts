@@ -35,11 +35,14 @@ export class Claims {
   take(purpose: Purpose, parent: string, name: string, inUse?: string): string | null {
     const path = join(parent, name);
     if (this.pathOf(purpose) === path && !this.isLost(purpose)) return null;
-    this.release(purpose);
+    // The last claim stays until there is a new one, unless it would be its rival.
+    const last = this.held.get(purpose);
+    if (last !== undefined && (last.lock.isLost() || isSamePlace(last.path, path))) this.release(purpose);
     try {
       const lock = lockFile(parent, name);
       if (lock === null)
         return inUse ?? `The data in ${path} are in use by another server. Stop it, or choose another dir.`;
+      this.release(purpose);
       this.held.set(purpose, { path, lock });
       return null;
     } catch (error) {
@@ -81,6 +84,12 @@ export class Claims {
   releaseAll(): void {
     for (const purpose of [...this.held.keys()].reverse()) this.release(purpose);
   }
+}
+
+/** Returns true if two paths lead to the same name in the same directory, or to the same file. */
+function isSamePlace(a: string, b: string): boolean {
+  if (fileIdentity(a) !== '' && fileIdentity(a) === fileIdentity(b)) return true;
+  return basename(a) === basename(b) && fileIdentity(dirname(a)) === fileIdentity(dirname(b));
 }
 
 const claimsByHost = new WeakMap<Host, Claims>();

@@ -7,8 +7,10 @@ import { constants } from 'node:os';
 import { join } from 'node:path';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Log } from '../../engine/stats/log.ts';
+import { fileIdentity } from '../../env/file-lock.ts';
 import type { Host } from '../../env/host.ts';
 import { isSystemError } from '../../env/thrown.ts';
+import { TOP_MANIFEST } from '../../storage/files/data-set.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { JOURNAL_STATE, type JournalMemory, JournalWords, POLICY } from '../../storage/journal/journal-memory.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
@@ -47,6 +49,8 @@ export class DirectoryWatch {
   private readonly claims: Claims;
   private readonly control: JournalControl;
   private readonly journals: JournalWords[];
+  /** The last snapshot that the settings have named. */
+  private wantedSnapshot = '';
 
   constructor(parts: WatchParts) {
     this.parts = parts;
@@ -75,9 +79,16 @@ export class DirectoryWatch {
     if (access.process[PROCESS.claimedDirectory] === 0 && (control.state & JOURNAL_STATE.syncFailed) !== 0) return;
     const directory = claims.pathOf('journal');
     const isRemoved = ({ i32, fd }: JournalWords): boolean => i32[fd] >= 0 && fstatSync(i32[fd]).nlink === 0;
+    // A move of a new data set that has failed halfway is completed by the next start.
+    const lacksManifest = (): boolean =>
+      [directory, `${directory}.making`].every((one) => fileIdentity(join(one, TOP_MANIFEST)) === '');
     const loss = lossOf(
       directory,
-      () => claims.isLost('journal') || !isClaimed(access.process, { directory }) || this.journals.some(isRemoved),
+      () =>
+        claims.isLost('journal') ||
+        !isClaimed(access.process, { directory }) ||
+        this.journals.some(isRemoved) ||
+        lacksManifest(),
     );
     if (loss === null) return;
     // What is there now may be a backup, or another server's. So no rewrite or renewal may replace it.
@@ -90,10 +101,15 @@ export class DirectoryWatch {
   private checkSnapshot(): void {
     const { claims } = this;
     const { host, settings, snapshots } = this.parts;
-    const path = claims.pathOf('snapshot');
-    if (settings.text('save') === '' || path !== join(settings.path('dir'), settings.path('dbfilename'))) return;
+    if (settings.text('save') === '' || snapshots.running) return;
+    const path = join(settings.path('dir'), settings.path('dbfilename'));
+    // The lock follows CONFIG SET. If it cannot be had, the next save tries again and reports that.
+    if (path !== this.wantedSnapshot && path !== claims.pathOf('snapshot'))
+      claims.attempt('snapshot', settings.path('dir'), settings.path('dbfilename'));
+    this.wantedSnapshot = path;
+    if (path !== claims.pathOf('snapshot')) return;
     const loss = lossOf(path, () => claims.isLost('snapshot'));
-    if (loss === null || snapshots.running) return;
+    if (loss === null) return;
     // The next save claims the file again. If it succeeds, nothing is lost.
     claims.release('snapshot');
     host.watch(snapshots.noteFailure(loss, true));

@@ -5,6 +5,7 @@
  * Invariant 2: the background thread runs before the cut. If it cannot start, no snapshot has begun.
  */
 
+import { crc32 } from 'node:zlib';
 import { PoolKeeper } from '../../../native-free-shm/pool-keeper.ts';
 import { needsUsage, readKeyUsage } from '../../commands/server/key-usage-setting.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
@@ -37,8 +38,17 @@ const LARGE_BYTES = 64 * 1024 * 1024;
 /** Memory for old bytes that is prefaulted before the cut, per pool. */
 const PREFAULTED_BYTES = 4 * 1024 * 1024;
 const STOP_POLL_MS = 2;
-/** The name of a file while it is being written. */
+/** The name of a file of the data set while it is being written. */
 export const WORKING_NAME = `temp-${process.pid}.rdb`;
+
+/**
+ * Returns the name of a temporary snapshot in `dir`, which is that of Redis for the usual dbfilename. Servers that share `dir` may have the same
+ * process id, in one program or in two containers, but the lock gives them different values of dbfilename.
+ */
+export function temporaryName(settings: Pick<SettingsStore, 'path'>, stem = String(process.pid)): string {
+  const name = settings.path('dbfilename');
+  return `temp-${stem}${name === 'dump.rdb' ? '' : `-${crc32(name).toString(16)}`}.rdb`;
+}
 
 export interface SnapshotParts {
   host: Host;
@@ -149,7 +159,7 @@ export class Snapshots {
     this.savesInBackground = inBackground;
     started();
     const shards = access.spaces.map((_, shard) => shard);
-    const file = { shards, directory, workingName: WORKING_NAME, finalName: name };
+    const file = { shards, directory, workingName: temporaryName(this.parts.settings), finalName: name };
     const result = await this.write(cut, [file], true);
     saves[SAVE.begunMs] = 0;
     saves[SAVE.lastSeconds] = Math.round((this.nowMs() - begunMs) / 1000);

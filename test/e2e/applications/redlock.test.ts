@@ -82,7 +82,7 @@ describe.each([1, 3])('over %i servers', (count) => {
     for (const asker of askers) await asker.pexpire('time', 600);
     const next = await other.lock('time', 30_000);
     expect(performance.now() - began).toBeGreaterThanOrEqual(590);
-    await expect(lock.extend(100)).rejects.toThrow(/extend/);
+    await expect(lock.extend(100)).rejects.toThrow(/attempts to lock/);
     await expect(lock.unlock()).rejects.toThrow(/fully release/);
     await next.unlock();
   });

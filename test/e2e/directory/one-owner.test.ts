@@ -1,10 +1,11 @@
 /** Whatever writes the files of a directory holds their lock, and the second one gets a clear refusal. */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { appendFileSync, mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { appendFileSync, mkdirSync, readdirSync, readFileSync, statSync, symlinkSync } from 'node:fs';
 import net from 'node:net';
 import { join } from 'node:path';
 import { afterEach, expect, onTestFinished, test } from 'vitest';
+import { builtLibrary } from '../../support/built-library.ts';
 import { freePort } from '../../support/free-port.ts';
 import { ReplyError } from '../../support/reply-reader.ts';
 import { run } from '../../support/run-program.ts';
@@ -52,6 +53,39 @@ test('a server in another container or on another platform is refused, also whil
   expect(await (await next.connect()).must('GET', 'k')).toBe('1');
   await next.stop();
   expect(readdirSync(directory)).toEqual(['appendonlydir']);
+});
+
+test('a journal has one owner, also if other directories link to it or mount it', async () => {
+  const [directory, first, second] = [newDirectory(), newDirectory(), newDirectory()];
+  const journal = join(directory, 'appendonlydir');
+  const owner = await servers.start(inside(directory, JOURNAL));
+  symlinkSync(journal, join(first, 'appendonlydir'));
+  expect(await refusal(inside(first, JOURNAL))).toMatch(IN_USE);
+  await owner.stop();
+  if (!canUnshare) return;
+  const mounting = (parent: string): StartOptions => {
+    mkdirSync(join(parent, 'appendonlydir'));
+    const script = `mount --bind ${journal} ${parent}/appendonlydir && exec "$0" "$@"`;
+    const args = [...CONTAINER, 'sh', '-c', script, SKEIN.program, ...SKEIN.args];
+    return inside(parent, JOURNAL, { command: { ...SKEIN, program: 'unshare', args } });
+  };
+  await servers.start(mounting(second));
+  expect(await refusal(mounting(newDirectory()))).toMatch(IN_USE);
+});
+
+test('servers of one program that share a directory save their own keys', async () => {
+  const { createServer } = await builtLibrary();
+  const dir = newDirectory();
+  const open = (name: string) => createServer({ dir, port: false, appendonly: false, dbfilename: name, save: '900 1' });
+  const names = ['a.rdb', 'b.rdb'];
+  for (let round = 0; round < 5; round++) {
+    const both = await Promise.all(names.map(open));
+    for (const [i, { db }] of both.entries()) {
+      expect(db.keys('*')).toEqual(round === 0 ? [] : [names[i]]);
+      db.set(names[i], 'x'.repeat(1_000_000));
+    }
+    await Promise.all(both.map((server) => server.close()));
+  }
 });
 
 test('a server with save points keeps those of all modes out, unless their files have other names', async () => {

@@ -4,6 +4,7 @@ import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:f
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { builtLibrary } from '../../support/built-library.ts';
+import { freePort } from '../../support/free-port.ts';
 import { ReplyError } from '../../support/reply-reader.ts';
 import { SKEIN } from '../../support/server-command.ts';
 import { type Options, ServerGroup, type ServerProcess } from '../../support/server-process.ts';
@@ -52,6 +53,28 @@ test.each<[string, (directory: string) => void]>([
   await expect(client.must('SET', 'k', 2)).rejects.toThrow('MISCONF');
   expect(await client.call('GET', 'k')).toBe('1');
   expect(await client.call('SHUTDOWN')).toBeInstanceOf(ReplyError);
+});
+
+test('with a journal, writes are refused when its files are moved away', async () => {
+  const server = await start({ appendonly: 'yes', appendfsync: 'always' });
+  const [journal, spare] = [join(server.directory, 'appendonlydir'), newDirectory()];
+  for (const name of readdirSync(journal)) renameSync(join(journal, name), join(spare, name));
+  await becomesUnready(server, 'disk-failed');
+});
+
+test('a node of a cluster ends when its directory is gone', async () => {
+  const server = await start({ 'cluster-enabled': 'yes', 'cluster-port': await freePort() });
+  remove(server.directory);
+  expect((await server.exit()).code).toBe(1);
+  expect(server.log()).toMatch('The lock of the cluster config file');
+});
+
+test('the lock of a server with save points follows its setting dbfilename', async () => {
+  const server = await start({ save: [900, 1], 'enable-protected-configs': 'yes' });
+  const claims = (): string[] => readdirSync(server.directory).filter((name) => name.endsWith('.claim'));
+  const [first] = claims();
+  await (await server.connect()).must('CONFIG', 'SET', 'dbfilename', 'other.rdb');
+  await waitUntil('the new lock', () => claims().length === 1 && claims()[0] !== first);
 });
 
 test('a restored data set is not overwritten, and the data in memory can be saved', async () => {
@@ -106,6 +129,14 @@ test('the only member of a Raft group answers like a single server', async () =>
   expect(await client.call('GET', 'k')).toBe('1');
   expect(await client.call('SHUTDOWN')).toBeInstanceOf(ReplyError);
   await client.must('SAVE');
+});
+
+test('a Raft member notices that the files of its region are removed', async () => {
+  const member = await group.add();
+  await (await member.connect()).must('SET', 'k', 1);
+  const region = join(member.directory, 'raft/region-0');
+  for (const name of readdirSync(region)) remove(join(region, name));
+  await becomesUnready(member, 'disk-failed');
 });
 
 test('a Raft leader hands over, and the group goes on', async () => {

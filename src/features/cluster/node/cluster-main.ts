@@ -4,6 +4,7 @@ import type { Asker } from '../../../engine/api/acceptor-requests.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { oneReply } from '../../../server/main/acceptor-failures.ts';
 import type { MainPart, MainStart } from '../../../server/main/feature.ts';
+import { WATCH_EVERY_MS } from '../../../server/persistence/directory-watch.ts';
 import { awaitedElsewhere, type MessageHandlers } from '../../../server/threads/message-handlers.ts';
 import { createBusLog } from '../bus-messages.ts';
 import { createBusStatus } from '../bus-status.ts';
@@ -29,7 +30,14 @@ function clusterMainPart(acceptor: Acceptor): MainPart {
   return {
     messages,
     recoverable: { cluster: ({ orders }) => orders.length, 'slot-migration': oneReply },
-    tasks: [{ name: 'beat for the cluster thread', everyMs: 100, run: () => member().beat() }],
+    tasks: [
+      { name: 'beat for the cluster thread', everyMs: 100, run: () => member().beat() },
+      {
+        name: 'notice that the lock of nodes.conf was removed',
+        everyMs: WATCH_EVERY_MS,
+        run: () => member().keepClaim(),
+      },
+    ],
     beforeLoad: () => (acceptor.features.cluster = new ClusterMember(acceptor)).open(),
     beforeAccept: () => member().start(),
     afterListen: () => member().followSettings(),

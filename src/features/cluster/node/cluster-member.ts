@@ -4,12 +4,13 @@
  * Invariant: outputs run one after the other. So the role changes between the right two slot tables, and a reply follows its effects.
  */
 
-import { resolve } from 'node:path';
+import { basename, dirname, resolve } from 'node:path';
 import type { Worker } from 'node:worker_threads';
 import { newThread } from '../../../env/new-thread.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { dataSetLocation } from '../../../server/persistence/data-directory.ts';
 import { claimsOf } from '../../../server/persistence/directory-claim.ts';
+import { lossOf } from '../../../server/persistence/directory-watch.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
 import { NodeListCodec } from '../../../storage/keyspace/slot-text.ts';
 import { databaseWithKeys, slotsWithKeys } from '../../../storage/shard/held-slots.ts';
@@ -107,6 +108,16 @@ export class ClusterMember {
       startup.fatal(`You can't have keys in a DB different than DB 0 when in Cluster mode: DB ${db} has some`);
     await this.send([{ name: 'adopt-slots', slots }]);
     this.started.resolve();
+  }
+
+  /** Takes the lock of nodes.conf again if it was removed. If another node has it by now, this one ends, or it would overwrite that one's file. */
+  keepClaim(): void {
+    const { host, startup } = this.acceptor;
+    const claims = claimsOf(host);
+    const path = claims.pathOf('nodes');
+    if (lossOf(path, () => claims.isLost('nodes')) === null) return;
+    const errorText = claims.attempt('nodes', dirname(path), basename(path));
+    if (errorText !== null) startup.fatal(`The lock of the cluster config file ${path} is lost: ${errorText}`);
   }
 
   /** Shows the cluster thread that the acceptor's event loop runs (local-watch.ts). */

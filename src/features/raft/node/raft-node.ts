@@ -11,6 +11,7 @@ import { lossOf } from '../../../server/persistence/directory-watch.ts';
 import type { Members } from '../core/raft-types.ts';
 import { RegionTasks } from '../data/region-tasks.ts';
 import { IDENTITY_FILE, type NodeIdentity, regionDirectory } from '../store/node-identity.ts';
+import { VOTE_FILE } from '../store/vote-file.ts';
 import type { UserChanges } from '../users/user-changes.ts';
 import type { FromRaftThread, RaftThreadData, ThreadRequest, ToRaftThread } from './raft-thread-messages.ts';
 
@@ -66,7 +67,9 @@ export class RaftNode {
     if (!this.isOpen || this.hasLostDirectory) return;
     const { directory } = this;
     const isEmptied = (): boolean =>
-      [`${directory}/${IDENTITY_FILE}`, regionDirectory(directory, 0)].some((path) => fileIdentity(path) === '');
+      [`${directory}/${IDENTITY_FILE}`, `${regionDirectory(directory, 0)}/${VOTE_FILE}`].some(
+        (path) => fileIdentity(path) === '',
+      );
     const reason = lossOf(
       directory,
       () => claims.isLost('raft') || fileIdentity(directory) !== this.directoryIdentity || isEmptied(),

@@ -15,7 +15,7 @@ import { type Files, OPEN, removeQuietly } from '../../../env/files.ts';
 import type { Host } from '../../../env/host.ts';
 import { pause } from '../../../env/pauses.ts';
 import type { DataKeeper } from '../../../server/main/feature.ts';
-import { type Cut, type Snapshots, WORKING_NAME } from '../../../server/persistence/snapshots.ts';
+import { type Cut, type Snapshots, temporaryName } from '../../../server/persistence/snapshots.ts';
 import { type SaveFile, type SavePipe, type SaveResult, STOPPED } from '../../../server/threads/background-tasks.ts';
 import type { Supervisor } from '../../../server/threads/supervisor.ts';
 import { isForeignReplica } from '../../../storage/backlog/replica-options.ts';
@@ -25,7 +25,6 @@ import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { LOADING_BITS, NOTIFY, PROCESS } from '../../../storage/shard/shared-memory.ts';
 import type { SyncStep, WaitingReplica } from '../sync-messages.ts';
 
-const FILE_NAME = `temp-repl-${process.pid}.rdb`;
 const PIPE_BYTES = 4 * 2 ** 20;
 const PROOF_POLL_MS = 1;
 /** The wait is short, because the group cannot take a snapshot of its own meanwhile. */
@@ -172,11 +171,13 @@ export class FullSync {
     const file = this.fileOf(shards);
     saves[SAVE.stop] = 1;
     await this.write(cut, file);
-    removeQuietly(files, `${file.directory}/${FILE_NAME}`);
+    removeQuietly(files, `${file.directory}/${file.finalName}`);
   }
 
   private fileOf(shards: number[]): SaveFile {
-    return { shards, directory: this.parts.settings.path('dir'), workingName: WORKING_NAME, finalName: FILE_NAME };
+    const { settings } = this.parts;
+    const finalName = temporaryName(settings, `repl-${process.pid}`);
+    return { shards, directory: settings.path('dir'), workingName: temporaryName(settings), finalName };
   }
 
   private async throughFile(cut: Cut, shards: number[]): Promise<string> {
@@ -184,7 +185,7 @@ export class FullSync {
     const file = this.fileOf(shards);
     const { errorText, fileBytes } = await this.write(cut, file);
     if (errorText !== '') return errorText;
-    const path = `${file.directory}/${FILE_NAME}`;
+    const path = `${file.directory}/${file.finalName}`;
     try {
       for (const one of this.replicas)
         this.send(one, { kind: 'file', fd: files.open(path, OPEN.read), bytes: fileBytes });

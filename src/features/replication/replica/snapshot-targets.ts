@@ -3,6 +3,7 @@
 import { BroadcastPipe, createPipeMemory, type PipeMemory } from '../../../../native-free-shm/broadcast-pipe.ts';
 import { mainPort } from '../../../config/listeners.ts';
 import { closeQuietly, OPEN, removeQuietly, systemFiles, writeAllParts } from '../../../env/files.ts';
+import { temporaryName } from '../../../server/persistence/snapshots.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import type { SyncSource } from '../sync-messages.ts';
 import { LinkError } from './master-socket.ts';
@@ -79,7 +80,7 @@ export class SnapshotTargets {
   private openFile(load: Load): SnapshotTarget {
     const { settings } = this.worker;
     // The name is the same after a restart, so that crashes do not fill the disk.
-    const path = `${settings.path('dir')}/temp-master-${mainPort(settings) || process.pid}.rdb`;
+    const path = `${settings.path('dir')}/${temporaryName(settings, `master-${mainPort(settings) || process.pid}`)}`;
     removeQuietly(systemFiles, path);
     const fd = onDisk(() => systemFiles.open(path, OPEN.create));
     let size = 0;
