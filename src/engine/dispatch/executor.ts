@@ -316,7 +316,7 @@ export class Executor {
   private neverFits(command: Command, args: Args, frameBytes: number): boolean {
     const { ctx, router } = this;
     const { memoryRules, shardLimits } = ctx;
-    if (ctx.isRecord) return false;
+    if (ctx.isRecord || command.spec.keys.length === 0) return false;
     if (frameBytes > shardLimits.maxBytesOf(-1)) return true;
     const keys = memoryRules === null ? 0 : router.keysOf(command, args);
     for (let i = 0; i < keys; i++) {
