@@ -10,6 +10,7 @@ const SILENCE_MS = 12 * 60_000;
 
 export default class StuckFiles implements Reporter {
   private readonly timers = new Map<string, NodeJS.Timeout>();
+  private readonly ended = new Set<string>();
 
   onTestModuleQueued(file: TestModule): void {
     this.expectNews(file, 'its start');
@@ -25,9 +26,12 @@ export default class StuckFiles implements Reporter {
 
   onTestModuleEnd(file: TestModule): void {
     clearTimeout(this.timers.get(file.id));
+    this.ended.add(file.id);
   }
 
   private expectNews(file: TestModule, lastNews: string): void {
+    // The result of a last test can arrive after the end of its file.
+    if (this.ended.has(file.id)) return;
     const giveUp = (): void => {
       appendFileSync(process.env['FAILURES_FILE']!, `stuck: ${file.relativeModuleId}, after ${lastNews}\n`);
       process.exit(1);
