@@ -25,7 +25,7 @@ export function hasDefaultRouting(testFile: string): boolean {
 }
 
 if (import.meta.main) {
-  // The other directories start no program, or only embedded servers.
-  const files = globSync('test/{compat,deploy,e2e/!(attach|toolchains)}/*.test.ts', { cwd: PROJECT_DIRECTORY });
+  // The other directories start no program, only embedded servers, or servers with one worker.
+  const files = globSync('test/{compat,deploy,e2e/!(attach|budgets|toolchains)}/*.test.ts', { cwd: PROJECT_DIRECTORY });
   console.log(files.filter(hasDefaultRouting).join('\n'));
 }
