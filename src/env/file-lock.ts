@@ -63,9 +63,20 @@ function placeOfLock(parent: string, name: string): [directory: string, name: st
 function isMount(path: string): boolean {
   if (fs.statSync(path).dev !== fs.statSync(dirname(path)).dev) return true;
   // A directory can also be mounted within its own file system, which only the list of Linux shows.
-  const list = type() === 'Linux' && fs.existsSync(MOUNTS) ? fs.readFileSync(MOUNTS, 'utf8') : '';
   const listed = path.replace(/[ \t\n\\]/g, (one) => `\\${one.charCodeAt(0).toString(8).padStart(3, '0')}`);
-  return list.split('\n').some((line) => line.split(' ')[4] === listed);
+  return listOfMounts()
+    .split('\n')
+    .some((line) => line.split(' ')[4] === listed);
+}
+
+/** Returns '' on a system without that list. */
+function listOfMounts(): string {
+  try {
+    return fs.readFileSync(MOUNTS, 'utf8');
+  } catch (error) {
+    if (hasCode(error, 'ENOENT', 'EACCES')) return '';
+    throw error;
+  }
 }
 
 /** Returns a text that differs for any two files that exist at the same time, or '' if nothing is at `path`. Throws other system errors. */

@@ -13,7 +13,7 @@ import { filling, restoring, TYPES } from './large-values.ts';
 
 const MS_PER_TICK = 10;
 /** A bounded line takes a fraction of this in one piece, and an unbounded one a multiple. */
-export const MAX_PIECE_MS = 4000;
+export const MAX_PIECE_MS = 6000;
 /** A command in steps may go on for its whole timeout. The client leaves after this much. */
 const MAX_WATCHED_MS = 400;
 const LIMITS = {

@@ -11,7 +11,8 @@ Object.defineProperty(process, 'execve', { value: undefined });
 const without =
   <A extends unknown[], R>(read: (path: fs.PathLike, ...rest: A) => R) =>
   (path: fs.PathLike, ...rest: A): R => {
-    if (/^\/(proc|sys)\//.test(String(path))) throw Object.assign(new Error(`ENOENT: ${path}`), { code: 'ENOENT' });
+    if (/^\/(proc|sys)\//.test(String(path)))
+      throw Object.assign(new Error(`ENOENT: ${path}`), { code: 'ENOENT', syscall: 'open' });
     return read(path, ...rest);
   };
 Object.assign(fs, { readFileSync: without(fs.readFileSync), readdirSync: without(fs.readdirSync) });

@@ -5,8 +5,8 @@ import { JsonError } from '../json-error.ts';
 import { ESCAPED, encodeString, type Text, textOf } from '../text/compact-text.ts';
 import type { Comparison, Operand, Path, Query, Segment, Selector, Test } from './path-syntax.ts';
 
-export const LEGACY_ROOT: Path = { isLegacy: true, segments: [], shown: '.', heapBytes: 0 };
-const ROOT: Path = { isLegacy: false, segments: [], shown: '$', heapBytes: 0 };
+export const LEGACY_ROOT: Path = { isLegacy: true, segments: [], shown: '.', heapBytes: 0, work: 0 };
+const ROOT: Path = { isLegacy: false, segments: [], shown: '$', heapBytes: 0, work: 0 };
 
 /** These bound the heap that a path takes, and the stack of its evaluation. */
 const MAX_PATH_BYTES = 64 * 1024;
@@ -15,7 +15,9 @@ const MAX_NESTING = 32;
 const CACHED_PATHS = 256;
 const MAX_CACHED_BYTES = 256;
 const HEAP_BYTES_PER_NODE = 320;
-const WORK_PER_HEAP_BYTE = 2;
+const WORK_PER_NODE = 400;
+/** A text in quotes is decoded and encoded again. */
+const WORK_PER_STRING = 1500;
 
 const SPACE = /[ \t\n\r]*/y;
 const NAME = /[\w$#%:/^~\x80-\xff-]+/y;
@@ -30,7 +32,7 @@ const cache = new Map<string, Path>();
 export function heldPath(budget: Budget, buf: Buffer, start: number, end: number): Path {
   const path = parsePath(buf, start, end);
   budget.hold(path.heapBytes);
-  budget.spend(path.heapBytes * WORK_PER_HEAP_BYTE);
+  budget.spend(path.work);
   return path;
 }
 
@@ -47,7 +49,8 @@ export function parsePath(buf: Buffer, start: number, end: number): Path {
   const shown = isLegacy ? `$${text.startsWith('.') || text.startsWith('[') ? '' : '.'}${text}` : text;
   const parser = new PathParser(shown);
   const segments = parser.whole();
-  path = { isLegacy, segments, shown, heapBytes: parser.nodes * HEAP_BYTES_PER_NODE + shown.length };
+  const work = parser.nodes * WORK_PER_NODE + parser.strings * WORK_PER_STRING;
+  path = { isLegacy, segments, shown, heapBytes: parser.nodes * HEAP_BYTES_PER_NODE + shown.length, work };
   if (cache.size === CACHED_PATHS) cache.clear();
   if (text.length <= MAX_CACHED_BYTES) cache.set(text, path);
   return path;
@@ -57,6 +60,7 @@ export function parsePath(buf: Buffer, start: number, end: number): Path {
 class PathParser {
   /** The number of selectors and operands so far. */
   nodes = 0;
+  strings = 0;
   private readonly text: string;
   private at = 1;
   private segmentCount = 0;
@@ -141,6 +145,7 @@ class PathParser {
   private string(): Text | null {
     const quote = ['"', "'"].find((one) => this.take(one));
     if (quote === undefined) return null;
+    this.strings++;
     let decoded = '';
     for (;;) {
       const plain = this.match(quote === '"' ? /[^"\\]*/y : /[^'\\]*/y)!;

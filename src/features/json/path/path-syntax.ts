@@ -9,6 +9,8 @@ export interface Path {
   readonly shown: string;
   /** What it takes of the heap, which can be a hundred times its text. */
   readonly heapBytes: number;
+  /** The work of parsing it, in the units of a budget. */
+  readonly work: number;
 }
 
 export interface Segment {
