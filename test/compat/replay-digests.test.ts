@@ -44,6 +44,10 @@ const RANDOM: Command[] = [
   ['COPY', '{3}l', '{7}l', 'REPLACE'],
   ['SORT', '{3}l', 'ALPHA', 'STORE', '{8}l'],
   ['GET', 'dead'],
+  // The generators may have given the keys above another type, and the data must have each.
+  ['SADD', 'own:set', 'a', 'b', 1],
+  ['HINCRBYFLOAT', 'own:hash', 'float', '0.1'],
+  ['ZINCRBY', 'own:zset', '0.1', 'float'],
 ];
 
 /** Returns commands that create streams in unusual states, each under its own key. */
