@@ -16,6 +16,7 @@ const LARGE_PARTS = [
   'test/unit/engine/dispatch/{evictor,huge-values,memory-accounts,memory-rules}.test.ts',
   'test/unit/engine/{scripting/script-undo,scripting/stopped-scripts,stats/hot-key-table}.test.ts',
   'test/unit/features/{json/json-commands,json/json-model,search/random-commands,search/search-commands,search/search-model}.test.ts',
+  'test/unit/features/search/budgets.test.ts',
   'test/unit/lua/library/table-library.test.ts',
   'test/unit/native-free-shm/{arena-reserve,hash-table,page-pool,*-stress}.test.ts',
   'test/unit/storage/files/{commit-log-file,rdb-load,rdb-pipe-reader,recovery,stored-states}.test.ts',
