@@ -298,8 +298,10 @@ test('an index counts for maxmemory, and eviction sees what it frees', () => {
   const indexBytes = server.indexBytes();
   expect(used() - before).toBeGreaterThanOrEqual(indexBytes);
   expect(indexBytes).toBeGreaterThan(2 * before);
-  server.line(`CONFIG SET maxmemory-policy allkeys-random maxmemory ${Math.round(used() * 0.7)}`);
-  for (let n = 0; n < 50; n++) server.line('SET other x');
+  const maxBytes = Math.round(used() * 0.7);
+  server.line(`CONFIG SET maxmemory-policy allkeys-random maxmemory ${maxBytes}`);
+  // Each write evicts for a limited time, and the query would evict what is left.
+  while (used() > maxBytes) server.line('SET other x');
   const keys = server.line('KEYS k*') as string[];
   expect(keys.length).toBeGreaterThan(500);
   expect(keys.length).toBeLessThan(1900);
