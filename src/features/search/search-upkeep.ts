@@ -115,7 +115,7 @@ class Upkeep {
     return hasMore;
   }
 
-  /** See Evictor.indexSome. It works in the shard where most keys wait, whoever owns that. */
+  /** Does one step in the shard where most keys wait to be indexed, on any worker. Returns false if it cannot now. */
   indexSome(): boolean {
     const code = this.code();
     const { access, executor } = this.worker;

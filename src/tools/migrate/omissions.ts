@@ -26,7 +26,7 @@ export class Omissions {
   private readonly lossy = new Set<string>();
   /** How many of each kind have been listed. */
   private listed = { unknown: 0, lossy: 0 };
-  /** For each kind that is not a key, what the target lacked at the last look. */
+  /** The functions, indexes and users that the target lacked in the latest comparison, by kind. */
   private readonly missing = new Map<StateKind, { sentence: string; names: readonly string[] }>();
   private readonly listedItems = new Set<string>();
   private readonly options: Allowances;

@@ -79,7 +79,7 @@ export class PartTools extends Blocks {
     this.rows = new VectorRows(arena);
   }
 
-  /** That of the query or the background step that works on the indexes now. */
+  /** The budget of the query or background step that works on the indexes now. */
   get budget(): Budget {
     return this.ctx.budget;
   }
