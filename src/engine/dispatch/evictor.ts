@@ -16,7 +16,7 @@ import { CHOICE, type EvictionPolicy } from '../../storage/keyspace/eviction-pol
 import { LIFE_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { INTEREST, LOADING_BITS, PROCESS, SHARD, STATE, WAIT_BITS } from '../../storage/shard/shared-memory.ts';
-import type { Room, ShardLimits } from '../api/budget.ts';
+import { FREE_WORK, type Room, type ShardLimits } from '../api/budget.ts';
 import type { Command } from '../api/command.ts';
 import type { CommandContext } from '../api/command-context.ts';
 import type { MemoryRules } from '../api/memory-rules.ts';
@@ -39,8 +39,13 @@ const BUSY_TIMEOUT_MS = 10;
 const DERIVED_SHARE = 1 / 16;
 /** A key that waits to be indexed is taken to need up to this much. */
 const DERIVED_BYTES_PER_KEY = 64 * 1024;
-/** A write helps the indexes for this long. A step that takes longer is followed by a rest of several times the excess. */
+/** A write helps the indexes for this long. */
 const HELP_MS = 10;
+/**
+ * After a step with this much work, writes do not help for several times its duration, so that other clients are served.
+ * The work decides, and not the time: a thread that the system has suspended would rest, too, while writes fill the memory.
+ */
+const HARD_STEP_WORK = FREE_WORK / 8;
 const REST_FACTOR = 4;
 /** A single value can take this share of a limit. Tables and the rounding of blocks need the rest. */
 const VALUE_SHARE = 15 / 16;
@@ -142,10 +147,15 @@ export class Evictor implements ShardLimits {
     if (!this.budget.isLimited || this.ctx.inScript || !this.isBacklogTooLong()) return;
     const beganMs = this.uptimeMs();
     if (beganMs < this.restsUntilMs) return;
-    do this.ensureCapacity();
-    while (indexSome() && this.uptimeMs() < beganMs + HELP_MS && this.isBacklogTooLong());
-    const endMs = this.uptimeMs();
-    this.restsUntilMs = endMs + REST_FACTOR * (endMs - beganMs - 2 * HELP_MS);
+    do {
+      this.ensureCapacity();
+      if (!indexSome()) return;
+      if (this.ctx.budget.work >= HARD_STEP_WORK) {
+        const endMs = this.uptimeMs();
+        this.restsUntilMs = endMs + REST_FACTOR * (endMs - beganMs);
+        return;
+      }
+    } while (this.uptimeMs() < beganMs + HELP_MS && this.isBacklogTooLong());
   }
 
   private isBacklogTooLong(): boolean {

@@ -157,6 +157,46 @@ test('with an eviction policy a build waits for the evictions', () => {
   expect((server.keys('*') as string[]).length).toBeGreaterThan(100);
 });
 
+/** Lets writes help the indexes, as the upkeep of a worker does. Each step seems to take 50 ms. Returns the count of steps. */
+function helpSlowly({ server, indexes }: ReturnType<typeof setUp>): { steps: number } {
+  const { ctx } = server.parts().executor;
+  const helped = { steps: 0 };
+  server.uptimeMs = () => helped.steps * 50;
+  server.evictor.indexSome = () => {
+    helped.steps++;
+    ctx.beginBackgroundStep();
+    indexes.maintain(server.nowMs, () => 1);
+    return true;
+  };
+  return helped;
+}
+
+test('writes leave room for their index also when the system suspends the thread that helps it', () => {
+  const all = setUp();
+  const { server } = all;
+  server.line('CONFIG SET maxmemory 4mb');
+  server.line('FT.CREATE i SCHEMA t TEXT');
+  server.indexBytes();
+  helpSlowly(all);
+  let keys = 0;
+  while (server.call('HSET', `k${keys}`, 't', wordsFrom(keys * 20, 20)) === 1) keys++;
+  expect(keys).toBeGreaterThan(500);
+  expect(server.keys('*')).toHaveLength(keys);
+});
+
+test('after a document that is hard to index, writes do not help for a while', () => {
+  const all = setUp();
+  const { server } = all;
+  const fields = numbers(100).flatMap((i) => [DEEP_PATH, 'AS', `f${i}`, 'TEXT']);
+  server.line('FT.CREATE i ON JSON SCHEMA', ...fields);
+  server.indexBytes();
+  for (const i of numbers(100)) server.call('JSON.SET', `k${i}`, '$', NESTED);
+  server.line('CONFIG SET maxmemory 4mb');
+  const helped = helpSlowly(all);
+  for (const i of numbers(5)) server.call('SET', `other${i}`, 'x');
+  expect(helped.steps).toBe(1);
+});
+
 test('a full server still answers queries after its keys have shrunk or got an expiry time', () => {
   const { server } = setUp();
   server.line('FT.CREATE i SCHEMA t TEXT n NUMERIC');
