@@ -178,11 +178,11 @@ Latch, latch priority, doorbell, ring, heartbeats and counters: see the comment 
 Change table of a shard, 256 KiB of float64 journal positions by key hash, written only while replies can be held: src/storage/journal/change-table.ts.
 Versions of a shard, 512 KiB of float64 counters by key hash, written only after OBJECT VERSION: src/storage/shard/shard-versions.ts.
 Old blocks for the snapshots of connections, in the store of the copy-on-write snapshot: native-free-shm/block-versions.ts.
-In cluster mode, owners and holds of the slots: src/features/cluster/redirects/slot-table.ts; hidden slots: src/storage/shard/hidden-slots.ts; messages for other nodes: src/features/cluster/bus-messages.ts; figures of the bus: src/features/cluster/bus-status.ts.
+Hidden slots: src/storage/shard/hidden-slots.ts.
 Marks of the replication stream: src/storage/backlog/stream-marks.ts.
 The link of a replica to its master: src/storage/backlog/link-state.ts. Each database has a hidden twin, into which a replica loads: src/storage/keyspace/keyspace.ts.
 Shard header and roots: src/storage/shard/shared-memory.ts.
-With Raft, the region of each shard, and mode, status and read tickets of each region: src/features/raft/raft-memory.ts. The bytes of a log entry: src/features/raft/data-entry.ts.
+The memory of features: src/features/README.md.
 `;
 }
 

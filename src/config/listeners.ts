@@ -1,48 +1,83 @@
 /** The sockets on which the server listens, as its settings name them. */
+import type { AddressInfo, Socket } from 'node:net';
 import type { SettingsStore } from './settings-store.ts';
+import type { SettingName } from './settings-table.ts';
+
+/** Says what is spoken on a port: 'tcp' and 'tls' stand for Redis's protocol, and features add others. */
+export type PortKind = string;
+
+/** A TCP port of the server. It is open unless its setting is 0. */
+export interface Port {
+  readonly name: PortKind;
+  /** Its number among the listeners in INFO. Redis uses 0 to 2. */
+  readonly number: number;
+  readonly setting: SettingName;
+  readonly bindSetting: SettingName;
+  /** Returns the setting that says whether its clients need a certificate, or null if the port has no TLS. */
+  authSetting(settings: Pick<SettingsStore, 'flag'>): SettingName | null;
+}
+
+export interface FeaturePort extends Port {
+  /** Answers and closes a paused connection that is not served. `reply` is the error that a Redis client would get. */
+  refuse(socket: Socket, reply: string): void;
+  /** Returns its line in the log of a start. `addresses` is empty if the port is not open. */
+  startLine(addresses: readonly AddressInfo[]): string;
+}
+
+const REDIS_PORTS: readonly Port[] = [
+  { name: 'tcp', number: 0, setting: 'port', bindSetting: 'bind', authSetting: () => null },
+  { name: 'tls', number: 2, setting: 'tls-port', bindSetting: 'bind', authSetting: () => 'tls-auth-clients' },
+];
+
+const featurePorts: FeaturePort[] = [];
+/** It is empty in a thread that has not loaded the list of features. */
+export const FEATURE_PORTS: readonly FeaturePort[] = featurePorts;
+
+export function addPort(port: FeaturePort): void {
+  featurePorts.push(port);
+}
+
+/** Returns all ports, open or not. The first two are `port` and `tls-port`. */
+export function allPorts(): Port[] {
+  return [...REDIS_PORTS, ...featurePorts];
+}
 
 export interface ListenerInfo {
-  /** Redis's number for this kind of socket. It has none for HTTP. */
   number: number;
-  name: 'tcp' | 'unix' | 'tls' | 'http';
+  name: PortKind | 'unix';
   bind: string[];
   /** The port, or 0 for a Unix socket. */
   port: number;
 }
 
-/** Returns the listeners that are turned on, that is, those with a port or a socket path. */
+/** Returns the listeners that are turned on, that is, those with a port or a socket path, ordered by their numbers. */
 export function listenersOf(settings: SettingsStore): ListenerInfo[] {
-  const bind = settings.text('bind').split(' ');
   const path = settings.text('unixsocket');
-  const all: ListenerInfo[] = [
-    { number: 0, name: 'tcp', bind, port: settings.number('port') },
-    { number: 1, name: 'unix', bind: [path], port: 0 },
-    { number: 2, name: 'tls', bind, port: settings.number('tls-port') },
-    { number: 3, name: 'http', bind: settings.text('http-bind').split(' '), port: settings.number('http-port') },
-  ];
-  return all.filter(({ name, port }) => (name === 'unix' ? path !== '' : port !== 0));
+  const open = openPorts(settings).map(({ number, name, setting, bindSetting }) => ({
+    number,
+    name,
+    bind: settings.text(bindSetting).split(' '),
+    port: settings.number(setting),
+  }));
+  if (path !== '') open.push({ number: 1, name: 'unix', bind: [path], port: 0 });
+  return open.sort((a, b) => a.number - b.number);
 }
 
-/** Returns true if the HTTP port is open and uses TLS. */
-export function servesHttps(settings: SettingsStore): boolean {
-  return settings.flag('http-tls') && settings.number('http-port') !== 0;
+function openPorts(settings: SettingsStore): Port[] {
+  return allPorts().filter(({ setting }) => settings.number(setting) !== 0);
+}
+
+/** Returns the `authSetting` of each open port that has TLS. */
+export function authSettings(settings: SettingsStore): SettingName[] {
+  return openPorts(settings).flatMap((port) => port.authSetting(settings) ?? []);
 }
 
 /** Returns true if some port for clients needs the server's certificate. */
 export function servesTls(settings: SettingsStore): boolean {
-  return settings.number('tls-port') !== 0 || servesHttps(settings);
+  return authSettings(settings).length > 0;
 }
 
 /** Returns the port that INFO and the log name. */
 export function mainPort(settings: SettingsStore): number {
   return settings.number('port') || settings.number('tls-port');
-}
-
-/** Returns the error if the server's mode needs a port that is turned off, or null. The start and CONFIG SET both ask this. */
-export function missingPortError(settings: SettingsStore): string | null {
-  if (settings.flag('cluster-ports') && mainPort(settings) === 0)
-    return 'The setting cluster-ports needs port or tls-port';
-  if (settings.number(settings.flag('tls-cluster') ? 'tls-port' : 'port') !== 0) return null;
-  if (settings.flag('raft')) return 'Raft needs port, or tls-port with tls-cluster yes';
-  return settings.flag('cluster-enabled') ? 'Cluster mode needs port, or tls-port with tls-cluster yes' : null;
 }

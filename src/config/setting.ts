@@ -27,6 +27,8 @@ export interface SettingOptions {
   readonly isOnlyChecked?: boolean;
   /** The name of a yes/no setting, which the start sets to yes if this one differs from its default. */
   readonly turnsOn?: string;
+  /** With yes, clients choose their worker, so all workers run whatever the load is. */
+  readonly needsAllWorkers?: boolean;
   /** CONFIG SET refuses it while data is loaded. */
   readonly notWhileLoading?: boolean;
   /** CONFIG GET and SET do not know it. */

@@ -21,18 +21,31 @@ export interface ConfigSetContext {
   askAcceptor(kind: 'listen' | 'resize', undo: () => void): void;
 }
 
-/** Settings that CONFIG SET must not change while a feature is on. */
-export interface FixedSettings {
-  readonly names: readonly string[];
-  /** The end of the error reply. */
-  readonly reason: string;
+/** What a feature demands of the settings while it is on. */
+export interface SettingsRules {
+  /** Returns true if the feature is on. It may depend only on settings that cannot change at run time. */
+  isOn(settings: Pick<SettingsStore, 'flag'>): boolean;
+  /** Settings, its own or those of others, that CONFIG SET must not change. `reason` is the end of the error reply. */
+  readonly fixedSettings?: { readonly names: readonly string[]; readonly reason: string };
+  /** Returns why the feature cannot work with these settings, or null. The start and CONFIG SET both ask. */
+  settingsConflict?(settings: SettingsStore): string | null;
 }
 
-const fixedByFeatures: (FixedSettings & { isOn: (store: SettingsStore) => boolean })[] = [];
+const rules: SettingsRules[] = [];
 
-/** Makes CONFIG SET in this thread refuse changes of some settings, in each store for which `isOn` is true. */
-export function fixSettings(fixed: FixedSettings, isOn: (store: SettingsStore) => boolean): void {
-  fixedByFeatures.push({ ...fixed, isOn });
+/** Makes this thread obey the rules of a feature, in each store for which it is on. */
+export function addSettingsRules(added: SettingsRules): void {
+  rules.push(added);
+}
+
+/** Returns the first error that `check` finds in the rules that apply to the store, or null. */
+function brokenRule(store: SettingsStore, check: (rules: SettingsRules) => string | null | undefined): string | null {
+  return rules.map((one) => (one.isOn(store) ? check(one) : null)).find((error) => typeof error === 'string') ?? null;
+}
+
+/** Returns why a feature that is on cannot work with these settings, or null. */
+export function settingsConflict(store: SettingsStore): string | null {
+  return brokenRule(store, (one) => one.settingsConflict?.(store));
 }
 
 type KnownSetting = Setting<SettingName>;
@@ -134,8 +147,8 @@ export function configSet(
 /** Returns why a valid value is refused, or null. */
 function refusalOf(store: SettingsStore, setting: KnownSetting, value: SettingValue): string | null {
   const { name } = setting;
-  const fixed = fixedByFeatures.find(({ names, isOn }) => names.includes(name) && isOn(store));
-  if (fixed !== undefined && value !== store.value(name)) return fixed.reason;
+  const reason = brokenRule(store, ({ fixedSettings: fixed }) => (fixed?.names.includes(name) ? fixed.reason : null));
+  if (reason !== null && value !== store.value(name)) return reason;
   return missingFeatureOf(setting, value);
 }
 

@@ -9,12 +9,9 @@ export const NETWORK_SETTINGS = [
     opensSockets: true,
     defaultWithoutFile: '127.0.0.1 -::1',
   }),
-  text(
-    'bind-source-addr',
-    '',
-    'Local address for outgoing connections (replication, MIGRATE, the bus of a cluster or Raft group).',
-    { implemented: true },
-  ),
+  text('bind-source-addr', '', 'Local address for outgoing connections (to a master, to other nodes, for MIGRATE).', {
+    implemented: true,
+  }),
   integer('port', 6379, 0, 65535, 'TCP port. 0 = none.', { implemented: true, opensSockets: true }),
   integer(
     'tcp-backlog',

@@ -90,12 +90,6 @@ export const OWN_SETTINGS = [
     'Which worker serves a connection. slot = only as many workers serve as the load needs, and open connections move to idle workers and to the owner of their keys. even = a new connection goes to the worker with the fewest, and stays there.',
     { implemented: true },
   ),
-  yesNo(
-    'cluster-ports',
-    'no',
-    'Worker n also listens on port + 1 + n and tls-port + 1 + n. Cluster clients see the workers as nodes, and send each key to its own worker.',
-    { atStart: true, implemented: true },
-  ),
   custom('shard-appendfsync', new ShardPoliciesCodec(), '', 'Shards with their own appendfsync policy.', {
     implemented: true,
   }),

@@ -239,10 +239,6 @@ class Start {
   /** Returns an error for each valid value that the server cannot obey. */
   #impossibleValues(): string[] {
     const errors: string[] = [];
-    if (this.#values.get('raft') === 1 && this.#values.get('cluster-enabled') === 1)
-      errors.push(
-        'The settings raft and cluster-enabled exclude each other. For cluster clients, set raft-redirect moved.',
-      );
     for (const setting of SETTINGS) {
       const errorText = missingFeatureOf(setting, this.#values.get(setting.name) as SettingValue);
       if (errorText === null) continue;

@@ -49,7 +49,7 @@ export const PROCESS_SETTINGS = [
     'availability-zone',
     '',
     'Where this server runs. INFO, HELLO, and CLUSTER SLOTS and SHARDS show it, so that clients can read from a replica nearby.',
-    // The acceptor publishes it together with the addresses of cluster-ports.
+    // The acceptor publishes it together with the addresses of the nodes.
     {
       opensSockets: true,
       implemented: true,

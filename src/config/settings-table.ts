@@ -15,7 +15,6 @@ import { OWN_SETTINGS } from './settings-own.ts';
 import { PEER_SETTINGS } from './settings-peers.ts';
 import { PERSISTENCE_SETTINGS } from './settings-persistence.ts';
 import { PROCESS_SETTINGS } from './settings-process.ts';
-import { SHARED_CLUSTER_SETTINGS, SHARED_HTTP_SETTINGS, SHARED_RAFT_SETTINGS } from './settings-shared.ts';
 import { TLS_SETTINGS } from './settings-tls.ts';
 
 /** The groups of the core's settings. */
@@ -28,9 +27,6 @@ const CORE_THEMES = [
   { title: 'Memory', settings: MEMORY_SETTINGS },
   { title: 'Persistence', settings: PERSISTENCE_SETTINGS },
   { title: 'Redis 8 and Valkey 9', settings: PEER_SETTINGS },
-  { title: 'Raft', settings: SHARED_RAFT_SETTINGS },
-  { title: 'Cluster', settings: SHARED_CLUSTER_SETTINGS },
-  { title: 'HTTP', settings: SHARED_HTTP_SETTINGS },
 ] as const;
 
 /** Features add the names of their own settings here, by declaration merging. */

@@ -44,7 +44,7 @@ export const TLS_SETTINGS = [
     'Seconds between checks whether the files of certificates and keys have changed. New connections then use the new ones. 0 = never.',
     { implemented: true },
   ),
-  yesNo('tls-cluster', 'no', 'Use TLS between the nodes of a cluster or Raft group.', { implemented: true }),
+  yesNo('tls-cluster', 'no', 'Use TLS for all links to other nodes, and for MIGRATE.', { implemented: true }),
   text('tls-protocols', '', 'Allowed versions, of TLSv1, TLSv1.1, TLSv1.2 and TLSv1.3. Empty = the last two.', {
     implemented: true,
   }),

@@ -14,8 +14,6 @@ export interface ServerSettings {
   'cross-shard'?: 'auto' | 'ring';
   /** Which worker serves a connection. slot = only as many workers serve as the load needs, and open connections move to idle workers and to the owner of their keys. even = a new connection goes to the worker with the fewest, and stays there. Default: slot. */
   'connection-routing'?: 'slot' | 'even';
-  /** Worker n also listens on port + 1 + n and tls-port + 1 + n. Cluster clients see the workers as nodes, and send each key to its own worker. Default: no. */
-  'cluster-ports'?: boolean | 'yes' | 'no';
   /** Shards with their own appendfsync policy. Default: none. */
   'shard-appendfsync'?: string | readonly string[];
   /** For which server DUMP and redis-cli --rdb write. What it lacks is left out, also by MIGRATE to it. skein = leave nothing out. Default: skein. */
@@ -40,7 +38,7 @@ export interface ServerSettings {
   'snapshot-memory'?: number | string;
   /** Addresses to listen on. A leading - makes an address optional. Default: 127.0.0.1. */
   bind?: string | readonly string[];
-  /** Local address for outgoing connections (replication, MIGRATE, the bus of a cluster or Raft group). Default: none. */
+  /** Local address for outgoing connections (to a master, to other nodes, for MIGRATE). Default: none. */
   'bind-source-addr'?: string;
   /** TCP port. 0 = a free one, false = none. Default: 0. */
   port?: number | false;
@@ -94,7 +92,7 @@ export interface ServerSettings {
   'tls-auth-clients-user'?: 'CN' | 'URI' | 'off';
   /** Seconds between checks whether the files of certificates and keys have changed. New connections then use the new ones. 0 = never. Default: 0. */
   'tls-auto-reload-interval'?: number;
-  /** Use TLS between the nodes of a cluster or Raft group. Default: no. */
+  /** Use TLS for all links to other nodes, and for MIGRATE. Default: no. */
   'tls-cluster'?: boolean | 'yes' | 'no';
   /** Allowed versions, of TLSv1, TLSv1.1, TLSv1.2 and TLSv1.3. Empty = the last two. Default: none. */
   'tls-protocols'?: string;
@@ -336,6 +334,8 @@ export interface ServerSettings {
   'cluster-announce-tls-port'?: number;
   /** How CLUSTER SLOTS and SHARDS name the nodes. Default: ip. */
   'cluster-preferred-endpoint-type'?: 'ip' | 'hostname' | 'unknown-endpoint';
+  /** Worker n also listens on port + 1 + n and tls-port + 1 + n. Cluster clients see the workers as nodes, and send each key to its own worker. Default: no. */
+  'cluster-ports'?: boolean | 'yes' | 'no';
   /** TCP port for HTTP: metrics, REST commands and the dashboard. 0 = none. Default: 0. */
   'http-port'?: number;
   /** Addresses of the HTTP port, as in bind. Default: 127.0.0.1 -::1. */

@@ -5,6 +5,7 @@ import { CLUSTER, CLUSTER_PORTS } from './cluster/cluster-feature.ts';
 import { HTTP } from './http/http-feature.ts';
 import { JSON_DOCUMENTS } from './json/json-feature.ts';
 import { MIGRATE } from './migrate/migrate-feature.ts';
+import { NODES } from './nodes/nodes-feature.ts';
 import { RAFT } from './raft/raft-feature.ts';
 import { REPLICATION } from './replication/replication-feature.ts';
 import { SEARCH } from './search/search-feature.ts';
@@ -12,6 +13,7 @@ import { VECTOR_SETS } from './vector-sets/vector-sets-feature.ts';
 import { WARM_UP } from './warm-up/warm-up-feature.ts';
 
 export const FEATURES = declareFeatures([
+  NODES,
   MIGRATE,
   REPLICATION,
   RAFT,

@@ -40,7 +40,7 @@ const collect = (entry: number): void => {
   bucket.push(entry);
 };
 
-/** Returns true if the pattern in argument `arg` has a hash tag without wildcards. Only nodes of cluster-ports need to know. */
+/** Returns true if the pattern in argument `arg` has a hash tag without wildcards. Only the workers' nodes need to know. */
 export function hasHashTag(ctx: CommandContext, args: Args, arg: number): boolean {
   return arg !== 0 && ctx.isAtNode && /^[^{]*\{[^}*?[]+\}/.test(args.textPrefix(arg));
 }

@@ -83,7 +83,7 @@ function unnamedKeysOption(args: Args, isAllowed?: (pattern: string) => boolean)
   return null;
 }
 
-/** Returns the error in cluster mode if a pattern can name keys outside the slot of the sorted key, or null. */
+/** Returns the error if a pattern can name keys outside the slot of the sorted key, or null. */
 export function crossSlotRefusal(args: Args): string | null {
   const slot = slotOf(args.buf, args.starts[1], args.ends[1]);
   const option = unnamedKeysOption(args, (pattern) => pattern === '#' || slotOfPattern(pattern) === slot);

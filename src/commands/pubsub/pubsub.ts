@@ -92,7 +92,7 @@ export function publish(session: Session, args: Args, isShard: boolean, reply: R
 }
 
 /**
- * Returns true if this node reports the name. Cluster clients add up the replies of all nodes, so only one node of cluster-ports does: the one that
+ * Returns true if this node reports the name. Cluster clients add up the replies of all nodes, so only one worker's node does: the one that
  * would count it as a key.
  */
 function isCounted({ share, server }: Session, buf: Buffer, start: number, end: number): boolean {

@@ -37,7 +37,7 @@ function isRepeated(ctx: CommandContext): boolean {
 }
 
 /**
- * Returns true if another node of cluster-ports may have loaded this very code. A cluster client sends a library to each node, and these nodes share
+ * Returns true if another worker's node may have loaded this very code. A cluster client sends a library to each node, and these nodes share
  * their libraries, so the same code is no conflict.
  */
 function cameByOtherNode(ctx: CommandContext, code: Buffer): boolean {

@@ -1,5 +1,4 @@
 /** CONFIG. */
-import { missingPortError } from '../../config/listeners.ts';
 import {
   asksAcceptor,
   configGet,
@@ -8,6 +7,7 @@ import {
   hasNoEffect,
   isOnlyChecked,
   opensSockets,
+  settingsConflict,
 } from '../../config/settings-config.ts';
 import { DEFAULT_USER, passwordRules } from '../../engine/acl/users.ts';
 import { ERR } from '../../engine/api/errors.ts';
@@ -52,7 +52,7 @@ export function configSetCommand(session: Session, args: Args, reply: ReplyWrite
       undoAll ??= undo;
       if (keeper !== undefined && names.includes('requirepass')) return null;
       // Conflicts are checked here and not with the effects, because a transaction has the effects only after its reply.
-      const conflict = missingPortError(settings) ?? usageConflict(settings);
+      const conflict = settingsConflict(settings) ?? usageConflict(settings);
       if (conflict !== null) return conflict;
       const historyError = names.includes('history-rule')
         ? users.protectHistories(settings.text('history-rule'))

@@ -23,7 +23,7 @@ export function hotkeysStart({ server }: Session, args: Args, reply: ReplyWriter
   reply.ok();
 }
 
-/** Returns the options of HOTKEYS START, or the error. `local` is null without cluster mode. */
+/** Returns the options of HOTKEYS START, or the error. `local` is null unless keys are split by slot. */
 function readOptions(args: Args, local: LocalSlots | null): HotKeysOptions | string {
   const options: HotKeysOptions = { ...DEFAULTS };
   if (args.count < 4 || !args.equalsIgnoreCase(2, 'metrics')) return 'ERR METRICS parameter is required';

@@ -17,7 +17,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { helpCommand } from './help-command.ts';
 
 function moduleList(session: Session, _args: Args, reply: ReplyWriter): void {
-  replyModules(session.server.settings, reply);
+  replyModules(session.server, reply);
 }
 
 function moduleLoad(_session: Session, _args: Args, reply: ReplyWriter): void {

@@ -1,7 +1,8 @@
 /** What a feature declares for all threads, whether it is on or off. src/server/main/feature.ts adds what runs only if it is on. */
 
+import type { FeaturePort } from '../../config/listeners.ts';
 import type { Setting } from '../../config/setting.ts';
-import type { FixedSettings } from '../../config/settings-config.ts';
+import type { SettingsRules } from '../../config/settings-config.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { SettingName } from '../../config/settings-table.ts';
 import type { DataType } from '../../storage/keyspace/data-type.ts';
@@ -9,15 +10,16 @@ import { CORE_HEALTH, type HealthCheck } from '../stats/health.ts';
 import { CORE_SECTIONS, type InfoSection, type InfoWriter } from '../stats/info.ts';
 import type { RedisModule } from '../stats/modules.ts';
 import type { MissingCommands } from './command.ts';
+import type { AddedHelp } from './help-reply.ts';
 import type { CommandSpec, SessionHandler } from './spec.ts';
 
-export interface FeatureDeclarations {
-  /** Returns true if the feature is on. It may depend only on settings that cannot change at run time. */
-  isOn(settings: Pick<SettingsStore, 'flag'>): boolean;
+export interface FeatureDeclarations extends SettingsRules {
   /** These are always registered, because command ids must agree in all threads. */
   readonly commands?: readonly CommandSpec[];
   /** Further subcommands, by the name of their container. */
   readonly subcommands?: Readonly<Record<string, readonly CommandSpec[]>>;
+  /** The lines about them in the container's HELP. */
+  readonly help?: AddedHelp;
   /** Handlers that replace those of session commands while the feature is on, by command name. */
   readonly replacedCommands?: Readonly<Record<string, SessionHandler>>;
   /** Commands of Redis that users may expect beside its own, and that are not built. They stay unknown, but their error says why. */
@@ -27,8 +29,8 @@ export interface FeatureDeclarations {
   readonly settings?: readonly Setting<SettingName>[];
   /** The heading of its settings in skein.conf. */
   readonly settingsTitle?: string;
-  /** Settings, its own or those of others, that CONFIG SET must not change while the feature is on. */
-  readonly fixedSettings?: FixedSettings;
+  /** A TCP port with a protocol of its own. The acceptor opens it, and WorkerPart.ports gets its connections. */
+  readonly port?: FeaturePort;
   /** The module of Redis whose commands it provides. */
   readonly module?: RedisModule;
   readonly types?: readonly DataType[];

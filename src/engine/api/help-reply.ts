@@ -1,11 +1,29 @@
 /** The reply of the HELP subcommands: a list of status lines. */
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
+/** Lines that a feature adds to the reply of `container` HELP, in front of those of the subcommand `before`. */
+export interface AddedHelp {
+  readonly container: string;
+  readonly before: string;
+  readonly lines: readonly string[];
+}
+
+const added: AddedHelp[] = [];
+
+export function addHelp(help: AddedHelp): void {
+  added.push(help);
+}
+
 /** Writes the reply of `container` HELP. `lines` has syntax lines, each followed by its explanation, which begins with four blanks. */
 export function replyHelp(reply: ReplyWriter, container: string, lines: readonly string[]): void {
-  reply.array(lines.length + 3);
+  const inserted = added.filter((help) => help.container === container);
+  const all = lines.flatMap((line) => [
+    ...inserted.flatMap((help) => (line.split(' ')[0] === help.before ? help.lines : [])),
+    line,
+  ]);
+  reply.array(all.length + 3);
   reply.simple(`${container} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`);
-  for (const line of lines) reply.simple(line);
+  for (const line of all) reply.simple(line);
   reply.simple('HELP');
   reply.simple('    Print this help.');
 }

@@ -78,7 +78,7 @@ export class JournalSink extends RecordSink {
     for (let i = 0; i < this.openCount; i++) if (this.open[i] === journal) return;
     this.open[this.openCount++] = journal;
     journal.begin(ctx.monotonicMs);
-    if ((ctx.heldCount > 1 || ctx.isBatch) && !journal.feedsRaftLog) journal.transactionOpen();
+    if ((ctx.heldCount > 1 || ctx.isBatch) && !journal.feedsKeeper) journal.transactionOpen();
   }
 
   override publish(ctx: CommandContext): boolean {

@@ -26,7 +26,7 @@ export interface StreamTunnel {
   close(): void;
 }
 
-/** The hooks by which Raft or cluster mode decide where a command runs and which data this node serves. */
+/** The hooks by which a feature decides where a command runs and which data this node serves. */
 export abstract class Placement {
   /** The error reply after the verdict REDIRECT. */
   error = '';
@@ -74,7 +74,7 @@ export abstract class Placement {
     return null;
   }
 
-  /** Returns the error for commands that add data (the flag `denyoom`), or null. It may refuse only while STATE.raft is set. */
+  /** Returns the error for commands that add data (the flag `denyoom`), or null. It may refuse only while STATE.asksPlacement is set. */
   refuseGrowth(): string | null {
     return null;
   }
@@ -95,6 +95,11 @@ export abstract class Placement {
   /** True if keys are spread over nodes by hash slot. Then there is only database 0, and a command must name all its keys. */
   get splitsBySlot(): boolean {
     return false;
+  }
+
+  /** True while clients can get MOVED. INFO and HELLO then tell them to use a client that follows it. */
+  get sendsRedirects(): boolean {
+    return this.splitsBySlot;
   }
 
   /** True if the shards are divided into regions, of which a command may use only one. */

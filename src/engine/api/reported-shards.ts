@@ -1,4 +1,4 @@
-/** Which shards SCAN, KEYS, DBSIZE and RANDOMKEY report. A node of `cluster-ports` reports its share (rule "every map stays correct"). */
+/** Which shards SCAN, KEYS, DBSIZE and RANDOMKEY report. A worker's node reports its share (rule "every map stays correct"). */
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import type { CommandContext } from './command-context.ts';
 

@@ -130,7 +130,7 @@ export class Session implements Listener {
   isTls = false;
   /** The user that the client's certificate has named (tls-auth-clients-user). */
   certifiedUser: User | null = null;
-  /** The node to whose port the client has connected (cluster-ports). It stays at that node's worker. It is -1 for other ports. */
+  /** The node to whose port the client has connected (NodePorts). It stays at that node's worker. It is -1 for other ports. */
   nodePort = -1;
   createdMs = 0;
   /** Monotonic ms when the batch began (Clock.monotonicMs). */

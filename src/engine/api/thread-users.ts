@@ -11,12 +11,13 @@ export function threadUsers(
   memory: UsersMemory,
   commands: CommandTable,
   settings: SettingsStore,
-  access: Pick<ShardAccess, 'renewGeneration'>,
+  access: Pick<ShardAccess, 'renewGeneration' | 'spaces'>,
 ): Users {
   return new Users({
     memory,
     catalog: aclCatalog(commands),
-    databaseCount: settings.flag('cluster-enabled') ? 1 : settings.number('databases'),
+    // Where keys are split by slot, the shards have an index of slots, and there is only database 0.
+    databaseCount: access.spaces[0].slots === null ? settings.number('databases') : 1,
     opensChannels: () => settings.text('acl-pubsub-default') === 'allchannels',
     announce: () => access.renewGeneration(),
   });

@@ -49,7 +49,7 @@ export class Transaction {
   readonly shards = new Uint8Array(MAX_SHARDS);
   /** A command was refused, so EXEC fails (EXECABORT). */
   aborted = false;
-  /** The errors of commands that the client's own Raft node has rejected, by index in `commands`. These commands only keep their positions. */
+  /** The errors of commands that the client's own node has rejected, by index in `commands`. These commands only keep their positions. */
   rejected: Map<number, string> | null = null;
   /** The database of the last queued SELECT, or -1. */
   db = -1;

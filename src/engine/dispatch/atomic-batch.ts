@@ -35,7 +35,7 @@ export class AtomicBatch {
   latchedCount = 0;
   /** `runNested` has refused a write of a locked key. A script that can be undone waits instead. */
   hasMetLock = false;
-  /** The messages that a transaction holds back until its commit, or null if Raft is off. */
+  /** The messages that a transaction holds back until its commit, or null if no commit can fail. */
   messages: TransactionMessages | null = null;
   private readonly executor: Executor;
   private readonly ctx: CommandContext;

@@ -367,7 +367,7 @@ export class BlockedClients implements WaitingClients {
   }
 
   /**
-   * Ends the waits in shards that this Raft node no longer serves. Returns false if another thread has claimed a client, whose SERVED message is due.
+   * Ends the waits in shards that this node no longer serves. Returns false if another thread has claimed a client, whose SERVED message is due.
    */
   endInShards(isInside: (shard: number) => boolean): boolean {
     let hasEnded = true;
@@ -379,7 +379,7 @@ export class BlockedClients implements WaitingClients {
     return hasEnded;
   }
 
-  /** Ends each wait for keys for which `refuse` returns an error. Cluster mode uses this. */
+  /** Ends each wait for keys for which `refuse` returns an error. A placement calls it when slots leave. */
   endRefused(refuse: (blocked: BlockedCommand) => string | null): void {
     for (const blocked of [...this.blocked.values()]) {
       const error = blocked.requests.length === 0 ? null : refuse(blocked);

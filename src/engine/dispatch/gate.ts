@@ -121,7 +121,7 @@ export function refuseByFlags(flagBits: number, facts: GateFacts, bits: number):
     const refusal = diskRefusal(facts, bits);
     if (refusal !== null) return refusal;
   }
-  if ((bits & STATE.raft) !== 0 && (flagBits & FLAG.denyoom) !== 0) {
+  if ((bits & STATE.asksPlacement) !== 0 && (flagBits & FLAG.denyoom) !== 0) {
     const refusal = facts.refuseGrowth();
     if (refusal !== null) return refusal;
   }

@@ -1,6 +1,6 @@
 /**
  * Runs records: commands that have run elsewhere or earlier, so that no gate may refuse them. Journals, files of Redis, a master's stream, a
- * Raft log and an imported slot all pass here. Only this class sets the flags that tell the command context so.
+ * keeper's log and an imported slot all pass here. Only this class sets the flags that tell the command context so.
  *
  * The caller reads the records, decides what an error reply means, and says when to try again.
  */

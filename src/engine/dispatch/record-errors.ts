@@ -1,4 +1,4 @@
-/** Says why a record of a journal or of a Raft log cannot be applied, in the same words for a start, a follower and `skein check`. */
+/** Says why a record of a journal or of a keeper's log cannot be applied, in the same words for a start, a follower and `skein check`. */
 
 import { isError } from '../../env/thrown.ts';
 import type { Args } from '../../resp/args.ts';

@@ -74,7 +74,7 @@ interface Called {
   mayWrite: boolean;
   /** It may write although maxmemory is exceeded. */
   ignoresMemory: boolean;
-  /** In cluster mode it may use keys of several slots. */
+  /** It may use keys of several slots even where keys are split by slot. */
   crossesSlots: boolean;
 }
 

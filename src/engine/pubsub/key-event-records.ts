@@ -82,7 +82,7 @@ function writeKeyeventChannel(out: ReplyWriter, db: number, name: Buffer): void 
 }
 
 /**
- * Returns true if a node of cluster-ports sends an event of this shard for the subscription `name`. Cluster clients subscribe at all nodes and need
+ * Returns true if a worker's node sends an event of this shard for the subscription `name`. Cluster clients subscribe at all nodes and need
  * each event once. They subscribe to the channel of a single key at the node that their map names for the key.
  */
 export function isForNode(share: NodeShare | null, topic: number, name: string, shard: number): boolean {

@@ -1,5 +1,5 @@
 /**
- * With Raft, the messages that EXEC or a script publishes wait here. They usually announce its writes, so they enter the event log after its
+ * Where a commit can fail (ReplyLedger), the messages that EXEC or a script publishes wait here. They usually announce its writes, so they enter the event log after its
  * records, and reach subscribers only if those are committed (rule "durable before visible").
  *
  *   messages   | u32 1: shard channel | u32 bytes of the name | u32 bytes of the text | name | text |  the next message …

@@ -38,7 +38,7 @@ export interface InfoSpace {
   /** Returns the hash table of a database, or 0 if it has none. */
   root(db: number): number;
   readonly table: { bytes(root: number): number };
-  /** The index by hash slot, in cluster mode. */
+  /** The index by hash slot, if there is one. */
   readonly slots?: { readonly bytes: number } | null;
 }
 
@@ -70,8 +70,8 @@ export interface InfoSource {
   readonly features: FeatureContext;
   /** The links to other nodes. A feature that has some sets it. */
   peerLinks?: { readonly linkCount: number; readonly unsentBytes: number };
-  /** Returns true while clients can get MOVED although cluster mode is off. A feature that can send it sets this. */
-  sendsRedirects?: () => boolean;
+  /** See src/engine/api/placement.ts. */
+  readonly placement: { readonly splitsBySlot: boolean; readonly sendsRedirects: boolean } | null;
   readonly spaces: readonly InfoSpace[];
   readonly journals: readonly InfoJournal[];
   /** The numbers of SAVE; see save-state.ts. */
@@ -172,7 +172,7 @@ export function unixMsOf(source: Pick<InfoSource, 'nowMs' | 'monotonicMs'>, mono
   return monotonicMs + Math.round((source.nowMs() - source.monotonicMs()) / 100) * 100;
 }
 
-/** Returns true if clients can get MOVED, so INFO and HELLO call the server a cluster. */
-export function sendsRedirects(source: InfoSource): boolean {
-  return source.settings.flag('cluster-enabled') || source.sendsRedirects?.() === true;
+/** Returns the mode that INFO and HELLO show. `isNodePort` is true for a client that has connected to the port of a node. */
+export function modeName({ placement }: InfoSource, isNodePort: boolean): string {
+  return isNodePort || placement?.sendsRedirects ? 'cluster' : 'standalone';
 }

@@ -13,7 +13,7 @@ import { healthSection } from './health.ts';
 import { InfoFields } from './info-fields.ts';
 import { addKeySizes } from './info-key-sizes.ts';
 import type { InfoCommand, InfoSource } from './info-source.ts';
-import { sendsRedirects } from './info-source.ts';
+import { modeName } from './info-source.ts';
 import { MemoryUse, slotIndexBytes, tableBytes } from './memory-use.ts';
 import { modulesSection } from './modules.ts';
 import { SAVE } from './save-state.ts';
@@ -21,7 +21,7 @@ import type { CounterName } from './server-counters.ts';
 
 const SECONDS_PER_DAY = 86_400;
 
-/** Says for each shard whether the client's node counts its keys (cluster-ports). It is null if the client has connected to no node's port. */
+/** Says for each shard whether the client's node counts its keys. It is null if the client has connected to no node's port. */
 type Counted = readonly boolean[] | null;
 export type InfoWriter = (
   source: InfoSource,
@@ -59,7 +59,7 @@ function server(source: InfoSource, fields: InfoFields, _commands: unknown, coun
   const hz = source.settings.number('hz');
   fields.add('redis_version', source.settings.text('redis-version'));
   fields.add('skein_version', SKEIN_VERSION);
-  fields.add('redis_mode', counted === null && !sendsRedirects(source) ? 'standalone' : 'cluster');
+  fields.add('redis_mode', modeName(source, counted !== null));
   fields.add('os', `${os.type()} ${os.release()} ${os.machine()}`);
   fields.add('arch_bits', 64);
   fields.add('node_version', process.versions.node);
@@ -400,10 +400,6 @@ function errorstats(source: InfoSource, fields: InfoFields): void {
   for (const { code, count } of source.errorStats.stats()) fields.add(`errorstat_${code}`, `count=${count}`);
 }
 
-function cluster(source: InfoSource, fields: InfoFields): void {
-  fields.add('cluster_enabled', +(source.settings.flag('cluster-ports') || sendsRedirects(source)));
-}
-
 function countedSpaces(source: InfoSource, counted: Counted): InfoSource['spaces'] {
   return source.spaces.filter((_, shard) => counted === null || counted[shard]);
 }
@@ -450,7 +446,6 @@ export const CORE_SECTIONS: readonly InfoSection[] = [
   { name: 'latencystats', title: 'Latencystats', write: latencystats, isDefault: false },
   { name: 'errorstats', title: 'Errorstats', write: errorstats, isDefault: true },
   { name: 'health', title: 'Health', write: healthSection, isDefault: true },
-  { name: 'cluster', title: 'Cluster', write: cluster, isDefault: true },
   { name: 'keyspace', title: 'Keyspace', write: keyspace, isDefault: true },
   { name: 'keysizes', title: 'Keysizes', write: keysizes, isDefault: true },
   { name: 'shards', title: 'Shards', write: shards, isDefault: false },

@@ -23,7 +23,7 @@ export function tableBytes(space: InfoSpace, db: number): number {
   return space.root(db) === root ? bytes : 0;
 }
 
-/** Returns the size of a shard's index by hash slot, or 0 outside cluster mode. */
+/** Returns the size of a shard's index by hash slot, or 0 if it has none. */
 export function slotIndexBytes(space: InfoSpace): number {
   return space.slots?.bytes ?? 0;
 }

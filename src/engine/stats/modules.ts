@@ -1,13 +1,14 @@
 /** The modules of Redis whose commands features provide. Clients look for them in MODULE LIST, HELLO and INFO. */
-import type { SettingsStore } from '../../config/settings-store.ts';
+
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { InfoFields } from './info-fields.ts';
+import type { InfoSource } from './info-source.ts';
 
 export interface RedisModule {
   readonly name: string;
   /** The version whose commands it has: 20800 stands for 2.8.0. */
   readonly version: number;
-  /** True if its commands are refused with `cluster-enabled yes`. The module is then not shown. */
+  /** True if its commands are refused where keys are split by slot. The module is then not shown. */
   readonly needsAllKeys?: boolean;
 }
 
@@ -18,13 +19,13 @@ export function addModule(module: RedisModule): void {
   modules.push(module);
 }
 
-function shownModules(settings: SettingsStore): RedisModule[] {
-  return modules.filter(({ needsAllKeys }) => !(needsAllKeys && settings.flag('cluster-enabled')));
+function shownModules({ placement }: InfoSource): RedisModule[] {
+  return modules.filter(({ needsAllKeys }) => !(needsAllKeys && placement?.splitsBySlot));
 }
 
 /** Writes the list of MODULE LIST and HELLO. The path is empty, as that of the modules that are built into Redis 8. */
-export function replyModules(settings: SettingsStore, reply: ReplyWriter): void {
-  const shown = shownModules(settings);
+export function replyModules(source: InfoSource, reply: ReplyWriter): void {
+  const shown = shownModules(source);
   reply.array(shown.length);
   for (const { name, version } of shown) {
     reply.map(4);
@@ -35,7 +36,7 @@ export function replyModules(settings: SettingsStore, reply: ReplyWriter): void 
   }
 }
 
-export function modulesSection({ settings }: { readonly settings: SettingsStore }, fields: InfoFields): void {
-  for (const { name, version } of shownModules(settings))
+export function modulesSection(source: InfoSource, fields: InfoFields): void {
+  for (const { name, version } of shownModules(source))
     fields.add('module', `name=${name},ver=${version},api=1,filters=0,usedby=[],using=[],options=[]`);
 }

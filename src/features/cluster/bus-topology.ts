@@ -1,11 +1,11 @@
 /** Converts the view of the cluster bus to a topology. */
 
-import type { ClusterNode, Topology } from '../../storage/shard/topology.ts';
+import type { Topology, TopologyNode } from '../../storage/shard/topology.ts';
 import type { BusView, NodeRecord } from './bus/bus-types.ts';
 import { flagsText } from './bus/nodes-conf.ts';
 import { FLAG } from './bus/packet.ts';
 
-function clusterNode(record: NodeRecord): ClusterNode {
+function clusterNode(record: NodeRecord): TopologyNode {
   const { id, groupId, ip, hostname, zone, port, tlsPort, busPort, master, epoch, slots, flags } = record;
   return {
     ...{ id, groupId, ip, hostname, zone, port, tlsPort, busPort, master, epoch, slots },

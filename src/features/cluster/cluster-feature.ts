@@ -1,13 +1,15 @@
 /** Defines two features: cluster mode, where the process is a node of a Redis Cluster, and cluster-ports, where its workers look like nodes. */
 
 import { debugSubcommand } from '../../commands/server/debug-commands.ts';
+import { mainPort } from '../../config/listeners.ts';
 import { failingWith } from '../../engine/api/feature-declarations.ts';
 import type { Feature } from '../../server/main/feature.ts';
 import { ROUND_MS } from '../../server/net/load-meter.ts';
+import { missingPortError } from '../nodes/nodes-settings.ts';
 import type { BusLogMemory } from './bus-messages.ts';
 import type { BusStatusMemory } from './bus-status.ts';
 import type { ClusterFromWorker, ClusterRequest, ClusterToWorker } from './cluster-messages.ts';
-import { CLUSTER_SETTINGS } from './cluster-settings.ts';
+import { CLUSTER_PORTS_SETTINGS, CLUSTER_SETTINGS } from './cluster-settings.ts';
 import type { ClusterContext } from './cluster-worker.ts';
 import { debugClusterLink, debugDropPackets } from './commands/cluster-changes.ts';
 import { CLUSTER_COMMANDS } from './commands/cluster-commands.ts';
@@ -51,6 +53,7 @@ export const CLUSTER: Feature = {
   isOn: (settings) => settings.flag('cluster-enabled'),
   settings: CLUSTER_SETTINGS,
   settingsTitle: 'Cluster',
+  settingsConflict: (settings) => missingPortError(settings, 'Cluster mode'),
   commands: CLUSTER_COMMANDS,
   subcommands: {
     debug: [
@@ -58,11 +61,31 @@ export const CLUSTER: Feature = {
       debugSubcommand('drop-cluster-packet-filter', debugDropPackets),
     ],
   },
+  help: {
+    container: 'DEBUG',
+    before: 'DIGEST',
+    lines: [
+      'CLUSTERLINK KILL <to|from|all> <node-id>',
+      '    Close links of the cluster bus.',
+      'DROP-CLUSTER-PACKET-FILTER <type>',
+      '    Ignore packets of this type on the cluster bus. -1: none, -2: all.',
+    ],
+  },
   replacedCommands: {
     replicaof: noReplicaof,
     slaveof: noReplicaof,
     failover: failingWith('ERR FAILOVER not allowed in cluster mode. Use CLUSTER FAILOVER command instead.'),
   },
+  info: [
+    {
+      name: 'cluster',
+      title: 'Cluster',
+      write: ({ settings, placement }, fields) =>
+        fields.add('cluster_enabled', +(settings.flag('cluster-ports') || placement?.sendsRedirects === true)),
+      isDefault: true,
+      after: 'health',
+    },
+  ],
   health: [
     {
       reason: 'cluster-down',
@@ -76,15 +99,11 @@ export const CLUSTER: Feature = {
 
 export const CLUSTER_PORTS: Feature = {
   isOn: (settings) => settings.flag('cluster-ports'),
-  async main() {
-    const { ClusterPorts } = await import('./cluster-ports.ts');
-    return {
-      createPart({ listeners, settings, access, memory }) {
-        listeners.useNodePorts(new ClusterPorts(settings, access, memory.topology));
-        return {};
-      },
-    };
-  },
+  settings: CLUSTER_PORTS_SETTINGS,
+  settingsTitle: 'Cluster',
+  settingsConflict: (settings) =>
+    mainPort(settings) === 0 ? 'The setting cluster-ports needs port or tls-port' : null,
+  main: async () => ({ createPart: (await import('./cluster-ports.ts')).clusterPortsPart }),
   worker: async ({ clients, start }) => ({
     tasks: [
       {

@@ -2,17 +2,27 @@
 
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { randomHex } from '../../env/random.ts';
+import type { Acceptor } from '../../server/main/acceptor.ts';
+import type { MainPart } from '../../server/main/feature.ts';
 import { type NodePorts, portOfNode } from '../../server/net/tcp-listeners.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import type { ShardOwners } from '../../storage/shard/shard-owners.ts';
 import { openTopology, type TopologyTable } from '../../storage/shard/topology.ts';
+import { refuseStripedData } from '../nodes/striped-data.ts';
 import { WorkerNodes } from './commands/worker-nodes.ts';
 import { zoneOf } from './node/bus-settings.ts';
 
 /** cluster-announce-ip takes any text, and the table has a fixed size. */
 const LONGEST_ADDRESS = 255;
 
-export class ClusterPorts implements NodePorts {
+/** Gives the nodes their ports. Ends the server if its data set cannot be divided among them. */
+export function clusterPortsPart(acceptor: Acceptor): MainPart {
+  refuseStripedData(acceptor);
+  acceptor.listeners.useNodePorts(new ClusterPorts(acceptor.settings, acceptor.access, acceptor.memory.topology));
+  return {};
+}
+
+class ClusterPorts implements NodePorts {
   private readonly settings: SettingsStore;
   private readonly owners: ShardOwners;
   private readonly table: TopologyTable;

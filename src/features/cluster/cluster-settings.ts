@@ -1,4 +1,4 @@
-/** The settings of a node of a Redis Cluster. `cluster-enabled` and the announced addresses are in src/config/settings-shared.ts. */
+/** The settings of a node of a Redis Cluster. The announced address is in ../nodes/nodes-settings.ts. */
 import type { NamesOf } from '../../config/setting.ts';
 import { choice, INT_MAX, integer, LONG_MAX, size, text, ULONG_MAX, yesNo } from '../../config/setting.ts';
 
@@ -6,7 +6,17 @@ function checkNodeName(value: string): string | null {
   return /^[A-Za-z0-9./_-]{0,127}$/.test(value) ? null : 'Announced human node name contained invalid character';
 }
 
+export const CLUSTER_PORTS_SETTINGS = [
+  yesNo(
+    'cluster-ports',
+    'no',
+    'Worker n also listens on port + 1 + n and tls-port + 1 + n. Cluster clients see the workers as nodes, and send each key to its own worker.',
+    { atStart: true, needsAllWorkers: true, implemented: true },
+  ),
+] as const;
+
 export const CLUSTER_SETTINGS = [
+  yesNo('cluster-enabled', 'no', 'Be a node of a Redis Cluster.', { atStart: true }),
   text('cluster-config-file', 'nodes.conf', 'File in dir where the cluster keeps its state.', {
     atStart: true,
     mayBeEmpty: true,
@@ -55,5 +65,5 @@ export const CLUSTER_SETTINGS = [
 ].map((setting) => ({ ...setting, implemented: true }));
 
 declare module '../../config/settings-table.ts' {
-  interface FeatureSettings extends NamesOf<typeof CLUSTER_SETTINGS> {}
+  interface FeatureSettings extends NamesOf<typeof CLUSTER_SETTINGS>, NamesOf<typeof CLUSTER_PORTS_SETTINGS> {}
 }

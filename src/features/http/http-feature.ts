@@ -1,5 +1,6 @@
 /** The feature HTTP: metrics, REST commands and the dashboard. It is always on, because CONFIG SET can open its port at any time. */
 
+import type { AddressInfo } from 'node:net';
 import type { Feature } from '../../server/main/feature.ts';
 import { createHttpMemory, HISTORY_STEP_MS, type HttpMemory } from './http-memory.ts';
 import { HTTP_SETTINGS } from './http-settings.ts';
@@ -12,11 +13,29 @@ declare module '../../server/threads/thread-messages.ts' {
   }
 }
 
+/** A browser cannot open the address that stands for all addresses. */
+const LOOPBACK: Readonly<Record<string, string>> = { '0.0.0.0': '127.0.0.1', '::': '::1' };
+
+function dashboardLine([first]: readonly AddressInfo[]): string {
+  if (first === undefined) return 'Dashboard: off (the setting http-port turns it on)';
+  const host = LOOPBACK[first.address] ?? first.address;
+  return `Dashboard: http://${host.includes(':') ? `[${host}]` : host}:${first.port}/dashboard/`;
+}
+
 export const HTTP: Feature = {
   isOn: () => true,
   settings: HTTP_SETTINGS,
   settingsTitle: 'HTTP',
-  main: async () => ({ createMemory: () => ({ http: createHttpMemory() }), createPart: () => ({ refuseHttp }) }),
+  port: {
+    name: 'http',
+    number: 3,
+    setting: 'http-port',
+    bindSetting: 'http-bind',
+    authSetting: (settings) => (settings.flag('http-tls') ? 'http-tls-auth-clients' : null),
+    refuse: refuseHttp,
+    startLine: dashboardLine,
+  },
+  main: async () => ({ createMemory: () => ({ http: createHttpMemory() }), createPart: () => ({}) }),
   async worker(worker) {
     const { server, settings, clients, handshakes, start } = worker;
     // HttpSockets loads the HTTP server only when there is a port.

@@ -1,8 +1,28 @@
-/** The settings of the HTTP server. Its port and addresses are in src/config/settings-shared.ts, because the core listens. */
+/** The settings of the HTTP server. */
 import type { NamesOf } from '../../config/setting.ts';
-import { size, yesNo } from '../../config/setting.ts';
+import { choice, custom, integer, size, yesNo } from '../../config/setting.ts';
+import { AddressesCodec } from '../../config/settings-codec-lists.ts';
 
 export const HTTP_SETTINGS = [
+  integer('http-port', 0, 0, 65535, 'TCP port for HTTP: metrics, REST commands and the dashboard. 0 = none.', {
+    implemented: true,
+    opensSockets: true,
+  }),
+  custom('http-bind', new AddressesCodec(), '127.0.0.1 -::1', 'Addresses of the HTTP port, as in bind.', {
+    implemented: true,
+    opensSockets: true,
+  }),
+  yesNo('http-tls', 'no', 'Serve HTTPS in place of HTTP on http-port, with tls-cert-file and tls-key-file.', {
+    atStart: true,
+    implemented: true,
+  }),
+  choice(
+    'http-tls-auth-clients',
+    ['no', 'yes', 'optional'],
+    'no',
+    'Works like tls-auth-clients, for http-tls. Most browsers and probes have no certificate.',
+    { atStart: true, implemented: true },
+  ),
   yesNo('http-open-metrics', 'no', 'Show /metrics to everybody. no = to users who may run INFO.', {
     implemented: true,
   }),

@@ -52,7 +52,7 @@ function readOrder(args: Args): Omit<KeyMoveOrder, 'keys'> | string {
 /** Returns the error for callers that cannot run MIGRATE, or null. They must have their reply before they release their latches. */
 function refusalOf(ctx: CommandContext): string | null {
   if (ctx.inScript) return 'ERR MIGRATE is not allowed from scripts';
-  if (!ctx.isRecord && ctx.session?.server.settings.flag('raft'))
+  if (!ctx.isRecord && ctx.session?.server.journals[0].feedsKeeper)
     return 'ERR MIGRATE is not allowed with Raft. Use DUMP and RESTORE';
   if (ctx.isRecord || !ctx.session?.server.features.migrate) return 'ERR Only clients can send MIGRATE';
   return ctx.session.hasMode ? 'ERR MIGRATE is not allowed with CLIENT ONCE or CLIENT SNAPSHOT' : null;

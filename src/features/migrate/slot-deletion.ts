@@ -3,8 +3,8 @@
 import { type Deletion, KEYS_PER_STEP } from '../../server/worker/shard-steps.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { markerKey } from '../../storage/keyspace/own-keys.ts';
-import { entryOf } from '../../storage/shard/held-slots.ts';
 import { STATE } from '../../storage/shard/shared-memory.ts';
+import { entryOf } from '../nodes/held-slots.ts';
 
 /** Paused writes do not stop the deletion, as in Redis: later cluster updates wait for it, and one of them may be what resumes writes. */
 const DELETION: Deletion = { db: 0, event: null, waitBits: () => STATE.snapshotFull };

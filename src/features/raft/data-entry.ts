@@ -14,6 +14,11 @@ export interface EntryPart {
   readonly records: Buffer;
 }
 
+/** The advice for getting past a record of a Raft log that no member can apply. */
+export const ADVICE_FOR_BAD_ENTRIES =
+  'Stop all members, and run skein check --replay --fix <dir> on the one with the longest log. It skips the record, keeps the old ' +
+  'files and makes that member a new group (docs/guide/raft.md, "When a log entry cannot be applied").';
+
 /** Thrown when a log entry cannot be applied. Later log entries build on it, so the data is of no use any more. */
 export class BadEntryError extends Error {
   /** The offset of the bad record in the bytes of the log entry. */

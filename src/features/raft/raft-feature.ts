@@ -2,13 +2,15 @@
 
 import { failingWith } from '../../engine/api/feature-declarations.ts';
 import type { Feature } from '../../server/main/feature.ts';
+import { missingPortError } from '../nodes/nodes-settings.ts';
 import { waitaofOptions, waitOptions } from '../replication/wait.ts';
-import { CLIENT_SUBCOMMANDS } from './commands/client-subcommands.ts';
+import { CLIENT_SUBCOMMANDS, CLIENT_SUBCOMMANDS_HELP } from './commands/client-subcommands.ts';
 import { memberRole } from './commands/group-admin.ts';
 import { waitingForCopies } from './commands/quorum-wait.ts';
 import { SENTINEL_COMMANDS } from './commands/sentinel-commands.ts';
 import type { UserLines } from './core/raft-types.ts';
 import { memberReplication, raftSection } from './info-raft.ts';
+import { refuseMemberData } from './node/raft-directory.ts';
 import { RAFT_HEALTH } from './raft-health.ts';
 import type { RaftMemory, RaftWords } from './raft-memory.ts';
 import type { RaftRequest } from './raft-requests.ts';
@@ -48,8 +50,10 @@ export const RAFT: Feature = {
   settings: RAFT_SETTINGS,
   settingsTitle: 'Raft',
   fixedSettings: { names: FIXED_WITH_RAFT, reason: 'a member of a Raft group cannot change it' },
+  settingsConflict: (settings) => missingPortError(settings, 'Raft'),
   commands: SENTINEL_COMMANDS,
   subcommands: { client: CLIENT_SUBCOMMANDS },
+  help: { container: 'CLIENT', before: 'ONCE', lines: CLIENT_SUBCOMMANDS_HELP },
   replacedCommands: {
     wait: waitingForCopies(waitOptions),
     waitaof: waitingForCopies(waitaofOptions),
@@ -65,11 +69,12 @@ export const RAFT: Feature = {
       write: raftSection,
       isDefault: true,
       appliesTo: ({ features }) => features.raft !== undefined,
-      after: 'cluster',
+      after: 'health',
     },
   ],
   replacedInfo: { replication: memberReplication },
   health: RAFT_HEALTH,
+  refuseOwnData: refuseMemberData,
   main: async (loaded, host) => (await import('./node/raft-main.ts')).startRaft(loaded, host),
   worker: async (worker) => (await import('./raft-worker.ts')).raftWorkerPart(worker),
 };

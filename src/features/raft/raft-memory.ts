@@ -113,7 +113,7 @@ export function createRaftMemory(shards: number): RaftMemory {
 
 /** Creates the memory for the shards of `shared`, and makes all commands pass the region gate, because this node leads nothing yet. */
 export function closedRaftMemory(shared: SharedMemory): RaftMemory {
-  new Int32Array(shared.process)[PROCESS.state] |= STATE.raft;
+  new Int32Array(shared.process)[PROCESS.state] |= STATE.asksPlacement;
   return createRaftMemory(shared.shards.length);
 }
 

@@ -1,6 +1,6 @@
 /** A Raft group as a topology: leaders are masters with the slots of their regions, and the other members follow the leader of region 0. */
 import { SLOTS, shardOfSlot } from '../../storage/keyspace/slot.ts';
-import type { ClusterNode, SlotRange, Topology } from '../../storage/shard/topology.ts';
+import type { SlotRange, Topology, TopologyNode } from '../../storage/shard/topology.ts';
 import type { NodeId } from './core/raft-types.ts';
 import { isReachable, leaderOf, membersOf, nodeName, ownId, termSum } from './group-view.ts';
 import { type RaftWords, STATUS } from './raft-memory.ts';
@@ -29,7 +29,7 @@ export function raftTopology(raft: RaftWords, ownPort: number, isTls: boolean): 
   const slots = slotsByLeader(raft);
   const leader = leaderOf(raft);
   const epoch = termSum(raft);
-  const nodes = [myself, ...members.filter((member) => member !== myself)].map((member): ClusterNode => {
+  const nodes = [myself, ...members.filter((member) => member !== myself)].map((member): TopologyNode => {
     const id = nodeName(raft, member.id);
     const own = (member.raftPort === 0 ? undefined : slots.get(member.id)) ?? [];
     const master = own.length > 0 || leader === null ? null : nodeName(raft, leader.id);

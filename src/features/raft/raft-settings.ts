@@ -1,6 +1,6 @@
-/** The settings of Raft, which docs/guide/raft.md explains. `raft` itself is in src/config/settings-shared.ts. */
+/** The settings of Raft, which docs/guide/raft.md explains. */
 import type { NamesOf } from '../../config/setting.ts';
-import { choice, integer, LONG_MAX, size, text } from '../../config/setting.ts';
+import { choice, integer, LONG_MAX, size, text, yesNo } from '../../config/setting.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 
 const AT_START = { atStart: true, implemented: true };
@@ -53,6 +53,12 @@ export function redirectsByMoved(settings: SettingsStore): boolean {
 }
 
 export const RAFT_SETTINGS = [
+  yesNo(
+    'raft',
+    'no',
+    'Be a member of a Raft group. The first start without raft-peers or raft-join makes a new group.',
+    AT_START,
+  ),
   text(
     'raft-peers',
     '',

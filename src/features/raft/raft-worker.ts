@@ -10,7 +10,6 @@ import { REGION_STEPS } from './data/worker-regions.ts';
 import { CommandRelay } from './proxy/command-relay.ts';
 import { raftClient } from './raft-client.ts';
 import { RaftWords, READ_MODE } from './raft-memory.ts';
-import { redirectsByMoved } from './raft-settings.ts';
 import type { RegionToWorker } from './region-messages.ts';
 import { linesOf } from './users/user-lines.ts';
 
@@ -24,7 +23,6 @@ export function raftWorkerPart(worker: WorkerThread): WorkerPart {
   const placement = new RaftPlacement(raft, worker.engine);
   const relay = (placement.relay = new CommandRelay(worker, placement.gate));
   worker.outbox.commitWait = quorumWaits(worker, raft);
-  worker.server.sendsRedirects = () => redirectsByMoved(settings);
   worker.server.userKeeper = {
     change(session, change, onError) {
       const { number, text } = session.user;

@@ -4,7 +4,8 @@ import { unlinkSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { Counters } from '../../../native-free-shm/counters.ts';
 import { usageConflict } from '../../commands/server/key-usage-setting.ts';
-import { listenersOf, mainPort, missingPortError } from '../../config/listeners.ts';
+import { listenersOf, mainPort } from '../../config/listeners.ts';
+import { settingsConflict } from '../../config/settings-config.ts';
 import type { LoadedSettings } from '../../config/settings-parser.ts';
 import { SettingsStore, type SettingValues } from '../../config/settings-store.ts';
 import { REDIS_VERSION } from '../../config/version.ts';
@@ -24,14 +25,13 @@ import { randomHex } from '../../env/random.ts';
 import { StreamLog } from '../../storage/backlog/stream-log.ts';
 import { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { ACCEPTOR, FIRST_WORKER, STATE } from '../../storage/shard/shared-memory.ts';
-import { closeWith } from '../net/refused-connections.ts';
 import { readerWorks } from '../net/socket-adoption.ts';
 import { NOTICES, SocketPassage, socketWay } from '../net/socket-passage.ts';
 import { TcpListeners } from '../net/tcp-listeners.ts';
 import { TlsHandshakes } from '../net/tls-handshakes.ts';
 import { TlsStore } from '../net/tls-store.ts';
 import { CommitLogKeeper } from '../persistence/commit-log-keeper.ts';
-import { DataDirectory, dataSetLocation } from '../persistence/data-directory.ts';
+import { DataDirectory, type DataMode, dataSetLocation } from '../persistence/data-directory.ts';
 import { noteClaim } from '../persistence/directory-claim.ts';
 import { DirectoryWatch } from '../persistence/directory-watch.ts';
 import { JournalRenewal } from '../persistence/journal-renewal.ts';
@@ -119,7 +119,7 @@ export class Acceptor {
   private readonly startedMs: number;
 
   /** The workers in `workerLinks` are already loading their modules, and wait for their memory. */
-  constructor({ loaded, commands, starts }: PreparedStart, workerLinks: readonly WorkerLink[], host: Host) {
+  constructor({ loaded, commands, starts, unused }: PreparedStart, workerLinks: readonly WorkerLink[], host: Host) {
     this.host = host;
     this.startedMs = host.clock.monotonicMs();
     this.loaded = loaded;
@@ -130,9 +130,12 @@ export class Acceptor {
     const settings = (this.settings = new SettingsStore(settingsMemory));
     const startup = (this.startup = new Startup(settings, host, loaded.configFile === ''));
     const log = (this.log = startup.log);
-    const dataDirectory = (this.dataDirectory = new DataDirectory(settings, log, host));
-    if (!settings.flag('raft')) startup.refuseRaftDirectory();
-    if (starts.some((start) => start.skipsFiles)) dataDirectory.skipsFiles = true;
+    for (const feature of unused) {
+      const refusal = feature.refuseOwnData?.(settings.path('dir')) ?? null;
+      if (refusal !== null) startup.fatal(refusal);
+    }
+    const dataMode: DataMode = Object.assign({}, ...starts.map((start) => start.dataMode));
+    const dataDirectory = (this.dataDirectory = new DataDirectory(settings, log, host, dataMode));
     const wanted = settings.number('shards');
     const shards = startup.step(CANNOT_LOAD, () => dataDirectory.open(wanted || availableParallelism(), wanted !== 0));
     this.firstWorkers = workerLinks;
@@ -141,7 +144,7 @@ export class Acceptor {
         settings,
         settingsMemory,
         workerLinks.length,
-        { shards, isStriped: dataDirectory.isStriped },
+        { ...dataMode, shards, isStriped: dataDirectory.isStriped },
         host.clock.wallMs(),
         host.maxDataBytes,
         starts,
@@ -226,8 +229,6 @@ export class Acceptor {
     const refusals = new Refusals({
       ...{ host, settings },
       handshakes: new TlsHandshakes({ host, settings, store: tls, log: (text) => log.line('verbose', text) }),
-      refuseHttp: (socket, reply) =>
-        (this.featureParts.find((part) => part.refuseHttp)?.refuseHttp ?? closeWith)(socket, reply),
     });
     this.newConnections = new NewConnections({
       ...{ settings, clock: host.clock, access, workers, counters: counters.own(workers) },
@@ -379,8 +380,8 @@ export class Acceptor {
   }
 
   private async listen(): Promise<void> {
-    const missingPort = missingPortError(this.settings);
-    if (missingPort !== null) this.startup.fatal(missingPort);
+    const conflict = settingsConflict(this.settings);
+    if (conflict !== null) this.startup.fatal(conflict);
     // After a failure the setting has the port that is open, which is none.
     const port = this.settings.number('port');
     const failure = await this.listeners.follow();

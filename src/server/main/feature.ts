@@ -3,9 +3,9 @@
  * names them. Declarations are loaded always; `main` and `worker` load their code with `import()`, and only if the feature is on.
  */
 
-import type { Socket } from 'node:net';
 import { CORE_COMMANDS } from '../../commands/command-table.ts';
-import { fixSettings } from '../../config/settings-config.ts';
+import { addPort } from '../../config/listeners.ts';
+import { addSettingsRules } from '../../config/settings-config.ts';
 import type { LoadedSettings } from '../../config/settings-parser.ts';
 import { addSettings } from '../../config/settings-table.ts';
 import { addCategories } from '../../engine/acl/categories.ts';
@@ -13,10 +13,12 @@ import { addMissingCommands, CommandTable } from '../../engine/api/command.ts';
 import { addWrappedRecord } from '../../engine/api/dialect-records.ts';
 import { withFeatureCommands } from '../../engine/api/feature-declarations.ts';
 import type { FeatureSet } from '../../engine/api/feature-set.ts';
+import { addHelp } from '../../engine/api/help-reply.ts';
 import { addModule } from '../../engine/stats/modules.ts';
 import type { Host } from '../../env/host.ts';
 import { addDataTypes } from '../../storage/keyspace/data-type-table.ts';
 import type { SharedMemory } from '../../storage/shard/shared-memory.ts';
+import type { DataMode } from '../persistence/data-directory.ts';
 import type { MessageHandlers } from '../threads/message-handlers.ts';
 import type { PeriodicTask } from '../threads/periodic-tasks.ts';
 import type { FeatureMemory, FromWorker } from '../threads/thread-messages.ts';
@@ -28,6 +30,8 @@ import type { ShutdownHooks } from './shutdown.ts';
 export interface Feature extends WorkerFeature {
   /** Called on the main thread before the shared memory exists. It may end the server. */
   main?(loaded: LoadedSettings, host: Host): Promise<MainStart>;
+  /** Called in place of `main` if the feature is off. Returns an error if the directory `dir` has data that only it reads. */
+  refuseOwnData?(dir: string): string | null;
 }
 
 /** What a feature has found out before the shared memory exists. */
@@ -36,8 +40,8 @@ export interface MainStart {
   readonly settings?: LoadedSettings;
   /** The key of the keyspace hash, if it must agree with that of other nodes. */
   readonly hashKey?: [number, number];
-  /** True if the data must not be loaded from the files of the directory. */
-  readonly skipsFiles?: boolean;
+  /** How the server must hold its data for this feature. */
+  readonly dataMode?: DataMode;
   /** Creates the feature's shared memory, which every thread gets. */
   createMemory?(shared: SharedMemory): FeatureMemory;
   /** Creates the feature's part. The acceptor is complete by then, but has not started. */
@@ -73,8 +77,6 @@ export interface MainPart extends ShutdownHooks {
   onLeadChange?(leads: boolean): void;
   /** Called again and again by a DataKeeper that urgently needs a snapshot while another one runs. */
   onSnapshotDemand?(): void;
-  /** Answers and closes a paused connection of the HTTP port that is not served. `reply` is the error that a Redis client would get. */
-  readonly refuseHttp?: (socket: Socket, reply: string) => void;
   /** Returns false while no worker may end. */
   mayEndWorkers?(): boolean;
 }
@@ -105,9 +107,11 @@ export interface MainFeatures {}
 /** Registers what `features` declare in this thread. Call it once, before settings are read. */
 export function declareFeatures(features: readonly Feature[]): FeatureSet<Feature> {
   for (const feature of features) {
-    const { settings, settingsTitle = 'Other features', fixedSettings, types = [], aclCategories = [] } = feature;
+    const { settings, settingsTitle = 'Other features', types = [], aclCategories = [] } = feature;
     if (settings !== undefined) addSettings(settingsTitle, settings);
-    if (fixedSettings !== undefined) fixSettings(fixedSettings, (store) => feature.isOn(store));
+    addSettingsRules(feature);
+    if (feature.port !== undefined) addPort(feature.port);
+    if (feature.help !== undefined) addHelp(feature.help);
     if (feature.module !== undefined) addModule(feature.module);
     addDataTypes(types);
     addCategories(aclCategories);
@@ -122,6 +126,8 @@ export interface PreparedStart {
   readonly loaded: LoadedSettings;
   readonly commands: CommandTable;
   readonly starts: readonly MainStart[];
+  /** The features that are off. */
+  readonly unused: readonly Feature[];
 }
 
 /** Calls `main` of the features that are on. */
@@ -132,11 +138,12 @@ export async function prepareFeatures(
 ): Promise<PreparedStart> {
   let loaded = given;
   const starts: MainStart[] = [];
+  const unused = features.filter((feature) => !feature.isOn({ flag: (name) => given.values.get(name) === 1 }));
   for (const feature of features) {
-    if (feature.main === undefined || !feature.isOn({ flag: (name) => loaded.values.get(name) === 1 })) continue;
+    if (feature.main === undefined || unused.includes(feature)) continue;
     const start = await feature.main(loaded, host);
     loaded = start.settings ?? loaded;
     starts.push(start);
   }
-  return { loaded, commands, starts };
+  return { loaded, commands, starts, unused };
 }

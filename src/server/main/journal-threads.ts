@@ -44,7 +44,7 @@ export class JournalThreads {
 
   /** Starts the journal thread. */
   start(): void {
-    if (this.parts.memory.journal.feedsRaftLog) return;
+    if (this.parts.memory.journal.feedsKeeper) return;
     this.hasStarted = true;
     const { threads } = this.parts;
     const { journal, shared, latencyEvents, settings } = this.parts.memory;

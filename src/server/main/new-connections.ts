@@ -1,6 +1,7 @@
 /** New TCP connections, on the acceptor: which are refused, and which worker gets the others. */
 
 import type net from 'node:net';
+import type { PortKind } from '../../config/listeners.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Clock } from '../../env/clock.ts';
@@ -8,7 +9,6 @@ import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { FIRST_WORKER, PROCESS } from '../../storage/shard/shared-memory.ts';
 import { TOO_MANY } from '../net/refused-connections.ts';
 import { ANY_WORKER } from '../threads/routing-messages.ts';
-import type { PortKind } from '../threads/thread-messages.ts';
 
 const DENIED =
   '-DENIED Skein is running in protected mode because protected mode is enabled and no password is set for the default user. ' +
@@ -55,7 +55,7 @@ export interface NewConnectionsParts {
   /** The acceptor's own counters. */
   counters: Float64Array;
   send: (worker: number, socket: net.Socket, port: PortKind, nodePort: number) => void;
-  /** Returns the worker that serves the port of a node (cluster-ports). */
+  /** Returns the worker that serves the port of a node (NodePorts). */
   workerOfNode: (node: number) => number;
   /** See Refusals.refuse. */
   refuse: (socket: net.Socket, port: PortKind, reply: string) => void;

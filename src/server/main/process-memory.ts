@@ -30,6 +30,7 @@ import { logCapacity, poolCapacity } from '../../storage/shard/pool-capacity.ts'
 import { createSharedMemory } from '../../storage/shard/shared-memory.ts';
 import { createTopologyMemory } from '../../storage/shard/topology.ts';
 import { TlsStore } from '../net/tls-store.ts';
+import type { DataMode } from '../persistence/data-directory.ts';
 import { clientCapacity } from '../threads/open-files.ts';
 import type { ThreadStart } from '../threads/thread-messages.ts';
 import { maxWorkers } from '../threads/worker-count.ts';
@@ -48,7 +49,7 @@ export function createProcessMemory(
   settings: SettingsStore,
   settingsMemory: SettingsMemory,
   firstWorkers: number,
-  { shards, isStriped = false }: Sharding,
+  { shards, isStriped = false, feedsKeeper = false, splitsBySlot = false }: Sharding & DataMode,
   startedMs: number,
   maxDataBytes: number,
   starts: readonly MainStart[],
@@ -67,7 +68,7 @@ export function createProcessMemory(
     rootCount: 2 * databases,
     ...capacity,
     hashKey,
-    hasSlotIndex: settings.flag('cluster-enabled'),
+    hasSlotIndex: splitsBySlot,
     isStriped,
   });
   const { backlogBytes, streamBytes } = logCapacity(capacity, shards);
@@ -80,7 +81,7 @@ export function createProcessMemory(
       backlogBytes,
       lanes: Math.min(shards - 1, MAX_SYNC_LANES),
       isStriped,
-      feedsRaftLog: settings.flag('raft'),
+      feedsKeeper,
     }),
     // There is a record for every value that CONFIG SET maxclients can accept.
     clients: createClientRecords(workers, clientCapacity()),
@@ -101,7 +102,7 @@ export function createProcessMemory(
     pubsub: createPubsubMemory(workers, shards, EVENT_LOG_BYTES, tableCapacity(limits, REGISTRY_BYTES)),
     scripts: createScriptStore(tableCapacity(limits, SCRIPT_LOG_BYTES)),
     tls: TlsStore.create(),
-    topology: createTopologyMemory(settings.flag('cluster-enabled')),
+    topology: createTopologyMemory(splitsBySlot),
     features: Object.assign({}, ...starts.map((start) => start.createMemory?.(shared))),
     saves: createSaveState(startedMs),
     replication: createReplicationMemory(workers, newHistoryId(), streamBytes, pools[0]),

@@ -6,12 +6,12 @@
  * Invariant 2: a crowd pushes out its own connections, and not a probe that differs from it in address, in port, or by having spoken.
  */
 import type { Socket } from 'node:net';
+import { allPorts, FEATURE_PORTS, type PortKind } from '../../config/listeners.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Host } from '../../env/host.ts';
 import { closeWith, TOO_MANY } from '../net/refused-connections.ts';
 import type { TlsHandshakes } from '../net/tls-handshakes.ts';
 import { MAX_REFUSED } from '../threads/open-files.ts';
-import type { PortKind } from '../threads/thread-messages.ts';
 
 const MAX_WAIT_MS = 10_000;
 /** The record of TLS for the fatal alert "internal error", which needs no handshake. */
@@ -21,8 +21,6 @@ export interface RefusalsParts {
   host: Pick<Host, 'after'>;
   settings: Pick<SettingsStore, 'flag'>;
   handshakes: Pick<TlsHandshakes, 'begin'>;
-  /** See MainPart.refuseHttp. */
-  refuseHttp: (socket: Socket, reply: string) => void;
 }
 
 export class Refusals {
@@ -36,14 +34,17 @@ export class Refusals {
 
   /** Takes over a new, paused socket. `reply` is the error for Redis clients, with its minus sign and line end. */
   refuse(socket: Socket, port: PortKind, reply: string): void {
-    const { settings, handshakes, refuseHttp } = this.parts;
+    const { settings, handshakes } = this.parts;
     if (port === 'tcp') return closeWith(socket, reply);
     // Excess clients get no TLS handshake, which would be more work than serving them. The alert shows `skein health` that the server lives.
     if (port === 'tls' && reply === TOO_MANY) return closeWith(socket, TLS_ALERT);
     this.keep(socket, port);
-    if (port === 'http' && !settings.flag('http-tls')) return refuseHttp(socket, reply);
-    const onSecure = (secure: Socket): void => (port === 'http' ? refuseHttp : closeWith)(secure, reply);
-    handshakes.begin(socket, { onSecure, onFailure() {} }, port === 'http' ? 'http-tls-auth-clients' : undefined);
+    const answer = FEATURE_PORTS.find(({ name }) => name === port)?.refuse ?? closeWith;
+    const authSetting = allPorts()
+      .find(({ name }) => name === port)!
+      .authSetting(settings);
+    if (authSetting === null) return answer(socket, reply);
+    handshakes.begin(socket, { onSecure: (secure) => answer(secure, reply), onFailure() {} }, authSetting);
   }
 
   /** Closes the connections of a server that ends. */

@@ -1,17 +1,14 @@
 /** The lines of a start that say where the server listens, where its data is, and how safe a write is. */
 import type { AddressInfo } from 'node:net';
+import { FEATURE_PORTS, type PortKind } from '../../config/listeners.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { enumWord } from '../../config/settings-table.ts';
-import type { PortKind } from '../threads/thread-messages.ts';
 
 const FSYNC: Readonly<Record<string, string>> = {
   always: 'a reply waits until its write is on stable storage',
   everysec: 'a power failure can lose the last second',
   no: 'the system decides when writes reach stable storage',
 };
-
-/** A browser cannot open the address that stands for all addresses. */
-const LOOPBACK: Readonly<Record<string, string>> = { '0.0.0.0': '127.0.0.1', '::': '::1' };
 
 const endpoint = (host: string, port: number): string => `${host.includes(':') ? `[${host}]` : host}:${port}`;
 
@@ -31,7 +28,7 @@ export function startSummary(
     `Listening on ${sockets.join(', ') || 'no port for Redis clients'}`,
     `Data directory: ${settings.path('dir')}`,
     `Durability: ${keeperDurability ?? durability(settings)}`,
-    dashboard(addressesOf('http')),
+    ...FEATURE_PORTS.map((port) => port.startLine(addressesOf(port.name))),
   ];
 }
 
@@ -44,9 +41,4 @@ function durability(settings: SettingsStore): string {
   const exceptions = (['durability-rule', 'shard-appendfsync'] as const).filter((name) => settings.text(name) !== '');
   const unless = exceptions.length === 0 ? '' : `, except as set by ${exceptions.join(' and ')}`;
   return `appendfsync ${policy}: ${FSYNC[policy]}${unless}`;
-}
-
-function dashboard([first]: readonly AddressInfo[]): string {
-  if (first === undefined) return 'Dashboard: off (the setting http-port turns it on)';
-  return `Dashboard: http://${endpoint(LOOPBACK[first.address] ?? first.address, first.port)}/dashboard/`;
 }

@@ -1,6 +1,6 @@
 /** The process before it serves: log, working directory, pid file, and the end of a start that fails. */
 
-import { existsSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { REDIS_VERSION, SKEIN_VERSION } from '../../config/version.ts';
@@ -10,7 +10,6 @@ import { isRangeError, isSystemError } from '../../env/thrown.ts';
 import { DamageError } from '../../storage/files/damage.ts';
 import { DataSetError } from '../../storage/files/data-set.ts';
 import { LostDurableDataError } from '../../storage/files/greatest-cut.ts';
-import { raftDirectory } from '../../storage/files/raft-directory.ts';
 import { TruncatedError } from '../../storage/files/recovery.ts';
 import { mayHaveUring, uringError } from '../net/io-backend.ts';
 import { claimsOf } from '../persistence/directory-claim.ts';
@@ -62,16 +61,6 @@ export class Startup {
     } catch (error) {
       return `Can't chdir to '${dir}': ${(error as Error).message}. Choose a directory with --dir.`;
     }
-  }
-
-  /** Ends the server if the directory has the data of a Raft group, which it would ignore without Raft. */
-  refuseRaftDirectory(): void {
-    const directory = raftDirectory(this.settings.path('dir'));
-    if (!existsSync(`${directory}/identity`)) return;
-    this.fatal(
-      `${directory} has the data of a Raft group: start with --raft yes. ` +
-        'To use the data without Raft, run SAVE on the leader, and copy its dump.rdb into an empty directory.',
-    );
   }
 
   /** Returns true if the workers are to use io_uring. Ends the server if the setting io-backend demands it in vain. */

@@ -1,4 +1,4 @@
-/** Opens connections to other servers: for replicas, MIGRATE, the cluster bus, and the members of a Raft group. */
+/** Opens connections to other servers. All features do it here. */
 import net from 'node:net';
 import type { SecureContext } from 'node:tls';
 import type { SettingsStore } from '../../config/settings-store.ts';

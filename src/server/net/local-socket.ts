@@ -1,4 +1,4 @@
-/** What stands for a client's socket where the client is this process itself: the HTTP port, or the program around an embedded server. */
+/** What stands for a client's socket where the client is this process itself: the port of a feature, or the program around an embedded server. */
 import type { Session } from '../../engine/api/session.ts';
 
 export interface ReplySink {

@@ -1,4 +1,4 @@
-/** TCP or, with `tls-cluster`, TLS between the members of a Raft group or the nodes of a cluster. */
+/** TCP or, with `tls-cluster`, TLS between nodes that speak a protocol of their own. */
 
 import net from 'node:net';
 import type { SettingsStore } from '../../config/settings-store.ts';

@@ -1,5 +1,5 @@
 /**
- * The client for commands to other servers: MIGRATE, slot migration, and the join of a Raft group. Each reply must be one line, or an array of
+ * The client for commands to other nodes, such as those that move keys. Each reply must be one line, or an array of
  * one such reply.
  */
 

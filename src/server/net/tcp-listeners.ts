@@ -1,20 +1,14 @@
 /**
- * The TCP sockets on which the acceptor listens: for Redis clients, with TLS, for HTTP. They follow the settings in KINDS.
- * With `cluster-ports`, the ports of the nodes open and close together with `port` and `tls-port`.
+ * The TCP sockets on which the acceptor listens: for Redis clients, with TLS, and those of features. They follow the settings.
+ * If the workers are nodes (NodePorts), their ports open and close together with `port` and `tls-port`.
  */
 import type net from 'node:net';
+import { allPorts, type PortKind } from '../../config/listeners.ts';
 import type { SettingValue } from '../../config/settings-codec.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { SettingName } from '../../config/settings-table.ts';
-import type { PortKind } from '../threads/thread-messages.ts';
 import { listenTcp } from './listener.ts';
 import { TLS_REFUSED, type TlsStore, updateTls } from './tls-store.ts';
-
-const KINDS = [
-  { name: 'tcp', setting: 'port', bindSetting: 'bind' },
-  { name: 'tls', setting: 'tls-port', bindSetting: 'bind' },
-  { name: 'http', setting: 'http-port', bindSetting: 'http-bind' },
-] as const;
 
 /** The ports after a free port may be taken, so several free ports are tried. */
 const FREE_PORT_ATTEMPTS = 20;
@@ -32,7 +26,7 @@ interface Listening {
 
 /** A setting that could not be applied. */
 export interface ListenFailure {
-  setting: (typeof KINDS)[number]['setting' | 'bindSetting'];
+  setting: SettingName;
   /** The reason as CONFIG SET reports it. */
   reason: string;
   /** The message with which a start is aborted. */
@@ -44,7 +38,7 @@ export function portOfNode(mainPort: number, node: number): number {
   return mainPort + 1 + node;
 }
 
-/** Lets the workers look like the nodes of a cluster, each behind a port of its own. */
+/** Lets the workers look like nodes that share the slots, each behind a port of its own. */
 export interface NodePorts {
   /** The number of nodes that need a port. */
   readonly wanted: number;
@@ -64,7 +58,8 @@ export interface TcpListenersParts {
 /** Keeps the acceptor's listening sockets in line with the settings, and passes each new connection to `accept`. */
 export class TcpListeners {
   private readonly parts: TcpListenersParts;
-  private readonly open: Listening[] = KINDS.map(() => ({ endpoint: { port: 0, bind: '' }, servers: [] }));
+  private readonly kinds = allPorts();
+  private readonly open: Listening[] = this.kinds.map(() => ({ endpoint: { port: 0, bind: '' }, servers: [] }));
   /** The number of nodes that have ports. It never falls (rule "every map stays correct"). */
   private nodes = 0;
   private ports: NodePorts | null = null;
@@ -82,7 +77,7 @@ export class TcpListeners {
 
   /** Returns the addresses on which the main port of a kind is open. */
   addressesOf(kind: PortKind): net.AddressInfo[] {
-    const { endpoint, servers } = this.open[KINDS.findIndex(({ name }) => name === kind)];
+    const { endpoint, servers } = this.open[this.kinds.findIndex(({ name }) => name === kind)];
     const addresses = servers.map((server) => server.address() as net.AddressInfo | null);
     return addresses.filter((address): address is net.AddressInfo => address?.port === endpoint.port);
   }
@@ -134,7 +129,7 @@ export class TcpListeners {
   private async followNow(): Promise<ListenFailure | null> {
     const { settings } = this.parts;
     const before = this.open.map(({ endpoint }) => endpoint);
-    const wanted = KINDS.map(({ setting, bindSetting }) => ({
+    const wanted = this.kinds.map(({ setting, bindSetting }) => ({
       port: settings.number(setting),
       bind: settings.text(bindSetting),
     }));
@@ -145,9 +140,9 @@ export class TcpListeners {
     }
     const old = new Map<SettingName, SettingValue>();
     for (const [i, { port, bind }] of before.entries()) {
-      old.set(KINDS[i].setting, port);
+      old.set(this.kinds[i].setting, port);
       // A socket that was not open says nothing about the address.
-      if (port !== 0) old.set(KINDS[i].bindSetting, bind);
+      if (port !== 0) old.set(this.kinds[i].bindSetting, bind);
     }
     settings.change(() => old);
     await this.move(before);
@@ -172,8 +167,8 @@ export class TcpListeners {
     const lengths = this.open.map(({ servers }) => servers.length);
     try {
       for (const [i, { endpoint, servers }] of this.open.entries())
-        if (endpoint.port !== 0 && this.hasNodes(KINDS[i].name))
-          servers.push(...(await this.listen(endpoint, KINDS[i].name, node)));
+        if (endpoint.port !== 0 && this.hasNodes(this.kinds[i].name))
+          servers.push(...(await this.listen(endpoint, this.kinds[i].name, node)));
       return true;
     } catch (error) {
       for (const [i, { servers }] of this.open.entries())
@@ -186,7 +181,7 @@ export class TcpListeners {
   }
 
   private hasNodes(kind: PortKind): boolean {
-    return this.nodes > 0 && kind !== 'http';
+    return this.nodes > 0 && (kind === 'tcp' || kind === 'tls');
   }
 
   private async move(endpoints: readonly Endpoint[]): Promise<ListenFailure | null> {
@@ -195,12 +190,12 @@ export class TcpListeners {
       if (port === endpoint.port && (bind === endpoint.bind || port === 0)) continue;
       const reason = await this.replace(i, endpoint);
       if (reason === null) continue;
-      const others = this.hasNodes(KINDS[i].name) ? ` or the ${this.nodes} ports after it (cluster-ports)` : '';
+      const others = this.hasNodes(this.kinds[i].name) ? ` or the ${this.nodes} ports after it (cluster-ports)` : '';
       const fatal =
         reason === TLS_REFUSED
           ? 'Failed to configure TLS. Check logs for more info.'
-          : `Failed listening on port ${endpoint.port} (${KINDS[i].name})${others}, aborting.`;
-      return { setting: port === endpoint.port ? KINDS[i].bindSetting : KINDS[i].setting, reason, fatal };
+          : `Failed listening on port ${endpoint.port} (${this.kinds[i].name})${others}, aborting.`;
+      return { setting: port === endpoint.port ? this.kinds[i].bindSetting : this.kinds[i].setting, reason, fatal };
     }
     return null;
   }
@@ -209,8 +204,7 @@ export class TcpListeners {
   private async replace(kind: number, endpoint: Endpoint): Promise<string | null> {
     const { settings, tls, warn } = this.parts;
     const old = this.open[kind];
-    const { name } = KINDS[kind];
-    const isTls = name === 'tls' || (name === 'http' && settings.flag('http-tls'));
+    const isTls = this.kinds[kind].authSetting(settings) !== null;
     const errorText = isTls && endpoint.port !== 0 ? updateTls(settings, tls) : null;
     if (errorText !== null) {
       warn(errorText);
@@ -220,7 +214,7 @@ export class TcpListeners {
     // The addresses may overlap, and so may the ports of the nodes.
     if (isSamePort || Math.abs(old.endpoint.port - endpoint.port) <= this.nodes) this.shut(old);
     try {
-      const servers = endpoint.port === 0 ? [] : await this.listenWithNodes(endpoint, KINDS[kind].name);
+      const servers = endpoint.port === 0 ? [] : await this.listenWithNodes(endpoint, this.kinds[kind].name);
       this.shut(old);
       this.open[kind] = { endpoint, servers };
       return null;

@@ -11,10 +11,10 @@ import type { Socket } from 'node:net';
 import type { SecureContext, TLSSocket } from 'node:tls';
 import Denque from 'denque';
 import type { SettingsStore } from '../../config/settings-store.ts';
+import type { SettingName } from '../../config/settings-table.ts';
 import type { Host, Timer } from '../../env/host.ts';
 import { addressText } from './socket-adoption.ts';
 import { certificateError, tlsLibrary } from './tls-library.ts';
-import type { ClientAuthSetting } from './tls-material.ts';
 import type { TlsStore } from './tls-store.ts';
 
 /** One iteration starts handshakes for this long, and at least one. */
@@ -54,7 +54,7 @@ export class TlsHandshakes {
   }
 
   /** Starts TLS on a new, paused socket, and reports the outcome to `sink`. */
-  begin(raw: Socket, sink: TlsSink, authSetting: ClientAuthSetting = 'tls-auth-clients'): void {
+  begin(raw: Socket, sink: TlsSink, authSetting: SettingName = 'tls-auth-clients'): void {
     const { host, settings, log } = this.parts;
     const addr = addressText(raw.remoteAddress, raw.remotePort);
     const laddr = addressText(raw.localAddress, raw.localPort);

@@ -7,7 +7,7 @@ import { constants, createPrivateKey, X509Certificate } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { SecureVersion } from 'node:tls';
-import { servesHttps } from '../../config/listeners.ts';
+import { authSettings } from '../../config/listeners.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { SettingName } from '../../config/settings-table.ts';
 import { tlsLibrary } from './tls-library.ts';
@@ -49,14 +49,10 @@ const DEFAULT_VERSIONS = 'TLSv1.2 TLSv1.3';
 const DEFAULT_CIPHERS = 'DEFAULT';
 const DEFAULT_SUITES = 'TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256:TLS_AES_128_GCM_SHA256';
 
-/** A setting that says whether the clients of a port need a certificate. */
-export type ClientAuthSetting = 'tls-auth-clients' | 'http-tls-auth-clients';
-
-/** Returns those that apply. A server whose only TLS is that of its HTTP port needs no authority for tls-auth-clients. */
-function clientAuthSettings(settings: SettingsStore): ClientAuthSetting[] {
-  if (!servesHttps(settings)) return ['tls-auth-clients'];
-  const hasOtherTls = settings.number('tls-port') !== 0 || settings.flag('tls-cluster');
-  return hasOtherTls ? ['tls-auth-clients', 'http-tls-auth-clients'] : ['http-tls-auth-clients'];
+/** Returns the settings that may ask for certificates. If only a feature's port has TLS, tls-auth-clients needs no authority. */
+function clientAuthSettings(settings: SettingsStore): SettingName[] {
+  const ofPorts = authSettings(settings);
+  return ofPorts.length === 0 || settings.flag('tls-cluster') ? ['tls-auth-clients', ...ofPorts] : ofPorts;
 }
 
 /** Reads and checks the material for connections that this server accepts. Throws TlsSettingsError. */

@@ -50,6 +50,16 @@ export function hasNoDirectory(settings: SettingsStore): boolean {
   return basename(settings.text('dir')).startsWith(NO_DIRECTORY_PREFIX);
 }
 
+/** How a server holds its data, as far as a feature decides it. It is fixed before the files are opened and the shared memory is made. */
+export interface DataMode {
+  /** A DataKeeper takes the records from the journals. Files that are there are only read, and no data set is made. */
+  readonly feedsKeeper?: boolean;
+  /** The keeper has the data already, so those files are not read either. */
+  readonly skipsFiles?: boolean;
+  /** Other nodes have some of the slots (Placement.splitsBySlot). The shards then index their keys by slot, and get the slots in turn. */
+  readonly splitsBySlot?: boolean;
+}
+
 /** Returns the location of the data set according to the current settings. */
 export function dataSetLocation(settings: SettingsStore): DataSetLocation {
   const parent = resolve(settings.path('dir'));
@@ -61,11 +71,11 @@ export function dataSetLocation(settings: SettingsStore): DataSetLocation {
  * Claims the files that a server with these settings writes unasked. Returns null, or why it cannot. Throws system errors. Any other server
  * claims a file when a command first writes it.
  */
-export function claimData(settings: SettingsStore, host: Host): string | null {
+export function claimData(settings: SettingsStore, host: Host, mode: DataMode): string | null {
   const claims = claimsOf(host);
   const { parent, directory } = dataSetLocation(settings);
-  // A Raft member writes the fence into the directory of the journals.
-  const keepsLog = settings.flag('appendonly') || settings.flag('raft');
+  // With a keeper, the directory of the journals still gets the fence.
+  const keepsLog = settings.flag('appendonly') || mode.feedsKeeper;
   const inUse = keepsLog ? claims.takePath('journal', directory) : null;
   const name = settings.path('dbfilename');
   if (inUse !== null || name === '' || (!keepsLog && settings.text('save') === '')) return inUse;
@@ -83,8 +93,7 @@ export class DataDirectory {
   readonly location: DataSetLocation;
   /** Where the loaded data is in a replication history, if the files tell. */
   streamPosition: StreamPosition | null = null;
-  /** True if the data is in the directory of a Raft group. Older files are then not read. */
-  skipsFiles = false;
+  private readonly mode: DataMode;
   private readonly settings: SettingsStore;
   private readonly log: Log;
   private readonly host: Host;
@@ -93,7 +102,8 @@ export class DataDirectory {
   private redis: RedisData | null = null;
   private recovered: RecoveredShard[] = [];
 
-  constructor(settings: SettingsStore, log: Log, host: Host) {
+  constructor(settings: SettingsStore, log: Log, host: Host, mode: DataMode) {
+    this.mode = mode;
     this.settings = settings;
     this.log = log;
     this.host = host;
@@ -105,12 +115,10 @@ export class DataDirectory {
    * another number. Throws if the data set cannot be read.
    */
   open(requested: number, insists: boolean): number {
-    const inUse = claimData(this.settings, this.host);
+    const inUse = claimData(this.settings, this.host, this.mode);
     if (inUse !== null) throw new DataSetError(inUse);
-    if (this.skipsFiles) return requested;
-    // A new Raft group takes over what it finds, and makes no data set.
-    const hasRaft = this.settings.flag('raft');
-    if (!hasRaft && !this.settings.flag('appendonly')) return requested;
+    const { feedsKeeper, skipsFiles } = this.mode;
+    if (skipsFiles || (!feedsKeeper && !this.settings.flag('appendonly'))) return requested;
     this.dataSet = readDataSet(this.location);
     if (!this.settings.flag('appendonly')) this.refuseTwoSources();
     this.redis = this.findRedisData();
@@ -119,7 +127,7 @@ export class DataDirectory {
       return requested;
     }
     if (this.dataSet === null) {
-      if (hasRaft) return requested;
+      if (feedsKeeper) return requested;
       this.dataSet = createDataSet(this.location, requested, this.isStriped);
     } else if (insists && this.dataSet.shards !== requested) {
       throw new DataSetError(
@@ -127,21 +135,15 @@ export class DataDirectory {
           'Their number is fixed when the data set is created.',
       );
     }
-    if (this.isStriped && (hasRaft || this.settings.flag('cluster-ports'))) {
-      throw new DataSetError(
-        `The data set in ${this.location.directory} was made in cluster mode, so raft and cluster-ports cannot use it. ` +
-          'Start without them, run SAVE, stop, and move the directory away. The next start loads the snapshot.',
-      );
-    }
     return this.dataSet.shards;
   }
 
   /** True if slots go to the shards in turn (see createSlotMap). A data set keeps the map that it was made with. Valid after `open`. */
   get isStriped(): boolean {
-    return this.dataSet === null ? this.settings.flag('cluster-enabled') : this.dataSet.isStriped === true;
+    return (this.dataSet === null ? this.mode.splitsBySlot : this.dataSet.isStriped) === true;
   }
 
-  /** Throws if there are both append-only files and a snapshot. A new Raft group reads them once, so it must not guess which are current. */
+  /** Throws if there are both append-only files and a snapshot. A new keeper reads them once, so it must not guess which are current. */
   private refuseTwoSources(): void {
     const { location, snapshotPath } = this;
     if (!systemFiles.exists(snapshotPath) || (this.dataSet === null && findRedisJournal(location) === null)) return;
@@ -181,7 +183,7 @@ export class DataDirectory {
       files.reduce((sum, { path }) => sum + (systemFiles.exists(path) ? statSync(path).size : 0), 0);
     if (redis !== null) return sizeOf(redis.files);
     if (dataSet !== null) return sizeOf(scanOrders(location, dataSet).flatMap(({ files }) => files));
-    return this.skipsFiles ? 0 : sizeOf([{ path: snapshotPath }]);
+    return this.mode.skipsFiles ? 0 : sizeOf([{ path: snapshotPath }]);
   }
 
   /** Checks the journal files, cuts them to the greatest consistent cut and opens the journals. Throws if data is damaged. */
@@ -194,7 +196,7 @@ export class DataDirectory {
       loadTruncated: this.settings.flag('aof-load-truncated'),
       warn,
     });
-    if (memory.feedsRaftLog) return;
+    if (memory.feedsKeeper) return;
     for (let shard = 0; shard < memory.shards; shard++) sweepShard(this.location, shard);
     sweepReplaced(this.location);
     const policies = wantedPolicies(this.settings, memory.shards);
@@ -217,7 +219,7 @@ export class DataDirectory {
       return null;
     }
     const path = this.snapshotPath;
-    if (this.skipsFiles || !systemFiles.exists(path)) return null;
+    if (this.mode.skipsFiles || !systemFiles.exists(path)) return null;
     this.streamPosition = positionOfFields(readAuxFields(systemFiles, path), settings.number('databases'));
     // In a replication history, only a DEL from the master removes a key.
     return loadRdbFile(path, { checksSums, keepsExpired: this.streamPosition !== null }, loaders);
@@ -230,7 +232,7 @@ export class DataDirectory {
     memory: JournalMemory,
     snapshots: Snapshots,
   ): Promise<void> {
-    if (this.redis === null || memory.feedsRaftLog) return;
+    if (this.redis === null || memory.feedsKeeper) return;
     this.redis = null;
     const shards = access.spaces.length;
     const written = await writeDataSet(this.location, memory, snapshots, () => {});
@@ -247,10 +249,10 @@ export class DataDirectory {
 
   /**
    * Stops Redis from starting here, if it could not see the data. A new data set has the fence already, but not one of an earlier version, nor a
-   * Raft member. A full disk must not keep the server from serving reads, so a failure is only logged.
+   * server with a keeper. A full disk must not keep the server from serving reads, so a failure is only logged.
    */
   fence(): void {
-    if (this.dataSet === null && !this.settings.flag('raft')) return;
+    if (this.dataSet === null && !this.mode.feedsKeeper) return;
     try {
       fenceOffRedis(this.location);
     } catch (error) {

@@ -61,7 +61,7 @@ export class DirectoryWatch {
 
   check(): void {
     const { access, memory } = this.parts;
-    if (memory.feedsRaftLog || (access.stateBits() & STATE.loading) !== 0) return;
+    if (memory.feedsKeeper || (access.stateBits() & STATE.loading) !== 0) return;
     const work = lockDataSet(access.process, WORK.watch);
     // These two close and open the files. Other work runs on this thread, and leaves them open whenever it pauses.
     if (work === WORK.journalSwitch || work === WORK.reload) return;

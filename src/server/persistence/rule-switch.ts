@@ -43,8 +43,8 @@ export function switchRules(targets: RuleTargets, text: string): string | null {
 /** Journals what the change of rules requires. Returns false if the disk refused. */
 function journalChanges({ access, memory }: RuleTargets, before: DurabilityRules, after: DurabilityRules): boolean {
   if (!before.hasNone && !after.hasNone) return true;
-  // With Raft the rules are set once, before the regions load.
-  if (memory.feedsRaftLog) return true;
+  // With a keeper the rules are set once, before the regions load.
+  if (memory.feedsKeeper) return true;
   const control = new JournalControl(memory);
   const journals = Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, systemFiles));
   for (const journal of journals) {

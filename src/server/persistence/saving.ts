@@ -135,7 +135,7 @@ export class Saving {
   private isRewriteDue(): boolean {
     const { host, settings, saves, journal } = this.parts;
     const percentage = settings.number('auto-aof-rewrite-percentage');
-    if (journal.feedsRaftLog) return false;
+    if (journal.feedsKeeper) return false;
     if (percentage === 0 || !this.isJournalOn() || host.clock.uptimeMs() < this.noRewriteBeforeMs) return false;
     const base = saves[SAVE.baseBytes];
     let bytes = base;

@@ -1,6 +1,7 @@
 /** Messages between acceptor and workers, sent with postMessage: start, connections, loading, shutdown. */
 
 import type { Socket } from 'node:net';
+import type { PortKind } from '../../config/listeners.ts';
 import type { SettingsMemory } from '../../config/settings-store.ts';
 import type { AclLogMemory } from '../../engine/acl/acl-log.ts';
 import type { UsersMemory } from '../../engine/acl/users.ts';
@@ -105,9 +106,6 @@ export interface Identity {
   executablePath: string;
   configFile: string;
 }
-
-/** What is spoken on a listening socket. */
-export type PortKind = 'tcp' | 'tls' | 'http';
 
 /** The messages from the acceptor to a worker. */
 export type CoreToWorker =

@@ -1,6 +1,6 @@
 /** The numbers that the settings `workers`, `min-workers` and `max-workers` stand for. */
 import { availableParallelism } from 'node:os';
-import { enumWord, type SettingName } from '../../config/settings-table.ts';
+import { enumWord, SETTINGS, type SettingName } from '../../config/settings-table.ts';
 
 /** It respects a container's CPU limit. It is read once, because reading opens files, and the pool of workers asks ten times a second. */
 const CORES = availableParallelism();
@@ -34,7 +34,7 @@ export function workerRange(settings: { number(name: SettingName): number }, cap
   const needsAll =
     enumWord('connection-routing', settings.number('connection-routing')) === 'even' ||
     enumWord('cross-shard', settings.number('cross-shard')) === 'ring' ||
-    settings.number('cluster-ports') === 1;
+    SETTINGS.some(({ name, needsAllWorkers }) => needsAllWorkers && settings.number(name) === 1);
   if (needsAll) return { min: max, max, minSetting: 'workers' };
   return { min: Math.min(settings.number('min-workers'), max), max, minSetting: 'min-workers' };
 }

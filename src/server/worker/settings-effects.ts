@@ -1,6 +1,7 @@
 /** What CONFIG SET does beyond storing the new value. Settings that are simply read need nothing here. */
 
 import { servesTls } from '../../config/listeners.ts';
+import { opensSockets } from '../../config/settings-config.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { SettingName } from '../../config/settings-table.ts';
 import type { Users } from '../../engine/acl/users.ts';
@@ -55,18 +56,6 @@ export interface SettingsTargets {
 
 /** The effect of each setting, called after the new value is stored. Each returns null, or why the change is not possible. */
 const EFFECTS: Readonly<Record<string, (targets: SettingsTargets) => string | null>> = {
-  // These are needed after EXEC. Otherwise CONFIG SET asks the acceptor itself.
-  port: listen,
-  'tls-port': listen,
-  bind: listen,
-  'http-port': listen,
-  'http-bind': listen,
-  'cluster-announce-ip': listen,
-  'cluster-announce-hostname': listen,
-  'availability-zone': listen,
-  'cluster-announce-port': listen,
-  'cluster-announce-bus-port': listen,
-  'cluster-announce-tls-port': listen,
   maxclients: checkClients,
   workers: checkWorkers,
   appendfsync: applyPolicies,
@@ -92,6 +81,8 @@ const EFFECTS: Readonly<Record<string, (targets: SettingsTargets) => string | nu
 /** Applies changed settings. Returns null, or the first error. */
 export function applySettings(names: readonly string[], targets: SettingsTargets): string | null {
   for (const name of names) {
+    // Such a name comes only after EXEC. Otherwise CONFIG SET asks the acceptor itself.
+    if (opensSockets(name)) targets.listen();
     const errorText = EFFECTS[name]?.(targets) ?? null;
     if (errorText !== null) return errorText;
     for (const { onSetting } of targets.featureParts) {
@@ -99,11 +90,6 @@ export function applySettings(names: readonly string[], targets: SettingsTargets
       if (error !== null) return error;
     }
   }
-  return null;
-}
-
-function listen(targets: SettingsTargets): null {
-  targets.listen();
   return null;
 }
 

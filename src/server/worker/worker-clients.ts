@@ -72,7 +72,7 @@ export class WorkerClients {
     transport.adopt(socket, (adopted) => this.connect(adopted, session));
   }
 
-  /** Opens a connection for the HTTP port, which keeps `socket` and runs commands for it. Returns null if there are too many clients. */
+  /** Opens a connection for the port of a feature, which keeps `socket` and runs commands for it. Returns null if there are too many clients. */
   open(socket: Socket, sink: ReplySink): CommandConnection | null {
     const session = this.newSession(socket, '');
     if (session === null) return null;
@@ -192,7 +192,7 @@ export class WorkerClients {
   }
 
   /**
-   * Moves connections to the worker that now serves their node (cluster-ports). A node changes workers when its own worker ends or returns.
+   * Moves connections to the worker that now serves their node (NodePorts). A node changes workers when its own worker ends or returns.
    * `own` is this worker.
    */
   moveToNodes(own: number): void {

@@ -15,12 +15,12 @@ export class WorkerDurability implements Durability {
   readonly control: JournalControl;
   private readonly groupCommit: GroupCommit;
   private readonly thread: number;
-  private readonly feedsRaftLog: boolean;
+  private readonly feedsKeeper: boolean;
 
   /** `syncedForAlways` is called when a sync that replies wait for has run on this thread. */
   constructor(memory: JournalMemory, access: ShardAccess, thread: number, syncedForAlways: (ms: number) => void) {
     this.thread = thread;
-    this.feedsRaftLog = memory.feedsRaftLog;
+    this.feedsKeeper = memory.feedsKeeper;
     this.journals = Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, systemFiles));
     this.control = new JournalControl(memory);
     this.groupCommit = new GroupCommit({
@@ -38,8 +38,8 @@ export class WorkerDurability implements Durability {
   }
 
   awaitDurable(positions: readonly number[] = []): void {
-    // The Raft thread was woken when the journals were drained.
-    if (this.feedsRaftLog) return this.control.register(this.thread);
+    // The keeper was woken when the journals were drained.
+    if (this.feedsKeeper) return this.control.register(this.thread);
     for (let i = 0; i < positions.length; i += 2) this.control.requestSyncOf(positions[i]);
     // A worker that syncs wakes the threads that registered before it finished. They can run the next sync themselves.
     this.control.register(this.thread);
@@ -47,7 +47,7 @@ export class WorkerDurability implements Durability {
   }
 
   syncHere(): void {
-    if (!this.feedsRaftLog) this.groupCommit.runIfFast();
+    if (!this.feedsKeeper) this.groupCommit.runIfFast();
   }
 
   syncsAlone(): boolean {

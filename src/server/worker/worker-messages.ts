@@ -1,9 +1,10 @@
 /** What a worker does for the acceptor: a handler for each message of `CoreToWorker`. */
 
 import type { Server, Socket } from 'node:net';
+import type { PortKind } from '../../config/listeners.ts';
 import { listenUnix } from '../net/listener.ts';
 import type { MessageHandlers } from '../threads/message-handlers.ts';
-import type { CoreToWorker, PortKind } from '../threads/thread-messages.ts';
+import type { CoreToWorker } from '../threads/thread-messages.ts';
 import { endIfIdle } from './worker-end.ts';
 import type { WorkerThread } from './worker-thread.ts';
 

@@ -1,6 +1,7 @@
 /** What a feature adds to a worker. */
 
 import type { Socket } from 'node:net';
+import type { PortKind } from '../../config/listeners.ts';
 import type { SettingValues } from '../../config/settings-store.ts';
 import type { SettingName } from '../../config/settings-table.ts';
 import type { FeatureDeclarations } from '../../engine/api/feature-declarations.ts';
@@ -8,7 +9,7 @@ import type { Session } from '../../engine/api/session.ts';
 import type { MessageHandlers } from '../threads/message-handlers.ts';
 import type { PeriodicTask } from '../threads/periodic-tasks.ts';
 import type { PackedSession } from '../threads/routing-messages.ts';
-import type { PortKind, ToWorker } from '../threads/thread-messages.ts';
+import type { ToWorker } from '../threads/thread-messages.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
 export interface WorkerPart {

@@ -30,11 +30,6 @@ export class UnknownDataError extends DamageError {
   }
 }
 
-/** The advice for getting past a record of a Raft log that no member can apply. */
-export const ADVICE_FOR_BAD_ENTRIES =
-  'Stop all members, and run skein check --replay --fix <dir> on the one with the longest log. It skips the record, keeps the old ' +
-  'files and makes that member a new group (docs/guide/raft.md, "When a log entry cannot be applied").';
-
 /** Thrown if the file is intact, but the record that begins at `offset` fails when it runs. */
 export class BadRecordError extends DamageError {
   constructor(path: string, offset: number, message: string, advice: string) {

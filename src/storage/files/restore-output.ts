@@ -33,7 +33,7 @@ export class RestoreOutput implements SnapshotOutput {
     this.out.packs = packs;
   }
 
-  /** Does nothing, because all keys of a cluster are in database 0. */
+  /** Does nothing, because keys that are split by slot are all in database 0. */
   selectDb(): void {}
 
   beginEntry(): void {

@@ -34,7 +34,7 @@ export class JournalControl {
   private readonly i32: Int32Array;
   private readonly f64: Float64Array;
   private readonly words: JournalWords[] = [];
-  /** The doorbell of the journal thread, or of the Raft thread. */
+  /** The doorbell of the journal thread, or of the keeper. */
   readonly bell: Doorbell;
 
   constructor(memory: JournalMemory) {
@@ -227,7 +227,7 @@ export class JournalControl {
     this.requestSync();
   }
 
-  /** Wakes the journal thread, because a write has failed; with Raft, the Raft thread. */
+  /** Wakes the journal thread, because a write has failed; or else the keeper. */
   wakeJournalThread(): void {
     this.bell.ring();
   }

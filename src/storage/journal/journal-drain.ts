@@ -68,7 +68,7 @@ export class JournalDrain {
     }
   }
 
-  /** Wakes the Raft thread. It replaces `drain` for journals that feed log entries. */
+  /** Wakes the keeper. It replaces `drain` for journals that feed log entries. */
   requestEntry(): true {
     this.bell.ring();
     return true;

@@ -147,8 +147,11 @@ export interface JournalMemory {
   firstShard: number;
   /** The max number of sync lanes. */
   lanes: number;
-  /** True with Raft: the journals have no files. The Raft thread has the journal thread's doorbell, and takes the records into log entries. */
-  feedsRaftLog: boolean;
+  /**
+   * True if a feature keeps the data durable (DataKeeper in src/server/main/feature.ts). The journals then have no files.
+   * The keeper's thread has the journal thread's doorbell, takes the records into log entries, and moves the positions.
+   */
+  feedsKeeper: boolean;
   /** How slots are divided among the journals (createSlotMap). Each new data set must name it. */
   isStriped: boolean;
 }
@@ -164,13 +167,13 @@ export interface JournalMemoryOptions {
   backlogBytes?: number;
   firstShard?: number;
   lanes?: number;
-  feedsRaftLog?: boolean;
+  feedsKeeper?: boolean;
   isStriped?: boolean;
 }
 
 const SEGMENT_BYTES = 2 ** 30;
 
-/** Creates the memory of `shards` journals, all closed unless they feed Raft's log. The system commits it when it is used. */
+/** Creates the memory of `shards` journals, all closed unless they feed a keeper. The system commits it when it is used. */
 export function createJournalMemory(shards: number, options: JournalMemoryOptions = {}): JournalMemory {
   const blockBytes = options.blockBytes ?? 256 * 1024;
   const chainBytes = options.chainBytes ?? 4 * SEGMENT_BYTES - blockBytes;
@@ -179,7 +182,7 @@ export function createJournalMemory(shards: number, options: JournalMemoryOption
     throw new RangeError(`a journal block of ${blockBytes} bytes`);
   if (chainBytes % blockBytes !== 0 || chainBytes >= 2 ** 32)
     throw new RangeError(`a journal chain of ${chainBytes} bytes`);
-  const { firstShard = 0, lanes = 0, feedsRaftLog = false } = options;
+  const { firstShard = 0, lanes = 0, feedsKeeper = false } = options;
   if (lanes > MAX_LANES) throw new RangeError(`${lanes} sync lanes, at most ${MAX_LANES}`);
   const blocks = chainBytes / blockBytes;
   const pools = options.pools ?? new Array(shards).fill(createChainPool({ blockBytes, blocks }, shards));
@@ -195,14 +198,14 @@ export function createJournalMemory(shards: number, options: JournalMemoryOption
     backlogBytes,
     firstShard,
     lanes,
-    feedsRaftLog,
+    feedsKeeper,
     isStriped: options.isStriped === true,
   };
   for (let shard = 0; shard < shards; shard++) {
     const words = new JournalWords(memory, shard);
     words.i32[words.fd] = -1;
     initChain(words);
-    if (feedsRaftLog) setStart(memory, words, { position: 0, fd: -1, fileBytes: 0, salt: 0, policy: POLICY.always });
+    if (feedsKeeper) setStart(memory, words, { position: 0, fd: -1, fileBytes: 0, salt: 0, policy: POLICY.always });
   }
   return memory;
 }

@@ -45,9 +45,9 @@ export class Journal extends RecordLog {
   readonly shard: number;
   readonly changes: ChangeTable;
   /**
-   * True with Raft. A log entry is atomic and may begin at any operation. So operations need neither MULTI nor marks, and begin and end in database 0.
+   * See JournalMemory. A log entry is atomic and may begin at any operation. So operations need neither MULTI nor marks, and begin and end in database 0.
    */
-  readonly feedsRaftLog: boolean;
+  readonly feedsKeeper: boolean;
   private readonly words: JournalWords;
   private readonly i32: Int32Array;
   private readonly f64: Float64Array;
@@ -65,7 +65,7 @@ export class Journal extends RecordLog {
     super(memory.pools[shard], memory, words);
     this.shard = memory.firstShard + shard;
     this.changes = new ChangeTable(memory.changes, shard);
-    this.feedsRaftLog = memory.feedsRaftLog;
+    this.feedsKeeper = memory.feedsKeeper;
     this.words = words;
     this.i32 = words.i32;
     this.f64 = words.f64;
@@ -97,7 +97,7 @@ export class Journal extends RecordLog {
       this.epoch = i32[words.epoch];
       this.moveTo(head);
     }
-    this.beginRecords(this.feedsRaftLog ? 0 : i32[words.db]);
+    this.beginRecords(this.feedsKeeper ? 0 : i32[words.db]);
     this.nowMs = nowMs;
   }
 
@@ -118,7 +118,7 @@ export class Journal extends RecordLog {
   /** Makes all appended records visible at once. */
   publish(): void {
     this.endRecords();
-    if (this.feedsRaftLog && this.db !== 0) this.select(0);
+    if (this.feedsKeeper && this.db !== 0) this.select(0);
     const { f64, i32, words } = this;
     const head = this.end();
     if (head === f64[words.head]) return;
@@ -129,7 +129,7 @@ export class Journal extends RecordLog {
   }
 
   /**
-   * Skips the records so far, with Raft while no log entries are cut: no log entry gets them, and no reply waits for them. The head moves, so that every key
+   * Skips the records so far, while the keeper cuts no log entries: no log entry gets them, and no reply waits for them. The head moves, so that every key
    * counts as changed: applied log entries do not pass through the change table.
    */
   skipRecords(): void {
@@ -189,7 +189,7 @@ export class Journal extends RecordLog {
    * iteration of the event loop. `written()` returns how far it came; JournalControl.state tells whether the disk has failed.
    */
   drain(): boolean {
-    return this.feedsRaftLog ? this.drainer.requestEntry() : this.drainer.drain();
+    return this.feedsKeeper ? this.drainer.requestEntry() : this.drainer.drain();
   }
 
   /** Returns a promise that resolves when the other thread has finished writing, or null if it has already. Call it after drain() returned false. */
@@ -299,7 +299,7 @@ export class Journal extends RecordLog {
 export function publishTransaction(journals: readonly Journal[], count = journals.length): void {
   if (count === 1) journals[0].publish();
   if (count <= 1) return;
-  const hasMarks = !journals[0].feedsRaftLog;
+  const hasMarks = !journals[0].feedsKeeper;
   if (hasMarks) {
     const parts: string[] = [];
     for (let i = 0; i < count; i++) parts.push(` ${journals[i].shard}:${journals[i].closePart()}`);

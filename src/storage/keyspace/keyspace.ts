@@ -10,7 +10,7 @@
  *     R  root of the heap of its hashes with expiring fields   field-expiries.ts
  *     …  dropped tables                                        dropped-tables.ts
  *     …  dropped values, counters of deferred cleanup          values.ts
- *     R… only in cluster mode: the entries by hash slot        slot-index.ts
+ *     R… only with hasSlotIndex: the entries by hash slot        slot-index.ts
  *     …  bytes of keys by memory rule                          key-accounts.ts
  *
  * Clients can select databases 0 … `databases` - 1. The others, up to `rootCount` - 1, are hidden: commands, journal, snapshots and
@@ -78,7 +78,7 @@ export class Keyspace extends EntryBlocks {
   readonly fieldExpiries: FieldExpiries;
   readonly accounts: KeyAccounts;
   readonly sizes: KeySizes;
-  /** The index of keys by hash slot, or null if cluster mode is off. */
+  /** The index of keys by hash slot, or null unless keys are split by slot. */
   readonly slots: SlotIndex | null;
   /** What a secondary index needs. It is null in a keyspace that is no shard. */
   index: KeyIndex | null = null;

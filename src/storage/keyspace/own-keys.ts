@@ -22,8 +22,7 @@ export function isSessionKey(buf: Uint8Array, start: number, end: number): boole
 }
 
 /**
- * Returns the marker key of a slot in cluster mode. While it exists, the other keys of the slot are only a copy
- * (src/features/cluster/slot-migration/import-marks.ts).
+ * Returns the marker key of a slot that is being imported. While it exists, the other keys of the slot are only a copy.
  */
 export function markerKey(slot: number): Buffer {
   return Buffer.from(`${MARKER_PREFIX}{${numberInSlot(slot)}}`, 'latin1');

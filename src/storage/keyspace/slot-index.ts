@@ -1,5 +1,5 @@
 /**
- * The entries of a shard by hash slot, in cluster mode: a second hash table per slot, over the entries of the database's table.
+ * The entries of a shard by hash slot, where keys are split by slot: a second hash table per slot, over the entries of the database's table.
  *
  *   root words   the directory of each database, 0 = none | the first dropped directory | bytes of the index (Float64)
  *   directory    the table of each of the 16 384 slots | if dropped: the next dropped directory, the number of freed slots

@@ -47,7 +47,7 @@ export function slotOf(bytes: Uint8Array, start: number, end: number): number {
 
 /**
  * Returns the shard of each slot, one byte per slot: contiguous ranges of equal size, as `redis-cli --cluster create` assigns them to nodes. The
- * journals of a data set are divided by this map. With `isStriped` the slots take turns instead, so the range of a cluster node uses all shards.
+ * journals of a data set are divided by this map. With `isStriped` the slots take turns instead, so the range of one node uses all shards.
  */
 export function createSlotMap(shards: number, isStriped = false): SharedArrayBuffer {
   const memory = new SharedArrayBuffer(SLOTS);
@@ -57,7 +57,7 @@ export function createSlotMap(shards: number, isStriped = false): SharedArrayBuf
   return memory;
 }
 
-/** Returns the shard of a slot in a map of contiguous ranges. Raft and `cluster-ports` use no other map. */
+/** Returns the shard of a slot in a map of contiguous ranges. Regions and the ports of nodes need this map. */
 export function shardOfSlot(slot: number, shards: number): number {
   return Math.floor((slot * shards) / SLOTS);
 }

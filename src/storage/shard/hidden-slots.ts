@@ -1,5 +1,5 @@
 /**
- * Cluster mode: slots whose keys are being imported or deleted. These keys are a copy of another node's. They neither expire nor are they
+ * The slots whose keys are being imported or deleted. These keys are a copy of another node's. They neither expire nor are they
  * evicted, because that node may have changed them since. KEYS, SCAN, RANDOMKEY and DBSIZE leave them out.
  *
  *   Int32   for each slot: how often it is hidden | the sum

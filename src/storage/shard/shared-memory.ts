@@ -119,8 +119,8 @@ export const STATE = {
   stale: 4096,
   /** A replica loads a snapshot beside the data that it serves. Commands with the flag no_async_loading are refused. */
   asyncLoading: 8192,
-  /** Raft is on, and this node is not the leader of a single region with disk space: commands pass src/features/raft/data/region-gate.ts. */
-  raft: 16384,
+  /** This node may be unable to run some commands, reads too: each must pass Placement.admit. It can stay set for ever. */
+  asksPlacement: 16384,
   /** A replica loads a small snapshot. Commands wait and get no LOADING, because Redis loads it between two commands. */
   briefLoad: 32768,
 } as const;
@@ -145,12 +145,12 @@ export const PROCESS_BITS =
   STATE.readOnly |
   STATE.stale |
   STATE.asyncLoading |
-  STATE.raft |
+  STATE.asksPlacement |
   STATE.briefLoad |
   GENERATION_BITS;
 export const LOADING_BITS = STATE.loading | STATE.asyncLoading;
 /** The bits that can stay set for ever. */
-export const ROLE_BITS = STATE.replica | STATE.readOnly | STATE.raft;
+export const ROLE_BITS = STATE.replica | STATE.readOnly | STATE.asksPlacement;
 /** With one of these bits most commands get BUSY. */
 export const BUSY_BITS = STATE.scriptBusy | STATE.functionBusy;
 /** With one of these bits some or all commands wait, and keys do not expire. */
@@ -160,7 +160,8 @@ export const WAIT_BITS = PAUSE_BITS | STATE.snapshotFull | STATE.briefLoad;
 /** With one of these bits the gate refuses or delays some commands (src/engine/dispatch/gate.ts). */
 export const GATE_BITS = STATE_GENERATION - 1;
 /** The same as GATE_BITS, for commands that only read. */
-export const READ_GATE_BITS = STATE.loading | STATE.briefLoad | STATE.pausedAll | STATE.stale | STATE.raft | BUSY_BITS;
+export const READ_GATE_BITS =
+  STATE.loading | STATE.briefLoad | STATE.pausedAll | STATE.stale | STATE.asksPlacement | BUSY_BITS;
 
 /**
  * Bits of SHARD.interest: a client waits for, watches or tracks a key of this shard. `settling`: a blocked client must be served that needs
@@ -198,7 +199,7 @@ export const SHARD_F64 = {
   lifetimesMs: 4,
   /** The uptime in ms until which the shard of a replica or follower waits for deletions while it is ahead of the clock, else 0 (shard-time.ts). */
   deletionTimeoutMs: 5,
-  /** How many ms the Raft leader's clock was ahead of this node's in the last log entry. The thread that applies log entries writes it. */
+  /** How many ms the leader's clock was ahead of this node's in the last log entry. The thread that applies log entries writes it. */
   leaderOffsetMs: 6,
   /** The unix ms to which the time was last set back by so much that histories began anew, or 0 if never. */
   setBackToMs: 7,

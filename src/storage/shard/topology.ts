@@ -5,7 +5,7 @@ import { NodeListCodec } from '../keyspace/slot-text.ts';
 
 export type SlotRange = [first: number, last: number];
 
-export interface ClusterNode {
+export interface TopologyNode {
   /** 40 hexadecimal digits. */
   id: string;
   /** The id that a master and its replicas share. Redis calls such a group a shard. */
@@ -19,7 +19,7 @@ export interface ClusterNode {
   /** The ports; 0 means none. */
   port: number;
   tlsPort: number;
-  /** The port for the other nodes of a cluster or Raft group. */
+  /** The port for the other nodes. */
   busPort?: number;
   /** The id of its master, or null if it is a master. */
   master: string | null;
@@ -47,7 +47,7 @@ export interface Topology {
   /** A counter that rises when slots move. */
   epoch: number;
   /** The nodes of this process come first, in the order of Session.nodePort. */
-  nodes: ClusterNode[];
+  nodes: TopologyNode[];
   /** The share of each node, indexed by Session.nodePort. */
   shares: NodeShare[];
   /** The worker that serves the connections of each node, indexed by Session.nodePort. */
@@ -56,13 +56,13 @@ export interface Topology {
   bus?: { isUp: boolean; migrating: [number, string][]; importing: [number, string][] };
 }
 
-/** The shared table. It has no value while the server is no cluster. */
+/** The shared table. It has no value while the server is alone and has no ports of nodes. */
 export type TopologyTable = SharedJson<Topology>;
 
 /** The size of the table. 60 nodes with 256 shards and the longest names need a quarter of it. */
 const TABLE_BYTES = 1 << 20;
-/** The size in cluster mode, enough for 16 384 nodes with the longest names. */
-const CLUSTER_TABLE_BYTES = 1 << 24;
+/** The size if other servers have slots, enough for 16 384 nodes with the longest names. */
+const LARGE_TABLE_BYTES = 1 << 24;
 
 /** Returns one thread's view of the table in memory from `createTopologyMemory`. */
 export function openTopology(memory: SharedArrayBuffer): TopologyTable {
@@ -70,6 +70,6 @@ export function openTopology(memory: SharedArrayBuffer): TopologyTable {
 }
 
 /** Creates the shared memory of an empty topology table. The system commits it as it is used. */
-export function createTopologyMemory(isCluster = false): SharedArrayBuffer {
-  return sparseBytes(isCluster ? CLUSTER_TABLE_BYTES : TABLE_BYTES);
+export function createTopologyMemory(splitsBySlot = false): SharedArrayBuffer {
+  return sparseBytes(splitsBySlot ? LARGE_TABLE_BYTES : TABLE_BYTES);
 }

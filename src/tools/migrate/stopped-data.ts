@@ -2,10 +2,10 @@
 import { basename, dirname, join, resolve } from 'node:path';
 import { realDirectory, systemFiles } from '../../env/files.ts';
 import { isSystemError } from '../../env/thrown.ts';
+import { raftDirectory } from '../../features/raft/node/raft-directory.ts';
 import { IDENTITY_FILE } from '../../features/raft/store/node-identity.ts';
 import { Claims } from '../../server/persistence/directory-claim.ts';
 import { TOP_MANIFEST } from '../../storage/files/data-set.ts';
-import { raftDirectory } from '../../storage/files/raft-directory.ts';
 import { checkCommitLog, refuseForeignFiles, replayDataSet } from '../check/data-set-replay.ts';
 import { replayMember } from '../check/member-replay.ts';
 import { OfflineData } from '../check/offline-data.ts';

@@ -8,9 +8,9 @@ import { configGet, configSet } from '../../../src/config/settings-config.ts';
 import { OWN_SETTINGS } from '../../../src/config/settings-own.ts';
 import { loadSettings, SettingsError } from '../../../src/config/settings-parser.ts';
 import { PEER_SETTINGS } from '../../../src/config/settings-peers.ts';
-import { SHARED_HTTP_SETTINGS, SHARED_RAFT_SETTINGS } from '../../../src/config/settings-shared.ts';
 import { SettingsStore } from '../../../src/config/settings-store.ts';
 import { SETTINGS, settingByName, settingNames } from '../../../src/config/settings-table.ts';
+import { CLUSTER_PORTS_SETTINGS } from '../../../src/features/cluster/cluster-settings.ts';
 import { HTTP_SETTINGS } from '../../../src/features/http/http-settings.ts';
 import { RAFT_SETTINGS } from '../../../src/features/raft/raft-settings.ts';
 import { OWN_REPLICATION_SETTINGS } from '../../../src/features/replication/replication-settings.ts';
@@ -47,9 +47,8 @@ const NEWER = [
 const OWN: string[] = [
   ...OWN_SETTINGS,
   ...OWN_REPLICATION_SETTINGS,
-  ...SHARED_HTTP_SETTINGS,
+  ...CLUSTER_PORTS_SETTINGS,
   ...HTTP_SETTINGS,
-  ...SHARED_RAFT_SETTINGS,
   ...RAFT_SETTINGS,
   ...WARM_UP_SETTINGS,
 ].map((row) => row.name);

@@ -37,7 +37,7 @@ export class ClientSnapshot implements Past {
   private readonly pasts: ClientPasts;
   private readonly versions: readonly ShardVersions[];
   private readonly epoch: number;
-  /** Its reader in each shard, or 0 if another Raft node serves the shard or the snapshot has closed. */
+  /** Its reader in each shard, or 0 if another node serves the shard or the snapshot has closed. */
   private readonly readers: number[];
   /** The root of each table, by shard and database. */
   private readonly roots: Int32Array[];

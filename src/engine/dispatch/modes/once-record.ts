@@ -54,7 +54,7 @@ export class OnceRecord {
     this.session = session;
     this.number = session.onceNumber;
     this.ks = ctx.spaces[ctx.shardOfKey(key, 0, key.length)];
-    // In a cluster the record moves with its slot.
+    // Where keys are split by slot, the record moves with its slot.
     this.db = ctx.splitsBySlot ? 0 : Math.min(session.server.settings.number('session-db'), this.ks.databases - 1);
     this.hash = this.ks.hasher.hash(key, 0, key.length);
     this.digest = digestOf(session.db, request);

@@ -3,7 +3,7 @@
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { SLOTS } from '../../../storage/keyspace/slot.ts';
 import { slotsText } from '../../../storage/keyspace/slot-text.ts';
-import type { ClusterNode, Topology } from '../../../storage/shard/topology.ts';
+import type { Topology, TopologyNode } from '../../../storage/shard/topology.ts';
 import { PACKET_TYPES } from '../bus/packet.ts';
 import { countSlots } from '../bus/slot-ranges.ts';
 import { type BusStats, type Contact, NO_STATS } from '../bus-status.ts';
@@ -21,13 +21,13 @@ export interface Viewer {
 type Field = [name: string, value: string | number];
 
 export class TopologyView {
-  readonly nodes: readonly ClusterNode[];
-  readonly myself: ClusterNode;
+  readonly nodes: readonly TopologyNode[];
+  readonly myself: TopologyNode;
   private readonly epoch: number;
   private readonly viewer: Viewer;
   private readonly bus: Topology['bus'];
   private readonly stats: BusStats;
-  private readonly byMaster: Map<string | null, ClusterNode[]>;
+  private readonly byMaster: Map<string | null, TopologyNode[]>;
 
   constructor(topology: Topology, viewer: Viewer, stats = NO_STATS) {
     const { nodes, bus } = topology;
@@ -40,22 +40,22 @@ export class TopologyView {
     this.viewer = viewer;
   }
 
-  replicasOf(master: ClusterNode): ClusterNode[] {
+  replicasOf(master: TopologyNode): TopologyNode[] {
     return this.byMaster.get(master.id) ?? [];
   }
 
-  flagsOf(node: ClusterNode): string[] {
+  flagsOf(node: TopologyNode): string[] {
     if (node.flags !== undefined) return node.flags;
     const role = node.master === null ? 'master' : 'slave';
     return [...(node === this.myself ? ['myself'] : []), role, ...(isOnline(node) ? [] : ['fail'])];
   }
 
-  private contactOf(node: ClusterNode): Contact {
+  private contactOf(node: TopologyNode): Contact {
     const isConnected = this.bus === undefined ? isOnline(node) : node === this.myself;
     return this.stats.contacts[node.id] ?? { pingSent: 0, pongReceived: 0, offset: 0, isConnected };
   }
 
-  private healthOf(node: ClusterNode): string {
+  private healthOf(node: TopologyNode): string {
     const lacksData = this.bus !== undefined && node.master !== null && this.contactOf(node).offset === 0;
     return isOnline(node) && lacksData ? 'loading' : node.health;
   }
@@ -72,7 +72,7 @@ export class TopologyView {
     }
   }
 
-  private replySlotServer(node: ClusterNode, reply: ReplyWriter): void {
+  private replySlotServer(node: TopologyNode, reply: ReplyWriter): void {
     const { endpointType } = this.viewer;
     reply.array(4);
     if (endpointType === 'unknown-endpoint') reply.null();
@@ -85,10 +85,10 @@ export class TopologyView {
   }
 
   /** Returns each master with its replicas. A failed master stays in the group of the replica that has replaced it. */
-  private groups(): ClusterNode[][] {
+  private groups(): TopologyNode[][] {
     const masters = this.nodes.filter((node) => this.flagsOf(node).includes('master'));
     const owners = new Map(masters.filter(hasSlots).map((node) => [node.groupId, node]));
-    const headOf = (node: ClusterNode) =>
+    const headOf = (node: TopologyNode) =>
       isOnline(node) || hasSlots(node) ? node : (owners.get(node.groupId) ?? node);
     return Array.from(Map.groupBy(masters, headOf), ([head, all]) =>
       [head, ...all.filter((node) => node !== head)].flatMap((node) => [node, ...this.replicasOf(node)]),
@@ -111,7 +111,7 @@ export class TopologyView {
     }
   }
 
-  private fieldsOf(node: ClusterNode, offset: number): Field[] {
+  private fieldsOf(node: TopologyNode, offset: number): Field[] {
     const isOwnOffset = this.bus === undefined || (node === this.myself && node.master === null);
     return [
       ...present({ id: node.id, port: node.port, 'tls-port': node.tlsPort }),
@@ -126,7 +126,7 @@ export class TopologyView {
   }
 
   /** Returns the node's line of CLUSTER NODES. */
-  lineOf(node: ClusterNode): string {
+  lineOf(node: TopologyNode): string {
     const address = `${node.ip}:${this.portOf(node)}@${node.busPort ?? 0}${node.hostname === '' ? '' : `,${node.hostname}`}`;
     const { pingSent, pongReceived, isConnected } = this.contactOf(node);
     return [
@@ -175,22 +175,22 @@ export class TopologyView {
     return fields.map(([name, value]) => `${name}:${value}\r\n`).join('');
   }
 
-  private endpointOf(node: ClusterNode): string {
+  private endpointOf(node: TopologyNode): string {
     const { endpointType } = this.viewer;
     if (endpointType === 'ip') return node.ip;
     return endpointType === 'hostname' ? node.hostname || '?' : '';
   }
 
-  private portOf(node: ClusterNode): number {
+  private portOf(node: TopologyNode): number {
     return this.viewer.isTls ? node.tlsPort : node.port || node.tlsPort;
   }
 }
 
-function isOnline(node: ClusterNode): boolean {
+function isOnline(node: TopologyNode): boolean {
   return node.health === 'online';
 }
 
-function hasSlots(node: ClusterNode): boolean {
+function hasSlots(node: TopologyNode): boolean {
   return node.slots.length > 0;
 }
 
@@ -202,7 +202,7 @@ function packetCounts(way: 'sent' | 'received', counts: readonly number[]): Reco
   return { ...fields, [`cluster_stats_messages_${way}`]: counts.reduce((sum, count) => sum + count, 0) };
 }
 
-function slotCount(nodes: readonly ClusterNode[]): number {
+function slotCount(nodes: readonly TopologyNode[]): number {
   return nodes.reduce((sum, node) => sum + countSlots(node.slots), 0);
 }
 
@@ -211,7 +211,7 @@ function present(fields: Record<string, string | number>): Field[] {
   return Object.entries(fields).filter(([, value]) => value !== '' && value !== 0);
 }
 
-function zoneFields({ zone = '' }: ClusterNode): Field[] {
+function zoneFields({ zone = '' }: TopologyNode): Field[] {
   return present({ 'availability-zone': zone });
 }
 

@@ -6,9 +6,9 @@
  * Invariant 1: a node never leaves, and keeps its id.
  * Invariant 2: a node that had slots at the start always has some, so every map names it. Only these nodes count keys.
  */
-import type { ClusterNode, NodeShare, SlotRange, Topology } from '../../../storage/shard/topology.ts';
+import type { NodeShare, SlotRange, Topology, TopologyNode } from '../../../storage/shard/topology.ts';
 
-export type NodeAddress = Pick<ClusterNode, 'ip' | 'hostname' | 'zone' | 'port' | 'tlsPort'>;
+export type NodeAddress = Pick<TopologyNode, 'ip' | 'hostname' | 'zone' | 'port' | 'tlsPort'>;
 
 /** Computes each topology of `cluster-ports` from the previous one and the current owners of the shards. */
 export class WorkerNodes {
@@ -32,7 +32,7 @@ export class WorkerNodes {
     this.nodeOfShard = this.assign(owners, addresses.length);
     const ranges = this.slotRanges(addresses.length);
     let { epoch } = old;
-    const nodes = addresses.map((address, n): ClusterNode => {
+    const nodes = addresses.map((address, n): TopologyNode => {
       const before = old.nodes.at(n);
       const slots = ranges[n];
       return {

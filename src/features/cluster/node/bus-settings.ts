@@ -1,9 +1,8 @@
 /** The settings and addresses of the bus. */
 
 import { isIP, SocketAddress } from 'node:net';
-import { missingPortError } from '../../../config/listeners.ts';
 import type { SettingsStore } from '../../../config/settings-store.ts';
-import { clientPortSetting } from '../../raft/node/own-address.ts';
+import { clientPortSetting } from '../../nodes/nodes-settings.ts';
 import type { BusSettings } from '../bus/bus-types.ts';
 import type { Address } from '../bus/packet.ts';
 import { isPlainName } from '../bus/packet.ts';
@@ -22,8 +21,6 @@ export function clusterConflict(settings: SettingsStore): string | null {
   if (settings.text('replicaof') !== '')
     return 'replicaof directive not allowed in cluster mode: use CLUSTER REPLICATE';
   if (settings.flag('cluster-ports')) return 'The settings cluster-enabled and cluster-ports exclude each other';
-  const missingPort = missingPortError(settings);
-  if (missingPort !== null) return missingPort;
   return isPort(busPort(settings)) ? null : 'The port is too high for the default of cluster-port. Set cluster-port.';
 }
 

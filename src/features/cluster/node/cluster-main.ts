@@ -13,6 +13,7 @@ import { createSlotTable } from '../redirects/slot-table.ts';
 import { ClusterMember } from './cluster-member.ts';
 
 export const CLUSTER_START: MainStart = {
+  dataMode: { splitsBySlot: true },
   createMemory: () => ({ cluster: { table: createSlotTable(), status: createBusStatus(), messages: createBusLog() } }),
   createPart: clusterMainPart,
 };

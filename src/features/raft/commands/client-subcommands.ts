@@ -40,3 +40,10 @@ export const CLIENT_SUBCOMMANDS: CommandSpec[] = [
     withRaft(clientToken),
   ),
 ];
+
+export const CLIENT_SUBCOMMANDS_HELP = [
+  'CONSISTENCY [LOG|INDEX|LEASE|STALE <ms>|AFTER <token>]',
+  '    Choose or show how this connection reads from a Raft group.',
+  'TOKEN',
+  '    A token for CONSISTENCY AFTER that covers all writes of this connection.',
+];

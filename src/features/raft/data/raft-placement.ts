@@ -9,6 +9,7 @@ import type { Engine } from '../../../engine/dispatch/create-worker.ts';
 import type { Args } from '../../../resp/args.ts';
 import { STATE } from '../../../storage/shard/shared-memory.ts';
 import { MODE, type RaftWords } from '../raft-memory.ts';
+import { redirectsByMoved } from '../raft-settings.ts';
 import { LINK_STATE } from '../relayed.ts';
 import { DataReplies } from './data-replies.ts';
 import { mayBeNewer, refuseNewerTransaction, refuseNewerWrite, takesNewerWrites } from './newer-writes.ts';
@@ -49,14 +50,14 @@ export class RaftPlacement extends Placement {
   arrive(session: Session, command: Command | null, args: Args, bits: number): Verdict {
     const verdict = this.relay === null ? RUN : this.relay.take(session, command, args, bits);
     // While the bit is clear, this node leads all shards, and `admit` is not called.
-    const isAdmitted = verdict === RUN && (bits & STATE.raft) === 0 && command !== null;
+    const isAdmitted = verdict === RUN && (bits & STATE.asksPlacement) === 0 && command !== null;
     return isAdmitted ? this.admitByVersion(session, command, args) : verdict;
   }
 
   override admit(session: Session, command: Command, args: Args, bits: number): Verdict {
     const { ctx, dispatcher } = this.engine;
     // While the process starts, or a script of this thread runs, the usual gate refuses.
-    if ((bits & (STATE.raft | STATE.loading)) !== STATE.raft || ctx.inScript) return RUN;
+    if ((bits & (STATE.asksPlacement | STATE.loading)) !== STATE.asksPlacement || ctx.inScript) return RUN;
     const region = this.gate.admit(session, command, args);
     if (region === HERE) return this.admitByVersion(session, command, args);
     if (region !== SEVERAL_REGIONS && this.relay !== null) return this.relay.retry(session, command, args);
@@ -70,7 +71,7 @@ export class RaftPlacement extends Placement {
   }
 
   resume(session: Session, command: Command, args: Args, bits: number): Verdict {
-    return (bits & STATE.raft) === 0 || this.gate.admit(session, command, args) === HERE ? RUN : RETRY;
+    return (bits & STATE.asksPlacement) === 0 || this.gate.admit(session, command, args) === HERE ? RUN : RETRY;
   }
 
   beginBatch({ states: { raft } }: Session): boolean {
@@ -94,6 +95,10 @@ export class RaftPlacement extends Placement {
 
   override openTunnel(session: Session, commands: readonly (readonly string[])[]): StreamTunnel | null {
     return this.relay?.openTunnel(session, commands) ?? null;
+  }
+
+  override get sendsRedirects(): boolean {
+    return redirectsByMoved(this.engine.server.settings);
   }
 
   override get hasRegions(): boolean {

@@ -1,5 +1,5 @@
 /**
- * The gate of Raft: may this node run a command? It is needed only while STATE.raft is set, and its answer holds while the state word stays
+ * The gate of Raft: may this node run a command? It is needed only while STATE.asksPlacement is set, and its answer holds while the state word stays
  * the same (rule "decide under the latch").
  *
  * A command, EXEC or script uses the keys of one region. Commands on the whole keyspace (DBSIZE, SCAN, FLUSHALL) use several, and each region
@@ -47,7 +47,7 @@ export function isWellFormed(session: Session, command: Command, args: Args): bo
 export class RegionGate {
   /** If true, commands on the whole keyspace use only the regions that this node serves, as cluster clients expect. Otherwise they need all. */
   sharesKeyspace = false;
-  /** Has 1 for each region in which the running command has been admitted. It is valid while STATE.raft is set. */
+  /** Has 1 for each region in which the running command has been admitted. It is valid while STATE.asksPlacement is set. */
   readonly admitted: Uint8Array;
   private readonly raft: RaftWords;
   private readonly ctx: CommandContext;

@@ -191,7 +191,7 @@ export class RegionTasks {
     const words = raft.regions[region];
     await underAllLatchesSoon(access, () => {
       change(words);
-      access.setState(STATE.raft, raft.count > 1 || words.mode !== MODE.leading || words.isGroupFull);
+      access.setState(STATE.asksPlacement, raft.count > 1 || words.mode !== MODE.leading || words.isGroupFull);
       access.renewGeneration();
       this.announceLead(raft.count === 1 && words.mode >= MODE.paused);
     });

@@ -3,9 +3,11 @@
  *
  *   apply fails ─► the data is discarded ─► each answer tells the leader ─► it saves and sends a snapshot ─► the data is loaded
  */
-import { ADVICE_FOR_BAD_ENTRIES, BadRecordError } from '../../../storage/files/damage.ts';
+
+import { BadRecordError } from '../../../storage/files/damage.ts';
 import { votersOf } from '../core/members.ts';
 import { NOBODY } from '../core/raft-types.ts';
+import { ADVICE_FOR_BAD_ENTRIES } from '../data-entry.ts';
 import type { ApplyFailure } from '../region-ports.ts';
 import type { DriverContext } from './driver-context.ts';
 

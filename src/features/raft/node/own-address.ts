@@ -1,7 +1,9 @@
 /** Where a node listens for the other members, and which address it gives them. */
+
 import { mainPort } from '../../../config/listeners.ts';
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { ListenOptions } from '../../../server/net/listener.ts';
+import { clientPortSetting } from '../../nodes/nodes-settings.ts';
 import type { NodeAddress } from '../core/raft-types.ts';
 import { splitPeers } from '../raft-settings.ts';
 
@@ -10,11 +12,6 @@ const ANY_ADDRESS = ['*', '::*', '0.0.0.0', '::'];
 
 export function raftPort(settings: SettingsStore): number {
   return settings.number('raft-port') || mainPort(settings) + PORT_DISTANCE;
-}
-
-/** Returns the setting with the client port that the other members use, too. */
-export function clientPortSetting(settings: SettingsStore): 'port' | 'tls-port' {
-  return settings.flag('tls-cluster') ? 'tls-port' : 'port';
 }
 
 /** Returns the options to listen on `port` at the addresses of the setting `bind`. */

@@ -8,6 +8,7 @@ import type { MainPart, MainStart } from '../../../server/main/feature.ts';
 import { claimsOf } from '../../../server/persistence/directory-claim.ts';
 import { WATCH_EVERY_MS } from '../../../server/persistence/directory-watch.ts';
 import { awaitedElsewhere } from '../../../server/threads/message-handlers.ts';
+import { refuseStripedData } from '../../nodes/striped-data.ts';
 import { beginProof } from '../data/data-proof.ts';
 import { closedRaftMemory, RaftWords } from '../raft-memory.ts';
 import { UserChanges } from '../users/user-changes.ts';
@@ -20,13 +21,14 @@ export async function startRaft(given: LoadedSettings, host: Host): Promise<Main
   return {
     settings: loaded,
     hashKey: raft.identity.group.hashKey,
-    skipsFiles: !raft.founds,
+    dataMode: { feedsKeeper: true, skipsFiles: !raft.founds },
     createMemory: (shared) => ({ raft: closedRaftMemory(shared) }),
     createPart: (acceptor) => raftMainPart(acceptor, raft),
   };
 }
 
 function raftMainPart(acceptor: Acceptor, node: RaftNode): MainPart {
+  refuseStripedData(acceptor);
   const words = new RaftWords(acceptor.memory.features.raft!);
   const users = acceptor.startup.step(
     'The users of the group cannot be loaded',

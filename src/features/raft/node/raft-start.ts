@@ -2,7 +2,7 @@
 
 import { chmodSync, constants, statSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { missingPortError } from '../../../config/listeners.ts';
+import { settingsConflict } from '../../../config/settings-config.ts';
 import type { LoadedSettings } from '../../../config/settings-parser.ts';
 import { SettingsStore } from '../../../config/settings-store.ts';
 import { settingByName } from '../../../config/settings-table.ts';
@@ -16,8 +16,8 @@ import { TlsSettingsError } from '../../../server/net/tls-material.ts';
 import { claimData, dataSetLocation } from '../../../server/persistence/data-directory.ts';
 import { claimsOf } from '../../../server/persistence/directory-claim.ts';
 import { TOP_MANIFEST } from '../../../storage/files/data-set.ts';
-import { raftDirectory } from '../../../storage/files/raft-directory.ts';
 import { findRedisJournal } from '../../../storage/files/redis-files.ts';
+import { clientPortSetting } from '../../nodes/nodes-settings.ts';
 import type { NodeId } from '../core/raft-types.ts';
 import { OWN_VERSION } from '../group-version.ts';
 import { EXCLUDED_BY_RAFT } from '../raft-settings.ts';
@@ -36,8 +36,9 @@ import { storeFirstUsers } from '../users/users-file.ts';
 import { joinGroup, RaftStartError } from './group-join.ts';
 import { rescueIfWanted } from './group-rescue.ts';
 import { NodeStores } from './node-stores.ts';
-import { clientPortSetting, listenOptions, ownAddress, raftPort } from './own-address.ts';
+import { listenOptions, ownAddress, raftPort } from './own-address.ts';
 import { searchPeers } from './peer-search.ts';
+import { raftDirectory } from './raft-directory.ts';
 import { RaftNode } from './raft-node.ts';
 
 /** Returns the node, and the settings with what its group has fixed. Ends the server if it cannot be a member. */
@@ -69,7 +70,10 @@ async function findNode(
   log: (text: string) => void,
 ): Promise<RaftNode> {
   const directory = raftDirectory(settings.path('dir'));
-  const errorText = conflictOf(settings) ?? claimsOf(host).takePath('raft', directory) ?? claimData(settings, host);
+  const errorText =
+    conflictOf(settings) ??
+    claimsOf(host).takePath('raft', directory) ??
+    claimData(settings, host, { feedsKeeper: true });
   if (errorText !== null) throw new RaftStartError(errorText);
   // Certificates and ports must work before the group hears of this node.
   transportOf(settings);
@@ -138,12 +142,14 @@ function protectIdentity(path: string, log: (text: string) => void): void {
 }
 
 function conflictOf(settings: SettingsStore): string | null {
-  const excluded = EXCLUDED_BY_RAFT.find((name) => settings.value(name) !== settingByName(name)!.defaultValue);
+  if (settings.flag('cluster-enabled'))
+    return 'The settings raft and cluster-enabled exclude each other. For cluster clients, set raft-redirect moved.';
+  const excluded = EXCLUDED_BY_RAFT.find((name) => settings.value(name) !== settingByName(name)?.defaultValue);
   if (excluded !== undefined) return `The settings raft and ${excluded} exclude each other`;
   if (settings.text('raft-peers') !== '' && settings.text('raft-join') !== '')
     return 'The settings raft-peers and raft-join exclude each other';
-  const missingPort = missingPortError(settings);
-  if (missingPort !== null) return missingPort;
+  const conflict = settingsConflict(settings);
+  if (conflict !== null) return conflict;
   return raftPort(settings) > 65535 ? 'The port is too high for the default of raft-port. Set raft-port.' : null;
 }
 

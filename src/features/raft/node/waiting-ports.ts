@@ -6,12 +6,13 @@ import { createServer } from 'node:http';
 import type { Server, Socket } from 'node:net';
 import { listenersOf } from '../../../config/listeners.ts';
 import type { SettingsStore } from '../../../config/settings-store.ts';
+import type { SettingName } from '../../../config/settings-table.ts';
 import { removeQuietly, systemFiles } from '../../../env/files.ts';
 import { Args } from '../../../resp/args.ts';
 import { NEED_MORE, RequestReader } from '../../../resp/request-reader.ts';
 import { listenTcp, listenUnix, type SocketFile } from '../../../server/net/listener.ts';
 import { certificateError, tlsLibrary } from '../../../server/net/tls-library.ts';
-import { type ClientAuthSetting, readTlsMaterial } from '../../../server/net/tls-material.ts';
+import { readTlsMaterial } from '../../../server/net/tls-material.ts';
 import type { Founding } from '../founding.ts';
 import { listenOptions } from './own-address.ts';
 
@@ -52,7 +53,7 @@ function serveCommands(socket: Socket, founding: Founding): void {
 }
 
 /** Starts TLS. Clients need a certificate if they will need one when the server runs. */
-function secured(raw: Socket, settings: SettingsStore, authSetting: ClientAuthSetting): Socket {
+function secured(raw: Socket, settings: SettingsStore, authSetting: SettingName): Socket {
   const tls = tlsLibrary();
   const requestCert = settings.text(authSetting) === 'yes';
   const secureContext = tls.createSecureContext(readTlsMaterial(settings));

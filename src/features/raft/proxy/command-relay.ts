@@ -79,7 +79,7 @@ export class CommandRelay implements Relay {
 
   take(session: Session, command: Command | null, args: Args, bits: number): Verdict {
     const { relayed, linkState } = raftClient(session);
-    const isUsual = (bits & STATE.raft) === 0 && relayed === null && linkState !== LINK_STATE.refused;
+    const isUsual = (bits & STATE.asksPlacement) === 0 && relayed === null && linkState !== LINK_STATE.refused;
     if (isUsual && command !== null && this.routes[command.id] < ROUTE.subscribe) return RUN;
     // The dispatcher refuses all commands of a replica but REPLCONF, so none may go to the leader.
     if (this.isSubscribing || session.readsStream) return RUN;

@@ -16,7 +16,7 @@ const MAX_POSITION_BYTES = 57;
 
 /** Returns the error that says why this member of a group has no feed, or null. */
 function groupRefusal({ server: { placement, replication, journals } }: Session): string | null {
-  if (!journals[0].feedsRaftLog) return null;
+  if (!journals[0].feedsKeeper) return null;
   if (placement!.hasRegions) return FEED_ERROR.regions;
   if (replication.isStandby) return FEED_ERROR.standby;
   return replication.marks.feedBytes === 0 ? FEED_ERROR.offAtLeader : null;

@@ -32,7 +32,7 @@ export class DurableHead {
   now(): number {
     const { log, durability, ctx } = this.parts;
     const head = log.headNow();
-    if (durability.journals[0].feedsRaftLog) return this.synced.update(head, durability.journals);
+    if (durability.journals[0].feedsKeeper) return this.synced.update(head, durability.journals);
     ctx.refreshRules();
     // A broken disk delays nothing here, just as it delays no reply of a read.
     if (!durability.journals.some(this.mustBeSynced) || durability.diskBroken()) return this.synced.skipTo(head);

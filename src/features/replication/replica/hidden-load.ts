@@ -44,10 +44,10 @@ function fileBytes(path: string): number {
 }
 
 /** Returns a database that the snapshot uses and clients cannot select, or -1. A cluster of Valkey can have several, this one only one. */
-function missingDatabase({ access, settings, memory }: Acceptor, streamDb: number): number {
-  const { databases } = memory.shared;
+function missingDatabase({ access, memory }: Acceptor, streamDb: number): number {
+  const { databases, hasSlotIndex } = memory.shared;
   if (streamDb >= databases) return streamDb;
-  if (!settings.flag('cluster-enabled')) return -1;
+  if (!hasSlotIndex) return -1;
   // No thread changes the hidden databases now, so they can be counted without latches.
   for (let db = 1; db < databases; db++) if (access.spaces.some((ks) => ks.count(databases + db) > 0)) return db;
   return -1;

@@ -7,7 +7,7 @@ import { Journal } from '../../../../src/storage/journal/journal.ts';
 import { createJournalMemory, JournalWords } from '../../../../src/storage/journal/journal-memory.ts';
 
 test('a snapshot needs both the commit of its writes and the answer of a majority', () => {
-  const memory = createJournalMemory(2, { feedsRaftLog: true, blockBytes: 4096, chainBytes: 1 << 20 });
+  const memory = createJournalMemory(2, { feedsKeeper: true, blockBytes: 4096, chainBytes: 1 << 20 });
   const [region] = new RaftWords(createRaftMemory(2)).regions;
   const journal = new Journal(memory, 1, systemFiles);
   const write = (): number => {

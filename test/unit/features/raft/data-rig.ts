@@ -25,7 +25,7 @@ export class DataRig {
   private index = 0;
 
   constructor(mode: number, shards = ALL.end) {
-    const memory = createJournalMemory(shards, { feedsRaftLog: true, blockBytes: 4096, chainBytes: 1 << 23 });
+    const memory = createJournalMemory(shards, { feedsKeeper: true, blockBytes: 4096, chainBytes: 1 << 23 });
     this.memory = memory;
     this.journals = Array.from({ length: shards }, (_, shard) => new Journal(memory, shard, systemFiles));
     this.rig = new WorkerRig({ shards, hasRaft: true, journals: () => this.journals });
@@ -43,7 +43,7 @@ export class DataRig {
 
   setMode(mode: number, region = 0): void {
     this.raft.regions[region].mode = mode;
-    this.worker.access.setState(STATE.raft, mode !== MODE.leading || this.raft.count > 1);
+    this.worker.access.setState(STATE.asksPlacement, mode !== MODE.leading || this.raft.count > 1);
     this.worker.access.renewGeneration();
   }
 

@@ -1,10 +1,10 @@
 import type { Socket } from 'node:net';
 import { expect, test } from 'vitest';
 import type { Heartbeats } from '../../../../native-free-shm/heartbeats.ts';
+import type { PortKind } from '../../../../src/config/listeners.ts';
 import type { SettingsStore } from '../../../../src/config/settings-store.ts';
 import { systemClock } from '../../../../src/env/clock.ts';
 import { NewConnections } from '../../../../src/server/main/new-connections.ts';
-import type { PortKind } from '../../../../src/server/threads/thread-messages.ts';
 import { createShardOwners, ShardOwners } from '../../../../src/storage/shard/shard-owners.ts';
 import { FIRST_WORKER, PROCESS } from '../../../../src/storage/shard/shared-memory.ts';
 

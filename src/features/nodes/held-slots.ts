@@ -1,7 +1,7 @@
 /** Where the keys of a cluster node are. Call these under all latches, or while no command runs. */
-import type { Keyspace } from '../keyspace/keyspace.ts';
-import { SLOTS } from '../keyspace/slot.ts';
-import type { ShardAccess } from './shard-access.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import { SLOTS } from '../../storage/keyspace/slot.ts';
+import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 
 /** Returns the slots that have keys in database 0, ascending. */
 export function slotsWithKeys({ spaces, shardOfSlot }: ShardAccess): number[] {

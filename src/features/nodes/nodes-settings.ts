@@ -1,0 +1,57 @@
+/** The address that a server gives to clients and other nodes. Raft, cluster mode and `cluster-ports` all announce it. */
+import { integer, type NamesOf, text } from '../../config/setting.ts';
+import type { SettingsStore } from '../../config/settings-store.ts';
+
+function checkHostname(value: string): string | null {
+  if (value.length >= 256) return 'Hostnames must be less than 256 characters';
+  return /^[A-Za-z0-9.-]*$/.test(value) ? null : 'Hostnames may only contain alphanumeric characters, hyphens or dots';
+}
+
+/** The acceptor publishes the addresses of the nodes when it has checked its sockets. */
+const ANNOUNCED = { opensSockets: true, implemented: true };
+
+export const NODES_SETTINGS = [
+  text(
+    'cluster-announce-ip',
+    '',
+    'Address that clients and other nodes get for this server. Not set = the one to which they have connected.',
+    ANNOUNCED,
+  ),
+  text('cluster-announce-hostname', '', 'Host name that CLUSTER names for the nodes.', {
+    ...ANNOUNCED,
+    check: checkHostname,
+  }),
+  integer(
+    'cluster-announce-port',
+    0,
+    0,
+    65535,
+    'The port by which clients reach `port`. With cluster-ports, CLUSTER names the ports after it. 0 = the real port.',
+    ANNOUNCED,
+  ),
+  integer('cluster-announce-tls-port', 0, 0, 65535, 'As cluster-announce-port, for tls-port.', ANNOUNCED),
+  integer(
+    'cluster-announce-bus-port',
+    0,
+    0,
+    65535,
+    'The port by which other nodes reach cluster-port or raft-port. 0 = the real port.',
+    ANNOUNCED,
+  ),
+] as const;
+
+declare module '../../config/settings-table.ts' {
+  interface FeatureSettings extends NamesOf<typeof NODES_SETTINGS> {}
+}
+
+/** Returns the setting with the port for clients that the other nodes use, too. */
+export function clientPortSetting(settings: SettingsStore): 'port' | 'tls-port' {
+  return settings.flag('tls-cluster') ? 'tls-port' : 'port';
+}
+
+/** Returns the error if that port is turned off, or null. `mode` is the subject of the sentence. */
+export function missingPortError(settings: SettingsStore, mode: string): string | null {
+  return settings.number(clientPortSetting(settings)) === 0
+    ? `${mode} needs port, or tls-port with tls-cluster yes`
+    : null;
+}

@@ -1,0 +1,18 @@
+/** Where Raft keeps its files. This is loaded with Raft off, too, so that such a server refuses the directory of a member. */
+import { existsSync } from 'node:fs';
+import { resolve } from 'node:path';
+
+/** Returns the absolute path of the directory for Raft's files inside the data directory `dir`. */
+export function raftDirectory(dir: string): string {
+  return resolve(dir, 'raft');
+}
+
+/** Returns the error for a server without Raft if `dir` has the data of a member, which it would ignore. Otherwise returns null. */
+export function refuseMemberData(dir: string): string | null {
+  const directory = raftDirectory(dir);
+  if (!existsSync(`${directory}/identity`)) return null;
+  return (
+    `${directory} has the data of a Raft group: start with --raft yes. ` +
+    'To use the data without Raft, run SAVE on the leader, and copy its dump.rdb into an empty directory.'
+  );
+}
