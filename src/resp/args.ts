@@ -43,7 +43,10 @@ export class Args {
   located = 0;
   keyHash = 0;
   keyShard = 0;
-  /** The slot of that argument. It is valid only where keys are split by slot, and only for a command that has just arrived. */
+  /**
+   * The slot of that argument. It is valid only where keys are split by slot, and only for a command that has just
+   * arrived.
+   */
   keySlot = 0;
 
   /** `capacity` is the number of arguments that fit without growing. */

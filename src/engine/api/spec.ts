@@ -92,7 +92,6 @@ export type CommandGroup =
   | 'pubsub'
   | 'scripting'
   | 'transactions'
-  | 'cluster'
   | keyof FeatureCommandGroups;
 
 /**

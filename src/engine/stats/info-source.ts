@@ -172,7 +172,10 @@ export function unixMsOf(source: Pick<InfoSource, 'nowMs' | 'monotonicMs'>, mono
   return monotonicMs + Math.round((source.nowMs() - source.monotonicMs()) / 100) * 100;
 }
 
-/** Returns the mode that INFO and HELLO show. `isNodePort` is true for a client that has connected to the port of a node. */
+/**
+ * Returns the mode that INFO and HELLO show. `isNodePort` is true for a client that has connected to the port of a
+ * node.
+ */
 export function modeName({ placement }: InfoSource, isNodePort: boolean): string {
   return isNodePort || placement?.sendsRedirects ? 'cluster' : 'standalone';
 }

@@ -1,4 +1,6 @@
-/** The address that a server gives to clients and other nodes. Raft, cluster mode and `cluster-ports` all announce it. */
+/**
+ * The address that a server gives to clients and other nodes. Raft, cluster mode and `cluster-ports` all announce it.
+ */
 import { integer, type NamesOf, text } from '../../config/setting.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 

@@ -30,7 +30,10 @@ import type { ShutdownHooks } from './shutdown.ts';
 export interface Feature extends WorkerFeature {
   /** Called on the main thread before the shared memory exists. It may end the server. */
   main?(loaded: LoadedSettings, host: Host): Promise<MainStart>;
-  /** Called in place of `main` if the feature is off. Returns an error if the directory `dir` has data that only it reads. */
+  /**
+   * Called in place of `main` if the feature is off. Returns an error if the directory `dir` has data that only it
+   * reads.
+   */
   refuseOwnData?(dir: string): string | null;
 }
 

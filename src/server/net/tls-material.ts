@@ -49,7 +49,10 @@ const DEFAULT_VERSIONS = 'TLSv1.2 TLSv1.3';
 const DEFAULT_CIPHERS = 'DEFAULT';
 const DEFAULT_SUITES = 'TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256:TLS_AES_128_GCM_SHA256';
 
-/** Returns the settings that may ask for certificates. If only a feature's port has TLS, tls-auth-clients needs no authority. */
+/**
+ * Returns the settings that may ask for certificates. If only a feature's port has TLS, tls-auth-clients needs no
+ * authority.
+ */
 function clientAuthSettings(settings: SettingsStore): SettingName[] {
   const ofPorts = authSettings(settings);
   return ofPorts.length === 0 || settings.flag('tls-cluster') ? ['tls-auth-clients', ...ofPorts] : ofPorts;

@@ -50,13 +50,19 @@ export function hasNoDirectory(settings: SettingsStore): boolean {
   return basename(settings.text('dir')).startsWith(NO_DIRECTORY_PREFIX);
 }
 
-/** How a server holds its data, as far as a feature decides it. It is fixed before the files are opened and the shared memory is made. */
+/**
+ * How a server holds its data, as far as a feature decides it. It is fixed before the files are opened and the shared
+ * memory is made.
+ */
 export interface DataMode {
   /** A DataKeeper takes the records from the journals. Files that are there are only read, and no data set is made. */
   readonly feedsKeeper?: boolean;
   /** The keeper has the data already, so those files are not read either. */
   readonly skipsFiles?: boolean;
-  /** Other nodes have some of the slots (Placement.splitsBySlot). The shards then index their keys by slot, and get the slots in turn. */
+  /**
+   * Other nodes have some of the slots (Placement.splitsBySlot). The shards then index their keys by slot, and get the
+   * slots in turn.
+   */
   readonly splitsBySlot?: boolean;
 }
 

@@ -148,7 +148,8 @@ export interface JournalMemory {
   /** The max number of sync lanes. */
   lanes: number;
   /**
-   * True if a feature keeps the data durable (DataKeeper in src/server/main/feature.ts). The journals then have no files.
+   * True if a feature keeps the data durable (DataKeeper in src/server/main/feature.ts). The journals then have no
+   * files.
    * The keeper's thread has the journal thread's doorbell, takes the records into log entries, and moves the positions.
    */
   feedsKeeper: boolean;

@@ -119,7 +119,9 @@ export const STATE = {
   stale: 4096,
   /** A replica loads a snapshot beside the data that it serves. Commands with the flag no_async_loading are refused. */
   asyncLoading: 8192,
-  /** This node may be unable to run some commands, reads too: each must pass Placement.admit. It can stay set for ever. */
+  /**
+   * This node may be unable to run some commands, reads too: each must pass Placement.admit. It can stay set for ever.
+   */
   asksPlacement: 16384,
   /** A replica loads a small snapshot. Commands wait and get no LOADING, because Redis loads it between two commands. */
   briefLoad: 32768,

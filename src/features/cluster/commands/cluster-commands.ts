@@ -49,6 +49,12 @@ import { askNext, replicaReads } from './redirect-options.ts';
 import { countKeysInSlot, getKeysInSlot, keySlot, shardOfSlotArgument } from './slot-keys.ts';
 import { slotStats } from './slot-stats.ts';
 
+declare module '../../../engine/api/spec.ts' {
+  interface FeatureCommandGroups {
+    cluster: true;
+  }
+}
+
 const command = commandFamily('cluster');
 const SLOT = integer('slot');
 const NODE_ID = text('node-id');

@@ -23,7 +23,7 @@ import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { numberInSlot } from '../../../storage/keyspace/own-keys.ts';
 import { SLOTS, slotOf, slotOfPattern } from '../../../storage/keyspace/slot.ts';
-import { hasTopology } from './cluster-topology.ts';
+import { hasTopology, NO_CLUSTER } from './cluster-topology.ts';
 
 const ANY_SLOT = -1;
 const CURSOR = /^([^-]*)-[^-]*-(\d{1,20})$/;
@@ -71,7 +71,7 @@ function replyPage(ctx: CommandContext, { slot, position }: Place, found: Found,
 }
 
 function clusterScan(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (ctx.session === null || !hasTopology(ctx.session)) return reply.error(ERR.NO_CLUSTER);
+  if (ctx.session === null || !hasTopology(ctx.session)) return reply.error(NO_CLUSTER);
   const error = request.parseOptions(args);
   if (error !== null) return reply.error(error);
   const patternSlot = request.patternAt === 0 ? ANY_SLOT : slotOfPattern(args.textPrefix(request.patternAt));

@@ -2,7 +2,6 @@
 
 import { mainPort } from '../../../config/listeners.ts';
 import { enumWord } from '../../../config/settings-table.ts';
-import { ERR } from '../../../engine/api/errors.ts';
 import type { Session } from '../../../engine/api/session.ts';
 import type { SessionHandler } from '../../../engine/api/spec.ts';
 import type { Args } from '../../../resp/args.ts';
@@ -10,13 +9,15 @@ import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { raftTopology } from '../../raft/raft-nodes.ts';
 import { TopologyView } from './topology-view.ts';
 
+export const NO_CLUSTER = 'ERR This instance has cluster support disabled';
+
 export function hasTopology({ server }: Session): boolean {
   return server.features.raft !== undefined || server.topology.read() !== null;
 }
 
 /** Wraps a handler so that it runs only if the server has a topology. */
 export function inCluster(handler: SessionHandler): SessionHandler {
-  return (session, args, reply) => (hasTopology(session) ? handler(session, args, reply) : reply.error(ERR.NO_CLUSTER));
+  return (session, args, reply) => (hasTopology(session) ? handler(session, args, reply) : reply.error(NO_CLUSTER));
 }
 
 export function viewOf({ server, nodePort, laddr, isUnixSocket, isTls }: Session): TopologyView {

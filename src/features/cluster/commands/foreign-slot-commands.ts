@@ -25,7 +25,7 @@ import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { GENERIC_EVENT, type KeyEvent } from '../../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { SLOTS, slotOf } from '../../../storage/keyspace/slot.ts';
-import { hasTopology } from './cluster-topology.ts';
+import { hasTopology, NO_CLUSTER } from './cluster-topology.ts';
 import { shardOfSlotArgument } from './slot-keys.ts';
 
 const ONLY_FROM_MASTERS = 'ERR Only the master of this server can send this command';
@@ -51,7 +51,7 @@ function trimSlots(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
 /** Runs CLUSTER FLUSHSLOT slot [ASYNC | SYNC]. */
 function flushSlot(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const { isRecord, session } = ctx;
-  if (!isRecord && (session === null || !hasTopology(session))) return reply.error(ERR.NO_CLUSTER);
+  if (!isRecord && (session === null || !hasTopology(session))) return reply.error(NO_CLUSTER);
   const slot = numberAt(args, 2);
   if (!(slot >= 0 && slot < SLOTS)) return reply.error(ERR.BAD_SLOT);
   const hasMode = args.count === 4 && (args.equalsIgnoreCase(3, 'async') || args.equalsIgnoreCase(3, 'sync'));

@@ -12,7 +12,7 @@ import { parseLong } from '../../../resp/numbers.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { SLOTS, slotOf } from '../../../storage/keyspace/slot.ts';
-import { hasTopology } from './cluster-topology.ts';
+import { hasTopology, NO_CLUSTER } from './cluster-topology.ts';
 
 const numberAt = (args: Args, at: number): number => parseLong(args.buf, args.starts[at], args.ends[at]);
 const isSlot = (slot: number): boolean => slot >= 0 && slot < SLOTS;
@@ -44,7 +44,7 @@ function entriesIn(ctx: CommandContext, slot: number): number[] {
 }
 
 export function countKeysInSlot(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (ctx.session === null || !hasTopology(ctx.session)) return reply.error(ERR.NO_CLUSTER);
+  if (ctx.session === null || !hasTopology(ctx.session)) return reply.error(NO_CLUSTER);
   const slot = numberAt(args, 2);
   if (Number.isNaN(slot)) return reply.error(ERR.NOT_INTEGER);
   if (!isSlot(slot)) return reply.error('ERR Invalid slot');
@@ -53,7 +53,7 @@ export function countKeysInSlot(ctx: CommandContext, args: Args, reply: ReplyWri
 }
 
 export function getKeysInSlot(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (ctx.session === null || !hasTopology(ctx.session)) return reply.error(ERR.NO_CLUSTER);
+  if (ctx.session === null || !hasTopology(ctx.session)) return reply.error(NO_CLUSTER);
   const slot = numberAt(args, 2);
   const count = numberAt(args, 3);
   if (Number.isNaN(slot) || Number.isNaN(count)) return reply.error(ERR.NOT_INTEGER);

@@ -15,6 +15,7 @@ import { parseLong } from '../../../resp/numbers.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { SLOTS, slotOf } from '../../../storage/keyspace/slot.ts';
+import { NO_CLUSTER } from './cluster-topology.ts';
 
 /** With more keys the client waits while they are counted in steps, and the other clients go on. */
 const KEYS_AT_ONCE = 2000;
@@ -36,7 +37,7 @@ export function slotStats(ctx: CommandContext, args: Args, reply: ReplyWriter): 
   const session = ctx.session!;
   const { settings, topology, blocked, cleanup } = session.server;
   const hasLoads = settings.flag('cluster-slot-stats-enabled');
-  if (!hasLoads && !topology.read()) return reply.error(ERR.NO_CLUSTER);
+  if (!hasLoads && !topology.read()) return reply.error(NO_CLUSTER);
   const metrics = ['key-count', ...(hasLoads ? SLOT_METRICS : [])];
   const query = args.equalsIgnoreCase(2, 'orderby') ? readOrder(args, metrics) : readRange(args);
   if (typeof query === 'string') return reply.error(query);

@@ -47,7 +47,9 @@ export function isWellFormed(session: Session, command: Command, args: Args): bo
 export class RegionGate {
   /** If true, commands on the whole keyspace use only the regions that this node serves, as cluster clients expect. Otherwise they need all. */
   sharesKeyspace = false;
-  /** Has 1 for each region in which the running command has been admitted. It is valid while STATE.asksPlacement is set. */
+  /**
+   * Has 1 for each region in which the running command has been admitted. It is valid while STATE.asksPlacement is set.
+   */
   readonly admitted: Uint8Array;
   private readonly raft: RaftWords;
   private readonly ctx: CommandContext;

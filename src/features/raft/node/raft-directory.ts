@@ -1,4 +1,7 @@
-/** Where Raft keeps its files. This is loaded with Raft off, too, so that such a server refuses the directory of a member. */
+/**
+ * Where Raft keeps its files. This is loaded with Raft off, too, so that such a server refuses the directory of a
+ * member.
+ */
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 
@@ -7,7 +10,10 @@ export function raftDirectory(dir: string): string {
   return resolve(dir, 'raft');
 }
 
-/** Returns the error for a server without Raft if `dir` has the data of a member, which it would ignore. Otherwise returns null. */
+/**
+ * Returns the error for a server without Raft if `dir` has the data of a member, which it would ignore. Otherwise
+ * returns null.
+ */
 export function refuseMemberData(dir: string): string | null {
   const directory = raftDirectory(dir);
   if (!existsSync(`${directory}/identity`)) return null;

@@ -1,0 +1,127 @@
+/** The core names no feature, in code or in comments, except for what REMAINING lists. Its numbers may only fall. */
+import { basename } from 'node:path';
+import { expect, test } from 'vitest';
+import { PROJECT_DIRECTORY } from '../support/server-command.ts';
+import { projectSources, type Source } from './house-rules.ts';
+import { LAYERS } from './layers.ts';
+
+/** "Search" and "JSON" alone are ordinary words, so these features are known by their commands and their indexes. */
+const FEATURE_NAME =
+  /(?<!\bd)raft|cluster|http|migrat|replica|bloom|vector.?set|search.?index|\b(FT|BF)\.|JSON\.[GS]ET/gi;
+
+interface Remaining {
+  readonly why: string;
+  /** The text around the names. */
+  readonly text: RegExp;
+  /** The names of the files in which it may be, if not in all. */
+  readonly files?: RegExp;
+  /** The number of names that it covers. */
+  readonly max: number;
+}
+
+/** A name counts for the first entry that covers it. */
+const REMAINING: readonly Remaining[] = [
+  {
+    why: 'Settings of Redis 8 and Valkey 9 that nothing reads. They only let the files of those servers start Skein.',
+    text: /cluster|migrat|replica|vector set/gi,
+    files: /^settings-peers/,
+    max: 35,
+  },
+  {
+    why: "Redis's names of two settings that the core reads: for the links to other nodes, and for the dispatcher's samples.",
+    text: /tls-cluster|cluster-slot-stats-enabled/g,
+    max: 8,
+  },
+  {
+    why: 'Replies, fields of INFO, flags of scripts and records in files, which Redis has fixed.',
+    text: /(in|non-) ?cluster mode(?=['|]| when)|on cluster,|no.cluster|'cluster(['|.]|_conn)|mem_cluster_links|\|migration'|migrate_cached/gi,
+    max: 19,
+  },
+  {
+    why: 'Texts for operators, which name the setting or the tool that they need.',
+    text: /cluster-(ports|enabled)|skein migrate|migrate and export|vector sets in the format/g,
+    files: /^(settings-own|settings-parser|tcp-listeners|redis-records)\./,
+    max: 7,
+  },
+  {
+    why: 'Redis Cluster defines hash slots, the forms in which they are shown, and what its clients expect of any server.',
+    text: /Redis Cluster|redis-cli --cluster|CLUSTER (NODES|SLOT)|[Cc]luster client/g,
+    max: 15,
+  },
+  {
+    why: 'Fields that only cluster mode sets, in structures that the core owns: the topology, specs, flags of clients.',
+    text: /cluster mode|of the cluster|migrating:/g,
+    files: /^(topology|spec|client-records)\./,
+    max: 7,
+  },
+  { why: 'A module of Node.js.', text: /node:cluster|Node's cluster/g, max: 4 },
+  {
+    why: 'Like Redis, the core turns away HTTP requests on its own port, whether there is an HTTP port or not.',
+    text: /http/gi,
+    files: /^(http-request|command|gate)\./,
+    max: 12,
+  },
+  {
+    why: 'All shares of the heap are in one table, so that their sum can be seen.',
+    text: /http/gi,
+    files: /^heap-budget\./,
+    max: 4,
+  },
+  {
+    why: 'Keys that move are locked in their shards, and slots that move hold the stream. Each command must respect that.',
+    text: /MIGRATE|'migrate'|migrated|migration/g,
+    max: 26,
+  },
+  { why: 'An example of a definition.', text: /search index/g, files: /^definitions\./, max: 1 },
+  {
+    why: 'The stream of changes and the role of a replica are in the core: they decide about expiry, the gate and each record.',
+    text: /replica/gi,
+    max: 429,
+  },
+];
+
+const countNames = (text: string): number => text.match(FEATURE_NAME)?.length ?? 0;
+
+/**
+ * Returns how many names each entry of REMAINING covers, and the names that none covers, with the words around them.
+ */
+function findNames(sources: readonly Source[]): { counts: number[]; unlisted: string[] } {
+  const counts = REMAINING.map(() => 0);
+  const unlisted = sources.flatMap(({ path, text }) => {
+    // A phrase may go on in the next line of its comment.
+    let rest = text.replace(/\s*\n\s*(\* |\/\/ )?/g, ' ');
+    for (const [i, entry] of REMAINING.entries()) {
+      if (entry.files?.test(basename(path)) === false) continue;
+      const before = countNames(rest);
+      rest = rest.replace(entry.text, '…');
+      counts[i] += before - countNames(rest);
+    }
+    return [...rest.matchAll(FEATURE_NAME)].map(
+      ({ index }) => `${path}: ${rest.slice(Math.max(index - 30, 0), index + 30)}`,
+    );
+  });
+  return { counts, unlisted };
+}
+
+const firstFeature = LAYERS.findIndex((layer) => layer.startsWith('src/features/'));
+const isCore = ({ path }: Source): boolean =>
+  LAYERS.slice(0, firstFeature).some((layer) => path.startsWith(`${layer}/`));
+const inCore = findNames(projectSources(PROJECT_DIRECTORY).filter(isCore));
+
+test('the core names features only in the ways that are listed', () => {
+  expect(inCore.unlisted).toEqual([]);
+});
+
+test.each(REMAINING.map((entry, i) => ({ ...entry, count: inCore.counts[i] })))('$why', ({ count, max }) => {
+  expect(count, 'nothing of this is left: remove the entry').toBeGreaterThan(0);
+  expect(count).toBeLessThanOrEqual(max);
+});
+
+test.each([
+  ["settings.flag('raft')", 1],
+  ['const feedsRaftLog = true; // in a cluster', 2],
+  ["settings.flag('cluster-enabled') && settings.flag('http-tls')", 2],
+  ['/** A draft for\n * Redis\n * Cluster. */', 0],
+])('in %j the check finds %i', (text, count) => {
+  expect(findNames([{ path: 'src/server/main/a.ts', text }]).unlisted).toHaveLength(count);
+});
