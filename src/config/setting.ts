@@ -31,6 +31,10 @@ export interface SettingOptions {
   readonly needsAllWorkers?: boolean;
   /** CONFIG SET refuses it while data is loaded. */
   readonly notWhileLoading?: boolean;
+  /**
+   * The setting in front of which CONFIG GET and CONFIG REWRITE list it. Otherwise they follow the order of the tables.
+   */
+  readonly listedBefore?: string;
   /** CONFIG GET and SET do not know it. */
   readonly fileOnly?: boolean;
   /** CONFIG REWRITE keeps its lines as they are. */

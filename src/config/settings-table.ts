@@ -43,7 +43,7 @@ const choiceWords = new Map<SettingName, readonly string[]>();
 const themes = new Map<string, readonly Setting<SettingName>[]>();
 let nextIndex = 0;
 
-/** All settings, in the order in which they were added. */
+/** All settings, in the order in which CONFIG lists them. */
 export const SETTINGS: readonly Setting<SettingName>[] = all;
 
 /** All settings by their heading, in the order of skein.conf. */
@@ -60,7 +60,8 @@ export function addSettings(title: string, settings: readonly Setting<SettingNam
       if (byName.has(name)) throw new Error(`two settings are called ${name}`);
       byName.set(name, setting);
     }
-    all.push(setting);
+    const next = setting.listedBefore === undefined ? undefined : byName.get(setting.listedBefore);
+    all.splice(next === undefined ? all.length : all.indexOf(next), 0, setting);
     if (setting.codec.kind === 'text') textIndex.set(setting.name, textIndex.size);
     if (setting.codec instanceof EnumCodec) choiceWords.set(setting.name, setting.codec.words);
     index[setting.name] = nextIndex;
@@ -93,7 +94,7 @@ export function settingByName(name: string): Setting<SettingName> | undefined {
 
 /** Returns every name and alias that CONFIG knows. */
 export function settingNames(): string[] {
-  return [...byName.keys()].filter((name) => !byName.get(name)?.fileOnly);
+  return all.flatMap(({ name, alias, fileOnly }) => (fileOnly ? [] : [name, alias ?? []].flat()));
 }
 
 /**

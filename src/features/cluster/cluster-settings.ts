@@ -11,12 +11,15 @@ export const CLUSTER_PORTS_SETTINGS = [
     'cluster-ports',
     'no',
     'Worker n also listens on port + 1 + n and tls-port + 1 + n. Cluster clients see the workers as nodes, and send each key to its own worker.',
-    { atStart: true, needsAllWorkers: true, implemented: true },
+    { atStart: true, needsAllWorkers: true, listedBefore: 'shard-appendfsync', implemented: true },
   ),
 ] as const;
 
 export const CLUSTER_SETTINGS = [
-  yesNo('cluster-enabled', 'no', 'Be a node of a Redis Cluster.', { atStart: true }),
+  yesNo('cluster-enabled', 'no', 'Be a node of a Redis Cluster.', {
+    atStart: true,
+    listedBefore: 'cluster-announce-ip',
+  }),
   text('cluster-config-file', 'nodes.conf', 'File in dir where the cluster keeps its state.', {
     atStart: true,
     mayBeEmpty: true,

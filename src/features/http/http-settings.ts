@@ -3,25 +3,27 @@ import type { NamesOf } from '../../config/setting.ts';
 import { choice, custom, integer, size, yesNo } from '../../config/setting.ts';
 import { AddressesCodec } from '../../config/settings-codec-lists.ts';
 
+const OF_PORT = { implemented: true, listedBefore: 'replicaof' };
+
 export const HTTP_SETTINGS = [
   integer('http-port', 0, 0, 65535, 'TCP port for HTTP: metrics, REST commands and the dashboard. 0 = none.', {
-    implemented: true,
+    ...OF_PORT,
     opensSockets: true,
   }),
   custom('http-bind', new AddressesCodec(), '127.0.0.1 -::1', 'Addresses of the HTTP port, as in bind.', {
-    implemented: true,
+    ...OF_PORT,
     opensSockets: true,
   }),
   yesNo('http-tls', 'no', 'Serve HTTPS in place of HTTP on http-port, with tls-cert-file and tls-key-file.', {
+    ...OF_PORT,
     atStart: true,
-    implemented: true,
   }),
   choice(
     'http-tls-auth-clients',
     ['no', 'yes', 'optional'],
     'no',
     'Works like tls-auth-clients, for http-tls. Most browsers and probes have no certificate.',
-    { atStart: true, implemented: true },
+    { ...OF_PORT, atStart: true },
   ),
   yesNo('http-open-metrics', 'no', 'Show /metrics to everybody. no = to users who may run INFO.', {
     implemented: true,

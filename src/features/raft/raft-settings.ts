@@ -57,7 +57,7 @@ export const RAFT_SETTINGS = [
     'raft',
     'no',
     'Be a member of a Raft group. The first start without raft-peers or raft-join makes a new group.',
-    AT_START,
+    { ...AT_START, listedBefore: 'cluster-announce-ip' },
   ),
   text(
     'raft-peers',

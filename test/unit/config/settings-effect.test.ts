@@ -34,3 +34,11 @@ test('the core names no setting of a feature', () => {
   );
   expect(named).toEqual([]);
 });
+
+test('a setting with `listedBefore` comes in front of that setting', () => {
+  const names: string[] = SETTINGS.map(({ name }) => name);
+  const moved = SETTINGS.filter(({ listedBefore }) => listedBefore !== undefined);
+  expect(moved.length).toBeGreaterThan(0);
+  for (const { name, listedBefore } of moved)
+    expect(names.indexOf(name), name).toBeLessThan(names.indexOf(listedBefore!));
+});
