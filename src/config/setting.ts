@@ -27,8 +27,14 @@ export interface SettingOptions {
   readonly isOnlyChecked?: boolean;
   /** The name of a yes/no setting, which the start sets to yes if this one differs from its default. */
   readonly turnsOn?: string;
+  /** With yes, clients choose their worker, so all workers run whatever the load is. */
+  readonly needsAllWorkers?: boolean;
   /** CONFIG SET refuses it while data is loaded. */
   readonly notWhileLoading?: boolean;
+  /**
+   * The setting in front of which CONFIG GET and CONFIG REWRITE list it. Otherwise they follow the order of the tables.
+   */
+  readonly listedBefore?: string;
   /** CONFIG GET and SET do not know it. */
   readonly fileOnly?: boolean;
   /** CONFIG REWRITE keeps its lines as they are. */

@@ -7,7 +7,7 @@ import { FEATURES } from '../../../src/features/list.ts';
 const ROOT = new URL('../../../', import.meta.url);
 /** These files are skipped because they define the settings and so name all of them. */
 const TABLES =
-  /(config\/settings-(log|memory|network|own|peers|persistence|process|tls)|(cluster|replication)\/\w+-settings)\.ts$/;
+  /(config\/settings-(log|memory|network|own|peers|persistence|process|tls)|(cluster|nodes|replication)\/\w+-settings)\.ts$/;
 
 const sources = ['src', 'workers']
   .flatMap((directory) =>
@@ -33,4 +33,12 @@ test('the core names no setting of a feature', () => {
     names.filter((name) => text.includes(`'${name}'`)).map((name) => `${path}: ${name}`),
   );
   expect(named).toEqual([]);
+});
+
+test('a setting with `listedBefore` comes in front of that setting', () => {
+  const names: string[] = SETTINGS.map(({ name }) => name);
+  const moved = SETTINGS.filter(({ listedBefore }) => listedBefore !== undefined);
+  expect(moved.length).toBeGreaterThan(0);
+  for (const { name, listedBefore } of moved)
+    expect(names.indexOf(name), name).toBeLessThan(names.indexOf(listedBefore!));
 });
