@@ -1,33 +1,54 @@
-/** Finds the end of a reply in its bytes, for RESP2 and RESP3. */
+/** Finds the end of a reply in its bytes, for RESP2 and RESP3, without decoding it. */
 
-const CR = 13;
+const LF = 10;
 const MINUS = 45;
 const ZERO = 48;
 
 /** What follows the first line of a reply of this type. */
-export const FOLLOWED_BY = { nothing: 0, bytes: 1, replies: 2, pairs: 3, pairsAndReply: 4 } as const;
-export const BY_TYPE = new Uint8Array(256);
+const FOLLOWED_BY = { nothing: 0, bytes: 1, replies: 2, pairs: 3, pairsAndReply: 4 } as const;
+const BY_TYPE = new Uint8Array(256);
 for (const type of '$=!') BY_TYPE[type.charCodeAt(0)] = FOLLOWED_BY.bytes;
 for (const type of '*~>') BY_TYPE[type.charCodeAt(0)] = FOLLOWED_BY.replies;
 BY_TYPE['%'.charCodeAt(0)] = FOLLOWED_BY.pairs;
 BY_TYPE['|'.charCodeAt(0)] = FOLLOWED_BY.pairsAndReply;
 
-/** Returns the position after the whole reply that begins at `start` of `buf`. */
-export function replyEnd(buf: Uint8Array, start: number): number {
-  let pos = start;
-  for (let owed = 1; owed > 0; owed--) {
-    const follows = BY_TYPE[buf[pos]];
-    let count = 0;
-    const isNull = buf[++pos] === MINUS;
-    for (; buf[pos] !== CR; pos++) if (follows !== FOLLOWED_BY.nothing) count = count * 10 + buf[pos] - ZERO;
-    pos += 2;
-    if (isNull) continue;
-    if (follows === FOLLOWED_BY.bytes) pos += count + 2;
-    else if (follows === FOLLOWED_BY.replies) owed += count;
-    else if (follows >= FOLLOWED_BY.pairs) owed += 2 * count;
-    if (follows === FOLLOWED_BY.pairsAndReply) owed++;
+/** Finds the ends of replies that arrive in pieces, and looks at no element twice. It trusts the bytes to be valid. */
+export class ReplyScanner {
+  /** Bytes of the current reply that are passed, or that a bulk string is known to have. */
+  knownBytes = 0;
+  private owed = 1;
+
+  /** Returns the end of the reply that begins at `start`, or -1 if it is incomplete; the next call must then be for the same reply. */
+  scan(buf: Buffer, start: number, end: number): number {
+    let pos = start + this.knownBytes;
+    while (this.owed > 0) {
+      let lineEnd = pos;
+      while (lineEnd < end && buf[lineEnd] !== LF) lineEnd++;
+      if (lineEnd >= end) break;
+      const follows = buf[pos + 1] === MINUS ? FOLLOWED_BY.nothing : BY_TYPE[buf[pos]];
+      let count = 0;
+      if (follows !== FOLLOWED_BY.nothing)
+        for (let i = pos + 1; i < lineEnd - 1; i++) count = count * 10 + buf[i] - ZERO;
+      pos = lineEnd + 1;
+      if (follows === FOLLOWED_BY.bytes) pos += Math.max(count, 0) + 2;
+      else this.owed += follows === FOLLOWED_BY.replies ? count : 2 * count;
+      if (follows !== FOLLOWED_BY.pairsAndReply) this.owed--;
+    }
+    if (this.owed > 0 || pos > end) {
+      this.knownBytes = pos - start;
+      return -1;
+    }
+    this.knownBytes = 0;
+    this.owed = 1;
+    return pos;
   }
-  return pos;
+}
+
+/** Returns the position after the reply that begins at `start` of `buf`. Throws if it is not whole. */
+export function replyEnd(buf: Buffer, start: number): number {
+  const end = new ReplyScanner().scan(buf, start, buf.length);
+  if (end < 0) throw new Error('a reply is incomplete');
+  return end;
 }
 
 const FIRST_LINE = /(?:[+-][^\r\n]*|[:(]-?\d+|,[\w.+-]+|#[tf]|_|[$*]-1|[$=*~%](\d{1,9}))\r\n/y;

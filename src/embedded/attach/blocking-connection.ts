@@ -1,5 +1,5 @@
 /** The connection on which an attached thread makes its synchronous calls. It sends a request, and blocks the thread until the reply is there. */
-import { ReplyScanner } from '../../resp/reply-scanner.ts';
+import { ReplyScanner } from '../../resp/reply-end.ts';
 import { withCause } from '../db/db-connection.ts';
 import { replyValue } from '../db/reply-values.ts';
 import { Request } from '../db/request.ts';

@@ -1,5 +1,7 @@
 /** A connection on which the form with promises sends its requests. It speaks RESP3 over any stream, and matches replies to requests. */
-import { ReplyScanner } from '../../resp/reply-scanner.ts';
+
+import { ReceivedBytes } from '../../resp/received-bytes.ts';
+import { ReplyScanner } from '../../resp/reply-end.ts';
 import { type CodedError, skeinError } from '../errors.ts';
 import type { LeasedConnection, PushReceiver } from './command-runner.ts';
 import { replyValue } from './reply-values.ts';
@@ -7,7 +9,6 @@ import type { Request } from './request.ts';
 
 const PUSH = '>'.charCodeAt(0);
 const MINUS = '-'.charCodeAt(0);
-const NO_BYTES = Buffer.alloc(0);
 const HELLO = Buffer.from('*2\r\n$5\r\nHELLO\r\n$1\r\n3\r\n');
 
 /** What is needed of a Request to send it. */
@@ -38,9 +39,7 @@ export class DbConnection implements LeasedConnection {
   private readonly stream: ByteStream;
   private readonly closedError: () => Error;
   private readonly scanner = new ReplyScanner();
-  /** The start of an incomplete reply is partial[0, partialBytes). */
-  private partial: Buffer = NO_BYTES;
-  private partialBytes = 0;
+  private readonly input = new ReceivedBytes();
   private first: Pending | null = null;
   private last: Pending | null = null;
   private receiver: PushReceiver | null = null;
@@ -109,30 +108,15 @@ export class DbConnection implements LeasedConnection {
   }
 
   private onBytes(bytes: Buffer): void {
-    const buf = this.partialBytes === 0 ? bytes : this.append(bytes);
-    const end = this.partialBytes === 0 ? bytes.length : this.partialBytes;
-    let start = 0;
-    while (start < end && !this.isClosed) {
-      const next = this.scanner.scan(buf, start, end);
-      if (next < 0) break;
-      this.onReply(buf, start, next);
-      start = next;
+    const { input } = this;
+    input.add(bytes);
+    while (input.length > 0 && !this.isClosed) {
+      const { buf, start } = input;
+      const end = this.scanner.scan(buf, start, buf.length);
+      if (end < 0) return;
+      input.skip(end - start);
+      this.onReply(buf, start, end);
     }
-    if (start === 0 && buf === this.partial) return;
-    this.partial = NO_BYTES;
-    this.partialBytes = 0;
-    if (start < end) this.append(buf.subarray(start, end));
-  }
-
-  private append(bytes: Buffer): Buffer {
-    const needed = this.partialBytes + bytes.length;
-    if (needed > this.partial.length) {
-      const grown = Buffer.allocUnsafe(Math.max(needed, 2 * this.partial.length));
-      this.partial.copy(grown, 0, 0, this.partialBytes);
-      this.partial = grown;
-    }
-    this.partialBytes += bytes.copy(this.partial, this.partialBytes);
-    return this.partial;
   }
 
   private onReply(buf: Buffer, start: number, end: number): void {

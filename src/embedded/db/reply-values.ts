@@ -1,5 +1,6 @@
 /**
- * Turns RESP3 replies into JavaScript values.
+ * Turns RESP3 replies into JavaScript values. Every call of the library ends here, so it does not build the trees of
+ * src/resp/reply-decoder.ts first.
  *
  *   bulk string ► string (UTF-8) or Buffer      integer ► number, or BigInt if a number would be inexact      double ► number
  *   status      ► string                        array, set, push ► array                                      map    ► object

@@ -1,4 +1,7 @@
-/** Makes Lua values of the replies of commands, as Redis converts them. */
+/**
+ * Makes Lua values of the replies of commands, as Redis converts them. Every `redis.call` ends here, and its memory
+ * counts for the script, so it does not build the trees of src/resp/reply-decoder.ts first.
+ */
 
 import { allocate, checkArrayLength } from '../../lua/runtime/limits.ts';
 import type { LuaValue } from '../../lua/runtime/lua-values.ts';

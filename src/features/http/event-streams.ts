@@ -6,11 +6,11 @@
  */
 
 import { clearInterval, setInterval } from '../../env/real-time.ts';
+import { decodeReplies, type Reply } from '../../resp/reply-decoder.ts';
 import { replyEnd } from '../../resp/reply-end.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { ReplySink } from '../../server/net/local-socket.ts';
 import type { HttpExchange } from './http-exchange.ts';
-import { CommandError, type ReplyValue, readReplies } from './reply-values.ts';
 
 /** Proxies cut connections on which nothing comes. */
 const COMMENT_MS = 25_000;
@@ -54,10 +54,10 @@ class EventStream implements ReplySink {
   /** Writes replies as events. Returns false if the response is full; `continue` is called when it has drained. */
   private write(buf: Buffer, start: number, end: number): boolean {
     const { response } = this.exchange;
-    const events = readReplies(buf, start, end);
+    const events = decodeReplies(buf.subarray(start, end), { encoding: 'utf8' });
     const [first] = events;
-    if (!this.hasBegun && first instanceof CommandError) {
-      this.exchange.fail(400, first.message);
+    if (!this.hasBegun && first?.kind === 'error') {
+      this.exchange.fail(400, first.text);
       return true;
     }
     if (!this.hasBegun) this.begin();
@@ -99,9 +99,10 @@ class EventStream implements ReplySink {
 }
 
 /** Returns a reply as an event. A line end in a message begins another line with `data:`, as the format demands. */
-function eventBytes(reply: ReplyValue): Buffer {
-  const text = reply === 'OK' ? '"OK"' : Array.isArray(reply) ? reply.join(',') : String(reply);
-  const bytes = Buffer.from(text);
+function eventBytes({ kind, text, items }: Reply): Buffer {
+  const bytes = Buffer.from(
+    kind === 'array' ? items.map((item) => item.text).join(',') : text === 'OK' ? '"OK"' : text,
+  );
   // This works on bytes, because replacing millions of line ends in a string would fill the heap.
   const event = new ReplyWriter(bytes.length + 2 * NEXT_LINE.length);
   event.raw(NEXT_LINE, 1, NEXT_LINE.length);

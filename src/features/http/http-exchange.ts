@@ -1,11 +1,9 @@
 /** One HTTP request and its response, as the routes see them. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isError } from '../../env/thrown.ts';
-import type { CommandWords } from './command-frames.ts';
 import { readCredentials, readToken } from './credentials.ts';
 import { type HttpClient, TOO_MANY_CLIENTS } from './http-client.ts';
 import type { BodyHolder } from './incoming-request.ts';
-import { type ReplyValue, readReplies } from './reply-values.ts';
 
 const JSON_TYPE = 'application/json';
 const NO_BYTES = Buffer.alloc(0);
@@ -87,23 +85,6 @@ export class HttpExchange implements BodyHolder {
     const errorText = client.enter(authorization, credentials);
     if (errorText !== null) this.fail(errorText === TOO_MANY_CLIENTS ? 503 : 401, errorText);
     return errorText === null;
-  }
-
-  // ---- commands
-
-  /** Runs commands as the user of `enter`. Rejects if the client is disconnected meanwhile. */
-  run(commands: readonly CommandWords[]): Promise<ReplyValue[]> {
-    const values: ReplyValue[] = [];
-    return new Promise((resolve, reject) => {
-      this.client.run(commands, {
-        onReplies: (buf, start, end) => {
-          for (const value of readReplies(buf, start, end)) values.push(value);
-          if (values.length >= commands.length) resolve(values);
-          return true;
-        },
-        onClosed: () => reject(new Error('the server has closed the connection')),
-      });
-    });
   }
 
   /** True if the request has Upstash's header that asks for strings in base64. */

@@ -7,6 +7,7 @@ import type net from 'node:net';
 import Denque from 'denque';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Host, Timer } from '../../env/host.ts';
+import { type Reply, ReplyDecoder } from '../../resp/reply-decoder.ts';
 import { dial } from './dial.ts';
 
 /** The arguments of a command. Strings are latin1, and an array is one argument in pieces. */
@@ -16,9 +17,17 @@ export type Words = readonly (string | number | Buffer | Buffer[])[];
 const WRITE_BYTES = 256 * 1024;
 /** Shorter buffers are copied, and share a write. */
 const SHORT_BYTES = 16 * 1024;
-const MAX_LINE_BYTES = 64 * 1024;
+/** A text of 64 KiB, and its frame. */
+const MAX_REPLY_BYTES = 65 * 1024;
 const MAX_TIMER_MS = 2 ** 31 - 1;
 const KEEP_ALIVE_MS = 5000;
+const MARKS: Partial<Record<Reply['kind'], string>> = {
+  status: '+',
+  error: '-',
+  integer: ':',
+  string: '$',
+  nil: '*-1',
+};
 
 /** The reason why a RespLink has ended. `phase` says what the link was doing then. */
 export class RespLinkError extends Error {
@@ -56,10 +65,7 @@ export class RespLink {
   private isWriting = false;
   private readonly unsent = new Denque<Buffer>();
   private readonly requests = new Denque<Request>();
-  private partialLine = '';
-  /** The length of the bulk string that is being read, or -1, and its lines so far. */
-  private bulkBytes = -1;
-  private bulkText = '';
+  private readonly decoder = new ReplyDecoder({ maxBytes: MAX_REPLY_BYTES });
 
   /** Uses TLS if `tls-cluster` is set. */
   constructor(thread: { host: Host; settings: SettingsStore }, name: string, port: number, timeoutMs: number) {
@@ -137,29 +143,20 @@ export class RespLink {
   }
 
   private onData(bytes: Buffer): void {
-    const lines = (this.partialLine + bytes.toString('latin1')).split('\r\n');
-    this.partialLine = lines.pop()!;
-    for (const line of lines) if (!this.takeLine(line)) return this.fail('the target has sent an unexpected reply');
-    if (this.partialLine.length > MAX_LINE_BYTES) this.fail('the reply of the target is too long');
+    this.decoder.push(bytes);
+    try {
+      for (let reply = this.decoder.next(); reply !== null; reply = this.decoder.next()) this.take(reply);
+    } catch (error) {
+      return this.fail(`the target has sent an unexpected reply: ${(error as Error).message}`);
+    }
     this.restartTimer();
   }
 
-  /** Returns false if the line is not part of a reply that is expected. */
-  private takeLine(line: string): boolean {
+  private take(reply: Reply): void {
     const request = this.requests.peekFront();
-    if (request === undefined) return false;
-    const reply = this.bulkBytes >= 0 ? `$${this.bulkText}${line}` : line;
-    if (this.bulkBytes >= 0) {
-      this.bulkText += `${line}\r\n`;
-      if (reply.length <= this.bulkBytes) return true;
-      this.bulkBytes = -1;
-      this.bulkText = '';
-    } else if (line === '*1') return true;
-    else if (request.allowsBulk && /^\$\d+$/.test(line))
-      return (this.bulkBytes = Number(line.slice(1))) <= MAX_LINE_BYTES;
-    else if (!/^([-+:]|\*-1$)/.test(line)) return false;
-    if (request.lines.push(reply) === request.count) this.requests.shift()!.resolve(request.lines);
-    return true;
+    if (request === undefined) throw new Error('no command waits for it');
+    const line = lineOf(reply, request.allowsBulk);
+    if (request.lines.push(line) === request.count) this.requests.shift()!.resolve(request.lines);
   }
 
   private restartTimer(): void {
@@ -191,6 +188,14 @@ export class RespLink {
     this.unsent.clear();
     while (this.requests.length > 0) this.requests.shift()!.reject(this.error);
   }
+}
+
+/** Returns a reply as `call` and `callForText` describe it. Throws if it has no such form. */
+function lineOf({ kind, text, items }: Reply, allowsBulk: boolean): string {
+  if (kind === 'array' && items.length === 1) return lineOf(items[0], allowsBulk);
+  const mark = MARKS[kind];
+  if (mark === undefined || (kind === 'string' && !allowsBulk)) throw new Error(`it is of the kind ${kind}`);
+  return mark + text;
 }
 
 /** Yields the bytes of the commands, in pieces of about WRITE_BYTES. */

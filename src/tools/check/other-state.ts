@@ -8,7 +8,7 @@
 import type { ScriptStore } from '../../engine/scripting/script-store.ts';
 import type { UserLines } from '../../features/raft/core/raft-types.ts';
 import { catalogOf } from '../../features/search/definitions/catalog.ts';
-import type { Reply } from '../cli/reply-tree.ts';
+import type { Reply } from '../../resp/reply-decoder.ts';
 import type { InfoFields } from '../tune/server-questions.ts';
 
 type Words = readonly string[];

@@ -1,9 +1,9 @@
 /** What the client program knows of its connection: database, transaction, subscriptions. Runs commands and shows their replies as redis-cli does. */
 import { setTimeout as pause } from 'node:timers/promises';
+import type { Reply } from '../../resp/reply-decoder.ts';
 import type { CliOptions } from './cli-options.ts';
 import { leadingInteger } from './option-values.ts';
 import { formatReply, rawText } from './reply-formats.ts';
-import type { Reply } from './reply-tree.ts';
 import { type Address, LinkError, ServerLink } from './server-link.ts';
 
 export interface Console {

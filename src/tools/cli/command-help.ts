@@ -1,7 +1,8 @@
 /** Help for commands, hints and completion, all from the server's COMMAND DOCS. */
+
+import type { Reply } from '../../resp/reply-decoder.ts';
 import type { ClientSession } from './client-session.ts';
 import { type Argument, argumentsOf, fieldsOf, missingArguments, syntaxOf } from './command-syntax.ts';
-import type { Reply } from './reply-tree.ts';
 import { LinkError } from './server-link.ts';
 
 interface Entry {

@@ -1,5 +1,5 @@
 /** The syntax of commands, from the arguments that COMMAND DOCS describes. */
-import type { Reply } from './reply-tree.ts';
+import type { Reply } from '../../resp/reply-decoder.ts';
 
 export interface Argument {
   /** The type, such as `key`, `oneof`, `block` or `pure-token`. */

@@ -1,7 +1,7 @@
 /** Formats replies for programs: raw, CSV and JSON, as redis-cli writes them. All texts are byte strings. */
 import { quoteWord } from '../../config/settings-words.ts';
+import type { Reply } from '../../resp/reply-decoder.ts';
 import { textOf } from './reply-text.ts';
-import type { Reply } from './reply-tree.ts';
 
 export type OutputFormat = 'text' | 'raw' | 'csv' | 'json' | 'quoted-json';
 

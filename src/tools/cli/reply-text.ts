@@ -1,6 +1,6 @@
 /** Formats replies as redis-cli shows them on a terminal: numbered, quoted and with types. */
 import { quoteWord } from '../../config/settings-words.ts';
-import type { Reply } from './reply-tree.ts';
+import type { Reply } from '../../resp/reply-decoder.ts';
 
 const EMPTY: Readonly<Record<string, string>> = {
   array: '(empty array)\n',

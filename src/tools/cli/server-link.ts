@@ -2,9 +2,9 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import net from 'node:net';
 import { join } from 'node:path';
+import { type Reply, ReplyDecoder } from '../../resp/reply-decoder.ts';
 import type { CliOptions, TlsOptions } from './cli-options.ts';
 import { systemReason } from './option-values.ts';
-import { type Reply, ReplyParser } from './reply-tree.ts';
 
 export type Address = Pick<CliOptions, 'host' | 'port' | 'socket' | 'tls'>;
 
@@ -53,7 +53,7 @@ function tlsSettings(options: TlsOptions, host: string): import('node:tls').Conn
 /** A connection to a server, created with `open`. Replies are queued until `next` or `take` reads them. */
 export class ServerLink {
   private readonly socket: net.Socket;
-  private readonly parser = new ReplyParser();
+  private readonly decoder = new ReplyDecoder();
   private readonly replies: Reply[] = [];
   private taken = 0;
   private ended: LinkError | null = null;
@@ -150,9 +150,9 @@ export class ServerLink {
   }
 
   private read(chunk: Buffer): void {
-    this.parser.push(chunk);
+    this.decoder.push(chunk);
     try {
-      for (let reply = this.parser.next(); reply !== null; reply = this.parser.next()) this.replies.push(reply);
+      for (let reply = this.decoder.next(); reply !== null; reply = this.decoder.next()) this.replies.push(reply);
     } catch (error) {
       this.end(new LinkError((error as Error).message));
       this.socket.destroy();

@@ -1,4 +1,4 @@
-/** Counts RESP2 replies in a stream of bytes. It copies nothing and skips the contents of strings. */
+/** Counts RESP2 replies in a stream. Unlike the readers of src/resp it keeps no bytes, so the load costs little. */
 
 const [LF, CR, DOLLAR, STAR, MINUS, ZERO] = Buffer.from('\n\r$*-0');
 

@@ -1,5 +1,5 @@
 /** Sends single commands to a server, beside the load. */
-import type { Reply } from '../cli/reply-tree.ts';
+import type { Reply } from '../../resp/reply-decoder.ts';
 import { ServerLink } from '../cli/server-link.ts';
 import type { LoadTarget } from './load-clients.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { ReplyScanner } from '../../../src/resp/reply-scanner.ts';
+import { ReplyScanner } from '../../../src/resp/reply-end.ts';
 
 const REPLIES = [
   ...['+OK', '-ERR 12', ':-3', '_', '$-1', '*-1', '*0', '$0\r\n', '$6\r\n\r\n*1\r\n', '=5\r\ntxt:a'],

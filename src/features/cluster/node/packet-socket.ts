@@ -1,13 +1,10 @@
 /** One connection of the bus: cuts its input into packets, and sends the packets of one turn of the event loop together. */
 import type { Socket } from 'node:net';
+import { ReceivedBytes } from '../../../resp/received-bytes.ts';
 import { PREFIX_BYTES, packetLength, SENDER_END, senderOf } from '../bus/packet-codec.ts';
 
 /** Limits the packets of an unknown node, and the answers that it has not read. Heartbeats are shorter. */
 export const STRANGER_BYTES = 1 << 20;
-
-/** A packet that arrives in tiny pieces must not cost an object for each, so they are joined when their average falls below this. */
-const MIN_AVERAGE_CHUNK_BYTES = 4096;
-const FREE_CHUNKS = 64;
 
 interface PacketSink {
   onPacket(bytes: Buffer): void;
@@ -20,9 +17,7 @@ export class PacketSocket {
   readonly createdMs = Date.now();
   isUp = false;
   private readonly sink: PacketSink;
-  private chunks: Buffer[] = [];
-  private chunkBytes = 0;
-  private neededBytes: number = PREFIX_BYTES;
+  private readonly input = new ReceivedBytes();
 
   constructor(socket: Socket, sink: PacketSink) {
     this.socket = socket;
@@ -50,21 +45,16 @@ export class PacketSocket {
 
   /** Collects input and passes on whole packets. Memory grows with the bytes that have come, not with the length that a packet claims. */
   private receive(chunk: Buffer): void {
-    this.chunks.push(chunk);
-    this.chunkBytes += chunk.length;
-    if (this.chunks.length > FREE_CHUNKS + this.chunkBytes / MIN_AVERAGE_CHUNK_BYTES)
-      this.chunks = [Buffer.concat(this.chunks)];
-    if (this.chunkBytes < this.neededBytes) return;
-    let rest = this.chunks.length === 1 ? chunk : Buffer.concat(this.chunks);
+    const { input } = this;
+    input.add(chunk);
     while (!this.socket.destroyed) {
-      this.neededBytes = this.bytesToAwait(rest);
-      if (this.neededBytes < 0) return void this.socket.destroy(new Error('bad length or signature of a packet'));
-      if (this.neededBytes > rest.length) break;
-      this.sink.onPacket(rest.subarray(0, this.neededBytes));
-      rest = rest.subarray(this.neededBytes);
+      const rest = input.buf.subarray(input.start);
+      const bytes = this.bytesToAwait(rest);
+      if (bytes < 0) return void this.socket.destroy(new Error('bad length or signature of a packet'));
+      if (bytes > rest.length) return;
+      input.skip(bytes);
+      this.sink.onPacket(rest.subarray(0, bytes));
     }
-    this.chunkBytes = rest.length;
-    this.chunks = rest.length === 0 ? [] : [rest];
   }
 
   /** Returns the length of the next packet, or of the part that decides about it. Returns -1 if the packet is refused. */

@@ -7,6 +7,7 @@
 
 import type { Socket } from 'node:net';
 import Denque from 'denque';
+import { ReceivedBytes } from '../../../resp/received-bytes.ts';
 import { BadMessageError } from '../message-codec.ts';
 
 /** `long` announces the length of a message that comes in frames of the type `piece`. */
@@ -34,8 +35,7 @@ export class FrameSocket {
   private hasSent = false;
   private isTrusted = false;
   private readonly maxUntrustedBytes: number;
-  private chunks: Buffer[] = [];
-  private chunkBytes = 0;
+  private readonly input = new ReceivedBytes();
   private neededBytes = HEADER_BYTES;
   private readonly unread = new Denque<[type: number, body: Buffer]>();
   private wake = (): void => {};
@@ -128,20 +128,17 @@ export class FrameSocket {
   private receive(chunk: Buffer): void {
     if (this.isTrusted) this.silentMs = 0;
     else if (this.socket.bytesRead > this.maxUntrustedBytes) return this.close('the handshake is too long');
-    this.chunks.push(chunk);
-    if ((this.chunkBytes += chunk.length) < this.neededBytes) return;
-    const bytes = this.chunks.length === 1 ? chunk : Buffer.concat(this.chunks);
-    let at = 0;
+    const { input } = this;
+    input.add(chunk, this.neededBytes);
     while (this.reason === null) {
-      const length = at + HEADER_BYTES > bytes.length ? 0 : bytes.readUInt32LE(at);
+      const { buf, start } = input;
+      const length = input.length < HEADER_BYTES ? 0 : buf.readUInt32LE(start);
       if (length > MAX_FRAME_BYTES) return this.close('the other side speaks another protocol');
       this.neededBytes = HEADER_BYTES + length;
-      if (at + this.neededBytes > bytes.length) break;
-      this.deliver(bytes[at + HEADER_BYTES - 1], bytes.subarray(at + HEADER_BYTES, at + this.neededBytes));
-      at += this.neededBytes;
+      if (this.neededBytes > input.length) return;
+      input.skip(this.neededBytes);
+      this.deliver(buf[start + HEADER_BYTES - 1], buf.subarray(start + HEADER_BYTES, start + this.neededBytes));
     }
-    this.chunkBytes = bytes.length - at;
-    this.chunks = this.chunkBytes === 0 ? [] : [bytes.subarray(at)];
   }
 
   private deliver(type: number, body: Buffer): void {

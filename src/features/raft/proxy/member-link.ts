@@ -3,7 +3,7 @@
 import type net from 'node:net';
 import type { Session } from '../../../engine/api/session.ts';
 import type { Timer } from '../../../env/host.ts';
-import { ReplyScanner } from '../../../resp/reply-scanner.ts';
+import { ReplyScanner } from '../../../resp/reply-end.ts';
 import { dial } from '../../../server/net/dial.ts';
 import { UnparsedInput } from '../../../server/net/unparsed-input.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';

@@ -1,23 +1,23 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { JsonReplies } from '../../../../src/features/http/json-replies.ts';
-import { CommandError, type ReplyValue, readReplies } from '../../../../src/features/http/reply-values.ts';
-import { replyEnd } from '../../../../src/resp/reply-end.ts';
+
+type ReplyValue = string | number | null | Error | ReplyValue[];
 
 /** Encodes a value as a RESP reply. Strings become bulk strings. */
 function resp(value: ReplyValue): Buffer {
   if (value === null) return Buffer.from('$-1\r\n');
   if (typeof value === 'number') return Buffer.from(`:${value}\r\n`);
-  if (value instanceof CommandError) return Buffer.from(`-${value.message}\r\n`);
+  if (value instanceof Error) return Buffer.from(`-${value.message}\r\n`);
   if (Array.isArray(value)) return Buffer.concat([Buffer.from(`*${value.length}\r\n`), ...value.map(resp)]);
   const bytes = Buffer.from(value);
   return Buffer.concat([Buffer.from(`$${bytes.length}\r\n`), bytes, Buffer.from('\r\n')]);
 }
 
 const inside = (value: ReplyValue): unknown =>
-  value instanceof CommandError ? value.message : Array.isArray(value) ? value.map(inside) : value;
+  value instanceof Error ? value.message : Array.isArray(value) ? value.map(inside) : value;
 const whole = (value: ReplyValue): unknown =>
-  value instanceof CommandError ? { error: value.message } : { result: inside(value) };
+  value instanceof Error ? { error: value.message } : { result: inside(value) };
 
 /** Returns the JSON text for replies that arrive in the given ranges, generated in chunks of `piece` characters. */
 function textOf(json: JsonReplies, ranges: readonly Buffer[], piece: number): string {
@@ -38,7 +38,7 @@ const { value: anyReply } = fc.letrec<{ value: ReplyValue; list: ReplyValue[] }>
     fc.string({ unit: 'binary', maxLength: 20 }),
     fc.integer(),
     fc.constant(null),
-    fc.constant(new CommandError('ERR "quoted"')),
+    fc.constant(new Error('ERR "quoted"')),
     tie('list'),
   ),
   list: fc.array(tie('value'), { maxLength: 5 }),
@@ -65,7 +65,7 @@ describe('replies as JSON', () => {
   });
 
   test('each element of an EXEC reply becomes a result or an error', () => {
-    const values = [1, 'a', new CommandError('ERR x'), ['b', [new CommandError('ERR y')]], []];
+    const values = [1, 'a', new Error('ERR x'), ['b', [new Error('ERR y')]], []];
     const text = textOf(new JsonReplies(0, 1, false), [resp(values)], 10);
     expect(JSON.parse(text)).toEqual(values.map(whole));
   });
@@ -85,20 +85,4 @@ describe('replies as JSON', () => {
     const text = textOf(new JsonReplies(3, 1, true), [Buffer.from('+OK\r\n+PONG\r\n$2\r\nOK\r\n')], 1000);
     expect(JSON.parse(text)).toEqual([{ result: 'OK' }, { result: 'UE9ORw==' }, { result: 'T0s=' }]);
   });
-});
-
-test('readReplies decodes replies, and replyEnd finds their ends', () => {
-  fc.assert(
-    fc.property(fc.array(anyReply, { maxLength: 5 }), (values) => {
-      const bytes = Buffer.concat(values.map(resp));
-      expect(readReplies(bytes, 0, bytes.length)).toEqual(values);
-      let pos = 0;
-      for (const value of values) {
-        const next = replyEnd(bytes, pos);
-        expect(next - pos).toBe(resp(value).length);
-        pos = next;
-      }
-      expect(pos).toBe(bytes.length);
-    }),
-  );
 });

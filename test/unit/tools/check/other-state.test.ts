@@ -2,8 +2,8 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { COMMANDS } from '../../../../src/features/list.ts';
+import type { Reply } from '../../../../src/resp/reply-decoder.ts';
 import { type AskedServer, OTHER_STATE } from '../../../../src/tools/check/other-state.ts';
-import type { Reply } from '../../../../src/tools/cli/reply-tree.ts';
 
 /** The commands without a key that write or administer, and change no state of the list. A container stands for its subcommands. */
 const ELSEWHERE = {

@@ -1,11 +1,11 @@
 import { beforeAll, expect, test } from 'vitest';
+import { ReplyDecoder } from '../../../../src/resp/reply-decoder.ts';
 import { CommandHelp } from '../../../../src/tools/cli/command-help.ts';
-import { ReplyParser } from '../../../../src/tools/cli/reply-tree.ts';
 import { InProcess } from '../../commands/in-process.ts';
 
 let help: CommandHelp;
 beforeAll(() => {
-  const parser = new ReplyParser();
+  const parser = new ReplyDecoder();
   parser.push(Buffer.from(new InProcess({ shards: 1 }).run('COMMAND', 'DOCS'), 'latin1'));
   help = new CommandHelp(parser.next()!);
 });

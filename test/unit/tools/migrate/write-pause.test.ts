@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import type { Reply } from '../../../../src/tools/cli/reply-tree.ts';
+import type { Reply } from '../../../../src/resp/reply-decoder.ts';
 import { WritePause } from '../../../../src/tools/migrate/write-pause.ts';
 
 const reply = (text: string, items: Reply[] = []): Reply => ({ kind: 'string', text, items });

@@ -1,6 +1,12 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { type Reply, type ReplyKind, ReplyParser } from '../../../../src/tools/cli/reply-tree.ts';
+import {
+  type DecoderOptions,
+  decodeReplies,
+  type Reply,
+  ReplyDecoder,
+  type ReplyKind,
+} from '../../../src/resp/reply-decoder.ts';
 
 const MARKS: Partial<Record<ReplyKind, string>> = {
   status: '+',
@@ -47,8 +53,8 @@ const { reply } = fc.letrec<{ reply: Reply }>((tie) => ({
 }));
 
 /** Parses all replies in `text`, feeding it in chunks of these sizes. */
-function parse(text: string, sizes: readonly number[]): Reply[] {
-  const parser = new ReplyParser();
+function parse(text: string, sizes: readonly number[], options?: DecoderOptions): Reply[] {
+  const parser = new ReplyDecoder(options);
   const input = Buffer.from(text, 'latin1');
   const replies: Reply[] = [];
   for (let at = 0, i = 0; at < input.length; i++) {
@@ -89,4 +95,40 @@ test('a million items and a long string are parsed within the test timeout', () 
 
 test('bytes that are not RESP are rejected', () => {
   expect(() => parse('HTTP/1.1 400 Bad Request\r\n', [100])).toThrow('Protocol error, got "H" as reply type byte');
+});
+
+test('a long line and a long string in tiny chunks are parsed within the test timeout', () => {
+  const text = 'x'.repeat(20_000_000);
+  const replies = parse(`+${text}\r\n$${text.length}\r\n${text}\r\n`, [100]);
+  expect(replies.map((one) => one.text === text)).toEqual([true, true]);
+});
+
+test.each([
+  ['$-2\r\n', 'a length is not valid'],
+  ['*x\r\n', 'a length is not valid'],
+  ['*\r\n', 'a length is not valid'],
+  ['$1e3\r\n', 'a length is not valid'],
+  ['$1\r\nab\r\n', 'a string is longer than it says'],
+  ['+OK\n', 'a line does not end with CR LF'],
+  ['$9999999999\r\n', 'a reply is larger than'],
+])('%j is rejected', (text, reason) => {
+  expect(() => parse(text, [1])).toThrow(reason);
+});
+
+test('nesting has a bound', () => {
+  expect(parse(`${'*1\r\n'.repeat(1024)}:1\r\n`, [100])).toHaveLength(1);
+  expect(() => parse('*1\r\n'.repeat(1025), [100])).toThrow('more than 1024 levels');
+});
+
+test('the size of each reply has a bound, which holds before the reply has ended', () => {
+  const options = { maxBytes: 1000 };
+  expect(parse(`$900\r\n${'x'.repeat(900)}\r\n`.repeat(5), [64], options)).toHaveLength(5);
+  for (const text of ['$1001\r\n', `+${'x'.repeat(1001)}`, `*99\r\n${':1\r\n'.repeat(20)}`, '|0\r\n'.repeat(20)])
+    expect(() => parse(text, [64], options), text).toThrow('a reply is larger than 1000 bytes');
+});
+
+test('texts have a character for each byte, unless UTF-8 is asked for', () => {
+  const bytes = Buffer.from('$2\r\né\r\n-é\r\n');
+  expect(decodeReplies(bytes).map(({ text }) => text)).toEqual(['\xc3\xa9', '\xc3\xa9']);
+  expect(decodeReplies(bytes, { encoding: 'utf8' }).map(({ text }) => text)).toEqual(['é', 'é']);
 });

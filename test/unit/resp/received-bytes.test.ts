@@ -1,0 +1,21 @@
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { ReceivedBytes } from '../../../src/resp/received-bytes.ts';
+
+test('bytes come out in their order, and views of them never change', () => {
+  const step = fc.tuple(fc.uint8Array({ maxLength: 30 }), fc.nat(50), fc.nat(40));
+  fc.assert(
+    fc.property(fc.array(step), (steps) => {
+      const input = new ReceivedBytes();
+      const views: Buffer[] = [];
+      for (const [chunk, expectedBytes, wanted] of steps) {
+        input.add(Buffer.from(chunk), expectedBytes);
+        if (wanted > input.length) continue;
+        views.push(input.buf.subarray(input.start, input.start + wanted));
+        input.skip(wanted);
+      }
+      views.push(input.buf.subarray(input.start));
+      expect(Buffer.concat(views)).toEqual(Buffer.concat(steps.map(([chunk]) => chunk)));
+    }),
+  );
+});
