@@ -11,6 +11,7 @@ import type { Duplex } from 'node:stream';
 import type { MessagePort } from 'node:worker_threads';
 import { giveBackPages } from '../../native-free-shm/shared-bytes.ts';
 import { FEATURES } from '../features/list.ts';
+import { Args } from '../resp/args.ts';
 import { Acceptor } from '../server/main/acceptor.ts';
 import { prepareFeatures } from '../server/main/feature.ts';
 import { claimsOf } from '../server/persistence/directory-claim.ts';
@@ -25,7 +26,7 @@ import type { CachedModule } from './code-cache.ts';
 import { createDb } from './db/create-db.ts';
 import type { Db } from './db/db-api.ts';
 import { LocalRunner } from './db/local-runner.ts';
-import { directCommand, runDirectly } from './direct-commands.ts';
+import { runDirectly } from './direct-commands.ts';
 import { EmbeddedHost } from './embedded-host.ts';
 import { noPortError, skeinError } from './errors.ts';
 import { KeptKeys, keepKeys, putKeys } from './kept-keys.ts';
@@ -189,7 +190,7 @@ export class EmbeddedServer implements SkeinServer {
   }
 
   async flush(): Promise<void> {
-    return runDirectly(() => this.running, [directCommand(0, ['FLUSHALL'])]);
+    return runDirectly(() => this.running, [{ db: 0, args: Args.of('FLUSHALL') }]);
   }
 
   async snapshot(): Promise<ServerSnapshot> {

@@ -12,7 +12,7 @@ import type { Definition } from '../storage/keyspace/definitions.ts';
 import { EXACT_DIALECT } from '../storage/keyspace/dialects.ts';
 import { NO_EXPIRY } from '../storage/keyspace/entry.ts';
 import { payloadOf } from '../storage/keyspace/rdb-payload.ts';
-import { type DirectCommand, directCommand, runDirectly } from './direct-commands.ts';
+import { type DirectCommand, runDirectly } from './direct-commands.ts';
 import type { ServerSnapshot } from './program-api.ts';
 
 const RESTORE = Buffer.from('RESTORE');
@@ -95,11 +95,6 @@ export function putKeys(running: () => WorkerThread, kept: KeptKeys): Promise<vo
 }
 
 function* withFlush(kept: KeptKeys): Generator<DirectCommand> {
-  yield directCommand(0, ['FLUSHALL']);
-  for (const words of kept.records)
-    yield directCommand(
-      0,
-      words.map((word) => Buffer.from(word, 'latin1')),
-    );
+  for (const words of [['FLUSHALL'], ...kept.records]) yield { db: 0, args: Args.ofList(words) };
   yield* kept.commands();
 }

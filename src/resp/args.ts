@@ -189,6 +189,11 @@ export class Args {
 
   /** Makes arguments from texts (latin1). */
   static of(...texts: string[]): Args {
+    return Args.ofList(texts);
+  }
+
+  /** Works like `of`, for more texts than a call can take. */
+  static ofList(texts: readonly string[]): Args {
     const args = new Args(Math.max(texts.length, 1));
     args.buf = Buffer.from(texts.join(''), 'latin1');
     args.count = texts.length;

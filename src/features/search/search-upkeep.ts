@@ -1,10 +1,10 @@
 /** A worker's part: loads the code when there is an index, keeps the indexes of its shards up to date, and drops unused temporary ones. */
 
 import { Args } from '../../resp/args.ts';
-import { ReplyWriter } from '../../resp/reply-writer.ts';
+import { tryInternalCommand } from '../../server/worker/internal-commands.ts';
 import type { WorkerPart } from '../../server/worker/worker-part.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
-import { PROCESS_BITS, STATE, WAIT_BITS } from '../../storage/shard/shared-memory.ts';
+import { STATE, WAIT_BITS } from '../../storage/shard/shared-memory.ts';
 import { CURSOR_SHARD, Cursors } from './aggregate/cursors.ts';
 import { catalogOf } from './definitions/catalog.ts';
 import { SEARCH_CODE, type SearchCode } from './search-call.ts';
@@ -127,15 +127,19 @@ class Upkeep {
   }
 
   private reportStopped(names: Set<string>): void {
-    const { control, host } = this.worker;
     const [name] = names;
     names.clear();
-    if (host.clock.uptimeMs() < this.nextReportMs) return;
-    this.nextReportMs = host.clock.uptimeMs() + REPORT_MS;
-    control.logAt(
-      'warning',
+    this.warn(
       `The index ${JSON.stringify(shown(name))} is incomplete, because there is not enough memory for it. Its queries fail until there is more, or it is dropped.`,
     );
+  }
+
+  /** Logs at most one warning in REPORT_MS. */
+  private warn(text: string): void {
+    const { control, host } = this.worker;
+    if (host.clock.uptimeMs() < this.nextReportMs) return;
+    this.nextReportMs = host.clock.uptimeMs() + REPORT_MS;
+    control.logAt('warning', text);
   }
 
   dropUnused(): void {
@@ -164,14 +168,9 @@ class Upkeep {
 
   /** Runs FT.DROPINDEX, if the latches are free and the state still has these bits. Otherwise a later call tries again. */
   private drop(name: string, bits: number): void {
-    const { executor, dispatcher, durability } = this.worker;
-    executor.ctx.session = null;
-    const args = Args.of('FT.DROPINDEX', name);
-    const command = executor.commands.lookupOwn(args)!;
-    executor.gateBits = bits & PROCESS_BITS;
-    executor.router.route(command, args, 0);
-    executor.execute(command, args, new ReplyWriter(64), 0, true);
-    executor.batch.clear();
+    const { dispatcher, durability } = this.worker;
+    const reply = tryInternalCommand(this.worker, Args.of('FT.DROPINDEX', name), 0, bits);
+    if (reply?.kind === 'error') this.warn(`The index ${JSON.stringify(shown(name))} cannot be dropped: ${reply.text}`);
     dispatcher.publish();
     durability.drainAll();
   }

@@ -1,10 +1,10 @@
 /** Deletes, on worker 0, data that the node no longer has a right to. Journal, replicas and watching clients see it as commands. */
 
-import { DONE } from '../../../engine/api/verdict.ts';
 import { pause } from '../../../env/pauses.ts';
 import { Args } from '../../../resp/args.ts';
+import { tryInternalCommand } from '../../../server/worker/internal-commands.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
-import { PROCESS_BITS, STATE } from '../../../storage/shard/shared-memory.ts';
+import { STATE } from '../../../storage/shard/shared-memory.ts';
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 import { deleteMarkers, deleteSlotKeys } from '../../migrate/slot-deletion.ts';
 import { hasSlot, slotsIn } from '../bus/slot-ranges.ts';
@@ -44,16 +44,9 @@ async function flush(worker: WorkerThread): Promise<void> {
 }
 
 function tryCommand(worker: WorkerThread, args: Args): boolean {
-  const { executor, access, reply } = worker;
-  const command = executor.commands.lookupOwn(args)!;
-  executor.gateBits = access.stateBits() & PROCESS_BITS;
-  if ((executor.gateBits & HOLDING_BITS) !== 0) return false;
+  const bits = worker.access.stateBits();
   worker.readClock();
-  const mark = reply.mark();
-  executor.ctx.session = null;
-  executor.router.route(command, args, 0);
-  const outcome = executor.execute(command, args, reply, 0, true);
-  reply.rewind(mark);
-  executor.batch.clear();
-  return outcome === DONE;
+  const reply = (bits & HOLDING_BITS) === 0 ? tryInternalCommand(worker, args, 0, bits) : null;
+  if (reply?.kind === 'error') worker.control.logAt('warning', `The node cannot drop its data: ${reply.text}`);
+  return reply !== null;
 }

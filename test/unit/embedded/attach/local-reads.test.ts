@@ -15,10 +15,11 @@ import { LocalReads, runsLocally } from '../../../../src/embedded/attach/local-r
 import { ReadReporter } from '../../../../src/embedded/attach/read-reports.ts';
 import { replyValue } from '../../../../src/embedded/db/reply-values.ts';
 import { Request } from '../../../../src/embedded/db/request.ts';
-import { directCommand, runDirectly } from '../../../../src/embedded/direct-commands.ts';
+import { runDirectly } from '../../../../src/embedded/direct-commands.ts';
 import { startInThisThread } from '../../../../src/embedded/embedded-server.ts';
 import type { ServerOptions } from '../../../../src/embedded/program-api.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
+import { Args } from '../../../../src/resp/args.ts';
 import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import { CommandGenerator } from '../../../e2e/fuzz/command-generator.ts';
 import { PREFIXES, samplesOf, TAGS, TYPES } from '../../../e2e/fuzz/sample-keys.ts';
@@ -151,7 +152,7 @@ test('a change that is not durable yet is left to the server, and other keys are
   let value = 0;
   // The journal's thread may sync at any moment, so this is repeated until it has been too late.
   await waitUntil('the reads come between the write to the file and the sync', async () => {
-    const written = runDirectly(() => worker, [directCommand(0, ['SET', 'key', `${++value}`])]);
+    const written = runDirectly(() => worker, [{ db: 0, args: Args.of('SET', 'key', `${++value}`) }]);
     journal.drain();
     const results = [read('GET', 'key'), read('DBSIZE')];
     const others = [read('GET', 'other'), read('GET', 'another')];
