@@ -83,6 +83,10 @@ describe('the checks detect', () => {
     ['test/unit/a.test.ts', 'await new Promise((r) => setTimeout(r, 100));'],
     ['src/server/net/a.ts', 'function f(x: any) {}'],
     ['src/server/net/a.ts', 'const x = y as any;'],
+    ['src/server/net/a.ts', 'server._listen2(path);'],
+    ['src/tools/tune/a.ts', 'const { _handle: handle } = socket;'],
+    ['src/features/raft/a.ts', "socket.on('_tlsError', close);"],
+    ['src/env/a.ts', "process.binding('tcp_wrap');"],
     ['src/resp/a.ts', "export * from './b.ts';"],
   ])('%s: %s', (path, text) => {
     expect(banned(code(path, text))).toHaveLength(1);

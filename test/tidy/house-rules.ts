@@ -61,6 +61,12 @@ const BANS: readonly Ban[] = [
     pattern: /\binstanceof (Range)?Error\b/,
     allowed: (path) => !path.startsWith('src/') || /^src\/env\/thrown|\/dashboard\/page\//.test(path),
   },
+  {
+    what: 'private parts of Node.js belong to src/server/net/node-internals',
+    pattern:
+      /(?<!\.)\._[a-z]\w*\b(?!')|\b_(handle|parent|tlsError)\b|\['_[a-z]|\bprocess\.binding\b|\b(getOwnPropertySymbols|verifyError)\b|\bSocket\(\{ handle\b/,
+    allowed: (path) => /^(test|bench|build|src\/server\/net\/node-internals)\//.test(path),
+  },
   { what: 'any', pattern: /(: |[<|&] ?|\bas )any\b/, allowed: nowhere },
   { what: 'a barrel', pattern: /^export \*/m, allowed: nowhere },
   { what: 'a default export', pattern: /^export default\b/m, allowed: nowhere },

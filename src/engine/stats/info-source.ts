@@ -95,6 +95,8 @@ export interface InfoSource {
   readonly configFile: string;
   /** The name of this thread's transport. */
   readonly ioBackend: string;
+  /** The slower ways that this thread takes because the runtime lacks a private part of Node.js. */
+  readonly nodeFallbacks: ReadonlySet<string>;
   readonly pid: number;
   readonly loading: boolean;
   /** True while a replica serves its old data and loads a snapshot. */

@@ -78,6 +78,7 @@ function server(source: InfoSource, fields: InfoFields, _commands: unknown, coun
   fields.add('io_threads_active', 0);
   fields.add('availability_zone', source.settings.text('availability-zone'));
   fields.add('io_backend', source.ioBackend);
+  fields.add('node_fallbacks', [...source.nodeFallbacks].sort().join(',') || 'none');
   const { shutdownMs } = source.replication;
   if (shutdownMs !== 0) fields.add('shutdown_in_milliseconds', Math.max(shutdownMs - source.monotonicMs(), 0));
   fields.add('workers', source.owners.inService);

@@ -3,7 +3,7 @@ import type { TLSSocket } from 'node:tls';
 import { logIn } from '../../engine/api/authentication.ts';
 import { noteRefusal } from '../../engine/api/refusals.ts';
 import type { Session } from '../../engine/api/session.ts';
-import { certificateError } from './tls-library.ts';
+import { certificateError } from './node-internals/tls-accepting.ts';
 
 const URI = 'URI:';
 

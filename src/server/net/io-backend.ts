@@ -2,6 +2,7 @@
 import { isBuiltin } from 'node:module';
 import type { Host } from '../../env/host.ts';
 import { IoUring, NoUringError } from '../../env/io-uring.ts';
+import { fallbacksInUse } from './node-internals/fallbacks.ts';
 import { NodeTransport } from './node-transport.ts';
 import { ReadBuffer } from './socket-adoption.ts';
 import type { Transport } from './transport.ts';
@@ -29,6 +30,7 @@ export function createTransport(
   { usesUring, staticReader }: { usesUring: boolean; staticReader: boolean },
   warn: (text: string) => void,
 ): Transport {
+  if (!staticReader) fallbacksInUse.add('data-events');
   const ofNode = new NodeTransport(host, staticReader ? ReadBuffer.get() : null);
   try {
     return usesUring ? new UringTransport(host, ofNode) : ofNode;

@@ -5,7 +5,7 @@
 import { chmodSync, chownSync, readFileSync } from 'node:fs';
 import net from 'node:net';
 import { systemClock } from '../../env/clock.ts';
-import { errnoText } from '../../env/files.ts';
+import { listenInTwoSteps } from './node-internals/unix-binding.ts';
 
 /** Gets each new connection, paused and unread. */
 type Accept = (socket: net.Socket) => void;
@@ -80,36 +80,12 @@ export async function listenUnix(file: SocketFile, accept: Accept, warn: Warn): 
   return server;
 }
 
-interface SocketHandle {
-  close(): void;
-}
-
-/** Node's cluster module binds and listens in two steps with these members. The first one returns a negative error number if it fails. */
-interface NetInternals {
-  _createServerHandle(path: string, port: -1, addressType: -1): SocketHandle | number;
-}
-interface ServerInternals {
-  _handle: SocketHandle;
-  _listen2(path: string, port: -1, addressType: -1): void;
-}
-
-/**
- * Sets the group and mode of the socket's file between bind and listen: a client that connected before would stay connected. Node has no
- * public call that binds without listening, and a worker cannot change the umask.
- */
+/** Sets group and mode of the socket's file before it listens: a client that came earlier would stay connected. */
 function listenWithRights(server: net.Server, { path, mode, group }: SocketFile): void {
-  const handle = (net as unknown as NetInternals)._createServerHandle(path, -1, -1);
-  if (typeof handle === 'number') throw new Error(`bind: ${errnoText(handle)}`);
-  try {
+  listenInTwoSteps(server, path, () => {
     if (group !== '') chownSync(path, -1, groupNumber(group));
     if (mode !== 0) chmodSync(path, mode);
-  } catch (error) {
-    handle.close();
-    throw error;
-  }
-  const internals = server as unknown as ServerInternals;
-  internals._handle = handle;
-  internals._listen2(path, -1, -1);
+  });
 }
 
 /** Calls `begin`, and resolves when `server` listens. */

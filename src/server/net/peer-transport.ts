@@ -3,7 +3,8 @@
 import net from 'node:net';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { dial } from './dial.ts';
-import { certificateError, tlsLibrary } from './tls-library.ts';
+import { acceptCheckedTls } from './node-internals/tls-accepting.ts';
+import { tlsLibrary } from './tls-library.ts';
 import { readClientMaterial, readTlsMaterial } from './tls-material.ts';
 
 export interface Transport {
@@ -26,16 +27,6 @@ export function transportOf(settings: SettingsStore): Transport {
   const client = tls.createSecureContext(readClientMaterial(settings));
   return {
     connect: (host, port) => dial(settings, host, port, { tls: client }),
-    accept(raw) {
-      const socket = new tls.TLSSocket(raw, {
-        isServer: true,
-        secureContext: server,
-        requestCert: true,
-        rejectUnauthorized: true,
-      });
-      // After the handshake, Node.js reports errors only by this event.
-      socket.on('_tlsError', () => socket.destroy());
-      return socket.once('secure', () => certificateError(socket) && socket.destroy());
-    },
+    accept: (raw) => acceptCheckedTls(raw, server, true),
   };
 }

@@ -10,7 +10,8 @@ import net from 'node:net';
 import type { Host } from '../../env/host.ts';
 import { clearTimeout, setTimeout } from '../../env/real-time.ts';
 import { IS_NODE } from '../../env/runtime.ts';
-import { decryptInto, decryptNow } from './tls-reading.ts';
+import { socketFd, socketOf, takeHandle } from './node-internals/handles.ts';
+import { decryptInto, decryptNow } from './node-internals/tls-reading.ts';
 
 export interface ByteSink {
   /**
@@ -22,11 +23,6 @@ export interface ByteSink {
   lookAhead?(buf: Buffer, start: number, end: number): void;
   onEnd(): void;
   onClose(): void;
-}
-
-/** Parts of a socket that Node's types do not show. */
-interface HandleOwner {
-  _handle: object | null;
 }
 
 /** The maximum size of one read. */
@@ -45,28 +41,6 @@ export class ReadBuffer {
   }
 }
 
-/** Takes the handle out of a socket, which is of no use afterwards. */
-export function takeHandle(socket: net.Socket): object {
-  const owner = socket as unknown as HandleOwner;
-  const handle = owner._handle;
-  if (handle === null) throw new Error('the socket has lost its handle');
-  owner._handle = null;
-  socket.destroy();
-  return handle;
-}
-
-/** Takes the handle out of a socket that is being read, and stops reading. The handle can then be posted to another thread. */
-export function releaseHandle(socket: net.Socket): object {
-  const handle = takeHandle(socket) as { readStop(): void };
-  handle.readStop();
-  return handle;
-}
-
-/** Returns a paused socket for a handle that another thread has released. */
-export function socketOf(handle: object): net.Socket {
-  return new net.Socket({ handle, pauseOnCreate: true } as unknown as net.SocketConstructorOpts);
-}
-
 /** Returns true for a TLS socket. */
 export function isEncrypted(socket: net.Socket): boolean {
   return (socket as { encrypted?: boolean }).encrypted === true;
@@ -76,12 +50,6 @@ export function isEncrypted(socket: net.Socket): boolean {
 export function addressText(address: string | undefined, port: number | undefined): string {
   if (address === undefined) return '?:0';
   return address.includes(':') ? `[${address}]:${port}` : `${address}:${port}`;
-}
-
-/** Returns the file descriptor of a socket, or -1 if it is closed. */
-export function socketFd(socket: net.Socket): number {
-  const handle = (socket as unknown as HandleOwner)._handle as { readonly fd?: number } | null;
-  return handle?.fd ?? -1;
 }
 
 /**
@@ -100,9 +68,8 @@ export function readNow(socket: net.Socket, buf: Buffer): number {
   }
 }
 
-function wrap(handle: object, buffer: Buffer, onBytes: (bytes: number, buf: Uint8Array) => boolean): net.Socket {
-  const options = { handle, onread: { buffer, callback: onBytes }, allowHalfOpen: true };
-  return new net.Socket(options as unknown as net.SocketConstructorOpts);
+function wrap(handle: object, buffer: Buffer, callback: (bytes: number, buf: Uint8Array) => boolean): net.Socket {
+  return socketOf(handle, { onread: { buffer, callback }, allowHalfOpen: true });
 }
 
 /**

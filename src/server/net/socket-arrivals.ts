@@ -2,21 +2,18 @@
 import { once } from 'node:events';
 import net from 'node:net';
 import type { SocketMessage, SocketSource } from '../threads/thread-messages.ts';
-import { descriptorLine } from './descriptor-line.ts';
-import { takeHandle } from './socket-adoption.ts';
+import { descriptorLine } from './node-internals/descriptor-line.ts';
+import { fallbacksInUse } from './node-internals/fallbacks.ts';
+import { type SocketAddress, socketOf, withAddresses } from './node-internals/handles.ts';
 
 type Take = (message: SocketMessage) => void;
-
-interface Address {
-  address: string | undefined;
-  port: number | undefined;
-}
 
 const RECEIVED = 'k';
 
 /** Passes each arriving socket to `take`. Resolves as soon as the acceptor can connect. */
 export async function receiveSockets({ way, path }: SocketSource, take: Take): Promise<void> {
   if (way === 'transfer') return;
+  fallbacksInUse.add(way);
   const server = net.createServer({ pauseOnConnect: true, allowHalfOpen: true });
   server.on('connection', (local) => {
     if (way === 'relay') return void receiveRelayed(local, take);
@@ -44,21 +41,12 @@ async function receiveRelayed(local: net.Socket, take: Take): Promise<void> {
   const [text] = (await once(local, 'data')) as [Buffer];
   local.pause();
   local.write(RECEIVED);
-  const { remote, own, ...message } = JSON.parse(String(text)) as SocketMessage & { remote: Address; own: Address };
-  const answers = { getpeername: addressOf(remote), getsockname: addressOf(own) };
-  take({ ...message, socket: unreadSocket(Object.assign(takeHandle(local), answers)) });
-}
-
-/** Returns a function that reports `address` like `getpeername` or `getsockname` of a TCP handle. */
-function addressOf(address: Address): (out: object) => number {
-  return (out) => {
-    Object.assign(out, address);
-    return 0;
-  };
+  const { remote, own, ...message } = JSON.parse(String(text)) as SocketMessage &
+    Record<'remote' | 'own', SocketAddress>;
+  take({ ...message, socket: unreadSocket(withAddresses(local, remote, own)) });
 }
 
 /** Wraps a handle in a paused socket, like an accepted socket that was transferred. */
 function unreadSocket(handle: object): net.Socket {
-  const options = { handle, allowHalfOpen: true, pauseOnCreate: true, readable: true, writable: true };
-  return new net.Socket(options as unknown as net.SocketConstructorOpts);
+  return socketOf(handle, { allowHalfOpen: true, pauseOnCreate: true, readable: true, writable: true });
 }

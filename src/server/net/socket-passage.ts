@@ -17,7 +17,7 @@ import Denque from 'denque';
 import { randomHex } from '../../env/random.ts';
 import type { WorkerLink } from '../threads/supervisor.ts';
 import type { SocketMessage, SocketSource, SocketWay } from '../threads/thread-messages.ts';
-import { type DescriptorLine, descriptorLine } from './descriptor-line.ts';
+import { type DescriptorLine, descriptorLine } from './node-internals/descriptor-line.ts';
 
 /** Returns the best way that this system and this version of Node.js offer. Tests can name another one in `SKEIN_SOCKETS`. */
 export function socketWay(): SocketWay {

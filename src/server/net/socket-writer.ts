@@ -5,8 +5,14 @@
  * Invariant: bytes that the kernel did not take at once stay referenced by their request until it ends.
  */
 import type { Socket } from 'node:net';
+import {
+  learnFrom,
+  type WriteHandle,
+  type WriteRequest,
+  writeDirectly,
+  writeHandleOf,
+} from './node-internals/write-requests.ts';
 import { OutputQueue } from './output-queue.ts';
-import { handleOf, learnFrom, type WriteHandle, type WriteRequest, writeDirectly } from './write-requests.ts';
 
 /** Views of longer ranges, or into longer buffers, are not cached: they could keep a huge buffer alive. */
 const CACHED_BYTES = 4096;
@@ -52,7 +58,7 @@ export class SocketWriter {
   constructor(socket: Socket, onDrain: () => void) {
     this.socket = socket;
     this.onDrain = onDrain;
-    this.handle = handleOf(socket);
+    this.handle = writeHandleOf(socket);
   }
 
   /** The same as `pendingBytes`, without what the kernel has taken of an unfinished write. It is slower, because it calls native code. */

@@ -12,8 +12,9 @@ import type { SecureContext, TLSSocket } from 'node:tls';
 import Denque from 'denque';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Host, Timer } from '../../env/host.ts';
+import { acceptTls, certificateError } from './node-internals/tls-accepting.ts';
 import { addressText } from './socket-adoption.ts';
-import { certificateError, tlsLibrary } from './tls-library.ts';
+import { tlsLibrary } from './tls-library.ts';
 import type { ClientAuthSetting } from './tls-material.ts';
 import type { TlsStore } from './tls-store.ts';
 
@@ -113,15 +114,11 @@ export class TlsHandshakes {
 
   private secure(raw: Socket, mode: string, fail: (reason: string) => void): TLSSocket {
     raw.allowHalfOpen = true;
-    const { TLSSocket } = tlsLibrary();
-    const socket = new TLSSocket(raw, {
-      isServer: true,
+    const socket = acceptTls(raw, {
       secureContext: this.contextFor(mode),
       requestCert: mode !== 'no',
       rejectUnauthorized: mode === 'yes',
     });
-    // After the handshake, Node.js reports errors only by this event.
-    socket.on('_tlsError', () => socket.destroy());
     socket.on('error', (error) => fail(reasonOf(error)));
     return socket;
   }

@@ -5,8 +5,8 @@
  * Unlike SocketWriter, this uses Node's stream: beside the encryption it costs little, and it learns of every failed write.
  */
 import type { Socket } from 'node:net';
+import { type WriteHandle, writeHandleBelow } from './node-internals/write-requests.ts';
 import { SocketWriter } from './socket-writer.ts';
-import { handleOf, type WriteHandle } from './write-requests.ts';
 
 /** Node.js gives the kernel up to ten records of 16 KB at once. More would stay encrypted in memory, and hold up other connections. */
 const PASS_BYTES = 128 * 1024;
@@ -23,8 +23,7 @@ export class TlsWriter extends SocketWriter {
 
   constructor(socket: Socket, onDrain: () => void) {
     super(socket, onDrain);
-    const parent = (socket as unknown as { _parent: Socket | null })._parent;
-    this.below = parent === null ? null : handleOf(parent);
+    this.below = writeHandleBelow(socket);
   }
 
   override get unsentBytes(): number {

@@ -1,7 +1,8 @@
 /** How the bytes of client connections get to and from the kernel: through Node.js (node-transport.ts), or through io_uring (uring-transport.ts). */
 import type { Socket } from 'node:net';
 import type { OutputWriter } from './local-socket.ts';
-import { type ByteSink, isEncrypted, readNow, releaseHandle } from './socket-adoption.ts';
+import { releaseHandle } from './node-internals/handles.ts';
+import { type ByteSink, isEncrypted, readNow } from './socket-adoption.ts';
 import { SocketWriter } from './socket-writer.ts';
 import { TlsWriter } from './tls-writer.ts';
 

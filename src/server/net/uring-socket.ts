@@ -12,7 +12,8 @@ import type { Socket } from 'node:net';
 import { constants } from 'node:os';
 import { RECEIVE_BUFFER_BYTES } from '../../env/io-uring.ts';
 import type { OutputWriter } from './local-socket.ts';
-import { type ByteSink, socketFd } from './socket-adoption.ts';
+import { beforeDestroy, socketFd } from './node-internals/handles.ts';
+import type { ByteSink } from './socket-adoption.ts';
 import { SocketWriter } from './socket-writer.ts';
 import { ClientSocket, type ReleasedSocket } from './transport.ts';
 import { MAX_QUEUED_SEND_BYTES, OPERATION, type UringQueue } from './uring-queue.ts';
@@ -56,13 +57,11 @@ export class UringSocket extends ClientSocket {
     this.fd = socketFd(socket);
     this.receivesOnce = socket.remoteFamily === undefined;
     this.slot = queue.add(this);
-    const destroy = socket._destroy;
-    // Node.js and the writer destroy the socket, too, and its event `close` comes only after the descriptor is gone.
-    socket._destroy = (error, done) => {
+    // Node.js and the writer destroy the socket, too.
+    beforeDestroy(socket, () => {
       this.detach();
       queue.yieldToLoop();
-      destroy.call(socket, error, done);
-    };
+    });
   }
 
   // ---- output

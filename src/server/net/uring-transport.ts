@@ -14,6 +14,7 @@
 import net, { type Socket } from 'node:net';
 import type { Host } from '../../env/host.ts';
 import { IoUring, NoUringError } from '../../env/io-uring.ts';
+import { socketFd } from './node-internals/handles.ts';
 import { type ByteSink, isEncrypted, ReadBuffer, watchForClose } from './socket-adoption.ts';
 import { type ClientSocket, NO_TURN_LISTENER, type Transport, TurnTasks } from './transport.ts';
 import { OPERATION, UringQueue } from './uring-queue.ts';
@@ -80,7 +81,7 @@ export class UringTransport implements Transport {
   }
 
   adopt(socket: Socket, makeSink: (socket: ClientSocket) => ByteSink): void {
-    if (isEncrypted(socket)) return this.ofNode.adopt(socket, makeSink);
+    if (isEncrypted(socket) || (socketFd(socket) < 0 && !socket.destroyed)) return this.ofNode.adopt(socket, makeSink);
     const adopted = new UringSocket(socket, this.queue);
     watchForClose(this.host, socket, (adopted.sink = makeSink(adopted)));
     adopted.resume();

@@ -19,6 +19,7 @@ import { lifetimeOf } from '../../storage/shard/lifetimes.ts';
 import { loadProgress } from '../../storage/shard/load-progress.ts';
 import { PROCESS, STATE } from '../../storage/shard/shared-memory.ts';
 import { openTopology } from '../../storage/shard/topology.ts';
+import { fallbacksInUse } from '../net/node-internals/fallbacks.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
 function healthSource({ features, settings, parts, access, durability, control }: WorkerThread): HealthSource {
@@ -47,6 +48,7 @@ export function workerContext(
     ...waiting,
     ...identity,
     ioBackend: worker.transport.name,
+    nodeFallbacks: fallbacksInUse,
     settings: worker.settings,
     commands: worker.commands,
     clients: worker.clientRecords,

@@ -4,6 +4,7 @@ import { writeSync } from 'node:fs';
 import net from 'node:net';
 import { performance } from 'node:perf_hooks';
 import type { MessagePort } from 'node:worker_threads';
+import { socketFd } from '../../server/net/node-internals/handles.ts';
 import { ReplyCounter } from './reply-counter.ts';
 import { keyGroups, RequestMix } from './request-templates.ts';
 import { addTime, newBuckets } from './time-buckets.ts';
@@ -66,7 +67,7 @@ class LoadClients {
     socket.on('error', (error) => this.fail(error.message));
     socket.on('close', () => this.fail('the server closed a connection'));
     await once(socket, 'connect');
-    client.fd = (socket as unknown as { _handle: { fd?: number } })._handle.fd ?? -1;
+    client.fd = socketFd(socket);
     socket.write(password === undefined ? 'PING\r\n' : `AUTH ${password}\r\n`);
     await this.finished(1);
   }

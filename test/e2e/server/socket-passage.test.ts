@@ -59,6 +59,14 @@ describeSkein('sockets reach the workers', () => {
       await waitUntil('all have gone', async () => (await connectedClients()) === 1);
     });
 
+    test('and INFO names the way if it is a fallback, and no other one', async () => {
+      const secure = await tlsClient(tlsPort);
+      const shown = way === 'transfer' ? 'none' : way;
+      for (const client of [admin, secure])
+        expect(await client.must('INFO', 'server')).toContain(`node_fallbacks:${shown}\r`);
+      secure.close();
+    });
+
     test('with large values in both directions, and a close by either side', async () => {
       const socket = net.connect({ port: server.port, host: '127.0.0.1', allowHalfOpen: true });
       const value = Buffer.alloc(8 << 20, 'skein ');

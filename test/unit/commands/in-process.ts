@@ -357,6 +357,7 @@ export class InProcess {
       executablePath: '/usr/bin/skein',
       configFile: '',
       ioBackend: 'node',
+      nodeFallbacks: new Set(),
       pid: 1,
       control: { ...NO_CONTROL, ...options.control },
       pushes,

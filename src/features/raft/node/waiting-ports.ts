@@ -10,7 +10,8 @@ import { removeQuietly, systemFiles } from '../../../env/files.ts';
 import { Args } from '../../../resp/args.ts';
 import { NEED_MORE, RequestReader } from '../../../resp/request-reader.ts';
 import { listenTcp, listenUnix, type SocketFile } from '../../../server/net/listener.ts';
-import { certificateError, tlsLibrary } from '../../../server/net/tls-library.ts';
+import { acceptCheckedTls } from '../../../server/net/node-internals/tls-accepting.ts';
+import { tlsLibrary } from '../../../server/net/tls-library.ts';
 import { type ClientAuthSetting, readTlsMaterial } from '../../../server/net/tls-material.ts';
 import type { Founding } from '../founding.ts';
 import { listenOptions } from './own-address.ts';
@@ -53,13 +54,9 @@ function serveCommands(socket: Socket, founding: Founding): void {
 
 /** Starts TLS. Clients need a certificate if they will need one when the server runs. */
 function secured(raw: Socket, settings: SettingsStore, authSetting: ClientAuthSetting): Socket {
-  const tls = tlsLibrary();
-  const requestCert = settings.text(authSetting) === 'yes';
-  const secureContext = tls.createSecureContext(readTlsMaterial(settings));
-  const socket = new tls.TLSSocket(raw, { isServer: true, secureContext, requestCert, rejectUnauthorized: true });
-  // After the handshake, Node.js reports errors only by the second event.
-  socket.on('error', () => socket.destroy()).on('_tlsError', () => socket.destroy());
-  return socket.once('secure', () => requestCert && certificateError(socket) && socket.destroy());
+  const secureContext = tlsLibrary().createSecureContext(readTlsMaterial(settings));
+  const socket = acceptCheckedTls(raw, secureContext, settings.text(authSetting) === 'yes');
+  return socket.on('error', () => socket.destroy());
 }
 
 function socketFile(settings: SettingsStore): SocketFile {

@@ -2,7 +2,9 @@
  * A local connection that carries sockets to another thread. Node.js has this for processes (`subprocess.send`) and no public way between
  * threads, so this uses the same handles. Only versions that cannot transfer sockets need it; their handles do not change any more.
  */
-import net from 'node:net';
+import type net from 'node:net';
+import { missingPart } from './fallbacks.ts';
+import { handleOf, socketOf } from './handles.ts';
 
 /** The parts of a pipe handle that are used. */
 interface PipeHandle {
@@ -11,10 +13,6 @@ interface PipeHandle {
   writeUtf8String(request: object, text: string, sent?: object): number;
   /** The handle that came with the last read. */
   pendingHandle?: object | null;
-}
-
-interface HandleOwner {
-  _handle: PipeHandle | null;
 }
 
 const CARRIES_HANDLES = 2;
@@ -30,15 +28,17 @@ export interface DescriptorLine {
   takeHandle(): object | null;
 }
 
-/** Turns a connected, unread Unix socket into a line. */
+/** Turns a connected, unread Unix socket into a line. Throws if the runtime or the system cannot. */
 export function descriptorLine(local: net.Socket): DescriptorLine {
-  const plain = handleOf(local)!;
+  const plain = handleOf<PipeHandle>(local);
+  if (plain?.fd === undefined || plain.open === undefined || plain.writeUtf8String === undefined)
+    throw missingPart('the pipe handles', 'to pass connections to the workers');
   const Pipe = plain.constructor as new (kind: number) => PipeHandle;
   const handle = new Pipe(CARRIES_HANDLES);
   const error = handle.open(plain.fd);
   if (error !== 0) throw new Error(`a local socket cannot carry others: error ${error}`);
   replaced.push(local);
-  const socket = new net.Socket({ handle, readable: true, writable: true } as unknown as net.SocketConstructorOpts);
+  const socket = socketOf(handle, { readable: true, writable: true });
   const write = handle.writeUtf8String;
   return {
     socket,
@@ -53,8 +53,4 @@ export function descriptorLine(local: net.Socket): DescriptorLine {
       return pendingHandle;
     },
   };
-}
-
-function handleOf(socket: net.Socket): PipeHandle | null {
-  return (socket as unknown as HandleOwner)._handle;
 }

@@ -4,6 +4,8 @@
  */
 import { readSync } from 'node:fs';
 import net from 'node:net';
+import { fallbacksInUse } from './fallbacks.ts';
+import { handleOf } from './handles.ts';
 
 interface TlsHandle {
   readonly fd: number;
@@ -28,16 +30,19 @@ const RECORD_BYTES = 16 * 1024;
 let record: Buffer | null = null;
 let cipherBytes: Buffer | null = null;
 
-function fieldsOf(socket: net.Socket): Record<symbol, unknown> & { _handle: TlsHandle | null } {
-  return socket as unknown as Record<symbol, unknown> & { _handle: TlsHandle | null };
+function fieldsOf(socket: net.Socket): Record<symbol, unknown> {
+  return socket as unknown as Record<symbol, unknown>;
 }
 
 /** Makes the socket decrypt into `buffer` and call `onBytes`. Returns false if this version of Node.js does not allow it. */
 export function decryptInto(socket: net.Socket, buffer: Buffer, onBytes: (bytes: number) => boolean): boolean {
   const fields = fieldsOf(socket);
-  const handle = fields._handle;
+  const handle = handleOf<TlsHandle>(socket);
   const [bufferKey, callbackKey] = readingKeys();
-  if (bufferKey === undefined || callbackKey === undefined || handle?.useUserBuffer === undefined) return false;
+  if (bufferKey === undefined || callbackKey === undefined || !handle?.useUserBuffer || !handle.receive) {
+    if (!socket.destroyed) fallbacksInUse.add('tls-data-events');
+    return false;
+  }
   fields[bufferKey] = buffer;
   fields[callbackKey] = (bytes: number): boolean => {
     if (taken === null) return onBytes(bytes);
@@ -53,7 +58,9 @@ export function decryptInto(socket: net.Socket, buffer: Buffer, onBytes: (bytes:
  * it is: the command that is running has its arguments there.
  */
 export function decryptNow(socket: net.Socket, buf: Buffer): number {
-  const { _handle: handle, [readingKeys()[0]!]: readBuffer } = fieldsOf(socket);
+  const handle = handleOf(socket) as TlsHandle | null;
+  // Only `decryptInto` sets this field, after it has checked the handle.
+  const readBuffer = fieldsOf(socket)[readingKeys()[0]!];
   if (handle === null || !Buffer.isBuffer(readBuffer)) return 0;
   cipherBytes ??= Buffer.allocUnsafeSlow(buf.length);
   record ??= Buffer.allocUnsafeSlow(RECORD_BYTES);

@@ -6,6 +6,8 @@
  * thread goes through the stream and shows which version this is (`learnFrom`). With any other kind of handle, `writeDirectly` stays null.
  */
 import type { Socket } from 'node:net';
+import { fallbacksInUse } from './fallbacks.ts';
+import { handleOf } from './handles.ts';
 
 /** A write in progress. Its bytes must stay referenced until `oncomplete` is called. */
 export interface WriteRequest {
@@ -33,11 +35,21 @@ type Write = (handle: WriteHandle, bytes: Uint8Array) => number | WriteRequest;
 /** The function that writes to a handle, or null until the first write has shown how this version of Node.js does it. */
 export let writeDirectly: Write | null = null;
 
-export function handleOf(socket: Socket): WriteHandle | null {
-  const handle = (socket as unknown as { _handle: WriteHandle | null })._handle;
-  if (handle === null || typeof handle.writeBuffer !== 'function' || typeof handle.writeQueueSize !== 'number')
-    return null;
-  return handle;
+/** Returns the socket's handle, or null if it is closed or must be written through its stream. */
+export function writeHandleOf(socket: Socket): WriteHandle | null {
+  const handle = handleOf<WriteHandle>(socket);
+  if (typeof handle?.writeBuffer === 'function' && typeof handle.writeQueueSize === 'number')
+    return handle as WriteHandle;
+  if (!socket.destroyed) fallbacksInUse.add('stream-writes');
+  return null;
+}
+
+/** Works like `writeHandleOf` for the socket that carries a TLS socket. */
+export function writeHandleBelow(socket: Socket): WriteHandle | null {
+  const parent = (socket as { _parent?: Socket | null })._parent;
+  if (parent) return writeHandleOf(parent);
+  fallbacksInUse.add('stream-writes');
+  return null;
 }
 
 /** Watches the next write of the stream layer to this handle. */

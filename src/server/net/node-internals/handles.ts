@@ -1,0 +1,67 @@
+/** The native handle behind a socket: it has the descriptor, and can be given to a new socket. */
+import net from 'node:net';
+import { fallbacksInUse, missingPart } from './fallbacks.ts';
+
+interface HandleOwner {
+  _handle?: object | null;
+}
+
+/** Returns the handle, or null if the socket is closed or the runtime has none. Any member of it may be missing. */
+export function handleOf<Handle>(socket: net.Socket): Partial<Handle> | null {
+  return (socket as HandleOwner)._handle ?? null;
+}
+
+/** Returns the file descriptor of a socket, or -1 if it is closed or the runtime does not tell. */
+export function socketFd(socket: net.Socket): number {
+  const fd = handleOf<{ fd: number }>(socket)?.fd ?? -1;
+  if (fd < 0 && !socket.destroyed) fallbacksInUse.add('no-descriptors');
+  return fd;
+}
+
+/** Takes the handle out of a socket, which is of no use afterwards. Throws if it has none. */
+export function takeHandle(socket: net.Socket): object {
+  const handle = handleOf(socket);
+  if (handle === null)
+    throw socket.destroyed
+      ? new Error('the socket has lost its handle')
+      : missingPart('the handles', 'to pass sockets on');
+  (socket as HandleOwner)._handle = null;
+  socket.destroy();
+  return handle;
+}
+
+/** Works like `takeHandle` for a socket that is being read. The handle can then be posted to another thread. */
+export function releaseHandle(socket: net.Socket): object {
+  const handle = takeHandle(socket) as { readStop(): void };
+  handle.readStop();
+  return handle;
+}
+
+/** Returns a new socket for a handle. With `pauseOnCreate` it does not read yet. */
+export function socketOf(handle: object, options: net.SocketConstructorOpts & { pauseOnCreate?: boolean }): net.Socket {
+  return new net.Socket({ handle, ...options } as net.SocketConstructorOpts);
+}
+
+/** Works like `takeHandle`. A socket of that handle reports these addresses in place of its own. */
+export function withAddresses(socket: net.Socket, remote: SocketAddress, own: SocketAddress): object {
+  const reporting = (address: SocketAddress) => (out: object) => {
+    Object.assign(out, address);
+    return 0;
+  };
+  return Object.assign(takeHandle(socket), { getpeername: reporting(remote), getsockname: reporting(own) });
+}
+
+export interface SocketAddress {
+  address: string | undefined;
+  port: number | undefined;
+}
+
+/** Calls `run` before the socket closes its descriptor. The event `close` comes only after that. */
+export function beforeDestroy(socket: net.Socket, run: () => void): void {
+  // Every stream has this method: the documentation names it for subclasses.
+  const destroy = socket._destroy;
+  socket._destroy = (error, done) => {
+    run();
+    destroy.call(socket, error, done);
+  };
+}

@@ -1,0 +1,27 @@
+/** TLS on a socket that is accepted already. Only `tls.Server` has a public way to its errors and its verdict. */
+import type { Socket } from 'node:net';
+import type { SecureContext, TLSSocket, TLSSocketOptions } from 'node:tls';
+import { tlsLibrary } from '../tls-library.ts';
+import { missingPart } from './fallbacks.ts';
+
+/** Begins the server's side of TLS. The caller must listen for `error`, and ask `certificateError` after `secure`. */
+export function acceptTls(raw: Socket, options: TLSSocketOptions): TLSSocket {
+  const socket = new (tlsLibrary().TLSSocket)(raw, { ...options, isServer: true });
+  // After the handshake, Node.js reports errors only by this event.
+  return socket.on('_tlsError', () => socket.destroy());
+}
+
+/** Works like `acceptTls`. With `requestCert`, it closes the socket if the client has no valid certificate. */
+export function acceptCheckedTls(raw: Socket, secureContext: SecureContext, requestCert: boolean): TLSSocket {
+  const socket = acceptTls(raw, { secureContext, requestCert, rejectUnauthorized: true });
+  return socket.once('secure', () => requestCert && certificateError(socket) && socket.destroy());
+}
+
+/**
+ * Returns what is wrong with the client's certificate, or null. Node.js finishes the handshake in any case. A
+ * certificate that cannot be checked counts as wrong.
+ */
+export function certificateError(socket: TLSSocket): Error | null {
+  const { ssl } = socket as { ssl?: { verifyError?(): Error | null } | null };
+  return ssl?.verifyError ? ssl.verifyError() : missingPart('ssl.verifyError', 'to check the certificates of clients');
+}
