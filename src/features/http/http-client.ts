@@ -14,13 +14,14 @@ import { REPLY_MODE } from '../../engine/api/reply-mode.ts';
 import type { ServerContext, Session } from '../../engine/api/session.ts';
 import { setImmediate } from '../../env/real-time.ts';
 import { isError } from '../../env/thrown.ts';
+import { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { CommandConnection, ReplySink } from '../../server/net/local-socket.ts';
 import type { Figures, HttpWorker } from './command-connection.ts';
-import { CommandFrames, type CommandWords } from './command-frames.ts';
+import { type CommandWords, writeFrames } from './command-frames.ts';
 import type { Credentials } from './credentials.ts';
 import type { HttpExchange } from './http-exchange.ts';
 
-const frames = new CommandFrames();
+const frames = new ReplyWriter(64 * 1024);
 
 /** A client that sends more requests before it gets an answer is disconnected. */
 const MAX_WAITING = 1000;
@@ -214,8 +215,8 @@ export class HttpClient implements ReplySink {
   }
 
   private send(commands: readonly CommandWords[]): void {
-    frames.write(commands);
-    this.connection?.run(frames.buf, 0, frames.end);
+    writeFrames(frames, commands);
+    this.connection?.run(frames.buf, 0, frames.pos);
   }
 
   /** Notes whether the current request is one that the dashboard leaves out of its charts. The session must have begun. */

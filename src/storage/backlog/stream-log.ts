@@ -12,6 +12,7 @@
 
 import { ChainAppender, ChainReader, resetChain } from '../../../native-free-shm/block-chain.ts';
 import { lockWord, raiseWord, unlockWord } from '../../../native-free-shm/word-lock.ts';
+import { frameOf } from '../../resp/request-frame.ts';
 import { DIALECTS, type Dialect, PEER_DIALECT_NAMES, type PeerDialectName } from '../keyspace/dialects.ts';
 import { ApplyError } from './apply-error.ts';
 import { LinkState } from './link-state.ts';
@@ -24,15 +25,15 @@ import type { StreamPosition } from './stream-position.ts';
 /** Beyond this share of the memory, slow replicas lose the bytes that they still need. */
 const KEPT_SHARE = 0.5;
 const NO_DATABASE = -1;
-const PING = Buffer.from('*1\r\n$4\r\nping\r\n');
-const GETACK = Buffer.from('*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n');
+const PING = frameOf(['ping']);
+const GETACK = frameOf(['REPLCONF', 'GETACK', '*']);
 
 const STREAM_DIALECTS = PEER_DIALECT_NAMES.map((name) => DIALECTS[name]);
 
 const selectFrames: Buffer[] = [];
 
 function selectFrame(db: number): Buffer {
-  selectFrames[db] ??= Buffer.from(`*2\r\n$6\r\nSELECT\r\n$${String(db).length}\r\n${db}\r\n`);
+  selectFrames[db] ??= frameOf(['SELECT', db]);
   return selectFrames[db];
 }
 

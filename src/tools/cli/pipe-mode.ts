@@ -1,5 +1,6 @@
 /** `--pipe`: sends standard input to the server as it is, and counts the replies. */
 import { randomUUID } from 'node:crypto';
+import { frameText } from '../../resp/request-frame.ts';
 import type { ClientSession } from './client-session.ts';
 import { LinkError } from './server-link.ts';
 
@@ -22,7 +23,7 @@ export async function pipeInput(session: ClientSession, input: AsyncIterable<Buf
   const sending = (async () => {
     for await (const chunk of input) if (!link.write(chunk)) await link.drained();
     // The empty line ends a command without a line end.
-    link.write(Buffer.from(`\r\n*2\r\n$4\r\nECHO\r\n$${last.length}\r\n${last}\r\n`));
+    link.write(Buffer.from(`\r\n${frameText(['ECHO', last])}`));
     isSent = true;
     lastReplyMs = performance.now();
     terminal.print('All data transferred. Waiting for the last reply...\n');

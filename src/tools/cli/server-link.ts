@@ -3,6 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import net from 'node:net';
 import { join } from 'node:path';
 import { type Reply, ReplyDecoder } from '../../resp/reply-decoder.ts';
+import { frameText } from '../../resp/request-frame.ts';
 import type { CliOptions, TlsOptions } from './cli-options.ts';
 import { systemReason } from './option-values.ts';
 
@@ -84,12 +85,7 @@ export class ServerLink {
 
   /** Sends several commands in one write. */
   sendAll(commands: readonly (readonly string[])[]): void {
-    const parts: string[] = [];
-    for (const words of commands) {
-      parts.push(`*${words.length}\r\n`);
-      for (const word of words) parts.push(`$${word.length}\r\n`, word, '\r\n');
-    }
-    this.write(Buffer.from(parts.join(''), 'latin1'));
+    this.write(Buffer.from(commands.map(frameText).join(''), 'latin1'));
   }
 
   /** Writes raw bytes. Returns false if the caller should wait for `drained` before the next write. */

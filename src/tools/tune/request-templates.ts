@@ -1,4 +1,6 @@
 /** Builds requests as bytes. Each command is encoded once; a request is a copy with other digits in its keys. */
+
+import { frameText } from '../../resp/request-frame.ts';
 import { ELEMENTS, IMITATIONS, type KeyKind } from './imitations.ts';
 import { sumOf, type Workload } from './workload.ts';
 
@@ -38,7 +40,7 @@ export class RequestTemplate {
       .replaceAll('<n>', '?')
       .split(' ')
       .map((word) => (word === '<value>' ? 'v'.repeat(workload.valueBytes) : word));
-    const text = `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
+    const text = frameText(words);
     const offsetsOf = (mark: RegExp) => [...text.matchAll(mark)].map(({ index }) => index);
     this.bytes = Buffer.from(text, 'latin1');
     this.tags = offsetsOf(/@+/g);

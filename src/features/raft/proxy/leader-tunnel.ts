@@ -5,10 +5,11 @@
  */
 import type { StreamTunnel } from '../../../engine/api/placement.ts';
 import type { Session } from '../../../engine/api/session.ts';
+import { frameOf } from '../../../resp/request-frame.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import type { Member } from '../core/raft-types.ts';
 import { isReachable, leaderOf } from '../group-view.ts';
-import { frameOf, stateOf } from './link-protocol.ts';
+import { stateOf } from './link-protocol.ts';
 import { BROKEN, type LinkEnd, type LinkEvents, MemberLink } from './member-link.ts';
 
 /** With more unsent output the link is not read. So a slow replica stays behind in the leader's backlog, where its limits apply. */

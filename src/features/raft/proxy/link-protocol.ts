@@ -67,8 +67,3 @@ export function stateOf(session: Session): LinkedState {
 export function notLeaderError(nonce: string): string {
   return `NOTLEADER ${nonce}`;
 }
-
-/** Encodes words as a RESP array. The words have one character per byte. */
-export function frameOf(words: readonly string[]): Buffer {
-  return Buffer.from(`*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`, 'latin1');
-}

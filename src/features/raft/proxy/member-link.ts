@@ -4,12 +4,13 @@ import type net from 'node:net';
 import type { Session } from '../../../engine/api/session.ts';
 import type { Timer } from '../../../env/host.ts';
 import { ReplyScanner } from '../../../resp/reply-end.ts';
+import { frameOf } from '../../../resp/request-frame.ts';
 import { dial } from '../../../server/net/dial.ts';
 import { UnparsedInput } from '../../../server/net/unparsed-input.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import type { Member } from '../core/raft-types.ts';
 import { outputLimitError } from '../relayed.ts';
-import { frameOf, type LinkedState, notLeaderError, proofOf, STEP } from './link-protocol.ts';
+import { type LinkedState, notLeaderError, proofOf, STEP } from './link-protocol.ts';
 
 const HANDSHAKE_MS = 5000;
 const KEEP_ALIVE_MS = 5000;

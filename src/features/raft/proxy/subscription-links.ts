@@ -4,11 +4,12 @@
  * Invariant: as on a single server, a subscriber that may have missed messages of a leader is closed when that becomes known.
  */
 import type { Session } from '../../../engine/api/session.ts';
+import { frameOf } from '../../../resp/request-frame.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import type { Member, NodeId } from '../core/raft-types.ts';
 import { isReachable, leadsAny, membersOf, ownId } from '../group-view.ts';
 import type { RaftWords } from '../raft-memory.ts';
-import { frameOf, stateOf } from './link-protocol.ts';
+import { stateOf } from './link-protocol.ts';
 import { type LinkEvents, MemberLink } from './member-link.ts';
 
 /** The prefixes of the commands and messages of each TOPIC. */

@@ -2,6 +2,7 @@
 
 import type net from 'node:net';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
+import { frameOf } from '../../../resp/request-frame.ts';
 import { dial } from '../../../server/net/dial.ts';
 import { UnparsedInput } from '../../../server/net/unparsed-input.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
@@ -96,9 +97,8 @@ export class MasterSocket {
 
   /** Sends a command, and returns its length in bytes. Its strings have one character per byte, as settings do. */
   send(words: Words): number {
-    const bulks = words.map(String).map((text) => `$${text.length}\r\n${text}\r\n`);
-    const frame = `*${words.length}\r\n${bulks.join('')}`;
-    this.socket.write(frame, 'latin1');
+    const frame = frameOf(words);
+    this.socket.write(frame);
     return frame.length;
   }
 

@@ -1,21 +1,22 @@
 import { expect, test } from 'vitest';
-import { CommandFrames } from '../../../../src/features/http/command-frames.ts';
+import { writeFrames } from '../../../../src/features/http/command-frames.ts';
 import { checkWords, findRefused, readBatch } from '../../../../src/features/http/command-words.ts';
 import { readCredentials } from '../../../../src/features/http/credentials.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
+import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';
 
 test('commands of any length are encoded as RESP frames', () => {
-  const frames = new CommandFrames();
+  const frames = new ReplyWriter(64);
   const long = 'é'.repeat(100_000);
-  frames.write([['SET', 'é', Buffer.from([0, 255])], ['GET', long], Array(12).fill(7)]);
-  const text = frames.buf.toString('latin1', 0, frames.end);
+  writeFrames(frames, [['SET', 'é', Buffer.from([0, 255])], ['GET', long], Array(12).fill(7)]);
+  const text = frames.buf.toString('latin1', 0, frames.pos);
   const bytes = (value: string) => Buffer.from(value).toString('latin1');
   expect(text).toBe(
     `*3\r\n$3\r\nSET\r\n$2\r\n${bytes('é')}\r\n$2\r\n\u0000\u00ff\r\n` +
       `*2\r\n$3\r\nGET\r\n$200000\r\n${bytes(long)}\r\n*12\r\n${'$1\r\n7\r\n'.repeat(12)}`,
   );
-  frames.write([['PING']]);
-  expect(frames.buf.toString('latin1', 0, frames.end)).toBe('*1\r\n$4\r\nPING\r\n');
+  writeFrames(frames, [['PING']]);
+  expect(frames.buf.toString('latin1', 0, frames.pos)).toBe('*1\r\n$4\r\nPING\r\n');
 });
 
 test('JSON values are converted to arguments, and invalid ones are rejected', () => {
