@@ -2,13 +2,10 @@
  * Splits and quotes the words of a configuration line; parses integers and memory sizes as redis.conf writes them.
  * Strings here are byte strings (latin1, one character per byte), so a value keeps all its bytes.
  */
+
+import { Args } from '../resp/args.ts';
+import { splitInline } from '../resp/inline-request.ts';
 import { digitsValue } from '../resp/numbers.ts';
-
-const SIMPLE_ESCAPES: Record<string, string> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\x07' };
-
-function isSpace(ch: string): boolean {
-  return ch === ' ' || (ch >= '\t' && ch <= '\r');
-}
 
 const BYTE_ORDER_MARK = Buffer.from('efbbbf', 'hex').toString('latin1');
 
@@ -38,54 +35,9 @@ export function trimLine(line: string): string {
  * closing quote. Returns null if the quotes do not balance.
  */
 export function splitWords(line: string): string[] | null {
-  const words: string[] = [];
-  let at = 0;
-  while (at < line.length) {
-    if (isSpace(line[at])) {
-      at++;
-      continue;
-    }
-    const word = readWord(line, at);
-    if (word === null) return null;
-    words.push(word.text);
-    at = word.end;
-  }
-  return words;
-}
-
-/** Fewer characters end a word than isSpace() skips between words, as in Redis. */
-const WORD_ENDS = ' \t\r\n';
-
-/** Reads the word at `start`, which is not a blank. `end` is the position after it. Returns null if the quotes do not balance. */
-function readWord(line: string, start: number): { text: string; end: number } | null {
-  let text = '';
-  let at = start;
-  while (at < line.length && !WORD_ENDS.includes(line[at])) {
-    const quote = line[at++];
-    if (quote !== '"' && quote !== "'") {
-      text += quote;
-      continue;
-    }
-    while (line[at] !== quote) {
-      if (at >= line.length) return null;
-      const [char, length] = quotedCharacter(line, at, quote);
-      text += char;
-      at += length;
-    }
-    at++;
-    return at === line.length || isSpace(line[at]) ? { text, end: at } : null;
-  }
-  return { text, end: at };
-}
-
-/** Decodes one character between quotes. Returns it and the length of its notation. */
-function quotedCharacter(line: string, at: number, quote: string): [string, number] {
-  if (line[at] !== '\\' || at + 1 === line.length) return [line[at], 1];
-  const next = line[at + 1];
-  if (quote === "'") return next === "'" ? [next, 2] : [line[at], 1];
-  const hex = line.slice(at + 2, at + 4);
-  if (next === 'x' && /^[0-9a-fA-F]{2}$/.test(hex)) return [String.fromCharCode(Number.parseInt(hex, 16)), 4];
-  return [SIMPLE_ESCAPES[next] ?? next, 2];
+  const args = new Args(0);
+  if (!splitInline(Buffer.from(line, 'latin1'), 0, line.length, args)) return null;
+  return Array.from({ length: args.count }, (_, i) => args.buf.toString('latin1', args.starts[i], args.ends[i]));
 }
 
 /** Puts a word in double quotes and escapes all bytes outside printable ASCII. splitWords() restores it. */

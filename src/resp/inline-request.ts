@@ -24,7 +24,7 @@ function endsWord(byte: number): boolean {
 }
 
 /**
- * Splits the line buf[start, end) (no NUL, no line end) into the words of `args`.
+ * Splits the line buf[start, end) into the words of `args`.
  * Returns false if a quote is not closed correctly. Without quotes the words are ranges of `buf`, otherwise of a new buffer.
  */
 export function splitInline(buf: Buffer, start: number, end: number, args: Args): boolean {

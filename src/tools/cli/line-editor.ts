@@ -117,7 +117,7 @@ export class LineEditor implements LineSource {
   private hint(): string {
     const { line } = this.editor;
     const isAfterBlank = line.endsWith(' ');
-    const words = splitWords(line) ?? [];
+    const words = splitWords(toByteString(line)) ?? [];
     const hint = this.behaviour.help().hint(isAfterBlank ? words : words.slice(0, -1));
     return hint === '' || isAfterBlank ? hint : ` ${hint}`;
   }
