@@ -10,6 +10,7 @@
 import type { Duplex } from 'node:stream';
 import type { MessagePort } from 'node:worker_threads';
 import { giveBackPages } from '../../native-free-shm/shared-bytes.ts';
+import { addressText, reachableHost } from '../env/addresses.ts';
 import { FEATURES } from '../features/list.ts';
 import { Args } from '../resp/args.ts';
 import { Acceptor } from '../server/main/acceptor.ts';
@@ -40,9 +41,6 @@ import { settingsOf } from './server-options.ts';
 import type { SharedClock } from './shared-clock.ts';
 import { checkOptionTypes, checkThreadsAllowed, startError, warnIfUnwatched } from './start-checks.ts';
 import { startThread } from './thread-server.ts';
-
-/** How this machine reaches a socket that listens on all addresses. */
-const LOOPBACK_OF: Readonly<Record<string, string>> = { '0.0.0.0': '127.0.0.1', '::': '::1' };
 
 // Servers come and go in this process, so their memory must be given back.
 giveBackPages();
@@ -150,7 +148,7 @@ export class EmbeddedServer implements SkeinServer {
   /** The first address on which it listens. A name in `bind` could also lead to another address, where another server has this port. */
   get host(): string {
     const [open] = this.acceptor.listeners.addressesOf('tcp');
-    if (open !== undefined) this.lastHost = LOOPBACK_OF[open.address] ?? open.address;
+    if (open !== undefined) this.lastHost = reachableHost(open.address);
     return this.lastHost;
   }
 
@@ -159,7 +157,7 @@ export class EmbeddedServer implements SkeinServer {
     if (port === 0) throw noPortError();
     const password = Buffer.from(this.acceptor.settings.text('requirepass'), 'latin1').toString();
     const user = password === '' ? '' : `:${encodeURIComponent(password)}@`;
-    return `redis://${user}${host.includes(':') ? `[${host}]` : host}:${port}`;
+    return `redis://${user}${addressText(host, port)}`;
   }
 
   private get running(): WorkerThread {

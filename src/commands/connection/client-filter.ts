@@ -7,6 +7,7 @@ import { CAPABILITY_LETTERS, flagLetters, isOfType, KNOWN_FLAG_LETTERS } from '.
 import { ERR } from '../../engine/api/errors.ts';
 import type { Session } from '../../engine/api/session.ts';
 import type { ClientInfo } from '../../engine/stats/client-records.ts';
+import { hostOf } from '../../env/addresses.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -79,9 +80,6 @@ const databaseTest: TestReader = (session, args, i, reply) => {
     ? (info) => info.db === db
     : refuse(reply, `ERR DB number should be between 0 and ${last}`);
 };
-
-/** Returns the host of an address: `127.0.0.1` for `127.0.0.1:6379`, `::1` for `[::1]:6379`. */
-const hostOf = (address: string): string => address.slice(0, address.lastIndexOf(':')).replace(/^\[|\]$/g, '');
 
 /** Options with one value. Each can have NOT- in front. */
 const INVERTIBLE: Readonly<Record<string, TestReader>> = {

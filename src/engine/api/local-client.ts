@@ -1,13 +1,12 @@
 /** Clients on this machine. Settings can restrict DEBUG and MODULE to them. */
 
+import { isLoopbackAddress } from '../../env/addresses.ts';
 import type { Command } from './command.ts';
 import type { Session } from './session.ts';
 
-const LOOPBACK = /^(127\.\d+\.\d+\.\d+|\[?::1\]?|\[?::ffff:127\.\d+\.\d+\.\d+\]?):\d+$/;
-
 /** Returns true for the Unix socket and for connections from a loopback address. */
 export function isLocal(session: Pick<Session, 'isUnixSocket' | 'addr'>): boolean {
-  return session.isUnixSocket || LOOPBACK.test(session.addr);
+  return session.isUnixSocket || isLoopbackAddress(session.addr);
 }
 
 /** Returns the error if this client may not use a command with the flag `protected` (DEBUG, MODULE), or null. */

@@ -3,6 +3,7 @@
 import type net from 'node:net';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
+import { isLoopback } from '../../env/addresses.ts';
 import type { Clock } from '../../env/clock.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { FIRST_WORKER, PROCESS } from '../../storage/shard/shared-memory.ts';
@@ -94,7 +95,8 @@ export class NewConnections {
   accept(socket: net.Socket, port: PortKind, nodePort = -1): void {
     const { settings, isOpen } = this.parts;
     if (!this.accepting) this.early.push([socket, port, nodePort]);
-    else if (settings.flag('protected-mode') && isOpen() && !isLoopback(socket)) this.refuse(socket, port, DENIED);
+    else if (settings.flag('protected-mode') && isOpen() && !isLoopback(socket.remoteAddress ?? ''))
+      this.refuse(socket, port, DENIED);
     else if (this.open >= settings.number('maxclients')) this.refuse(socket, port, TOO_MANY);
     else if (nodePort >= 0 || !this.holdForNewWorker(socket, port)) this.hand(socket, port, nodePort);
   }
@@ -187,9 +189,4 @@ export class NewConnections {
         : this.inService();
     return candidates.reduce((best, worker) => (this.openOf(worker) < this.openOf(best) ? worker : best));
   }
-}
-
-function isLoopback(socket: net.Socket): boolean {
-  const address = socket.remoteAddress ?? '';
-  return address.startsWith('127.') || address === '::1' || address.startsWith('::ffff:127.');
 }

@@ -2,6 +2,7 @@
 import type { AddressInfo } from 'node:net';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { enumWord } from '../../config/settings-table.ts';
+import { addressText, reachableHost } from '../../env/addresses.ts';
 import type { PortKind } from '../threads/thread-messages.ts';
 
 const FSYNC: Readonly<Record<string, string>> = {
@@ -9,11 +10,6 @@ const FSYNC: Readonly<Record<string, string>> = {
   everysec: 'a power failure can lose the last second',
   no: 'the system decides when writes reach stable storage',
 };
-
-/** A browser cannot open the address that stands for all addresses. */
-const LOOPBACK: Readonly<Record<string, string>> = { '0.0.0.0': '127.0.0.1', '::': '::1' };
-
-const endpoint = (host: string, port: number): string => `${host.includes(':') ? `[${host}]` : host}:${port}`;
 
 /** `addressesOf` returns the sockets that are open. `keeperDurability` is that of the DataKeeper, if there is one. */
 export function startSummary(
@@ -23,8 +19,8 @@ export function startSummary(
 ): string[] {
   const socket = settings.path('unixsocket');
   const sockets = [
-    ...addressesOf('tcp').map(({ address, port }) => endpoint(address, port)),
-    ...addressesOf('tls').map(({ address, port }) => `${endpoint(address, port)} (TLS)`),
+    ...addressesOf('tcp').map(({ address, port }) => addressText(address, port)),
+    ...addressesOf('tls').map(({ address, port }) => `${addressText(address, port)} (TLS)`),
     ...(socket === '' ? [] : [socket]),
   ];
   return [
@@ -48,5 +44,5 @@ function durability(settings: SettingsStore): string {
 
 function dashboard([first]: readonly AddressInfo[]): string {
   if (first === undefined) return 'Dashboard: off (the setting http-port turns it on)';
-  return `Dashboard: http://${endpoint(LOOPBACK[first.address] ?? first.address, first.port)}/dashboard/`;
+  return `Dashboard: http://${addressText(reachableHost(first.address), first.port)}/dashboard/`;
 }

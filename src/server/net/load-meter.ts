@@ -1,6 +1,7 @@
 /** Measures the load of a worker and of each of its connections, for the acceptor's decisions and for statistics. */
 import { performance } from 'node:perf_hooks';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
+import { isLoopbackAddress } from '../../env/addresses.ts';
 import type { LoadReport } from '../threads/routing-messages.ts';
 import type { Connection } from './connection.ts';
 import type { Transport } from './transport.ts';
@@ -13,7 +14,6 @@ const SOCKET_MS = 0.005;
 const MAX_REPORTED = 256;
 /** The share of commands that must meet a busy latch, or be forwarded, for a worker to count as contended. */
 const CONTENDED_SHARE = 0.0002;
-const LOOPBACK = /^(127\.|\[::1\]|\[::ffff:127\.)/;
 
 /** Adds up the time that each connection of a worker spends in batches, and turns it into load reports. */
 export class LoadMeter {
@@ -72,7 +72,7 @@ export class LoadMeter {
       const home = traffic.estimateHome();
       if (movable.length < MAX_REPORTED && nodePort < 0 && connection.canMove)
         movable.push({ id, home, load: (busy * traffic.busyMs) / batchesMs });
-      if (LOOPBACK.test(addr)) local++;
+      if (isLoopbackAddress(addr)) local++;
       traffic.busyMs = 0;
     }
     const isContended = now.contended - last.contended > (now.commands - last.commands) * CONTENDED_SHARE;

@@ -46,12 +46,6 @@ export function isEncrypted(socket: net.Socket): boolean {
   return (socket as { encrypted?: boolean }).encrypted === true;
 }
 
-/** Returns 'address:port' as CLIENT LIST shows it, with an IPv6 address in brackets. */
-export function addressText(address: string | undefined, port: number | undefined): string {
-  if (address === undefined) return '?:0';
-  return address.includes(':') ? `[${address}]:${port}` : `${address}:${port}`;
-}
-
 /**
  * Reads the bytes that have arrived, without the event loop. Returns their number; 0 also for errors and the end, which the event loop
  * reports.

@@ -6,6 +6,7 @@ import { mayKeepSubscriptions } from '../../engine/api/permission.ts';
 import { type ServerContext, Session } from '../../engine/api/session.ts';
 import type { ClientRecords } from '../../engine/stats/client-records.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
+import { addressText } from '../../env/addresses.ts';
 import type { Args } from '../../resp/args.ts';
 import { logInByCertificate } from '../net/certificate-user.ts';
 import { Connection } from '../net/connection.ts';
@@ -14,7 +15,6 @@ import { type CommandConnection, LocalSocket, type ReplySink, SinkSocket } from 
 import { socketFd, socketOf } from '../net/node-internals/handles.ts';
 import { packSession, unpackSession } from '../net/packed-session.ts';
 import { refuseTooMany } from '../net/refused-connections.ts';
-import { addressText } from '../net/socket-adoption.ts';
 import type { TlsHandshakes } from '../net/tls-handshakes.ts';
 import type { ClientSocket, Transport } from '../net/transport.ts';
 import type { MovingClient } from '../threads/routing-messages.ts';

@@ -1,5 +1,6 @@
 /** What the client program knows of its connection: database, transaction, subscriptions. Runs commands and shows their replies as redis-cli does. */
 import { setTimeout as pause } from 'node:timers/promises';
+import { addressText } from '../../env/addresses.ts';
 import type { Reply } from '../../resp/reply-decoder.ts';
 import type { CliOptions } from './cli-options.ts';
 import { leadingInteger } from './option-values.ts';
@@ -54,7 +55,7 @@ export class ClientSession {
   get prompt(): string {
     if (this.link === null) return 'not connected> ';
     const { host, port, socket } = this.address;
-    const endpoint = socket !== '' ? `redis ${socket}` : `${host.includes(':') ? `[${host}]` : host}:${port}`;
+    const endpoint = socket !== '' ? `redis ${socket}` : addressText(host, port);
     const db = this.db === 0 ? '' : `[${this.db}]`;
     return `${endpoint}${db}${this.inMulti ? '(TX)' : ''}${this.isSubscribed ? '(subscribed mode)' : ''}> `;
   }

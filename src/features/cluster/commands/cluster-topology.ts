@@ -5,6 +5,7 @@ import { enumWord } from '../../../config/settings-table.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import type { Session } from '../../../engine/api/session.ts';
 import type { SessionHandler } from '../../../engine/api/spec.ts';
+import { hostOf } from '../../../env/addresses.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { raftTopology } from '../../raft/raft-nodes.ts';
@@ -28,7 +29,7 @@ export function viewOf({ server, nodePort, laddr, isUnixSocket, isTls }: Session
   const viewer = {
     // Tools need a line with `myself` on the main port, too.
     node: nodePort in topology.nodes ? nodePort : 0,
-    ip: isUnixSocket ? '127.0.0.1' : laddr.replace(/^\[|\]?:\d+$/g, ''),
+    ip: isUnixSocket ? '127.0.0.1' : hostOf(laddr),
     isTls,
     endpointType: enumWord(setting, server.settings.number(setting)),
   };

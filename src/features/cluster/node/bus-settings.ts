@@ -3,6 +3,7 @@
 import { isIP, SocketAddress } from 'node:net';
 import { missingPortError } from '../../../config/listeners.ts';
 import type { SettingsStore } from '../../../config/settings-store.ts';
+import { isLoopback } from '../../../env/addresses.ts';
 import { clientPortSetting } from '../../raft/node/own-address.ts';
 import type { BusSettings } from '../bus/bus-types.ts';
 import type { Address } from '../bus/packet.ts';
@@ -30,7 +31,7 @@ export function clusterConflict(settings: SettingsStore): string | null {
 /** Returns the warning for a bus that lets strangers in, or null. `addresses` are the IP addresses on which it listens. */
 export function openBusWarning(settings: SettingsStore, addresses: readonly string[]): string | null {
   if (settings.flag('tls-cluster')) return null;
-  const isLocal = addresses.every((address) => address === '::1' || address.startsWith('127.'));
+  const isLocal = addresses.every(isLoopback);
   // Whoever has set passwords does not trust the other users of this machine either.
   const hasPasswords = (['requirepass', 'user', 'aclfile'] as const).some((name) => settings.text(name) !== '');
   if (isLocal && !hasPasswords) return null;

@@ -2,6 +2,7 @@
 
 import type { Session } from '../../../engine/api/session.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
+import { hostOf } from '../../../env/addresses.ts';
 import type { Files } from '../../../env/files.ts';
 import { isForeignReplica, type ReplicaOptions, type SyncRequest } from '../../../storage/backlog/replica-options.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
@@ -37,7 +38,7 @@ export class ReplicaFeeds {
   /** Makes the client a replica. `request` is null if it has sent SYNC. Returns an error or null. */
   begin(session: Session, options: ReplicaOptions, request: SyncRequest | null): string | null {
     const { log, worker, control, counters } = this.parts;
-    const ip = options.ip || session.addr.slice(0, session.addr.lastIndexOf(':')).replace(/^\[|\]$/g, '');
+    const ip = options.ip || hostOf(session.addr);
     const name = `${ip}:${options.port}`;
     const index = this.admit(session, ip, options, request);
     if (typeof index === 'string') return index;
