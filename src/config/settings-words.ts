@@ -5,7 +5,7 @@
 
 import { Args } from '../resp/args.ts';
 import { splitInline } from '../resp/inline-request.ts';
-import { digitsValue } from '../resp/numbers.ts';
+import { digitsValue, MAX_INT64, MIN_INT64, parseInt64 } from '../resp/numbers.ts';
 
 const BYTE_ORDER_MARK = Buffer.from('efbbbf', 'hex').toString('latin1');
 
@@ -72,15 +72,11 @@ export function fromByteString(bytes: string): string {
   return Buffer.from(bytes, 'latin1').toString('utf8');
 }
 
-const INT64_MIN = -(2n ** 63n);
-const INT64_MAX = 2n ** 63n - 1n;
 const UINT64_MAX = 2n ** 64n - 1n;
 
 /** Parses a signed 64-bit integer without plus sign, blanks and leading zeros. Returns null for any other word. */
 export function parseStrictInteger(word: string): bigint | null {
-  if (!/^(0|-?[1-9][0-9]{0,18})$/.test(word)) return null;
-  const value = BigInt(word);
-  return value >= INT64_MIN && value <= INT64_MAX ? value : null;
+  return parseInt64(Buffer.from(word, 'latin1'), 0, word.length);
 }
 
 /**
@@ -93,7 +89,7 @@ export function parseLooseInteger(word: string, base: 8 | 10 = 10): bigint | nul
   if (base === 8 && /[89]/.test(parts[2])) return null;
   let value = digitsValue(parts[2], base);
   if (parts[1] === '-') value = -value;
-  return value < INT64_MIN ? INT64_MIN : value > INT64_MAX ? INT64_MAX : value;
+  return value < MIN_INT64 ? MIN_INT64 : value > MAX_INT64 ? MAX_INT64 : value;
 }
 
 const MEMORY_UNITS: Record<string, bigint> = {

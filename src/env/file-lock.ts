@@ -16,6 +16,7 @@ import { basename, dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { removeQuietly, systemFiles } from './files.ts';
 import { newThread } from './new-thread.ts';
+import { sleep } from './pauses.ts';
 import { random32, randomHex } from './random.ts';
 import { isSystemError } from './thrown.ts';
 
@@ -124,7 +125,7 @@ function lockByClaim(directory: string, name: string): FileLock | null {
     for (let attempt = 0; attempt < MAX_ATTEMPTS && !claims.hasRival(); attempt++) {
       if (claims.show() && !claims.hasRival()) return (lock = claims.excludeEarlierVersions() ? claims : null);
       claims.withdraw();
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, random32() % MAX_BACKOFF_MS);
+      sleep(random32() % MAX_BACKOFF_MS);
     }
     return null;
   } finally {

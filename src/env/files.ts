@@ -264,9 +264,13 @@ export async function replaceFileInPool(path: string, content: Buffer, permissio
   await fs.promises.writeFile(temporary, content, { flush: true, mode: permissions ?? dataPermissions(path) });
   inheritPermissions(temporary, path);
   await fs.promises.rename(temporary, path);
-  // See `systemFiles.syncDirectory`.
+  await syncDirectoryInPool(dirname(path));
+}
+
+/** Works like `systemFiles.syncDirectory` in the thread pool. */
+export async function syncDirectoryInPool(path: string): Promise<void> {
   if (process.platform === 'win32') return;
-  const directory = await fs.promises.open(dirname(path), 'r');
+  const directory = await fs.promises.open(path, 'r');
   await directory.sync().finally(() => directory.close());
 }
 

@@ -6,8 +6,8 @@ const MINUS = 45;
 const PLUS = 43;
 const POINT = 46;
 
-const MIN_INT64 = -(2n ** 63n);
-const MAX_INT64 = 2n ** 63n - 1n;
+export const MIN_INT64 = -(2n ** 63n);
+export const MAX_INT64 = 2n ** 63n - 1n;
 
 /**
  * Parses buf[start, end) as a whole number: no '+', no blanks, no leading zeros, no "-0".

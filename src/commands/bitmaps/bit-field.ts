@@ -3,7 +3,7 @@
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
-import { parseInt64, parseInteger } from '../../resp/numbers.ts';
+import { MAX_INT64, parseInt64, parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { STRING_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
@@ -27,7 +27,6 @@ const ONLY_GET = 'ERR BITFIELD_RO only supports the GET subcommand';
 const LETTER_I = 0x69;
 const LETTER_U = 0x75;
 const NO_BYTES = Buffer.alloc(0);
-const MAX_INT64 = 2n ** 63n - 1n;
 
 type Action = 'get' | 'set' | 'incrby';
 

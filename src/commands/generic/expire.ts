@@ -3,7 +3,7 @@
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR, invalidExpireTime } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
-import { parseInt64, parseInteger } from '../../resp/numbers.ts';
+import { MAX_INT64, MIN_INT64, parseInt64, parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { NO_EXPIRY } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
@@ -50,9 +50,6 @@ function isAllowed(conditions: number, expiry: number, current: number): boolean
   return true;
 }
 
-const INT64_MAX = 2n ** 63n - 1n;
-const INT64_MIN = -(2n ** 63n);
-
 /** Parses argument 2. Returns the expiry time in Unix ms, or NaN after an error reply. */
 function parseExpiry(args: Args, name: string, baseMs: number, unitMs: number, reply: ReplyWriter): number {
   const given = parseInteger(args.buf, args.starts[2], args.ends[2]);
@@ -71,7 +68,7 @@ function parseBigExpiry(args: Args, name: string, baseMs: number, unitMs: number
     return Number.NaN;
   }
   const span = given * BigInt(unitMs);
-  if (span > INT64_MAX - BigInt(baseMs) || span < INT64_MIN) {
+  if (span > MAX_INT64 - BigInt(baseMs) || span < MIN_INT64) {
     reply.error(invalidExpireTime(name));
     return Number.NaN;
   }

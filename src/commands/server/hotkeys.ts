@@ -2,11 +2,11 @@
 
 import { ERR } from '../../engine/api/errors.ts';
 import type { HotKeysOptions, HotKeysReport } from '../../engine/api/hot-keys.ts';
+import { longAt } from '../../engine/api/integer-arguments.ts';
 import type { LocalSlots } from '../../engine/api/placement.ts';
 import type { Session } from '../../engine/api/session.ts';
 import { unixMsOf } from '../../engine/stats/info-source.ts';
 import type { Args } from '../../resp/args.ts';
-import { parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { SLOTS } from '../../storage/keyspace/slot.ts';
 
@@ -27,7 +27,7 @@ export function hotkeysStart({ server }: Session, args: Args, reply: ReplyWriter
 function readOptions(args: Args, local: LocalSlots | null): HotKeysOptions | string {
   const options: HotKeysOptions = { ...DEFAULTS };
   if (args.count < 4 || !args.equalsIgnoreCase(2, 'metrics')) return 'ERR METRICS parameter is required';
-  const metrics = numberAt(args, 3);
+  const metrics = longAt(args, 3);
   if (!(metrics > 0 && metrics <= 2)) return 'ERR METRICS count must be > 0 and <= 2';
   let i = 4;
   for (; i < args.count && i < 4 + metrics; i++) {
@@ -40,7 +40,7 @@ function readOptions(args: Args, local: LocalSlots | null): HotKeysOptions | str
   if (i !== 4 + metrics) return 'ERR METRICS count does not match number of metric types provided';
   for (; i < args.count; i += 2) {
     if (i + 1 === args.count) return ERR.SYNTAX;
-    const value = numberAt(args, i + 1);
+    const value = longAt(args, i + 1);
     if (args.equalsIgnoreCase(i, 'count')) {
       if (!(value >= 1 && value <= MAX_COUNT)) return `ERR COUNT must be between 1 and ${MAX_COUNT}`;
       options.count = value;
@@ -70,17 +70,13 @@ function readSlots(args: Args, first: number, count: number, local: LocalSlots):
   if (first + count > args.count) return 'ERR not enough slot numbers provided';
   const slots = new Uint8Array(SLOTS);
   for (let i = first; i < first + count; i++) {
-    const slot = numberAt(args, i);
+    const slot = longAt(args, i);
     if (!(slot >= 0 && slot < SLOTS)) return ERR.BAD_SLOT;
     if (!local.hasAllKeys(slot)) return `ERR slot ${slot} not handled by this node`;
     if (slots[slot] === 1) return 'ERR duplicate slot number';
     slots[slot] = 1;
   }
   return slots;
-}
-
-function numberAt(args: Args, index: number): number {
-  return parseLong(args.buf, args.starts[index], args.ends[index]);
 }
 
 function metricAt(args: Args, index: number): 'byTime' | 'byTraffic' | null {

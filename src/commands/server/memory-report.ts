@@ -5,7 +5,7 @@
 
 import { PURGE_STEP_BYTES } from '../../../native-free-shm/pool-keeper.ts';
 import type { ServerContext, Session } from '../../engine/api/session.ts';
-import { MemoryUse, poolsOf, slotIndexBytes, tableBytes } from '../../engine/stats/memory-use.ts';
+import { MemoryUse, poolsOf, slotIndexBytes, sum, tableBytes } from '../../engine/stats/memory-use.ts';
 import { pageDiscarder, trimHeapsOfLibc } from '../../env/page-advice.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -17,12 +17,6 @@ const LITTLE_BYTES = 5 * MIB;
 const HIGH_PEAK_RATIO = 1.5;
 const HIGH_FRAGMENTATION_RATIO = 1.4;
 const MANY_CLIENT_BYTES = 200 * 1024;
-
-function sum<T>(items: readonly T[], of: (item: T) => number): number {
-  let total = 0;
-  for (const item of items) total += of(item);
-  return total;
-}
 
 /** The current statistics. Sizes are in bytes. */
 class MemoryStats extends MemoryUse {

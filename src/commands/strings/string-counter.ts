@@ -7,7 +7,7 @@ import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import { addLongDoubles, formatLongDouble, LONG_DOUBLE_ZERO, parseLongDouble } from '../../resp/long-double.ts';
-import { isInt64, parseInt64, parseInteger, writeInteger } from '../../resp/numbers.ts';
+import { isInt64, MIN_INT64, parseInt64, parseInteger, writeInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { KEEP_EXPIRY } from '../../storage/keyspace/entry.ts';
 import { STRING_EVENT } from '../../storage/keyspace/key-events.ts';
@@ -16,7 +16,6 @@ import { isStringOrAbsent, storeBytes } from './string-value.ts';
 const INCRBY = STRING_EVENT.incrby;
 const DECREMENT_OVERFLOW = 'ERR decrement would overflow';
 const NOT_FINITE = 'ERR increment would produce NaN or Infinity';
-const MIN_INT64 = -(2n ** 63n);
 
 /** The new value before it is stored. */
 const digits = Buffer.alloc(32);

@@ -2,7 +2,7 @@
 
 import { ERR, invalidExpireTime } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
-import { parseInt64, parseInteger } from '../../resp/numbers.ts';
+import { MAX_INT64, parseInt64, parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
 export const OPTION = {
@@ -21,7 +21,6 @@ export const OPTION = {
   ifdne: 4096,
 } as const;
 
-const INT64_MAX = 2n ** 63n - 1n;
 /** Options that compare the old value, or its digest, with an argument. */
 export const COMPARISONS = OPTION.ifeq | OPTION.ifne | OPTION.ifdeq | OPTION.ifdne;
 const CONDITIONS = OPTION.nx | OPTION.xx | COMPARISONS;
@@ -146,7 +145,7 @@ export function expiryArgument(
     reply.error(ERR.NOT_INTEGER);
     return Number.NaN;
   }
-  if (exact <= 0n || exact * BigInt(unitMs) > INT64_MAX - BigInt(baseMs)) {
+  if (exact <= 0n || exact * BigInt(unitMs) > MAX_INT64 - BigInt(baseMs)) {
     reply.error(invalidExpireTime(commandName));
     return Number.NaN;
   }

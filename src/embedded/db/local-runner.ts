@@ -16,6 +16,7 @@ import { ANSWERED } from '../../engine/api/verdict.ts';
 import { noteWaits } from '../../engine/dispatch/durability-waits.ts';
 import { LOADING } from '../../engine/dispatch/gate.ts';
 import { SEVERAL_SHARDS } from '../../engine/dispatch/shard-router.ts';
+import { sleep } from '../../env/pauses.ts';
 import { Args } from '../../resp/args.ts';
 import { RequestReader } from '../../resp/request-reader.ts';
 import type { Acceptor } from '../../server/main/acceptor.ts';
@@ -47,8 +48,6 @@ const EAGER_ATTEMPTS = 16;
 const SLEEP_MS = 0.1;
 const MINUS = 45;
 const INTERRUPTED = 'UNKNOWN The server is too busy to finish the command. Some of its steps may have run';
-
-const sleeper = new Int32Array(new SharedArrayBuffer(4));
 
 export class LocalRunner implements CommandRunner {
   private readonly worker: WorkerThread;
@@ -278,7 +277,7 @@ export class LocalRunner implements CommandRunner {
           worker.dispatcher.slices === slicesBefore ? null : worker.executor.commands.byId[session.lastCommand];
         throw this.giveUp(begun?.hasSteps && begun.isWrite ? replyError(INTERRUPTED) : obstacle);
       }
-      if (attempt >= EAGER_ATTEMPTS) Atomics.wait(sleeper, 0, 0, SLEEP_MS);
+      if (attempt >= EAGER_ATTEMPTS) sleep(SLEEP_MS);
     }
   }
 

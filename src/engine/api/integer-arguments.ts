@@ -8,6 +8,11 @@ import { ERR } from './errors.ts';
 const INT32_MIN = -2147483648;
 const INT32_MAX = 2147483647;
 
+/** Parses an integer like `longArgument`, but writes no reply. */
+export function longAt(args: Args, index: number): number {
+  return parseLong(args.buf, args.starts[index], args.ends[index]);
+}
+
 /** Parses a 32-bit integer. Without `errorText`, the error tells whether the form or the range is wrong. */
 export function int32Argument(args: Args, index: number, reply: ReplyWriter, errorText: string | null = null): number {
   return rangeArgument(args, index, INT32_MIN, INT32_MAX, reply, errorText);

@@ -4,16 +4,15 @@
  * meanwhile, so replies have a limit of their own. A count that exceeds it even with empty elements is refused at once.
  */
 import type { Args } from '../../resp/args.ts';
-import { parseInt64 } from '../../resp/numbers.ts';
+import { MIN_INT64, parseInt64 } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { CommandContext } from './command-context.ts';
 import { ERR } from './errors.ts';
 import { longArgument } from './integer-arguments.ts';
 
-/** Redis refuses this count, because its absolute value is not a 64-bit integer. */
-const MIN_INT64 = -(2n ** 63n);
 /** Redis doubles the count if the client wants pairs. */
 const MAX_PAIRS = 2 ** 62;
+/** Redis refuses the count MIN_INT64, because its absolute value is not a 64-bit integer. */
 const COUNT_RANGE = `ERR value is out of range, value must between ${MIN_INT64 + 1n} and ${-MIN_INT64 - 1n}`;
 const MAX_BYTES = 128 * 1024 * 1024;
 /** The size of an empty element, `$0\r\n\r\n`. */

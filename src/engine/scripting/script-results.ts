@@ -3,6 +3,7 @@
 import { allocate, run, spend, stopLooking } from '../../lua/runtime/limits.ts';
 import { LuaError } from '../../lua/runtime/lua-errors.ts';
 import type { LuaValue } from '../../lua/runtime/lua-values.ts';
+import { untilNul } from '../../lua/runtime/number-texts.ts';
 import { LuaTable, TableCursor } from '../../lua/runtime/table.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
@@ -85,9 +86,10 @@ function writeBoolean(value: boolean, reply: ReplyWriter, resp: 2 | 3): void {
 function writeTable(table: LuaTable, reply: ReplyWriter, resp: 2 | 3): void {
   if (table.hash === null) return writeArray(table, reply, resp);
   const error = table.field('err');
-  if (typeof error === 'string') return reply.error(lineOf(error));
+  // Redis copies statuses and errors as C strings.
+  if (typeof error === 'string') return reply.error(untilNul(error));
   const status = table.field('ok');
-  if (typeof status === 'string') return reply.simple(lineOf(status).replace(/[\r\n]/g, ' '));
+  if (typeof status === 'string') return reply.simple(untilNul(status).replace(/[\r\n]/g, ' '));
   const double = table.field('double');
   if (typeof double === 'number') return reply.double(double);
   const map = table.field('map');
@@ -106,12 +108,6 @@ function verbatimOf(table: LuaTable): [text: string, format: string] | null {
   if (!(verbatim instanceof LuaTable)) return null;
   const [text, format] = [verbatim.field('string'), verbatim.field('format')];
   return typeof text === 'string' && typeof format === 'string' ? [text, format] : null;
-}
-
-/** Cuts a text at its first zero byte, because Redis copies statuses and errors as C strings. */
-function lineOf(text: string): string {
-  const end = text.indexOf('\0');
-  return end < 0 ? text : text.slice(0, end);
 }
 
 /** Writes the values from index 1 up to the first nil. */

@@ -14,7 +14,7 @@ import { InfoFields } from './info-fields.ts';
 import { addKeySizes } from './info-key-sizes.ts';
 import type { InfoCommand, InfoSource } from './info-source.ts';
 import { sendsRedirects } from './info-source.ts';
-import { MemoryUse, slotIndexBytes, tableBytes } from './memory-use.ts';
+import { MemoryUse, slotIndexBytes, sum, tableBytes } from './memory-use.ts';
 import { modulesSection } from './modules.ts';
 import { SAVE } from './save-state.ts';
 import type { CounterName } from './server-counters.ts';
@@ -39,12 +39,6 @@ export interface InfoSection {
   readonly isDefault: boolean;
   /** If this returns false, only the section's own name shows it. */
   appliesTo?(source: InfoSource): boolean;
-}
-
-function sum<T>(items: readonly T[], of: (item: T) => number): number {
-  let total = 0;
-  for (const item of items) total += of(item);
-  return total;
 }
 
 function overheadBytes({ spaces }: InfoSource): number {

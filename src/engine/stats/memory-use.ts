@@ -86,3 +86,10 @@ export class MemoryUse {
     return this.runtimeBytes + this.logBytes + this.dataBytes;
   }
 }
+
+/** Adds up a number of each item, such as the bytes of each shard. */
+export function sum<T>(items: readonly T[], of: (item: T) => number): number {
+  let total = 0;
+  for (const item of items) total += of(item);
+  return total;
+}

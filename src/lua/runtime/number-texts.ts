@@ -82,7 +82,7 @@ function numberOfAnyText(text: string): number | undefined {
 }
 
 /** Cuts a string at its first zero byte, where C stops reading. */
-function untilNul(text: string): string {
+export function untilNul(text: string): string {
   const end = text.indexOf('\0');
   return end < 0 ? text : text.slice(0, end);
 }

@@ -1,6 +1,7 @@
 /** Decides when the background thread sleeps while it writes a snapshot, so that workers get their cores and latches. */
 import { SAVE } from '../../engine/stats/save-state.ts';
 import { systemClock } from '../../env/clock.ts';
+import { sleep } from '../../env/pauses.ts';
 import { type SnapshotPace, SnapshotStopped } from '../../storage/files/snapshot-writer.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
@@ -31,7 +32,6 @@ export class BackgroundPace implements SnapshotPace {
   private readonly thread: number;
   private readonly workers: number;
   private readonly saves: Float64Array;
-  private readonly sleepWord = new Int32Array(new SharedArrayBuffer(4));
   /** When the thread slept last. */
   private pauseEndMs = 0;
   /** The sum of the workers' heartbeats at the last check, and when it last changed. */
@@ -53,7 +53,7 @@ export class BackgroundPace implements SnapshotPace {
 
   private sleep(ms: number): void {
     this.access.heartbeats.beat(this.thread, systemClock.monotonicMs());
-    Atomics.wait(this.sleepWord, 0, 0, ms);
+    sleep(ms);
   }
 
   /** Called again and again while the thread waits for replicas. Throws SnapshotStopped if the snapshot must end. */

@@ -7,7 +7,7 @@
  */
 
 import { acquireAllOrBusy, releaseAll } from '../../../native-free-shm/latch.ts';
-import { pause } from '../../env/pauses.ts';
+import { pause, sleep } from '../../env/pauses.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 
 /** How long this thread spins for a latch, and how long it sleeps between two rounds. */
@@ -24,8 +24,7 @@ export type LatchSet = Pick<ShardAccess, 'latches' | 'latchPriority'>;
  * for a client's data command. If `change` throws, the latches stay taken.
  */
 export function underAllLatches(access: LatchSet, change: () => void): void {
-  const word = new Int32Array(new SharedArrayBuffer(4));
-  for (let round = 0; !takeAll(access, round); round++) Atomics.wait(word, 0, 0, NAP_MS);
+  for (let round = 0; !takeAll(access, round); round++) sleep(NAP_MS);
   change();
   releaseAll(access.latches, access.latches.length);
 }

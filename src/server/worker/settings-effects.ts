@@ -7,6 +7,7 @@ import type { Users } from '../../engine/acl/users.ts';
 import { setHistoryRules } from '../../engine/api/history-rules.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
 import type { Host } from '../../env/host.ts';
+import { sleep } from '../../env/pauses.ts';
 import { NO_JOURNAL, THREADS_SHARE_FILES } from '../../env/runtime.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import type { JournalControl } from '../../storage/journal/journal-control.ts';
@@ -182,13 +183,12 @@ function switchJournal(targets: SettingsTargets): string | null {
  * set. Does not wait for a reload, which needs this thread.
  */
 function waitForDataSet(process: Int32Array, saves: Float64Array): string | null {
-  const word = new Int32Array(new SharedArrayBuffer(4));
   for (let i = 0; i < RETRIES; i++) {
     const work = lockDataSet(process, WORK.journalSwitch);
     if (work === 0) return null;
     if (work === WORK.reload) return 'the data set is being loaded';
     if (work === WORK.rewrite) saves[SAVE.stop] = 1;
-    Atomics.wait(word, 0, 0, RETRY_MS);
+    sleep(RETRY_MS);
   }
   return 'a rewrite of the journal is under way and does not end';
 }

@@ -11,6 +11,7 @@ import { Log, type LogLevel } from '../../engine/stats/log.ts';
 import { shownText } from '../../engine/stats/user-data.ts';
 import { realDirectory } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
+import { sleep } from '../../env/pauses.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { PROCESS } from '../../storage/shard/shared-memory.ts';
@@ -109,7 +110,7 @@ export class WorkerControl implements ServerControl {
   }
 
   sleepSync(ms: number): void {
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+    sleep(ms);
   }
 
   directory(base: string, path: string): string | null {

@@ -4,6 +4,7 @@
  */
 import { basename, dirname } from 'node:path';
 import { type Files, readWhole } from '../../env/files.ts';
+import { runToEnd } from '../../env/pauses.ts';
 import { isError } from '../../env/thrown.ts';
 import { parseManifest } from './aof-manifest.ts';
 import { ADVICE_FOR_DIRECTORIES, DamageError } from './damage.ts';
@@ -169,11 +170,4 @@ function checkRdb(files: Files, path: string, lines: string[], validator: ValueV
 /** Mentions the setting `databases` if its default is too low. */
 function noteDatabases(lines: string[], needed: number): void {
   if (needed > USUAL_DATABASES) lines.push(`the setting databases must be at least ${needed}`);
-}
-
-function runToEnd<T>(steps: Generator<unknown, T, void>): T {
-  for (;;) {
-    const step = steps.next();
-    if (step.done) return step.value;
-  }
 }

@@ -13,6 +13,7 @@
  */
 import { crc32 } from 'node:zlib';
 import { type Files, OPEN } from '../../env/files.ts';
+import { runToEnd } from '../../env/pauses.ts';
 import { type BatchHeader, HEADER_WORD, headerCrc, MAX_HEADER_BYTES, parseHeader } from '../journal/batch-header.ts';
 import { MAX_FILE_LINE_BYTES, parseFileLine, parseMarks } from './aof-lines.ts';
 import { ByteWindow } from './byte-window.ts';
@@ -64,11 +65,7 @@ export interface ScanResult {
 
 /** Scans the files of a shard. `shardFiles` has the base, if there is one, then the increments in order. Throws DamageError and system errors. */
 export function scanShard(files: Files, shardFiles: ShardFile[], shard: number, shards: number): ScanResult {
-  const steps = scanSteps(files, shardFiles, shard, shards);
-  for (;;) {
-    const step = steps.next();
-    if (step.done) return step.value;
-  }
+  return runToEnd(scanSteps(files, shardFiles, shard, shards));
 }
 
 /** Works like `scanShard`, and yields after each batch. */

@@ -3,6 +3,11 @@
  */
 export const SLOTS = 16384;
 
+/** Returns true if a whole number names a slot, and false for NaN. */
+export function isSlot(number: number): boolean {
+  return number >= 0 && number < SLOTS;
+}
+
 const CRC16 = new Uint16Array(256);
 for (let i = 0; i < 256; i++) {
   let crc = i << 8;

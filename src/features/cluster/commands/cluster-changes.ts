@@ -1,11 +1,11 @@
 /** The subcommands that the cluster thread runs. Here their arguments become orders; the client waits for the reply. */
 
 import { ERR, wrongFormError } from '../../../engine/api/errors.ts';
+import { longAt } from '../../../engine/api/integer-arguments.ts';
 import type { Session } from '../../../engine/api/session.ts';
 import type { SessionHandler } from '../../../engine/api/spec.ts';
 import type { Args } from '../../../resp/args.ts';
-import { parseLong } from '../../../resp/numbers.ts';
-import { SLOTS } from '../../../storage/keyspace/slot.ts';
+import { isSlot, SLOTS } from '../../../storage/keyspace/slot.ts';
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 import { BUS_PORT_DISTANCE, type BusOrder, MAX_EPOCH } from '../bus-orders.ts';
 
@@ -36,14 +36,6 @@ function wordAt({ buf, starts, ends }: Args, index: number): string {
   return buf.toString('latin1', starts[index], Math.min(ends[index], starts[index] + LONGEST_WORD));
 }
 
-function numberAt(args: Args, index: number): number {
-  return parseLong(args.buf, args.starts[index], args.ends[index]);
-}
-
-function isSlot(number: number): boolean {
-  return number >= 0 && number < SLOTS;
-}
-
 export function plainOrder(name: 'bumpepoch' | 'flushslots' | 'saveconfig'): OrderParser {
   return () => ({ name });
 }
@@ -58,8 +50,8 @@ export function slotsOrder(name: 'addslots' | 'delslots', width: 1 | 2): OrderPa
     if (args.count % width !== 0) return `ERR wrong number of arguments for 'cluster|${name}range' command`;
     const slots: SlotRange[] = [];
     for (let i = 2; i < args.count; i += width) {
-      const first = numberAt(args, i);
-      const last = numberAt(args, i + width - 1);
+      const first = longAt(args, i);
+      const last = longAt(args, i + width - 1);
       if (!isSlot(first) || !isSlot(last)) return ERR.BAD_SLOT;
       if (first > last) return `ERR start slot number ${first} is greater than end slot number ${last}`;
       // A longer list has named a slot twice by then, which is an error.
@@ -71,7 +63,7 @@ export function slotsOrder(name: 'addslots' | 'delslots', width: 1 | 2): OrderPa
 
 export const setSlotOrder: OrderParser = (args, { server }) => {
   if (server.replication.follows) return 'ERR Please use SETSLOT only with masters.';
-  const slot = numberAt(args, 2);
+  const slot = longAt(args, 2);
   if (!isSlot(slot)) return ERR.BAD_SLOT;
   const action = wordAt(args, 3).toLowerCase();
   if (args.count === 4 && action === 'stable') return { name: 'setslot-stable', slot };
@@ -83,9 +75,9 @@ export const setSlotOrder: OrderParser = (args, { server }) => {
 /** Parses CLUSTER MEET. The cluster thread checks the address. */
 export const meetOrder: OrderParser = (args, { server }) => {
   if (args.count > 5) return wrongFormError(args, 'CLUSTER');
-  const port = numberAt(args, 3);
+  const port = longAt(args, 3);
   if (Number.isNaN(port)) return `ERR Invalid base port specified: ${wordAt(args, 3)}`;
-  const busPort = args.count === 5 ? numberAt(args, 4) : port + BUS_PORT_DISTANCE;
+  const busPort = args.count === 5 ? longAt(args, 4) : port + BUS_PORT_DISTANCE;
   if (Number.isNaN(busPort)) return `ERR Invalid bus port specified: ${wordAt(args, 4)}`;
   const ports = server.settings.flag('tls-cluster') ? { port: 0, tlsPort: port } : { port, tlsPort: 0 };
   return { name: 'meet', address: { ip: wordAt(args, 2), ...ports, busPort } };
@@ -105,7 +97,7 @@ export const resetOrder: OrderParser = (args) => {
 };
 
 export const epochOrder: OrderParser = (args) => {
-  const epoch = numberAt(args, 2);
+  const epoch = longAt(args, 2);
   if (Number.isNaN(epoch)) return ERR.NOT_INTEGER;
   if (epoch < 0 || epoch > MAX_EPOCH) return `ERR Invalid config epoch specified: ${wordAt(args, 2)}`;
   return { name: 'set-config-epoch', epoch };
@@ -126,6 +118,6 @@ export const debugClusterLink = debugCommand((args) => {
 
 export const debugDropPackets = debugCommand((args) => {
   if (args.count !== 3) return wrongFormError(args, 'DEBUG');
-  const type = numberAt(args, 2);
+  const type = longAt(args, 2);
   return Number.isNaN(type) ? ERR.NOT_INTEGER : { name: 'drop-packets', type };
 });

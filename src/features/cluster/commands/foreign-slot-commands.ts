@@ -6,6 +6,7 @@
 import { forEachEntry } from '../../../commands/generic/keys-scan.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { ERR } from '../../../engine/api/errors.ts';
+import { longAt } from '../../../engine/api/integer-arguments.ts';
 import type { Session } from '../../../engine/api/session.ts';
 import type { CommandSpec } from '../../../engine/api/spec.ts';
 import {
@@ -20,7 +21,6 @@ import {
   token,
 } from '../../../engine/api/spec-parts.ts';
 import type { Args } from '../../../resp/args.ts';
-import { parseLong } from '../../../resp/numbers.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { GENERIC_EVENT, type KeyEvent } from '../../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
@@ -33,15 +33,13 @@ const MOVING = 'TRYAGAIN The slot is being moved to another node';
 /** A DEL record needs at most this many bytes besides its key. */
 const RECORD_BYTES = 64;
 
-const numberAt = (args: Args, at: number): number => parseLong(args.buf, args.starts[at], args.ends[at]);
-
 /** Runs TRIMSLOTS RANGES count first last [first last …]. */
 function trimSlots(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!ctx.isRecord) return reply.error(ONLY_FROM_MASTERS);
-  if (!args.equalsIgnoreCase(1, 'ranges') || args.count !== 3 + 2 * numberAt(args, 2)) return reply.error(ERR.SYNTAX);
+  if (!args.equalsIgnoreCase(1, 'ranges') || args.count !== 3 + 2 * longAt(args, 2)) return reply.error(ERR.SYNTAX);
   const chosen = new Uint8Array(SLOTS);
   for (let at = 3; at < args.count; at += 2) {
-    const [first, last] = [numberAt(args, at), numberAt(args, at + 1)];
+    const [first, last] = [longAt(args, at), longAt(args, at + 1)];
     if (!(first >= 0 && first <= last && last < SLOTS)) return reply.error(ERR.BAD_SLOT);
     chosen.fill(1, first, last + 1);
   }
@@ -52,7 +50,7 @@ function trimSlots(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
 function flushSlot(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const { isRecord, session } = ctx;
   if (!isRecord && (session === null || !hasTopology(session))) return reply.error(ERR.NO_CLUSTER);
-  const slot = numberAt(args, 2);
+  const slot = longAt(args, 2);
   if (!(slot >= 0 && slot < SLOTS)) return reply.error(ERR.BAD_SLOT);
   const hasMode = args.count === 4 && (args.equalsIgnoreCase(3, 'async') || args.equalsIgnoreCase(3, 'sync'));
   if (args.count > 3 && !hasMode) return reply.error(ERR.SYNTAX);

@@ -6,16 +6,13 @@
 import { forEachEntry, replyKey } from '../../../commands/generic/keys-scan.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { ERR } from '../../../engine/api/errors.ts';
+import { longAt } from '../../../engine/api/integer-arguments.ts';
 import type { Session } from '../../../engine/api/session.ts';
 import type { Args } from '../../../resp/args.ts';
-import { parseLong } from '../../../resp/numbers.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
-import { SLOTS, slotOf } from '../../../storage/keyspace/slot.ts';
+import { isSlot, slotOf } from '../../../storage/keyspace/slot.ts';
 import { hasTopology } from './cluster-topology.ts';
-
-const numberAt = (args: Args, at: number): number => parseLong(args.buf, args.starts[at], args.ends[at]);
-const isSlot = (slot: number): boolean => slot >= 0 && slot < SLOTS;
 
 export function keySlot(_session: Session, args: Args, reply: ReplyWriter): void {
   reply.integer(slotOf(args.buf, args.starts[2], args.ends[2]));
@@ -27,7 +24,7 @@ export function shardOfSlotArgument(
   _db: number,
   shardOfSlot: Uint8Array,
 ): number {
-  const slot = numberAt(args, 2);
+  const slot = longAt(args, 2);
   return isSlot(slot) ? shardOfSlot[slot] : 0;
 }
 
@@ -45,7 +42,7 @@ function entriesIn(ctx: CommandContext, slot: number): number[] {
 
 export function countKeysInSlot(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (ctx.session === null || !hasTopology(ctx.session)) return reply.error(ERR.NO_CLUSTER);
-  const slot = numberAt(args, 2);
+  const slot = longAt(args, 2);
   if (Number.isNaN(slot)) return reply.error(ERR.NOT_INTEGER);
   if (!isSlot(slot)) return reply.error('ERR Invalid slot');
   const { slots } = ctx.spaceOf(ctx.shardOfSlot[slot]);
@@ -54,8 +51,8 @@ export function countKeysInSlot(ctx: CommandContext, args: Args, reply: ReplyWri
 
 export function getKeysInSlot(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (ctx.session === null || !hasTopology(ctx.session)) return reply.error(ERR.NO_CLUSTER);
-  const slot = numberAt(args, 2);
-  const count = numberAt(args, 3);
+  const slot = longAt(args, 2);
+  const count = longAt(args, 3);
   if (Number.isNaN(slot) || Number.isNaN(count)) return reply.error(ERR.NOT_INTEGER);
   if (!isSlot(slot) || count < 0) return reply.error('ERR Invalid slot or number of keys');
   const ks = ctx.spaceOf(ctx.shardOfSlot[slot]);

@@ -7,11 +7,11 @@ import { type CleanupSteps, latchFor } from '../../../../native-free-shm/deferre
 import { forEachEntry } from '../../../commands/generic/keys-scan.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { ERR, wrongFormError } from '../../../engine/api/errors.ts';
+import { longAt } from '../../../engine/api/integer-arguments.ts';
 import type { Session } from '../../../engine/api/session.ts';
 import type { BlockedCommand } from '../../../engine/api/waiting.ts';
 import { SLOT_METRICS } from '../../../engine/stats/slot-loads.ts';
 import type { Args } from '../../../resp/args.ts';
-import { parseLong } from '../../../resp/numbers.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { SLOTS, slotOf } from '../../../storage/keyspace/slot.ts';
@@ -29,8 +29,6 @@ interface Query {
   order: number;
   limit: number;
 }
-
-const numberAt = (args: Args, at: number): number => parseLong(args.buf, args.starts[at], args.ends[at]);
 
 export function slotStats(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const session = ctx.session!;
@@ -70,7 +68,7 @@ export function slotStats(ctx: CommandContext, args: Args, reply: ReplyWriter): 
 
 function readRange(args: Args): Query | string {
   if (args.count !== 5 || !args.equalsIgnoreCase(2, 'slotsrange')) return wrongFormError(args, 'CLUSTER');
-  const [first, last] = [numberAt(args, 3), numberAt(args, 4)];
+  const [first, last] = [longAt(args, 3), longAt(args, 4)];
   if (![first, last].every((slot) => slot >= 0 && slot < SLOTS)) return ERR.BAD_SLOT;
   if (first > last) return `ERR Start slot number ${first} is greater than end slot number ${last}`;
   return { first, last, metric: 0, order: 0, limit: SLOTS };
@@ -83,7 +81,7 @@ function readOrder(args: Args, metrics: readonly string[]): Query | string {
   let [limits, orders] = [0, 0];
   for (let i = 4; i < args.count; i++) {
     if (args.equalsIgnoreCase(i, 'limit') && i + 1 < args.count) {
-      query.limit = numberAt(args, ++i);
+      query.limit = longAt(args, ++i);
       if (!(query.limit >= 1 && query.limit <= SLOTS))
         return `ERR Limit has to lie in between 1 and ${SLOTS} (maximum number of slots).`;
       limits++;

@@ -1,12 +1,12 @@
 /** The subcommands of CLUSTER for atomic slot migration. They check the syntax; the acceptor does the rest (src/features/cluster/slot-migration). */
 
 import { ERR } from '../../../engine/api/errors.ts';
+import { longAt } from '../../../engine/api/integer-arguments.ts';
 import type { Session } from '../../../engine/api/session.ts';
 import type { CommandSpec, FlagName, SessionHandler } from '../../../engine/api/spec.ts';
 import { block, commandFamily, integer, optional, several, text } from '../../../engine/api/spec-parts.ts';
 import type { Args } from '../../../resp/args.ts';
-import { parseLong } from '../../../resp/numbers.ts';
-import { SLOTS } from '../../../storage/keyspace/slot.ts';
+import { isSlot, SLOTS } from '../../../storage/keyspace/slot.ts';
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 import { MAX_EPOCH } from '../bus-orders.ts';
 import { inCluster } from '../commands/cluster-topology.ts';
@@ -17,17 +17,14 @@ type Parser = (args: Args, session: Session) => MigrationRequest | string;
 
 const ID_LENGTH = 40;
 
-const numberAt = (args: Args, at: number): number => parseLong(args.buf, args.starts[at], args.ends[at]);
-const isSlot = (slot: number): boolean => slot >= 0 && slot < SLOTS;
-
 /** Reads pairs of slots up to the first argument that is not a number. Returns the ranges, or an error. */
 function parseRanges(args: Args, from: number): SlotRange[] | string {
   const ranges: SlotRange[] = [];
-  for (let at = from; at < args.count && !Number.isNaN(numberAt(args, at)); at += 2) {
-    const first = numberAt(args, at);
+  for (let at = from; at < args.count && !Number.isNaN(longAt(args, at)); at += 2) {
+    const first = longAt(args, at);
     if (!isSlot(first)) return ERR.BAD_SLOT;
     if (at + 1 === args.count) return 'ERR No end slot for final slot range';
-    const last = numberAt(args, at + 1);
+    const last = longAt(args, at + 1);
     if (!isSlot(last)) return ERR.BAD_SLOT;
     if (first > last) return `ERR Start slot number ${first} is greater than end slot number ${last}.`;
     ranges.push([first, last]);
@@ -85,7 +82,7 @@ const parseImport: Parser = (args, { id, record }) => {
     return { type, name, bytes: new Uint8Array(args.buf.subarray(args.starts[4], args.ends[4])) };
   if ((type === 'sync' || type === 'end') && args.count === 4) return { type, name };
   if (type !== 'take' || args.count !== 6) return ERR.SYNTAX;
-  const [epoch, maxEpoch] = [numberAt(args, 4), numberAt(args, 5)];
+  const [epoch, maxEpoch] = [longAt(args, 4), longAt(args, 5)];
   return epoch >= 0 && maxEpoch <= MAX_EPOCH ? { type, name, epoch, maxEpoch } : ERR.NOT_INTEGER;
 };
 

@@ -1,6 +1,7 @@
 /** JSON.SET, and what JSON.MSET and JSON.MERGE share with it. */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { ERR } from '../../../engine/api/errors.ts';
+import { runToEnd } from '../../../env/pauses.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { ValueSink } from '../../../storage/keyspace/data-type.ts';
@@ -17,7 +18,7 @@ import { type ChangePlan, checkDocumentBytes } from '../store/change-plan.ts';
 import { documentsOf, ENCODING, TYPE_JSON } from '../store/documents.ts';
 import type { JsonValue } from '../store/json-value.ts';
 import { MemoryNeed } from '../store/memory-need.ts';
-import { atOnce, Packer } from '../store/packing.ts';
+import { Packer } from '../store/packing.ts';
 import { type CheckedText, checkTextInSteps } from '../text/check-text.ts';
 import { COLON, type Text } from '../text/compact-text.ts';
 import { TextBuffer } from '../text/text-buffer.ts';
@@ -141,7 +142,7 @@ export function reserveDocument(ctx: CommandContext, arg: number, text: Text): v
 export function createDocument(ks: Keyspace, text: Text): number {
   const docs = documentsOf(ks);
   if (text.end - text.start <= docs.pieceBytes) return docs.storeText(0, text, 0);
-  return atOnce(new Packer(docs, text, false).document());
+  return runToEnd(new Packer(docs, text, false).document());
 }
 
 /** Makes a text the document of key argument `arg`, whose entry may be 0. */

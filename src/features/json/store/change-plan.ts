@@ -5,6 +5,7 @@
  * All changes refer to the document as it was. One that lies inside a value which is replaced or removed has no effect.
  */
 import { LiveView } from '../../../../native-free-shm/block-view.ts';
+import { runToEnd } from '../../../env/pauses.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { JsonError } from '../json-error.ts';
 import type { CheckedText } from '../text/check-text.ts';
@@ -24,7 +25,7 @@ import { NODE, nodesInText, REFERENCE_BYTES, TEXT } from './blocks.ts';
 import { type Documents, documentsOf, ENCODING, type Piece, TYPE_JSON } from './documents.ts';
 import { ByteCount, type JsonValue, type Place } from './json-value.ts';
 import { type MemoryNeed, maxPieces } from './memory-need.ts';
-import { atOnce, Packer } from './packing.ts';
+import { Packer } from './packing.ts';
 import { TextWalk } from './text-walk.ts';
 
 /** The longest text of a document. It must fit into one string of an RDB file, and into one RESTORE. */
@@ -235,7 +236,7 @@ export class ChangePlan {
     if (rewritten.end <= docs.pieceBytes) this.root = docs.storeText(this.root, rewritten, references);
     else {
       docs.arena.release(this.root);
-      this.root = atOnce(new Packer(docs, rewritten, references > 0).document());
+      this.root = runToEnd(new Packer(docs, rewritten, references > 0).document());
     }
   }
 

@@ -4,6 +4,8 @@
  * Invariant 1: a piece ends behind each new node, and is stored before that node is filled. So at every yield all blocks can be reached from the
  *              root, and a build that is given up can be freed.
  */
+
+import { runToEnd } from '../../../env/pauses.ts';
 import {
   COMMA,
   characterBytes,
@@ -21,14 +23,6 @@ import type { Documents, Piece } from './documents.ts';
 
 /** The memory for a new node, and for the header of a piece. */
 const BYTES_PER_LEVEL = 256;
-
-/** Runs steps to their end, and returns their result. */
-export function atOnce<Result>(steps: Generator<void, Result>): Result {
-  for (;;) {
-    const step = steps.next();
-    if (step.done) return step.value;
-  }
-}
 
 /** Packs one text. Its methods yield after each piece. */
 export class Packer {
@@ -66,7 +60,7 @@ export class Packer {
   /** Stores the text of a piece of `node` that has become too long, as pieces of about `targetBytes`. Returns them for the directory. */
   split(node: number, targetBytes: number): Piece[] {
     const pieces: Piece[] = [];
-    atOnce(this.cut(node, targetBytes, (piece) => pieces.push(piece)));
+    runToEnd(this.cut(node, targetBytes, (piece) => pieces.push(piece)));
     return pieces;
   }
 

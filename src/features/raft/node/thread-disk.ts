@@ -5,7 +5,7 @@
 import fs from 'node:fs';
 import { promisify } from 'node:util';
 import { systemClock } from '../../../env/clock.ts';
-import { type Files, systemFiles } from '../../../env/files.ts';
+import { type Files, syncDirectoryInPool, systemFiles } from '../../../env/files.ts';
 import type { Done } from '../region-ports.ts';
 import { blockingDisk, errorOf, type StoreDisk } from '../store/store-disk.ts';
 
@@ -40,10 +40,7 @@ async function writeInBackground(fd: number, parts: Uint8Array[], bytes: number,
 
 async function syncInBackground(fd: number, directory: string | null): Promise<void> {
   await promisify(fs.fdatasync)(fd);
-  // See `systemFiles.syncDirectory` for the exception of Windows.
-  if (directory === null || process.platform === 'win32') return;
-  const handle = await fs.promises.open(directory, 'r');
-  await handle.sync().finally(() => handle.close());
+  if (directory !== null) await syncDirectoryInPool(directory);
 }
 
 export class ThreadDisk implements StoreDisk {
