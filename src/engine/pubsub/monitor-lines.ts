@@ -1,25 +1,14 @@
 /** The lines of MONITOR: `+seconds.micros [db address] "argument" …`. */
+
+import { quoteWord } from '../../config/settings-words.ts';
 import type { Args } from '../../resp/args.ts';
 import { EVENT, type EventLog, MONITOR_TOPIC } from './event-log.ts';
 
 const REDACTED = '(redacted)';
 const SPACE = 32;
 const QUOTE = 34;
-const ESCAPES: Record<number, string> = {
-  7: '\\a',
-  8: '\\b',
-  9: '\\t',
-  10: '\\n',
-  13: '\\r',
-  34: '\\"',
-  92: '\\\\',
-};
 /** Notation of each byte between quotes. */
-const SHOWN: readonly string[] = Array.from({ length: 256 }, (_, byte) => {
-  const escaped = ESCAPES[byte];
-  if (escaped !== undefined) return escaped;
-  return byte >= 32 && byte < 127 ? String.fromCharCode(byte) : `\\x${byte.toString(16).padStart(2, '0')}`;
-});
+const SHOWN = Array.from({ length: 256 }, (_, byte) => quoteWord(String.fromCharCode(byte)).slice(1, -1));
 
 /** Returns the length of an argument between its quotes, with escapes. */
 function shownBytes({ buf, starts, ends }: Args, arg: number): number {
