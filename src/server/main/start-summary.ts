@@ -3,14 +3,13 @@ import type { AddressInfo } from 'node:net';
 import { FEATURE_PORTS, type PortKind } from '../../config/listeners.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { enumWord } from '../../config/settings-table.ts';
+import { addressText } from '../../env/addresses.ts';
 
 const FSYNC: Readonly<Record<string, string>> = {
   always: 'a reply waits until its write is on stable storage',
   everysec: 'a power failure can lose the last second',
   no: 'the system decides when writes reach stable storage',
 };
-
-const endpoint = (host: string, port: number): string => `${host.includes(':') ? `[${host}]` : host}:${port}`;
 
 /** `addressesOf` returns the sockets that are open. `keeperDurability` is that of the DataKeeper, if there is one. */
 export function startSummary(
@@ -20,8 +19,8 @@ export function startSummary(
 ): string[] {
   const socket = settings.path('unixsocket');
   const sockets = [
-    ...addressesOf('tcp').map(({ address, port }) => endpoint(address, port)),
-    ...addressesOf('tls').map(({ address, port }) => `${endpoint(address, port)} (TLS)`),
+    ...addressesOf('tcp').map(({ address, port }) => addressText(address, port)),
+    ...addressesOf('tls').map(({ address, port }) => `${addressText(address, port)} (TLS)`),
     ...(socket === '' ? [] : [socket]),
   ];
   return [
