@@ -1,21 +1,18 @@
 /**
- * What programs import from the package, in dist/library. It must survive a program's bundler: it names no file by a path, and takes the
- * modules of Node.js without `require`.
+ * What programs import from the package, in dist/library. It must survive a program's bundler: it names no file by a
+ * path, and takes the modules of Node.js without `require`.
  *
  *   index.cjs, index.mjs   src/embedded/package-entry.ts, for `require` and `import`
- *   <name>.cjs, .mjs       src/embedded/exports/<name>.ts, as `skein-server/<name>`; its types are <name>.d.ts beside it
- *   server-<hash>.cjs      the code that every server runs, of which all exports share one copy; code-cache.cjs loads it faster
- *   other .cjs files       code that is not read before it is needed: what only `import()` reaches, and late groups (build-late-code.ts)
- *   re2.cjs                regular expressions for JSON paths, which `require` reads when the first one is used
+ *   <name>.cjs, .mjs       src/embedded/exports/<name>.ts, as `skein-server/<name>`
+ *   server-<hash>.cjs      the whole server, of which all exports share one copy
  *   thread-code.cjs        the code of the threads, as text (src/embedded/packed-thread.ts)
  */
 import { globSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { type OutputChunk, type Plugin, rolldown } from 'rolldown';
-import { packageTypes } from '../src/embedded/package-types.ts';
+import { type OutputChunk, type OutputOptions, type Plugin, rolldown } from 'rolldown';
 import { buildPage } from '../src/features/http/dashboard/page-build.ts';
 import type { BuiltFile } from './build.ts';
-import { CHUNKS_AS_FUNCTIONS, EARLY_CHUNK, lateImports } from './build-late-code.ts';
+import { BUILTINS_AT_RUN_TIME, minifyOptions, OPTIMIZATION, TARGET } from './bundler-options.ts';
 
 const PROJECT = join(import.meta.dirname, '..');
 const EXPORTS = join(PROJECT, 'src/embedded/exports');
@@ -23,21 +20,19 @@ const EXPORTS = join(PROJECT, 'src/embedded/exports');
 /** The files of workers/ that the library starts. They cannot use top-level await. */
 const THREADS = ['embedded', 'journal', 'sync-lane', 'background', 'claim-probe'];
 
-/** Modules that every embedded server loads. With all that they import they are one file, because each file costs the start time. */
-const ALWAYS_LOADED = [
-  'src/embedded/embedded-server.ts',
-  'src/features/migrate/key-moves.ts',
-  'src/features/replication/replication-main.ts',
-  'src/features/replication/replication-worker.ts',
-].map((path) => join(PROJECT, path));
-
-/** Files that the code names in a call of `require`. */
-const REQUIRED_FILES = ['./thread-code.cjs', './re2.cjs'];
+/**
+ * All modules are in one file, except the entries and the one that imports ioredis, which a program need not have.
+ * A file that loaded later would get a second copy of the server after `jest.resetModules()`.
+ */
+const SERVER_GROUP = {
+  name: 'server',
+  test: (id: string) => !/(package-entry|exports.[\w-]+|redis-mock)\.ts$/.test(id),
+};
 
 /** The end of the names of the files behind `<name>.cjs` and `<name>.mjs`. */
 const INNER = '-exports';
 
-/** This runs before any other code. An old Node.js would fail somewhere in it, and print the line: pages of minified code. */
+/** This runs before any other code. An old Node.js would fail somewhere in it, with a message that does not help. */
 const VERSION_CHECK = `{
   const [major, minor] = process.versions.node.split('.').map(Number);
   const message = 'Skein needs Node.js 22.12 or later; this is ' + process.versions.node + '.';
@@ -48,72 +43,61 @@ const VERSION_CHECK = `{
 
 /** Returns the files of the library, with names from dist/. */
 export async function bundleForPrograms(): Promise<BuiltFile[]> {
-  const subpaths = globSync('*.d.ts', { cwd: EXPORTS })
-    .map((file) => basename(file, '.d.ts'))
-    .sort();
-  const entries = Object.fromEntries(subpaths.map((name) => [name + INNER, join(EXPORTS, `${name}.ts`)]));
-  const withoutFiles = withoutPaths(await buildPage());
-  const [library, threads, [re2], [codeCache]] = await Promise.all([
-    chunksOf({ [`index${INNER}`]: join(PROJECT, 'src/embedded/package-entry.ts'), ...entries }, withoutFiles, true),
-    chunksOf(Object.fromEntries(THREADS.map((name) => [name, join(PROJECT, `workers/${name}.ts`)])), withoutFiles),
-    chunksOf({ re2: 're2js' }, withoutFiles),
-    chunksOf({ 'code-cache': join(PROJECT, 'src/embedded/code-cache.ts') }, BUILTINS_WITHOUT_REQUIRE),
+  const subpaths = globSync('*.d.ts', { cwd: EXPORTS }).map((file) => basename(file, '.d.ts'));
+  const entries = Object.fromEntries([
+    [`index${INNER}`, join(PROJECT, 'src/embedded/package-entry.ts')],
+    ...subpaths.sort().map((name) => [name + INNER, join(EXPORTS, `${name}.ts`)]),
   ]);
-  const early = library.find(({ name }) => name === EARLY_CHUNK)!.fileName;
-  const prelude = `${VERSION_CHECK}require('./${codeCache.fileName}').preload(module, '${early}');\n`;
-  const threadCode = Object.fromEntries([...threads, re2].map(({ fileName, code }) => [`./${fileName}`, code]));
-  const files = [
-    ...library.map(({ fileName, code, isEntry }) => ({ name: fileName, text: isEntry ? prelude + code : code })),
-    ...library.filter(({ isEntry }) => !isEntry).map((chunk) => sourceMapOf(chunk, '')),
-    ...library.filter(({ isEntry }) => isEntry).flatMap(outerFiles),
-    ...subpaths.flatMap((name) => typeFiles(name, readFileSync(join(EXPORTS, `${name}.d.ts`), 'utf8'))),
-    ...[re2, codeCache].map(({ fileName, code }) => ({ name: fileName, text: code })),
-    { name: 'thread-code.cjs', text: `module.exports = ${JSON.stringify(threadCode)};\n` },
-    ...threads.map((chunk) => sourceMapOf(chunk, 'threads/')),
-  ];
+  const threadEntries = Object.fromEntries(THREADS.map((name) => [name, join(PROJECT, `workers/${name}.ts`)]));
+  const withoutFiles = withoutPaths(await buildPage());
+  const [library, threads] = await Promise.all([
+    chunksOf(entries, [withoutFiles, BUILTINS_AT_RUN_TIME], {
+      codeSplitting: { groups: [SERVER_GROUP] },
+      // Node.js prints the line of an error that the program does not catch.
+      minify: minifyOptions('short lines'),
+    }),
+    // The small threads must not load the whole server, so their chunks are left to the bundler.
+    chunksOf(threadEntries, [withoutFiles], { minify: minifyOptions('one line') }),
+  ]);
+  const threadCode = Object.fromEntries(threads.map(({ fileName, code }) => [`./${fileName}`, code]));
   return [
-    ...files.map(({ name, text }) => ({ name: `library/${name}`, text: ascii(text) })),
-    ...typeFiles('skein', packageTypes()),
-  ];
+    ...library.map(({ fileName, code, isEntry }) => ({ name: fileName, text: isEntry ? VERSION_CHECK + code : code })),
+    ...library.filter(({ isEntry }) => isEntry).flatMap(outerFiles),
+    { name: 'thread-code.cjs', text: `module.exports = ${JSON.stringify(threadCode)};\n` },
+  ].map(({ name, text }) => ({ name: `library/${name}`, text }));
 }
 
-/** TypeScript takes a .d.ts of this package for an ES module, which a CommonJS project with `module: node16` may not import. */
-function typeFiles(name: string, text: string): BuiltFile[] {
-  return ['ts', 'cts'].map((ending) => ({ name: `${name}.d.${ending}`, text }));
-}
-
-async function chunksOf(input: Record<string, string>, plugin: Plugin, isForProgram = false): Promise<OutputChunk[]> {
-  const { peerDependencies = {} } = JSON.parse(readFileSync(join(PROJECT, 'package.json'), 'utf8')) as {
-    peerDependencies?: Record<string, string>;
+async function chunksOf(
+  input: Record<string, string>,
+  plugins: Plugin[],
+  options: OutputOptions,
+): Promise<OutputChunk[]> {
+  const { peerDependencies } = JSON.parse(readFileSync(join(PROJECT, 'package.json'), 'utf8')) as {
+    peerDependencies: Record<string, string>;
   };
-  const peers = Object.keys(peerDependencies);
   const build = await rolldown({
     input,
     platform: 'node',
-    transform: { target: 'node22.12', define: { 'import.meta.filename': '""' } },
-    external: (id) => id.startsWith('node:') || REQUIRED_FILES.includes(id) || peers.includes(id.split('/')[0]),
+    transform: { target: TARGET, define: { 'import.meta.filename': '""' } },
+    optimization: OPTIMIZATION,
+    external: (id) => id === './thread-code.cjs' || Object.hasOwn(peerDependencies, id.split('/')[0]),
     makeAbsoluteExternalsRelative: false,
-    plugins: isForProgram
-      ? [
-          plugin,
-          lateImports(ALWAYS_LOADED),
-          BUILTINS_WITHOUT_REQUIRE,
-          LAZY_CODE_AT_ONCE,
-          SHORT_LINES,
-          CHUNKS_AS_FUNCTIONS,
-        ]
-      : [plugin],
+    plugins,
   });
   const { output } = await build.generate({
-    ...{ format: 'cjs', exports: 'named', esModule: false, strict: true, dynamicImportInCjs: false },
-    ...{ entryFileNames: '[name].cjs', chunkFileNames: '[name]-[hash].cjs' },
-    ...{ minify: true, sourcemap: 'hidden', sourcemapExcludeSources: true },
-    // The small threads must not load the whole server, so their chunks are left to the bundler.
-    codeSplitting: { groups: isForProgram ? [{ name: EARLY_CHUNK, test: (id) => ALWAYS_LOADED.includes(id) }] : [] },
+    format: 'cjs',
+    exports: 'named',
+    esModule: false,
+    strict: true,
+    dynamicImportInCjs: false,
+    entryFileNames: '[name].cjs',
+    chunkFileNames: '[name]-[hash].cjs',
+    comments: { legal: true, annotation: false, jsdoc: false },
+    ...options,
   });
   await build.close();
   const chunks = output.filter((part) => part.type === 'chunk');
-  const withPath = chunks.find(({ code }) => /\b__filename\b|import\.meta/.test(code));
+  const withPath = chunks.find(({ code }) => /\b__(file|dir)name\b|import\.meta/.test(code));
   if (withPath !== undefined) throw new Error(`${withPath.fileName} uses its own path, which a bundler changes`);
   return chunks;
 }
@@ -124,44 +108,11 @@ function withoutPaths(page: readonly BuiltFile[]): Plugin {
     name: 'without paths',
     resolveId: (id) => (id.endsWith('/new-thread.ts') ? join(PROJECT, 'src/embedded/packed-thread.ts') : null),
     load(id) {
-      if (id.endsWith('load-re2.ts')) return "export const loadRe2 = () => require('./re2.cjs');";
+      if (id.endsWith('load-re2.ts')) return "export const loadRe2 = () => require('re2js');";
       return id.endsWith('page-source.ts') ? `export const pageSource = async () => ${JSON.stringify(page)};` : null;
     },
   };
 }
-
-/** Modules of Node.js that a server without files never uses. They must be imported by names, which are then looked up at their first use. */
-const LATE_BUILTINS = /require\(("node:(?:crypto|zlib|fs\/promises|child_process)")\)/g;
-const LATE_MODULE =
-  'Object.create(new Proxy({}, { get: (_, name, own) => Object.defineProperty(own, name, { value: require($1)[name] })[name] }))';
-
-/** A bundle in the form of an ES module has no `require`. Lines keep their numbers, so the source map stays true. */
-const BUILTINS_WITHOUT_REQUIRE: Plugin = {
-  name: 'builtins without require',
-  renderChunk: (code) => ({
-    code: code.replace(LATE_BUILTINS, LATE_MODULE).replaceAll('require("node:', 'process.getBuiltinModule("node:'),
-    map: null,
-  }),
-};
-
-/** A synchronous call of `server.db` cannot wait for the promise that the bundler makes of `import()`. See LazyCode. */
-const LAZY_CODE_AT_ONCE: Plugin = {
-  name: 'lazy code at once',
-  renderChunk(code) {
-    const changed = code.replaceAll(/(LazyCode\(\(\) => )Promise\.resolve\(\)\.then\(\(\) => /g, '$1(');
-    if (/new [\w$.]*LazyCode\((?!\(\) => \(require)/.test(changed)) throw new Error('A LazyCode has an unknown form');
-    return { code: changed, map: null };
-  },
-};
-
-/** Node.js prints the line of an uncaught error. The minifier keeps such a comment, and begins a new line at it. */
-const SHORT_LINES: Plugin = {
-  name: 'short lines',
-  renderChunk: (code) => ({
-    code: code.replace(/^(?=(?:async )?function\b|var [\w$]+ = class|\t+throw )/gm, '/*!*/'),
-    map: null,
-  }),
-};
 
 /**
  * Returns the two files that package.json names for an export. Runtimes and bundlers disagree about what `import` makes of a CommonJS module
@@ -176,13 +127,4 @@ function outerFiles({ fileName, exports }: OutputChunk): BuiltFile[] {
     { name: `${name}.cjs`, text: `const all = require('./${fileName}');\nmodule.exports = ${required};\n` },
     { name: `${name}.mjs`, text: `import all from './${fileName}';\n${imported.join('')}` },
   ];
-}
-
-function sourceMapOf({ fileName, map }: OutputChunk, directory: string): BuiltFile {
-  return { name: `${directory}${fileName}.map`, text: String(map ?? '{}') };
-}
-
-/** V8 keeps a text with a single other character in twice the memory. */
-function ascii(text: string): string {
-  return text.replace(/[^\0-\x7f]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }

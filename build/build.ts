@@ -3,13 +3,14 @@
  *
  * `npm run build` writes it into dist/, which the package ships; `npm start` and the tests use a bundle that is made the same way
  * (cached-build.ts). Modules keep their place relative to each other: a thread's entry is found from the chunk that starts it.
- * Beside each file lies its source map, by which crash reports name the sources (src/server/threads/source-locations.ts).
  */
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type Plugin, rolldown } from 'rolldown';
 import { buildPage } from '../src/features/http/dashboard/page-build.ts';
 import { bundleForPrograms } from './build-library.ts';
+import { declarations } from './build-types.ts';
+import { BUILTINS_AT_RUN_TIME, minifyOptions, OPTIMIZATION, TARGET } from './bundler-options.ts';
 
 const PROJECT = join(import.meta.dirname, '..');
 /**
@@ -38,22 +39,6 @@ const ALWAYS_LOADED: Readonly<Record<string, RegExp>> = {
 
 /** What an entry needs before it has started the first worker, or when it is the client program. It must not wait for the large file. */
 const EARLY = /\/(env\/[a-z-]+|supervisor|worker-count|settings-parser)\.ts$/;
-
-/**
- * Takes the modules of Node.js with `getBuiltinModule`. An `import` reads all exports of a module, also those that Node.js loads only on
- * demand (Web Crypto, fs/promises, WebSocket), in each thread. Lines keep their numbers, so the source map stays true.
- */
-const BUILTINS_WITHOUT_IMPORT: Plugin = {
-  name: 'builtins without import',
-  renderChunk(code) {
-    const imports = /^import (?:([\w$]+),? )?(?:(\{.*\}) )?from ("node:.*");$/gm;
-    const declare = (_: string, whole: string | undefined, names: string | undefined, id: string): string =>
-      [whole, names?.replaceAll(' as ', ': ')]
-        .map((target) => (target === undefined ? '' : `const ${target} = process.getBuiltinModule(${id});`))
-        .join('');
-    return { code: code.replace(imports, declare), map: null };
-  },
-};
 
 /** Features import `<name>-main.ts` only on the main thread, and `<name>-worker.ts` only on workers. Other threads need neither. */
 function withoutOtherThreads(entry: string): Plugin {
@@ -86,10 +71,10 @@ async function bundleEntries(entries: readonly string[]): Promise<BuiltFile[]> {
   const build = await rolldown({
     input: Object.fromEntries(entries.map((entry) => [entry, join(PROJECT, `${entry}.ts`)])),
     platform: 'node',
-    // the oldest version that package.json promises
-    transform: { target: 'node22.12' },
-    external: [/^node:/, ...Object.keys(dependencies)],
-    plugins: [BUILTINS_WITHOUT_IMPORT, withoutOtherThreads(entries[0])],
+    transform: { target: TARGET },
+    optimization: OPTIMIZATION,
+    external: Object.keys(dependencies),
+    plugins: [BUILTINS_AT_RUN_TIME, withoutOtherThreads(entries[0])],
   });
   const { output } = await build.generate({
     format: 'esm',
@@ -97,20 +82,10 @@ async function bundleEntries(entries: readonly string[]): Promise<BuiltFile[]> {
     // modules name the threads' entries from where they lie themselves
     chunkFileNames: 'src/server/[name]-[hash].js',
     codeSplitting: { groups: groupsOf(entries[0]) },
-    sourcemap: true,
-    sourcemapExcludeSources: true,
-    // the names stay, for crash reports
-    minify: { compress: true, mangle: false, codegen: { removeWhitespace: true } },
+    minify: minifyOptions('one line'),
   });
   await build.close();
-  return output.map((part) => {
-    if (part.type !== 'chunk') return { name: part.fileName, text: String(part.source) };
-    // V8 would keep the whole file with two bytes for each character, in each thread
-    const other = /[^\0-\x7f]/.exec(part.code);
-    if (other !== null)
-      throw new Error(`${part.fileName} is not ASCII: ${part.code.slice(other.index - 50).slice(0, 60)}`);
-    return { name: part.fileName, text: part.code };
-  });
+  return output.map((part) => ({ name: part.fileName, text: part.type === 'chunk' ? part.code : String(part.source) }));
 }
 
 function groupsOf(entry: string) {
@@ -140,7 +115,7 @@ export function writeBundle(directory: string, files: readonly BuiltFile[]): voi
 
 /** Nothing of an earlier build stays, and a build that fails leaves that one alone. */
 async function build(directory: string): Promise<void> {
-  const files = [...(await bundle()), ...(await bundleForPrograms())];
+  const files = [...(await bundle()), ...(await bundleForPrograms()), ...declarations()];
   const making = `${directory}.${process.pid}`;
   writeBundle(making, files);
   rmSync(directory, { recursive: true, force: true });

@@ -35,13 +35,12 @@ export interface DirectCommand {
   readonly args: Args;
 }
 
-/** Runs one command. Returns false, with nothing done, if a latch is busy, writes are paused or its code loads. Throws an error reply. */
+/** Runs one command. Returns false, with nothing done, if a latch is busy or writes are paused. Throws an error reply. */
 function run({ access, executor, reply }: WorkerThread, { db, args }: DirectCommand): boolean {
   // The rights of the client that was served last must not apply.
   executor.ctx.session = null;
   args.located = 0;
   const command = executor.commands.lookupOwn(args)!;
-  if (command.spec.code !== undefined && !executor.code.isSettled(command.spec.code)) return false;
   executor.router.route(command, args, db);
   executor.gateBits = access.stateBits() & PROCESS_BITS;
   // The master would not know of the change, so the data would differ from then on.

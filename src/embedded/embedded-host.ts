@@ -27,7 +27,6 @@ interface Waiting extends Timer {
 }
 
 export class EmbeddedHost implements Host {
-  readonly startsQuickly = true;
   /** V8 does not count shared memory. This buffer stands in for it, so that closed servers are collected before there are many. */
   readonly weight = new ArrayBuffer(WEIGHT_BYTES, { maxByteLength: WEIGHT_BYTES });
   /** Hundreds of servers may wait for their collection, and a process has 128 TiB. */

@@ -21,7 +21,6 @@ import { checkCanAttach } from './attach/attach.ts';
 import { AttachedThreads } from './attach/attached-threads.ts';
 import { serverClosed } from './attach/server-link.ts';
 import { ClockEffects } from './clock-effects.ts';
-import type { CachedModule } from './code-cache.ts';
 import { createDb } from './db/create-db.ts';
 import type { Db } from './db/db-api.ts';
 import { LocalRunner } from './db/local-runner.ts';
@@ -52,7 +51,6 @@ export async function createServer(options: ServerOptions = {}): Promise<SkeinSe
     checkOptionTypes(options);
     checkThreadsAllowed(options);
     const server = await (options.ownThread === true ? startThread(options) : startInThisThread(options));
-    saveCompiledCode();
     if (server.replica !== null && options.replica?.waitForSync !== false) await awaitFirstSync(server);
     warnIfUnwatched(server);
     return server;
@@ -61,12 +59,10 @@ export async function createServer(options: ServerOptions = {}): Promise<SkeinSe
   }
 }
 
-/** Fills the cache of code-cache.ts, if that has loaded this file. */
-export function saveCompiledCode(): void {
-  if (typeof module === 'object') (module as CachedModule).saveCode?.();
-}
-
-/** What the package itself can choose for a server, beside the options. */
+/**
+ * What the package itself can choose for a server, beside the options.
+ * @internal
+ */
 export interface OwnOptions {
   /** The clock that a program in another thread controls. */
   clock?: SharedClock;
@@ -74,6 +70,7 @@ export interface OwnOptions {
   letsProcessEnd?: boolean;
 }
 
+/** @internal */
 export async function startInThisThread(options: ServerOptions, own: OwnOptions = {}): Promise<EmbeddedServer> {
   const { log = () => {}, ownThread: _, clock, replica, ...given } = options;
   const plan = replicaPlanOf(given, replica);
@@ -110,6 +107,7 @@ function claimUnixSocket({ settings, host, startup }: Acceptor): void {
   if (errorText !== null) startup.fatal(`${title}: ${errorText}`);
 }
 
+/** @internal */
 export class EmbeddedServer implements SkeinServer {
   readonly closed: Promise<void>;
   readonly clock: ProgramClock;

@@ -4,17 +4,16 @@
  */
 import { Worker, type WorkerOptions } from 'node:worker_threads';
 
-declare const __dirname: string | undefined;
 declare function require(name: './thread-code.cjs'): Readonly<Record<string, string>>;
 
 /**
  * What each thread runs first: a loader for CommonJS modules that are given as text. It is text itself, because a bundler would rewrite a
- * function. The modules get their file names only for stack traces, whose source maps lie there unless the program is bundled.
+ * function. The modules get their file names only for stack traces.
  */
 const LOADER = `
 const threads = process.getBuiltinModule('node:worker_threads');
 const { compileFunction } = process.getBuiltinModule('node:vm');
-const { code, entry, directory, workerData } = threads.workerData;
+const { code, entry, workerData } = threads.workerData;
 const loaded = new Map([
   ['./thread-code.cjs', { exports: code }],
   ['node:worker_threads', { exports: { ...threads, workerData } }],
@@ -24,9 +23,9 @@ function load(name) {
   if (name.startsWith('node:')) return process.getBuiltinModule(name);
   const module = { exports: {} };
   loaded.set(name, module);
-  const options = { filename: directory + '/threads' + name.slice(1) };
-  const run = compileFunction(code[name], ['module', 'exports', 'require', '__dirname'], options);
-  run(module, module.exports, load, directory);
+  const options = { filename: 'skein-server/threads' + name.slice(1) };
+  const run = compileFunction(code[name], ['module', 'exports', 'require'], options);
+  run(module, module.exports, load);
   return module.exports;
 }
 load(entry);
@@ -37,8 +36,7 @@ export function newThread(name: string, options: WorkerOptions = {}): Worker {
   const code = require('./thread-code.cjs');
   const entry = `./${name}.cjs`;
   if (code[entry] === undefined) throw new Error(`workers/${name}.ts is missing in THREADS of build-library.ts`);
-  const directory = typeof __dirname === 'string' ? __dirname : '';
-  const workerData = { code, entry, directory, workerData: options.workerData };
+  const workerData = { code, entry, workerData: options.workerData };
   return new Worker(LOADER, { ...withoutProgramOptions(), ...options, eval: true, workerData });
 }
 

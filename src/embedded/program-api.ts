@@ -1,4 +1,4 @@
-/** The types of the package's API. The package ships them in one file with those that this one imports (package-types.ts). */
+/** The types of the package's API. The package ships them, with all that this file imports. */
 import type { Db } from './db/db-api.ts';
 import type { ReplicaOptions, SkeinReplica } from './replica/replica-api.ts';
 import type { ServerSettings } from './server-settings.ts';

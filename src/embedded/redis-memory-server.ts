@@ -6,6 +6,7 @@ import { skeinError } from './errors.ts';
 import type { RedisInstance, RedisMemoryServerOptions, SkeinServer } from './program-api.ts';
 import type { ServerSettings } from './server-settings.ts';
 
+/** The API of the package redis-memory-server. */
 export class RedisMemoryServer {
   private readonly options: RedisMemoryServerOptions;
   private running: Promise<RedisInstance> | null = null;

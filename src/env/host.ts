@@ -29,8 +29,6 @@ export interface Host {
   readonly clock: Clock;
   /** True if the periodic tasks must not keep the process alive. */
   readonly letsProcessEnd?: boolean;
-  /** True if a quick start matters more than a quick first script. */
-  readonly startsQuickly?: boolean;
   /** Returns the Unix time in µs. */
   nowMicros(): number;
   /** Runs `run` in the next iteration of the event loop. */

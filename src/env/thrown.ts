@@ -8,6 +8,11 @@ export function isError(thrown: unknown): thrown is Error {
   return thrown instanceof Error || isNativeError(thrown);
 }
 
+/** Returns the text of an error for the log, with its stack. */
+export function stackOf(thrown: unknown): string {
+  return isError(thrown) ? (thrown.stack ?? thrown.message) : String(thrown);
+}
+
 /** Returns true for a failure of a system call, such as a full disk. */
 export function isSystemError(thrown: unknown): thrown is NodeJS.ErrnoException {
   return isError(thrown) && 'syscall' in thrown;

@@ -14,11 +14,7 @@ export interface PackageJson {
 
 /** Generated files and the code of tests are not copied, because the package needs neither. */
 const LEFT_OUT = /^((.*\/)?node_modules|dist|data|appendonlydir|(docs\/)?\.[^.].*|(test|bench)\/.*\.ts)$/;
-const PACKED = [
-  ...SOURCES,
-  '{*.md,LICENSE,skein.conf,bin/*,deploy/**,bench/results/*}',
-  '{docs,src,workers,native-free-shm,bench,test}/**/*.md',
-];
+const PACKED = [...SOURCES, '{*.md,LICENSE,skein.conf,bin/*,deploy/**,bench/results/*}', 'docs/{guide,reference}/*.md'];
 
 /** Runs a program to its end, and throws if it fails. */
 export function run(program: string, args: readonly string[], cwd: string): void {
@@ -34,7 +30,7 @@ export function copyProject(to: string): void {
 }
 
 /** Returns the path of what `npm pack` makes of a copy of the project. */
-async function tarball(): Promise<string> {
+export async function tarball(): Promise<string> {
   const directory = await cachedBuild('package', PACKED, (making) => {
     const project = mkdtempSync(join(tmpdir(), 'skein-pack-'));
     try {

@@ -8,7 +8,10 @@ export interface ConnectorOptions {
   disconnectTimeout?: number;
 }
 
-/** Returns options for `new Redis(…)`, or for the `connection` of BullMQ. Duplicates and reconnections use them, too. */
+/**
+ * Returns options for `new Redis(…)` of ioredis, or for the `connection` of BullMQ. The client then uses no socket,
+ * nor do its duplicates and reconnections.
+ */
 export function ioredisOptions(server: Pick<SkeinServer, 'connect'>): IoredisOptions {
   return { Connector: connectorClass(() => server.connect()) };
 }

@@ -1,7 +1,7 @@
 /** The servers behind the drop-in for ioredis-mock: one for each address that a client names. They have no port, and let the process end. */
 import type { Duplex } from 'node:stream';
 import { setTimeout } from '../../env/real-time.ts';
-import { saveCompiledCode, startInThisThread } from '../embedded-server.ts';
+import { startInThisThread } from '../embedded-server.ts';
 import type { SkeinServer } from '../program-api.ts';
 import type { Words } from './mock-data.ts';
 
@@ -31,7 +31,6 @@ export class MockServer {
   /** `onEnd` is called when the server has ended, for example by SHUTDOWN. */
   constructor(onEnd: () => void) {
     this.started = startInThisThread({ port: false, clock: 'fake-timers' }, { letsProcessEnd: true }).then((server) => {
-      saveCompiledCode();
       for (const run of this.early.splice(0)) run(server);
       this.endWithJest(server);
       return (this.running = server);

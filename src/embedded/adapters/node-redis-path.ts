@@ -14,7 +14,10 @@ type Server = Pick<SkeinServer, 'connect' | 'closed'>;
 
 const paths = new WeakMap<Server, Promise<string>>();
 
-/** Returns options for `createClient(…)`. The socket lies in a directory that only this user can enter, and is removed with the server. */
+/**
+ * Returns options for `createClient(…)` of node-redis. The client then uses a Unix socket, which lies in a directory
+ * that only this user can enter, and is removed with the server.
+ */
 export async function nodeRedisOptions(server: Server): Promise<NodeRedisOptions> {
   const path = paths.get(server) ?? listen(server);
   paths.set(server, path);

@@ -29,7 +29,11 @@ export function checkCanAttach(): void {
   );
 }
 
-/** See the declaration in package-types.ts. */
+/**
+ * Returns database 0 of a server that runs in another thread of this process. `shared` is the result of
+ * `server.share()`. The first call in a thread blocks it until the server has admitted it; later calls return the same
+ * object. Throws SKEIN_SERVER_CLOSED if the server has ended, and SKEIN_TOO_MANY_THREADS if 256 threads are attached.
+ */
 export function attach(shared: SharedServer): Db {
   const share = checkedShare(shared);
   const control = new Int32Array(share.control);

@@ -1,4 +1,4 @@
-/** The types of `server.db`. The package ships them together with db-commands.ts (package-types.ts), so this file imports nothing else. */
+/** The types of `server.db`. The package ships them, with all that this file imports. */
 import type { BlockingCommands, Commands } from './db-commands.ts';
 
 /** A key, a value or another word of a command. Strings are stored as UTF-8, and numbers as their decimal text. */

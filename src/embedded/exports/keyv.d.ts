@@ -1,4 +1,4 @@
-import type { Db } from 'skein-server';
+import type { Db } from '../db/db-api.ts';
 
 /**
  * A store for Keyv 5 and 6: `new Keyv({ store: new KeyvSkein(server.db) })`. Keyv calls its methods. Give each Keyv a store of its own,

@@ -1,4 +1,4 @@
-/** The types of an embedded replica. The package ships them in one file (package-types.ts), so this file imports nothing. */
+/** The types of an embedded replica. The package ships them, with all that this file imports. */
 
 export interface ReplicaOptions {
   /** With false, `createServer()` resolves at once, and reads throw SKEIN_NOT_SYNCED until the master's data is here. Default: true. */

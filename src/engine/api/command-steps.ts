@@ -1,5 +1,4 @@
-/** Long work of a command, in steps between which other commands run (CommandSpec.steps), and code that is loaded on demand. */
-import { isPromise } from 'node:util/types';
+/** Long work of a command, in steps between which other commands run (CommandSpec.steps). */
 import type { CommandContext } from './command-context.ts';
 
 /**
@@ -20,41 +19,5 @@ export function inOnePiece<Result>({ budget }: CommandContext, steps: Steps<Resu
     const step = steps.next();
     if (step.done === true) return step.value;
     budget.endStep();
-  }
-}
-
-/**
- * A module that a thread imports when it first needs it. The argument must be written as `() => import('./code.ts')`: in the library for programs
- * that becomes a `require` (build-library.ts), because a synchronous call cannot wait for a promise.
- */
-export class LazyCode<Module> {
-  /** It is null until the module has loaded. */
-  module: Module | null = null;
-  /** Why the last attempt to load it has failed, or null. */
-  error: string | null = null;
-  private loading: Promise<void> | null = null;
-  private readonly importModule: () => Module | Promise<Module>;
-
-  constructor(importModule: () => Module | Promise<Module>) {
-    this.importModule = importModule;
-  }
-
-  /** If the module needs no promise, it is there when this returns. It never rejects: a failure sets `error`, and a later call tries again. */
-  load(): Promise<void> {
-    const succeed = (module: Module): void => {
-      [this.module, this.error, this.loading] = [module, null, null];
-    };
-    const fail = (error: unknown): void => {
-      [this.error, this.loading] = [String(error), null];
-    };
-    if (this.loading !== null) return this.loading;
-    try {
-      const imported = this.importModule();
-      if (isPromise(imported)) return (this.loading = imported.then(succeed, fail));
-      succeed(imported);
-    } catch (error) {
-      fail(error);
-    }
-    return Promise.resolve();
   }
 }

@@ -8,7 +8,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import type { ValueSource } from '../../storage/keyspace/payload-build.ts';
 import type { CommandContext } from './command-context.ts';
-import type { LazyCode, Steps } from './command-steps.ts';
+import type { Steps } from './command-steps.ts';
 import type { Session } from './session.ts';
 
 /** Command flags, with Redis's names. Command.flagBits is a set of them. */
@@ -235,8 +235,6 @@ export interface CommandSpec {
    * `runsOnClientThread`, and either the reach 'all' or one key. Its key is routed in each step (`ctx.hashes`, `ctx.shardOfArg`).
    */
   steps?: (ctx: CommandContext, args: Args) => Steps<unknown>;
-  /** Code that a client's command with `steps` waits for. A record does not wait. */
-  code?: LazyCode<unknown>;
   run?: DataHandler;
   /** Replaces `run` after CLIENT SNAPSHOT, for a read that does more than look up keys (CommandContext.past). */
   runInPast?: DataHandler;

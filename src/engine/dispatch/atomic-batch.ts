@@ -100,10 +100,6 @@ export class AtomicBatch {
     for (let shard = 0; shard < this.shards; shard++) if (latchedMark[shard] !== 0) latched[count++] = shard;
     for (let i = 0; i < count; i++) ctx.held[i] = latched[i];
     ctx.heldCount = count;
-    if (!ctx.isRecord && executor.code.delaysBatch()) {
-      if (waits && priority) executor.latching.leavePriority();
-      return BUSY;
-    }
     if (writes && executor.journalLags()) {
       if (waits && priority) executor.latching.leavePriority();
       if (waits) executor.awaitSinks();

@@ -421,7 +421,6 @@ export class Dispatcher {
   ): Verdict {
     if (!session.heap.reserve(QUEUED_HEAP_BYTES)) return this.replies.refuse(session, command, QUEUE_FULL, start);
     multi.reservedBytes += QUEUED_HEAP_BYTES;
-    if (command.spec.code !== undefined) this.executor.code.isSettled(command.spec.code);
     session.lastCommand = command.id;
     this.transactions.queue(session, multi, command, args, flags);
     if (session.replyMode !== REPLY_MODE.on) this.replies.applyReplyMode(session, start);

@@ -42,7 +42,6 @@ import { VersionedCommands } from './modes/versioned-commands.ts';
 import { ShardRouter } from './shard-router.ts';
 import { ShardTime } from './shard-time.ts';
 import { ShownKeys } from './shown-keys.ts';
-import { CodeLoads } from './stepped-commands.ts';
 
 // A constant of this module is an immediate in compiled code, but a field of an imported object is not.
 const NEWEST_MS = SHARD_F64.newestMs;
@@ -97,7 +96,6 @@ export class Executor {
   readonly batch: BatchEffects;
   readonly large: LargeValues;
   readonly versioned: VersionedCommands;
-  readonly code: CodeLoads;
   readonly awaitJournal: (positions?: readonly number[]) => void;
   readonly f64s: readonly Float64Array[];
   /** The state word when the command passed the gate. */
@@ -134,7 +132,6 @@ export class Executor {
     this.shown = new ShownKeys(ctx, parts.journals, this.router, this.batch);
     ctx.versions = new KeyVersions(ctx, parts.versions, parts.process);
     this.versioned = new VersionedCommands(this, ctx.versions);
-    this.code = new CodeLoads(() => parts.doorbell.ring());
     this.memory = parts.memory;
     this.usage = ctx.ks.usage;
     this.large = ctx.large;

@@ -1,51 +1,16 @@
-/** Runs the steps of a waiting command (CommandSpec.steps), each under the latch of one shard, and loads the code that commands need. */
+/** Runs the steps of a waiting command (CommandSpec.steps), each under the latch of one shard. */
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { INTEREST } from '../../storage/shard/shared-memory.ts';
 import type { Budget } from '../api/budget.ts';
 import type { Command } from '../api/command.ts';
 import { CommandError } from '../api/command-error.ts';
-import { type LazyCode, NO_LATCH, type Steps } from '../api/command-steps.ts';
+import { NO_LATCH, type Steps } from '../api/command-steps.ts';
 import { BUSY, DONE, GATE, type Verdict } from '../api/verdict.ts';
 import type { Executor } from './executor.ts';
 
 /** The steps of one command return to the event loop after this time. */
 export const SLICE_MS = 1;
-
-/** The code that this thread is loading. */
-export class CodeLoads {
-  /** A feature sets this. It is called before each EXEC and script, and may call `isSettled` for the code that their commands could need. */
-  beforeBatch: (() => void) | null = null;
-  private readonly loading = new Set<LazyCode<unknown>>();
-  private readonly wake: () => void;
-
-  constructor(wake: () => void) {
-    this.wake = wake;
-  }
-
-  /**
-   * Returns true if nothing must wait for the code. Otherwise it begins to load it, and this thread will be woken. After a failure each call tries
-   * again, but nothing waits for that: commands reply with `code.error`.
-   */
-  isSettled(code: LazyCode<unknown>): boolean {
-    if (code.module !== null) return true;
-    if (this.loading.has(code)) return false;
-    const loaded = code.load();
-    if (code.module !== null || code.error !== null) return true;
-    this.loading.add(code);
-    void loaded.then(() => {
-      this.loading.delete(code);
-      this.wake();
-    });
-    return false;
-  }
-
-  /** Returns true if an EXEC or a script must wait, because it could not wait for code once it has begun. */
-  delaysBatch(): boolean {
-    this.beforeBatch?.();
-    return this.loading.size !== 0;
-  }
-}
 
 /** The steps of one command. */
 export class StepRun {

@@ -351,11 +351,6 @@ export class WaitingCommands {
   private runWithSteps(item: WaitingCommand, priority: boolean): Verdict {
     const { executor, reply, server } = this.parts;
     const { command, args, db } = item;
-    const { code } = command.spec;
-    if (code !== undefined && !executor.code.isSettled(code)) {
-      item.attempts = 0;
-      return BUSY;
-    }
     let outcome: Verdict;
     try {
       item.steps ??= new StepRun(executor, command, args, reply);

@@ -6,7 +6,7 @@
 import type { Budget } from '../../engine/api/budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { CommandError, replyingErrors } from '../../engine/api/command-error.ts';
-import { LazyCode, resultOfSteps, type Steps } from '../../engine/api/command-steps.ts';
+import { resultOfSteps, type Steps } from '../../engine/api/command-steps.ts';
 import type { CommandSpec } from '../../engine/api/spec.ts';
 import type { Args } from '../../resp/args.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -17,9 +17,6 @@ import { SearchError, shown } from './search-error.ts';
 import { textsOf, Words } from './words.ts';
 
 export { NO_LATCH, type Steps } from '../../engine/api/command-steps.ts';
-
-export type SearchCode = typeof import('./search-code.ts');
-export const SEARCH_CODE = new LazyCode<SearchCode>(() => import('./search-code.ts'));
 
 /** A query begins again at most this often because its index was replaced. */
 const MAX_ATTEMPTS = 8;
@@ -81,14 +78,6 @@ export class SearchCall {
 
 export type QueryCommand = (call: SearchCall) => Steps;
 
-/** Returns the code of the indexes. Commands wait for it, so it is missing only in a batch that began before the first index existed, or if its file cannot be read. */
-export function loadedCode(): SearchCode {
-  if (SEARCH_CODE.error !== null)
-    throw new SearchError(`ERR The code for search cannot be loaded: ${shown(SEARCH_CODE.error)}`);
-  if (SEARCH_CODE.module === null) throw new SearchError('TRYAGAIN The code for search is still loading');
-  return SEARCH_CODE.module;
-}
-
 /** Throws SearchError unless this node can answer for all keys. */
 export function checkAllShards(ctx: CommandContext): void {
   if (ctx.splitsBySlot) throw new SearchError('ERR search is not supported in cluster mode');
@@ -98,15 +87,15 @@ export function checkAllShards(ctx: CommandContext): void {
 
 /** Returns the parts of a spec that run a query command. `unknown` returns its error for the name of an index that does not exist. */
 export function queryHandlers(
-  pick: (code: SearchCode) => QueryCommand,
+  query: QueryCommand,
   unknown: (name: string) => string,
 ): Pick<CommandSpec, 'steps' | 'run' | 'runInPast'> {
   return {
-    steps: (ctx, args) => querySteps(ctx, args, ctx.session!.resp, pick, unknown),
+    steps: (ctx, args) => querySteps(ctx, args, ctx.session!.resp, query, unknown),
     run: replyingErrors((ctx, args, reply) => {
       checkAllShards(ctx);
       // A script has its own version of RESP, which only this writer knows.
-      const call = resultOfSteps(ctx, () => querySteps(ctx, args, reply.resp, pick, unknown));
+      const call = resultOfSteps(ctx, () => querySteps(ctx, args, reply.resp, query, unknown));
       if (typeof call === 'string') reply.error(call);
       else if (!call.isCurrent) reply.error(REPLACED);
       else if (call.reply.isCut) reply.cut(call.reply.pos);
@@ -121,7 +110,7 @@ function* querySteps(
   ctx: CommandContext,
   args: Args,
   resp: 2 | 3,
-  pick: (code: SearchCode) => QueryCommand,
+  query: QueryCommand,
   unknown: (name: string) => string,
 ): Steps<SearchCall | string> {
   // The context serves other clients between the steps.
@@ -138,7 +127,7 @@ function* querySteps(
       const call = new SearchCall(ctx, new Words(texts, 2), entry.index, entry.id, () => server.uptimeMs());
       call.reply.resp = resp;
       call.reply.max = budget.maxReplyBytes;
-      yield* pick(loadedCode())(call);
+      yield* query(call);
       if (call.isCurrent) return call;
     } catch (error) {
       if (error instanceof CommandError) return error.message;

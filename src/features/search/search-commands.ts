@@ -17,6 +17,9 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { globMatch } from '../../storage/keyspace/glob.ts';
 import { cursorDel, cursorRead } from './aggregate/cursor-commands.ts';
 import { CURSOR_SHARD } from './aggregate/cursors.ts';
+import { ftAggregate } from './aggregate/ft-aggregate.ts';
+import { ftInfo, ftTagvals } from './commands/ft-info.ts';
+import { ftSearch } from './commands/ft-search.ts';
 import {
   createSteps,
   dropSteps,
@@ -28,14 +31,7 @@ import {
   ftDropindex,
   ftList,
 } from './definitions/define-indexes.ts';
-import {
-  DEFAULT_TIMEOUT_MS,
-  MAX_RESULTS,
-  type QueryCommand,
-  queryHandlers,
-  SEARCH_CODE,
-  type SearchCode,
-} from './search-call.ts';
+import { DEFAULT_TIMEOUT_MS, MAX_RESULTS, type QueryCommand, queryHandlers } from './search-call.ts';
 import {
   AGGREGATE_ARGUMENTS,
   AGGREGATE_RESULT,
@@ -56,7 +52,6 @@ declare module '../../engine/api/spec.ts' {
 
 const family = commandFamily('search', 'search');
 const ALIAS = text('alias');
-const IN_STEPS = { code: SEARCH_CODE, runsOnClientThread: true } as const;
 
 function definer(
   name: string,
@@ -77,16 +72,16 @@ function definer(
 function query(
   name: string,
   arity: number,
-  pick: (code: SearchCode) => QueryCommand,
+  command: QueryCommand,
   summary: string,
   args: CommandDocArgument[],
   result: ResultType,
   unknown = (index: string): string => `${index}: no such index`,
 ): CommandSpec {
   return family(name, '1.0.0', arity, ['readonly', 'module'], [], {
-    ...{ summary, arguments: args, result, reach: 'all', ...IN_STEPS },
+    ...{ summary, arguments: args, result, reach: 'all', runsOnClientThread: true },
     complexity: 'O(N) for N documents, in steps',
-    ...queryHandlers(pick, unknown),
+    ...queryHandlers(command, unknown),
   });
 }
 
@@ -130,7 +125,6 @@ function configGet(_session: Session, args: Args, reply: ReplyWriter): void {
 
 export const SEARCH_COMMANDS: readonly CommandSpec[] = [
   definer('ft.create', -5, ['denyoom'], ftCreate, 'Creates an index of hashes or JSON documents.', CREATE_ARGUMENTS, {
-    ...IN_STEPS,
     steps: createSteps,
   }),
   definer('ft.alter', -6, ['denyoom'], ftAlter, 'Adds fields to an index.', [
@@ -144,7 +138,9 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
     'Deletes an index, and with DD its keys.',
     [INDEX, optionalToken('DD')],
     {
-      ...{ ...IN_STEPS, steps: dropSteps, freesOnly: true, complexity: 'O(1); with DD O(N) for N documents, in steps' },
+      steps: dropSteps,
+      freesOnly: true,
+      complexity: 'O(1); with DD O(N) for N documents, in steps',
     },
   ),
   definer('ft.aliasadd', 3, ['denyoom'], ftAliasadd, 'Gives an index another name.', [ALIAS, INDEX]),
@@ -158,18 +154,11 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
     ...{ arguments: [optionalToken('WITHCODE')], result: { withcode: 'S[][][]', otherwise: 'S[]' } },
     ...{ reach: 'all', run: replyingErrors(ftList) },
   }),
-  query(
-    'ft.search',
-    -3,
-    (code) => code.ftSearch,
-    'Returns the documents that match a query.',
-    SEARCH_ARGUMENTS,
-    SEARCH_RESULT,
-  ),
+  query('ft.search', -3, ftSearch, 'Returns the documents that match a query.', SEARCH_ARGUMENTS, SEARCH_RESULT),
   query(
     'ft.info',
     2,
-    (code) => code.ftInfo,
+    ftInfo,
     'Describes an index.',
     [INDEX],
     INFO_RESULT,
@@ -178,7 +167,7 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
   query(
     'ft.aggregate',
     -3,
-    (code) => code.ftAggregate,
+    ftAggregate,
     'Filters, groups and sorts the documents that match a query.',
     AGGREGATE_ARGUMENTS,
     AGGREGATE_RESULT,
@@ -201,7 +190,7 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
       ],
     ),
   ]),
-  query('ft.tagvals', 3, (code) => code.ftTagvals, 'Returns all tags of a field.', [INDEX, text('field')], 'S[]'),
+  query('ft.tagvals', 3, ftTagvals, 'Returns all tags of a field.', [INDEX, text('field')], 'S[]'),
   container('search', 'ft.config', '1.0.0', 'The fixed options of search.', [
     family('get', '1.0.0', 3, ['module'], [], {
       ...{ summary: 'Returns options of search.', complexity: 'O(1)', arguments: [text('option')], session: configGet },

@@ -1,4 +1,4 @@
-/** A worker's part: loads the code when there is an index, keeps the indexes of its shards up to date, and drops unused temporary ones. */
+/** A worker's part: keeps the indexes of its shards up to date, and drops unused temporary ones. */
 
 import { Args } from '../../resp/args.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -7,7 +7,7 @@ import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { PROCESS_BITS, STATE, WAIT_BITS } from '../../storage/shard/shared-memory.ts';
 import { CURSOR_SHARD, Cursors } from './aggregate/cursors.ts';
 import { catalogOf } from './definitions/catalog.ts';
-import { SEARCH_CODE, type SearchCode } from './search-call.ts';
+import { indexesOf } from './index/shard-indexes.ts';
 import { shown } from './search-error.ts';
 
 const CHECK_MS = 100;
@@ -19,7 +19,6 @@ const STALLED_BITS = WAIT_BITS | STATE.loading | STATE.shuttingDown | STATE.disk
 
 export function searchPart(worker: WorkerThread): WorkerPart {
   const upkeep = new Upkeep(worker);
-  worker.executor.code.beforeBatch = () => void upkeep.code();
   worker.evictor.indexSome = () => upkeep.indexSome();
   worker.server.features.search = { indexCount: () => catalogOf(worker.scripting.store).entries.size };
   return {
@@ -42,7 +41,6 @@ function sweepCursors({ access, scripting, server, start }: WorkerThread): void 
 class Upkeep {
   private readonly worker: WorkerThread;
   private isScheduled = false;
-  private hasWarned = false;
   private nextReportMs = 0;
   /** The shard with which the next slice begins. */
   private first = 0;
@@ -53,23 +51,15 @@ class Upkeep {
     this.worker = worker;
   }
 
-  /** Returns the code, or null. If there is a definition, it begins to load. */
-  code(): SearchCode | null {
-    const { scripting, executor } = this.worker;
-    if (scripting.store.definitionBytes !== 0) executor.code.isSettled(SEARCH_CODE);
-    return SEARCH_CODE.module;
+  /** False if there is nothing to index or to free. What a dropped index has left is there without a definition. */
+  private get isUsed(): boolean {
+    const { access, scripting } = this.worker;
+    return scripting.store.definitionBytes !== 0 || access.spaces.some((ks) => ks.index!.root !== 0);
   }
 
   run(): void {
-    const { access, control, executor, host, scripting } = this.worker;
-    // What a dropped index has left must be freed also by a worker that has never seen a definition.
-    const isUsed = access.spaces.some((ks) => ks.index!.root !== 0);
-    if (!(isUsed || scripting.store.definitionBytes !== 0) || !executor.code.isSettled(SEARCH_CODE)) return;
-    const { module, error } = SEARCH_CODE;
-    if (error !== null && !this.hasWarned) control.logAt('warning', `The code for search cannot be loaded: ${error}`);
-    this.hasWarned = error !== null;
-    if (module === null || this.isScheduled || (access.stateBits() & STATE.loading) !== 0 || !this.slice(module))
-      return;
+    const { access, host } = this.worker;
+    if (!this.isUsed || this.isScheduled || (access.stateBits() & STATE.loading) !== 0 || !this.slice()) return;
     this.isScheduled = true;
     host.soon(() => {
       this.isScheduled = false;
@@ -79,7 +69,7 @@ class Upkeep {
   }
 
   /** Returns true if there is more to do at once. */
-  private slice(code: SearchCode): boolean {
+  private slice(): boolean {
     const { access, executor, host, start } = this.worker;
     const { uptimeMs } = host.clock;
     const endMs = uptimeMs() + SLICE_MS;
@@ -87,7 +77,7 @@ class Upkeep {
     let hasMore = false;
     for (let i = 0; i < spaces.length; i++) {
       const shard = (this.first + i) % spaces.length;
-      const indexes = code.indexesOf(executor.ctx, shard);
+      const indexes = indexesOf(executor.ctx, shard);
       if (indexes.tools.stopped.size > 0) this.reportStopped(indexes.tools.stopped);
       if (access.owners.ofShard[shard] !== start.worker || executor.ctx.placement?.isLoading(shard) === true) continue;
       if (uptimeMs() >= endMs) {
@@ -98,31 +88,30 @@ class Upkeep {
         hasMore ||= spaces[shard].index!.pending > 0;
         continue;
       }
-      if (this.step(code, shard)) hasMore = true;
+      if (this.step(shard)) hasMore = true;
     }
     return hasMore;
   }
 
   /** Does one step in a shard, and releases its latch. Returns true if there is more to do at once. */
-  private step(code: SearchCode, shard: number): boolean {
+  private step(shard: number): boolean {
     const { access, executor, host } = this.worker;
     const { ctx } = executor;
     ctx.held[0] = shard;
     ctx.heldCount = 1;
     ctx.beginBackgroundStep();
-    const hasMore = code.indexesOf(ctx, shard).maintain(executor.enterShards(), host.clock.uptimeMs);
+    const hasMore = indexesOf(ctx, shard).maintain(executor.enterShards(), host.clock.uptimeMs);
     access.latches[shard].release();
     return hasMore;
   }
 
   /** Does one step in the shard where most keys wait to be indexed, on any worker. Returns false if it cannot now. */
   indexSome(): boolean {
-    const code = this.code();
     const { access, executor } = this.worker;
     const { shard } = access.spaces.reduce((most, ks) => (ks.index!.pending > most.index!.pending ? ks : most));
     const isLoading = (access.stateBits() & STATE.loading) !== 0 || executor.ctx.placement?.isLoading(shard) === true;
-    if (code === null || isLoading || !access.latches[shard].tryAcquire()) return false;
-    this.step(code, shard);
+    if (isLoading || !access.latches[shard].tryAcquire()) return false;
+    this.step(shard);
     return true;
   }
 
@@ -140,8 +129,6 @@ class Upkeep {
 
   dropUnused(): void {
     const { access, executor, host, parts, scripting, start } = this.worker;
-    const code = SEARCH_CODE.module;
-    if (code === null) return;
     const bits = parts.facts.stateBits();
     const nowMs = host.clock.uptimeMs();
     const decides = (bits & STATE.replica) === 0 && access.spaces.every(({ shard }) => executor.ctx.leads(shard));
@@ -154,7 +141,7 @@ class Upkeep {
       const isUnused = access.spaces.every((ks) => {
         if (!access.latches[ks.shard].tryAcquire()) return false;
         executor.ctx.beginBackgroundStep();
-        const lastMs = code.indexesOf(executor.ctx, ks.shard).lastUseMs(id);
+        const lastMs = indexesOf(executor.ctx, ks.shard).lastUseMs(id);
         access.latches[ks.shard].release();
         return lastMs < usedBeforeMs;
       });

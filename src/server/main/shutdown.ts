@@ -18,6 +18,7 @@ import type { ShutdownRequest } from '../../engine/api/acceptor-requests.ts';
 import type { Log } from '../../engine/stats/log.ts';
 import type { Host } from '../../env/host.ts';
 import { pause } from '../../env/pauses.ts';
+import { stackOf } from '../../env/thrown.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { type JournalMemory, POLICY } from '../../storage/journal/journal-memory.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
@@ -27,7 +28,6 @@ import { writeOutJournals } from '../persistence/journal-write-out.ts';
 import { temporaryName } from '../persistence/snapshots.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
 import { crashReport } from '../threads/crash-report.ts';
-import { stackOf } from '../threads/source-locations.ts';
 import type { Supervisor } from '../threads/supervisor.ts';
 import type { ServiceManager } from './service-manager.ts';
 

@@ -38,12 +38,12 @@ export const TLS_MATERIAL = [
   ...(['tls-session-caching', 'tls-session-cache-timeout'] as const),
 ];
 
-/** The TLS versions in ascending order, each with the name of the bit that switches it off. */
-const VERSIONS: readonly [SecureVersion, Extract<keyof typeof constants, `SSL_OP_NO_TLS${string}`>][] = [
-  ['TLSv1', 'SSL_OP_NO_TLSv1'],
-  ['TLSv1.1', 'SSL_OP_NO_TLSv1_1'],
-  ['TLSv1.2', 'SSL_OP_NO_TLSv1_2'],
-  ['TLSv1.3', 'SSL_OP_NO_TLSv1_3'],
+/** The TLS versions in ascending order, each with the bit that switches it off. */
+const VERSIONS: readonly [SecureVersion, number][] = [
+  ['TLSv1', constants.SSL_OP_NO_TLSv1],
+  ['TLSv1.1', constants.SSL_OP_NO_TLSv1_1],
+  ['TLSv1.2', constants.SSL_OP_NO_TLSv1_2],
+  ['TLSv1.3', constants.SSL_OP_NO_TLSv1_3],
 ];
 const DEFAULT_VERSIONS = 'TLSv1.2 TLSv1.3';
 const DEFAULT_CIPHERS = 'DEFAULT';
@@ -174,7 +174,7 @@ function versions(text: string): Pick<TlsMaterial, 'minVersion' | 'maxVersion' |
       "Invalid tls-protocols specified. Use a combination of 'TLSv1', 'TLSv1.1', 'TLSv1.2' and 'TLSv1.3'.",
     );
   const allowed = VERSIONS.filter((_, i) => names.includes(known[i]));
-  const off = VERSIONS.filter((_, i) => !names.includes(known[i])).reduce((bits, [, bit]) => bits | constants[bit], 0);
+  const off = VERSIONS.filter((_, i) => !names.includes(known[i])).reduce((bits, [, bit]) => bits | bit, 0);
   return { minVersion: allowed[0][0], maxVersion: allowed.at(-1)![0], secureOptions: off };
 }
 

@@ -1,7 +1,7 @@
 /** Starts the workers, exchanges messages with them, and ends the process when any thread dies. Used by the acceptor. */
 import type { Worker } from 'node:worker_threads';
 import { newThread } from '../../env/new-thread.ts';
-import { stackOf } from './source-locations.ts';
+import { stackOf } from '../../env/thrown.ts';
 import type { FromWorker, SocketMessage, ThreadStart, ToWorker } from './thread-messages.ts';
 
 type Kind = FromWorker['kind'];

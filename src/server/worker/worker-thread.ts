@@ -270,7 +270,7 @@ export class WorkerThread implements ConnectionThread, TurnListener {
       },
       (uptimeMs) => idleMode.begins(uptimeMs),
     );
-    if (this.host.startsQuickly !== true) this.scripting.prepareEngine();
+    this.scripting.prepareEngine();
     await receiveSockets(start.sockets, this.onMessage);
     this.control.send({ kind: 'ready' });
   }

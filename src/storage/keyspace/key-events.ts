@@ -27,7 +27,7 @@ export interface KeyEvent {
 }
 
 const allEvents: KeyEvent[] = [];
-/** All events, by index. It can grow at any time, because the library loads the code of a feature at its first use. */
+/** All events, by index. It grows while the modules of features load. */
 export const KEY_EVENTS: readonly KeyEvent[] = allEvents;
 
 /** Registers events of one class, and returns them by name. All workers must do so in the same order. */

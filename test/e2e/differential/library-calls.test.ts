@@ -11,7 +11,6 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { allSignatures } from '../../../src/embedded/db/typed-methods.ts';
 import { createServer } from '../../../src/embedded/embedded-server.ts';
 import type { SkeinServer } from '../../../src/embedded/program-api.ts';
-import { SEARCH_CODE } from '../../../src/features/search/search-call.ts';
 import { builtLibrary } from '../../support/built-library.ts';
 import { seedOf } from '../../support/property-seed.ts';
 import { type Reply, ReplyError } from '../../support/reply-reader.ts';
@@ -150,14 +149,8 @@ function typeErrors(lines: readonly string[]): string[] {
   return errors.map(([, line, text]) => `${lines[Number(line) - 2]} // ${text}`);
 }
 
-async function fromSources() {
-  // Only in the package can a synchronous call load it.
-  await SEARCH_CODE.load();
-  return { createServer };
-}
-
 describe.each([
-  ['the sources', fromSources],
+  ['the sources', async () => ({ createServer })],
   ['the built library', builtLibrary],
 ])('%s', (_, library) => {
   beforeAll(async () => {

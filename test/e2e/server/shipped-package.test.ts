@@ -11,6 +11,7 @@ import {
   readFileSync,
   realpathSync,
   rmSync,
+  statSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
@@ -55,9 +56,7 @@ describeSkein('the package', () => {
 
   test('contains only the expected files', () => {
     expect(readdirSync(installed).sort()).toEqual([
-      'ARCHITECTURE.md',
       'CHANGELOG.md',
-      'CONTRIBUTING.md',
       'LICENSE',
       'README.md',
       'SECURITY.md',
@@ -66,17 +65,16 @@ describeSkein('the package', () => {
       'deploy',
       'dist',
       'docs',
-      'native-free-shm',
       'package.json',
       'skein.conf',
-      'src',
-      'test',
-      'workers',
     ]);
-    // The directories of the sources are there for their documents.
-    expect(globSync('**/*.{ts,tsx}', { cwd: installed, exclude: ['dist/library/*.d.ts'] })).toEqual([
-      'dist/skein.d.ts',
-    ]);
+    expect(globSync(['**/*.map', '{bench,dist}/**/*.md', 'docs/internals'], { cwd: installed })).toEqual([]);
+  });
+
+  test('takes at most 14 MB', () => {
+    const files = readdirSync(installed, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
+    const sizes = files.map(({ parentPath, name }) => statSync(join(parentPath, name)).size);
+    expect(sizes.reduce((sum, size) => sum + size)).toBeLessThanOrEqual(14_000_000);
   });
 
   test('has every file that its documents link to or show', () => {
@@ -181,17 +179,13 @@ describeSkein('the package', () => {
     run(process.execPath, [...start.command.args, 'tune', ...fixed.split(' ')], home);
   });
 
-  test('shows source files and lines in the stack trace of a crash', async () => {
+  test('names the functions in the stack trace of a crash', async () => {
     const server = await servers.start(start);
     const client = await server.connect();
     client.call('DEBUG', 'PANIC').catch(() => {});
     expect(await server.exit()).toEqual({ code: 1, signal: null });
     const log = server.log();
-    const [, file, line] = /------ STACK TRACE ------\n\s+at .*?(src\/\S+\.ts):(\d+):\d+\)?\n/.exec(log) ?? [];
-    expect(file, log).toBe('src/server/worker/worker-control.ts');
-    const source = readFileSync(join(PROJECT_DIRECTORY, file), 'utf8').split('\n');
-    expect(source[Number(line) - 1]).toContain('new Error(`DEBUG');
-    expect(log).toMatch(/at .*src\/commands\/server\/debug-commands\.ts:\d+/);
-    expect(log).not.toMatch(/dist\/.*\.js:\d+/);
+    expect(log).toMatch(/------ STACK TRACE ------\n\s+at WorkerControl\.\w+ /);
+    expect(log).toMatch(/at Dispatcher\.dispatchCommand /);
   });
 });

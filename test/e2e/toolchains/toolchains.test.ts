@@ -1,22 +1,9 @@
 /**
  * The packed package under bundlers, other runtimes and Jest. Each runs programs/use-servers.cjs. Bundles run where the package cannot be
- * found, so they must contain all of it. package.json has the bundlers and Jest, and install-tools.sh installs the other runtimes.
+ * found, so they must contain all of it. package.json has the tools, and install-tools.sh installs the other runtimes.
  */
 import { execFile, spawn } from 'node:child_process';
-import {
-  cpSync,
-  globSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  realpathSync,
-  rmSync,
-  statSync,
-  truncateSync,
-  utimesSync,
-  writeFileSync,
-} from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { build } from 'esbuild';
@@ -24,7 +11,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import webpack from 'webpack';
 import { ERROR_CODES } from '../../../src/embedded/errors.ts';
 import { describeWith } from '../../support/describe-with.ts';
-import { installPackage } from '../../support/packed-package.ts';
+import { installPackage, tarball } from '../../support/packed-package.ts';
 import { PROJECT_DIRECTORY, REFERENCES } from '../../support/server-command.ts';
 import { freePort } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
@@ -50,14 +37,9 @@ beforeAll(async () => {
 afterAll(() => rmSync(root, { recursive: true, force: true }));
 
 /** Runs a program to its end. `output` has both of its streams. */
-function run(
-  program: string,
-  args: string[],
-  cwd = home,
-  env: NodeJS.ProcessEnv = ENV,
-): Promise<{ failed: boolean; output: string }> {
+function run(program: string, args: string[], cwd = home): Promise<{ failed: boolean; output: string }> {
   return new Promise((resolve) =>
-    execFile(program, args, { cwd, env, timeout: 220_000, killSignal: 'SIGKILL' }, (error, stdout, stderr) =>
+    execFile(program, args, { cwd, env: ENV, timeout: 220_000, killSignal: 'SIGKILL' }, (error, stdout, stderr) =>
       resolve({ failed: error !== null, output: stdout + stderr }),
     ),
   );
@@ -65,69 +47,28 @@ function run(
 
 const prints = (output: string) => ({ failed: false, output: `${output}\n` });
 
-describe('the first server', () => {
-  test('loads one large file, and further code at its first use', async () => {
-    const { failed, output } = await run(NODE, ['late-code.cjs']);
-    expect(failed, output).toBe(false);
-    const { start, hasCrypto, json } = JSON.parse(output) as { start: string[]; hasCrypto: boolean; json: string[] };
-    expect(start).toContain('server');
-    expect(start.filter((name) => /late|code$/.test(name))).toEqual([]);
-    expect(hasCrypto).toBe(false);
-    expect(json.filter((name) => name.includes('late'))).toEqual(['_late-json']);
-  });
-
-  test('finds the code of every command', async () => {
-    const { failed, output } = await run(NODE, ['all-commands.cjs']);
-    expect(failed, output).toBe(false);
-    const { count, failures } = JSON.parse(output) as { count: number; failures: string[] };
-    expect(failures).toEqual([]);
-    expect(count).toBeGreaterThan(400);
-  });
-
-  test('goes on if a file of its code cannot be read, and tries it again', async () => {
-    expect(await run(NODE, ['lost-files.cjs'])).toEqual(prints('true 0'));
-  });
-
-  test('writes a cache of its code once, and replaces a damaged one', async () => {
-    const cwd = join(root, 'compile-cache');
-    const env = { ...ENV, NODE_COMPILE_CACHE: cwd, NODE_DISABLE_COMPILE_CACHE: undefined };
-    const startOnce = async () => {
-      const { failed, output } = await run(NODE, ['late-code.cjs'], home, env);
-      expect(failed, output).toBe(false);
-      const files = globSync('**/skein-*', { cwd }).map((name) => join(cwd, name));
-      expect(files).toHaveLength(1);
-      const { ino, size } = statSync(files[0]);
-      return { path: files[0], ino, size };
-    };
-    const first = await startOnce();
-    expect(await startOnce()).toEqual(first);
-    truncateSync(first.path, first.size >> 1);
-    expect((await startOnce()).size).toBeGreaterThan(first.size >> 1);
-  });
-
-  test("keeps its code in the user's cache unless that is turned off, and removes the oldest files", async () => {
-    const cwd = join(root, 'user-cache/skein');
-    mkdirSync(cwd, { recursive: true, mode: 0o700 });
-    const old = Array.from({ length: 20 }, (_, i) => `skein-server-old${i}`);
-    for (const [i, name] of ['other', ...old].entries()) {
-      writeFileSync(join(cwd, name), '');
-      utimesSync(join(cwd, name), i, i);
-    }
-    const filesAfterStart = async (NODE_DISABLE_COMPILE_CACHE?: string) => {
-      const chosen = { XDG_CACHE_HOME: join(cwd, '..'), NODE_COMPILE_CACHE: undefined, NODE_DISABLE_COMPILE_CACHE };
-      const { failed, output } = await run(NODE, ['late-code.cjs'], home, { ...ENV, ...chosen });
-      expect(failed, output).toBe(false);
-      return new Set(readdirSync(cwd).map((name) => (name.includes('.cjs') ? 'new' : name)));
-    };
-    expect(await filesAfterStart('1')).toEqual(new Set(['other', ...old]));
-    expect(await filesAfterStart()).toEqual(new Set(['other', 'new', ...old.slice(5)]));
-  });
+test('the library has the code of every command', async () => {
+  const { failed, output } = await run(NODE, ['all-commands.cjs']);
+  expect(failed, output).toBe(false);
+  const { count, failures } = JSON.parse(output) as { count: number; failures: string[] };
+  expect(failures).toEqual([]);
+  expect(count).toBeGreaterThan(400);
 });
 
 test('an uncaught error prints no pages of minified code', async () => {
-  const { output } = await run(NODE, ['late-code.cjs', 'fail']);
+  const program = "require('skein-server').createServer().then(({ db }) => [db.set('key', 'text'), db.incr('key')])";
+  const { output } = await run(NODE, ['--eval', program]);
   expect(output.slice(-3000)).toContain('not an integer');
   expect(output.length).toBeLessThan(5000);
+});
+
+test.each([
+  ['publint', 'run', '--strict'],
+  ['attw', '--no-definitely-typed'],
+])('%s finds nothing wrong with the package', async (name, ...args) => {
+  const program = join(import.meta.dirname, 'node_modules/.bin', name);
+  const { failed, output } = await run(NODE, [program, ...args, await tarball()]);
+  expect(failed, output).toBe(false);
 });
 
 describe('a bundle', () => {

@@ -46,7 +46,6 @@ import { createSlotLoads, SlotLoads } from '../../../src/engine/stats/slot-loads
 import { createSlowLog, SlowLog } from '../../../src/engine/stats/slow-log.ts';
 import { systemClock } from '../../../src/env/clock.ts';
 import { COMMANDS, FEATURES } from '../../../src/features/list.ts';
-import { SEARCH_CODE } from '../../../src/features/search/search-call.ts';
 import { Args } from '../../../src/resp/args.ts';
 import { ReplyWriter } from '../../../src/resp/reply-writer.ts';
 import { RequestReader } from '../../../src/resp/request-reader.ts';
@@ -66,9 +65,6 @@ import {
   type SharedMemory,
 } from '../../../src/storage/shard/shared-memory.ts';
 import { UnsaidChanges } from './unsaid-changes.ts';
-
-// Commands run synchronously here, so they cannot wait for code.
-await SEARCH_CODE.load();
 
 export interface InProcessOptions {
   shards?: number;

@@ -9,8 +9,9 @@ import { ERR } from '../../../engine/api/errors.ts';
 import type { DataHandler } from '../../../engine/api/spec.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { createEmpty, deleteDocuments, takeChangedKeys } from '../commands/index-changes.ts';
 import { checkRights } from '../index-rights.ts';
-import { checkAllShards, loadedCode } from '../search-call.ts';
+import { checkAllShards } from '../search-call.ts';
 import { SearchError } from '../search-error.ts';
 import { textsOf, Words } from '../words.ts';
 import { type Catalog, type CatalogEntry, catalogOf } from './catalog.ts';
@@ -83,14 +84,14 @@ export const ftCreate = changing((ctx, catalog, [, ...rest]) => {
   if (index.skipsAt.size > 0 && !ctx.isRecord) {
     // The server's own commands restore a snapshot, and then no changed keys wait.
     if (ctx.session !== null) resultOfSteps(ctx, () => createSteps(ctx));
-    loadedCode().createEmpty(ctx, words[1], create);
+    createEmpty(ctx, words[1], create);
   } else create();
   return words;
 });
 
 /** An index that skips the keys so far must not get those whose changes still wait. Most of them are read here, outside of the last step. */
 export function* createSteps(ctx: CommandContext): Steps<true> {
-  yield* loadedCode().takeChangedKeys(ctx);
+  yield* takeChangedKeys(ctx);
   return true;
 }
 
@@ -119,7 +120,7 @@ function deletesDocuments(args: Args): boolean {
 /** Deletes the documents for DD. Returns the error, or null. */
 export function* dropSteps(ctx: CommandContext, args: Args): Steps<string | null> {
   try {
-    if (deletesDocuments(args)) yield* loadedCode().deleteDocuments(ctx, args);
+    if (deletesDocuments(args)) yield* deleteDocuments(ctx, args);
     return null;
   } catch (error) {
     if (error instanceof CommandError) return error.message;

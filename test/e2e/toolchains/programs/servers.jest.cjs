@@ -19,7 +19,7 @@ test('an error of the system is recognized, although it comes from another realm
   await Promise.all([server.close(), failing.close()]);
 }, 180_000);
 
-test('code that loads after jest.resetModules() belongs to the running server', async () => {
+test('a running server keeps its own code after jest.resetModules()', async () => {
   jest.resetModules();
   const server = await require('skein-server').createServer({ port: false });
   jest.resetModules();

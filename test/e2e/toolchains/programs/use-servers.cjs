@@ -23,7 +23,6 @@ function send(server, command) {
 }
 
 async function useServer(createServer, options) {
-  // Code that loads late adds events of its own.
   const server = await createServer({ ...options, ...STORAGE, 'notify-keyspace-events': 'KEA' });
   try {
     assert.strictEqual(await send(server, 'SET kept yes'), '+OK');
