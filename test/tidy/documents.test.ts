@@ -45,8 +45,17 @@ test('no link points to a source, which the package does not have: name its path
   expect(wrong(/\]\(([\w./-]+\.(?:tsx?|sh))\)/g, () => false)).toEqual([]);
 });
 
+test('the pages of the package link only to files of the package: name any other by its path', () => {
+  const { files } = JSON.parse(read('package.json')) as { files: string[] };
+  const shipped = new Set(files.flatMap(find));
+  expect(shipped).toContain('README.md');
+  const isRight = (path: string, document: string): boolean =>
+    !shipped.has(document) || shipped.has(join(dirname(document), path));
+  expect(wrong(/\]\(([\w./-]+)(?:#[^)]*)?\)/g, isRight)).toEqual([]);
+});
+
 test('paths of sources exist', () => {
-  expect(wrong(/(?<![\w./-])((?:src|test|bench|workers)\/[\w./-]+\.(?:ts|sh|md))\b/g, (path) => exists(path))).toEqual(
+  expect(wrong(/(?<![\w./-])((?:src|test|bench|workers|docs)\/[\w./-]+\.(?:ts|sh|md))\b/g, (path) => exists(path))).toEqual(
     [],
   );
 });
