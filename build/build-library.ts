@@ -121,10 +121,13 @@ function withoutPaths(page: readonly BuiltFile[]): Plugin {
 function outerFiles({ fileName, exports }: OutputChunk): BuiltFile[] {
   const name = fileName.slice(0, -`${INNER}.cjs`.length);
   const isClass = name !== 'index' && exports.includes('default');
-  const required = isClass ? 'Object.assign(all.default, all)' : '{ __esModule: true, ...all }';
+  const required = [
+    isClass ? 'module.exports = all.default;\n' : "Object.defineProperty(exports, '__esModule', { value: true });\n",
+    ...exports.map((one) => `module.exports.${one} = all.${one};\n`),
+  ];
   const imported = exports.map((one) => `export ${one === 'default' ? one : `const ${one} =`} all.${one};\n`);
   return [
-    { name: `${name}.cjs`, text: `const all = require('./${fileName}');\nmodule.exports = ${required};\n` },
+    { name: `${name}.cjs`, text: `const all = require('./${fileName}');\n${required.join('')}` },
     { name: `${name}.mjs`, text: `import all from './${fileName}';\n${imported.join('')}` },
   ];
 }
