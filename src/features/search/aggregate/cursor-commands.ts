@@ -1,4 +1,4 @@
-/** FT.CURSOR READ and DEL. They run in one piece under the latch of CURSOR_SHARD, and need none of the code that is loaded on demand. */
+/** FT.CURSOR READ and DEL. They run in one piece under the latch of CURSOR_SHARD. */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import type { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
