@@ -34,7 +34,7 @@ export interface DirectCommand {
   readonly args: Args;
 }
 
-/** Runs one command. Returns false, with nothing done, if a latch is busy, writes are paused or its code loads. Throws an error reply. */
+/** Runs one command. Returns false, with nothing done, if a latch is busy or writes are paused. Throws an error reply. */
 function run(thread: WorkerThread, { db, args }: DirectCommand): boolean {
   const bits = thread.access.stateBits();
   // The master would not know of the change, so the data would differ from then on.
