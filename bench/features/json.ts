@@ -1,13 +1,12 @@
-/** The goals of JSON: CPU time per command without sockets, and memory beside the length of the text. Writes bench/results/json.md. */
+/** The goals of JSON: CPU time per command without sockets, and memory beside the length of the text. */
 import { Args } from '../../src/resp/args.ts';
 import { InProcess } from '../../test/unit/commands/in-process.ts';
-import { conditions, Printout, tableHead, tableLine } from '../support/run-options.ts';
+import { print, tableHead, tableLine } from '../support/run-options.ts';
 
 const ROUNDS = 300;
 const MESSAGES = 820_000;
 const server = new InProcess({ journalled: false });
 const { dispatcher, reply, session } = server.parts();
-const out = new Printout();
 
 /** Commands that take turns. */
 type Load = string[][];
@@ -35,12 +34,12 @@ function timeRound(calls: number, commands: Args[]): number {
 }
 
 function section(title: string, note: string): void {
-  out.add('', `## ${title}`, '', note, '', tableHead(['', 'measured', 'goal', '']));
+  print('', `## ${title}`, '', note, '', tableHead(['', 'measured', 'goal', '']));
 }
 
 function report(what: string, value: number, goal: number | null): void {
   const verdict = goal === null ? '' : value > goal ? 'missed' : 'met';
-  out.add(tableLine([what, value.toFixed(2), goal === null ? '' : `≤ ${goal}`, verdict]));
+  print(tableLine([what, value.toFixed(2), goal === null ? '' : `≤ ${goal}`, verdict]));
 }
 
 function range<Item>(length: number, item: (i: number) => Item): Item[] {
@@ -105,18 +104,8 @@ function changes(): void {
   report('JSON.ARRPOP of the first message', pop, null);
 }
 
-out.add(
-  '# JSON',
-  '',
-  conditions(ROUNDS).replace('medians', 'the best'),
-  '',
-  'The commands run in one thread, without sockets and without a journal.',
-);
+print(`The best of ${ROUNDS} alternating runs, in one thread, without sockets and without a journal.`);
 wholeDocuments();
 memory();
 changes();
-out.add(
-  '',
-  '[The README of the feature](../../src/features/json/README.md#goals-that-are-missed) explains the misses.',
-);
-out.keepAs('json');
+print('', 'src/features/json/README.md explains the misses.');

@@ -9,7 +9,7 @@ import { ServerGroup } from '../../test/support/server-process.ts';
 import { pauseFor, waitUntil } from '../../test/support/wait-until.ts';
 import { SearchServer } from '../../test/unit/features/search/search-server.ts';
 import { Probe, percentile } from '../support/reply-times.ts';
-import { bundledSkein, conditions, Printout, tableHead, tableLine } from '../support/run-options.ts';
+import { bundledSkein, print, tableHead, tableLine } from '../support/run-options.ts';
 
 type Words = (string | number | Buffer)[];
 
@@ -17,7 +17,6 @@ const ROUNDS = 5;
 const MAX_PAUSE_MS = 5;
 const VECTOR_FIELD = 'v VECTOR FLAT 6 TYPE FLOAT32 DIM 768 DISTANCE_METRIC COSINE';
 const random = new SeededChoice(1);
-const out = new Printout();
 const range = <Item>(length: number, item: (i: number) => Item): Item[] => Array.from({ length }, (_, i) => item(i));
 const letter = (): string => String.fromCharCode(random.between(97, 122));
 const WORDS = range(30_000, (rank) => range(2 + Math.round(Math.log(rank + 2) / 1.6), letter).join(''));
@@ -43,11 +42,11 @@ const verdict = (value: number, goal: number | null): string =>
   goal === null ? '' : `${goal}${value > goal ? ', missed' : ''}`;
 
 function section(title: string): void {
-  out.add('', `## ${title}`, '', tableHead(['', 'measured', 'goal']));
+  print('', `## ${title}`, '', tableHead(['', 'measured', 'goal']));
 }
 
 function report(what: string, value: number, goal: number | null = null): void {
-  out.add(tableLine([what, value.toFixed(2), verdict(value, goal)]));
+  print(tableLine([what, value.toFixed(2), verdict(value, goal)]));
 }
 
 /** Returns the CPU time of `work`, in µs. */
@@ -129,14 +128,14 @@ async function repeat(clients: readonly RespClient[], words: () => Words): Promi
 
 /** With one worker, GET shares its thread with all the work. */
 async function pauses(): Promise<void> {
-  out.add(
+  print(
     '',
     '## GET at a server with one worker, in ms',
     '',
     'It has 20,000 hashes with a vector and 1 KB of text.',
     '',
   );
-  out.add(tableHead(['during', '99th percentile', 'longest', 'goal']));
+  print(tableHead(['during', '99th percentile', 'longest', 'goal']));
   const servers = new ServerGroup();
   try {
     const server = await servers.start({ command: await bundledSkein(), skeinOptions: { workers: 1, shards: 8 } });
@@ -147,7 +146,7 @@ async function pauses(): Promise<void> {
       await work();
       await probe.stop();
       const [most, longest] = [0.99, 1].map((share) => percentile(probe.times, share));
-      out.add(tableLine([what, most.toFixed(1), longest.toFixed(1), verdict(longest, goal)]));
+      print(tableLine([what, most.toFixed(1), longest.toFixed(1), verdict(longest, goal)]));
     };
     const write = (n: number): Words => ['HSET', `k${n}`, 'v', randomVector(), 'body', randomText(1000)];
     for (let n = 0; n < 20_000; n += 500) await client.pipeline(range(500, (i) => write(n + i)));
@@ -172,13 +171,9 @@ async function pauses(): Promise<void> {
   }
 }
 
-out.add('# Search', '', conditions(ROUNDS).replace(/medians.*/, `queries are the best of ${ROUNDS} rounds.`), '');
-out.add(
+print(
+  `Queries are the best of ${ROUNDS} rounds.`,
   'Except in the last table, commands run in one thread with 8 shards, without sockets and without a journal, and CPU time counts.',
 );
 for (const part of [vectors, text, tags, pauses]) if ((process.argv[2] ?? part.name) === part.name) await part();
-out.add(
-  '',
-  '[The README of the feature](../../src/features/search/README.md#goals-that-are-missed) explains the misses.',
-);
-out.keepAs('search');
+print('', 'src/features/search/README.md explains the misses.');

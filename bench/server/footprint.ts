@@ -1,112 +1,108 @@
 /**
- * What the package costs before it does any work: start, memory and idle CPU of the program and of embedded servers. Takes about a minute,
- * and writes bench/results/footprint.md.
+ * What Skein costs before it does any work: the start and the idle CPU of the program, beside Redis 8.8 and Valkey
+ * 9.1, and the start of an embedded server. `npm run bench -- memory` has the size of an idle server.
  *
- *   npm run bench -- footprint
+ *   npm run bench -- footprint [--starts 11] [--servers 1000]
  */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { availableParallelism, loadavg, tmpdir } from 'node:os';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { median } from '../../src/tools/tune/rounds.ts';
-import { SKEIN_FROM_SOURCE } from '../../test/support/server-command.ts';
+import { parseArgs } from 'node:util';
+import { bundleLibrary } from '../../build/cached-build.ts';
+import { inTurns, median, mediansOf } from '../../src/tools/tune/rounds.ts';
 import { ServerProcess } from '../../test/support/server-process.ts';
 import { pauseFor } from '../../test/support/wait-until.ts';
-import { cpuMs, residentMb } from '../support/process-use.ts';
+import { peers, skeinsOn, type Titled } from '../support/peers.ts';
+import { cpuMs } from '../support/process-use.ts';
+import { ResultPage } from '../support/result-page.ts';
+import { tableHead, tableLine } from '../support/run-options.ts';
 
-const DIST = join(import.meta.dirname, '../../dist');
-const STARTS = 11;
 /** An idle server collects the garbage of its start after 20 s, and V8 collects once more some 10 s later. */
 const SETTLE_MS = 35_000;
 const IDLE_MS = 10_000;
 /** With them the memory of V8 itself does not grow, so any growth is Skein's. */
 const STEADY_ENGINE = ['--no-maglev', '--no-opt', '--max-semi-space-size=4'];
 
-const cache = mkdtempSync(join(tmpdir(), 'skein-footprint-'));
-const lines: string[] = [];
-
-function say(...more: string[]): void {
-  lines.push(...more);
-  console.log(more.join('\n'));
+/** What footprint-program.cjs prints. The lists have an element for each server. */
+interface Embedded {
+  readonly beforeMb: number;
+  readonly cpuMs: number[];
+  readonly residentMb: number[];
 }
 
-const row = (what: string, figure: string, aim = ''): void => say(`| ${what} | ${figure} | ${aim} |`);
-const middle = (numbers: number[], unit: string): string => `${median(numbers).toFixed(0)} ${unit}`;
+const { values } = parseArgs({
+  options: { starts: { type: 'string', default: '11' }, servers: { type: 'string', default: '1000' } },
+});
+const [starts, servers] = [Number(values.starts), Number(values.servers)];
+const library = await bundleLibrary();
+const page = new ResultPage('footprint', 'Footprint');
 
-function start(appendonly: string): Promise<ServerProcess> {
-  return ServerProcess.start({
-    command: { ...SKEIN_FROM_SOURCE, args: [join(DIST, 'src/main.js')] },
-    options: { appendonly },
-    skeinOptions: { workers: 2, shards: 2 },
-    env: { TMPDIR: cache },
-    startsOver: true,
-  });
+function addRow(title: string, figures: readonly number[], digits = 0): void {
+  page.add(tableLine([title, ...figures.map((figure) => figure.toFixed(digits))]));
 }
 
-async function measureStarts(): Promise<void> {
-  // fills the compile cache
-  await (await start('yes')).stop();
-  const [bare, ready, used]: number[][] = [[], [], []];
-  for (let i = 0; i < STARTS; i++) {
-    const began = performance.now();
-    execFileSync(process.execPath, ['-e', '0']);
-    bare.push(performance.now() - began);
-    const server = await start('yes');
-    ready.push(server.readyMs);
-    used.push(cpuMs(server.pid));
-    await server.stop();
-  }
-  row('`node -e 0`, for comparison', middle(bare, 'ms'));
-  row('program: ready after', middle(ready, 'ms'), '350');
-  row('program: CPU until then', middle(used, 'ms'));
+function start([, command]: Titled): Promise<ServerProcess> {
+  return ServerProcess.start({ command, options: { appendonly: 'yes' }, startsOver: true });
 }
 
-async function measureIdle(appendonly: string, aimMb: string): Promise<void> {
-  const server = await start(appendonly);
+async function startOnce(titled: Titled): Promise<{ readyMs: number; cpuMs: number }> {
+  const server = await start(titled);
+  const stats = { readyMs: server.readyMs, cpuMs: cpuMs(server.pid) };
+  await server.stop();
+  return stats;
+}
+
+async function idlePercent(titled: Titled): Promise<number> {
+  const server = await start(titled);
   await pauseFor(SETTLE_MS);
   const before = cpuMs(server.pid);
   await pauseFor(IDLE_MS);
   const percent = (100 * (cpuMs(server.pid) - before)) / IDLE_MS;
-  row(`idle, appendonly ${appendonly}: CPU`, `${percent.toFixed(2)} % of a core`, '0.5');
-  row(`idle, appendonly ${appendonly}: RSS`, `${residentMb(server.pid).toFixed(0)} MB`, aimMb);
   await server.stop();
+  return percent;
 }
 
-/** The lists have an element for each server. */
-function embed(servers: number, flags: string[] = []): { beforeMb: number; cpuMs: number[]; residentMb: number[] } {
-  const args = [join(import.meta.dirname, 'footprint-program.cjs'), join(DIST, 'library/index.cjs'), `${servers}`];
-  const env = { ...process.env, NODE_COMPILE_CACHE: cache };
-  return JSON.parse(execFileSync(process.execPath, [...flags, ...args], { env, encoding: 'utf8' }));
+async function addProgram(): Promise<void> {
+  const all = [...peers(), ...(await skeinsOn())];
+  const about = `An empty directory, \`appendonly yes\`. Medians of ${starts} starts, after one that does not count.`;
+  page.add('', '## The program', '', about, '', tableHead(['', ...all.map(([title]) => title)]));
+  const results = (await inTurns(all, 1 + starts, startOnce)).map((runs) => mediansOf(runs.slice(1)));
+  for (const [title, name] of [
+    ['ready after, ms', 'readyMs'],
+    ['CPU until then, ms', 'cpuMs'],
+  ] as const) {
+    const figures = results.map((stats) => stats[name]);
+    addRow(title, figures);
+  }
+  addRow('CPU when idle, % of a core', await Promise.all(all.map(idlePercent)), 2);
 }
 
-function measureEmbedded(): void {
-  row('first createServer with loading, empty compile cache: CPU', middle(embed(1).cpuMs, 'ms'));
-  const runs = Array.from({ length: STARTS }, () => embed(5));
-  const firstMs = runs.map((run) => run.cpuMs[0]);
-  const laterMs = runs.flatMap((run) => run.cpuMs.slice(1));
-  const moreMb = runs.map((run) => run.residentMb[0] - run.beforeMb);
-  row('first createServer with loading: CPU', middle(firstMs, 'ms'), '100');
-  row('first createServer: more RSS', middle(moreMb, 'MB'), '40');
-  row('later createServer: CPU', middle(laterMs, 'ms'), '20');
-  const growth = (flags: string[]): string => {
-    const all = embed(1000, flags).residentMb;
-    return `${[100, 500, 1000].map((servers) => all[servers - 1].toFixed(0)).join(', ')} MB`;
-  };
-  row('RSS after 100, 500 and 1,000 servers', growth([]), 'flat');
-  row(`the same with \`${STEADY_ENGINE.join(' ')}\``, growth(STEADY_ENGINE));
+function embed(count: number, compileCache?: string, flags: string[] = []): Embedded {
+  const args = [...flags, join(import.meta.dirname, 'footprint-program.cjs'), library, String(count)];
+  const env = { ...process.env, NODE_COMPILE_CACHE: compileCache };
+  return JSON.parse(execFileSync(process.execPath, args, { env, encoding: 'utf8' }));
 }
 
-say(`# Footprint, ${new Date().toISOString().slice(0, 10)}`, '');
-say(
-  `${availableParallelism()} CPUs, load ${loadavg()[0].toFixed(1)}, Node ${process.version}. The program may have two workers, and runs one.`,
-);
-say(`Starts are medians of ${STARTS}, with a warm compile cache. A MB has 2^20 bytes.`, '');
-say('| | measured | aim |', '| --- | --- | --- |');
+function addLibrary(compileCache: string): void {
+  const about = `The first call includes the loading of the package. Medians of ${starts} programs.`;
+  page.add('', '## `createServer()`', '', about, '', tableHead(['', 'Skein']));
+  const runs = Array.from({ length: starts }, () => embed(5));
+  const cached = Array.from({ length: 1 + starts }, () => embed(1, compileCache)).slice(1);
+  addRow('the first: CPU, ms', [median(runs.map((run) => run.cpuMs[0]))]);
+  addRow('the same with `NODE_COMPILE_CACHE`', [median(cached.map((run) => run.cpuMs[0]))]);
+  addRow('the first: more resident MB', [median(runs.map((run) => run.residentMb[0] - run.beforeMb))]);
+  addRow('a later one: CPU, ms', [median(runs.flatMap((run) => run.cpuMs.slice(1)))]);
+  const { residentMb } = embed(servers, undefined, STEADY_ENGINE);
+  for (const count of [Math.ceil(servers / 10), servers])
+    addRow(`resident MB after ${count} servers, without V8's optimizers`, [residentMb[count - 1]]);
+}
+
+await addProgram();
+const compileCache = mkdtempSync(join(tmpdir(), 'skein-footprint-'));
 try {
-  await measureStarts();
-  await Promise.all([measureIdle('no', '100'), measureIdle('yes', '100')]);
-  measureEmbedded();
+  addLibrary(compileCache);
 } finally {
-  rmSync(cache, { recursive: true, force: true });
+  rmSync(compileCache, { recursive: true, force: true });
 }
-writeFileSync(new URL('../results/footprint.md', import.meta.url), `${lines.join('\n')}\n`);
+page.save();

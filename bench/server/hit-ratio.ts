@@ -1,15 +1,14 @@
 /**
- * Measures how good eviction is: replays traces against stock Redis and Skein as caches with the same `maxmemory`, and compares their
- * shares of GETs that find the key. A miss is followed by a SET. Then measures how long a SET takes while keys are evicted, and without a
- * limit.
+ * Measures how good eviction is: replays traces against Redis 8.8, Valkey 9.1 and Skein as caches with the same
+ * `maxmemory`, and prints their shares of GETs that find the key. A miss is followed by a SET.
  *
- *   npx node bench/server/hit-ratio.ts [--policies allkeys-lru,…] [--traces zipf-0.99,…] [--requests 400000] [--maxmemory 12000000] [--workers 2]
+ *   npm run bench -- hit-ratio [--policies allkeys-lru,…] [--traces zipf-0.99,…] [--requests 400000] [--maxmemory 12mb]
  */
-import { mkdirSync, writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import type { RespClient } from '../../test/support/resp-client.ts';
-import { SKEIN } from '../../test/support/server-command.ts';
-import { startContenders, stopContenders } from '../support/compare-servers.ts';
+import { ServerGroup } from '../../test/support/server-process.ts';
+import { peers, skeinsOn } from '../support/peers.ts';
+import { print, tableHead, tableLine } from '../support/run-options.ts';
 
 const POLICIES = ['lru', 'lfu', 'random']
   .flatMap((how) => [`allkeys-${how}`, `volatile-${how}`])
@@ -20,7 +19,6 @@ const VALUE = 'v'.repeat(100);
 /** Some of the keys of a cache are read in order, once: a report, a backup. */
 const SCAN_EVERY = 20_000;
 const SCAN_KEYS = 10_000;
-const LATENCY_SETS = 40_000;
 
 /** Random numbers that are the same for all servers. */
 function randomFrom(seed: number): () => number {
@@ -79,62 +77,27 @@ async function replay(client: RespClient, policy: string, trace: Trace, requests
   return hits / (requests / 2);
 }
 
-/** The 99th percentile of the time of a SET, in microseconds, one at a time. */
-async function setP99(client: RespClient, prefix: string): Promise<number> {
-  const micros: number[] = [];
-  for (let i = 0; i < LATENCY_SETS; i++) {
-    const began = performance.now();
-    await client.call('SET', `${prefix}:${i}`, VALUE);
-    micros.push((performance.now() - began) * 1000);
-  }
-  return micros.sort((a, b) => a - b)[Math.floor(LATENCY_SETS * 0.99)];
-}
-
 const { values } = parseArgs({
   options: {
     policies: { type: 'string', default: POLICIES.join() },
     traces: { type: 'string', default: Object.keys(TRACES).join() },
     requests: { type: 'string', default: '400000' },
-    maxmemory: { type: 'string', default: '12000000' },
-    workers: { type: 'string', default: '2' },
+    maxmemory: { type: 'string', default: '12mb' },
   },
 });
-const { maxmemory } = values;
-const contenders = await startContenders(SKEIN, [Number(values.workers)], 'off');
-const lines = [
-  `# hit-ratio, ${new Date().toISOString().slice(0, 10)}`,
-  '',
-  `maxmemory ${maxmemory}, ${values.requests} requests.`,
-  '',
-];
-const say = (line: string): void => {
-  lines.push(line);
-  console.log(line);
-};
-say(`| policy | trace | ${contenders.map(({ name }) => name).join(' | ')} | difference |`);
-say('| --- | --- | --- | --- | --- |');
-const clients = await Promise.all(contenders.map(({ process }) => process.connect()));
-for (const client of clients) await client.must('CONFIG', 'SET', 'maxmemory', maxmemory);
-for (const policy of values.policies.split(',')) {
-  for (const name of values.traces.split(',')) {
-    const ratios: number[] = [];
-    for (const client of clients) ratios.push(await replay(client, policy, TRACES[name], Number(values.requests)));
-    const percent = ratios.map((ratio) => `${(ratio * 100).toFixed(1)} %`);
-    say(`| ${policy} | ${name} | ${percent.join(' | ')} | ${((ratios[1] - ratios[0]) * 100).toFixed(1)} |`);
-  }
+const all = [...peers(), ...(await skeinsOn())];
+const servers = new ServerGroup();
+try {
+  const clients: RespClient[] = [];
+  for (const [, command] of all)
+    clients.push(await (await servers.start({ command, options: { maxmemory: values.maxmemory } })).connect());
+  print(tableHead(['policy', 'trace', ...all.map(([title]) => title)]));
+  for (const policy of values.policies.split(','))
+    for (const name of values.traces.split(',')) {
+      const shares: number[] = [];
+      for (const client of clients) shares.push(await replay(client, policy, TRACES[name], Number(values.requests)));
+      print(tableLine([policy, name, ...shares.map((share) => `${(100 * share).toFixed(1)} %`)]));
+    }
+} finally {
+  await servers.removeAll();
 }
-say('');
-for (const [i, client] of clients.entries()) {
-  await client.must('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-lru');
-  const evicting = [await setP99(client, 'a'), await setP99(client, 'b')][1];
-  await client.must('CONFIG', 'SET', 'maxmemory', 0);
-  const quiet = await setP99(client, 'c');
-  say(
-    `${contenders[i].name}: p99 of SET ${evicting.toFixed(0)} µs while evicting, ${quiet.toFixed(0)} µs without a limit.`,
-  );
-}
-for (const client of clients) client.close();
-await stopContenders(contenders);
-const directory = new URL('../results/', import.meta.url);
-mkdirSync(directory, { recursive: true });
-writeFileSync(new URL('hit-ratio.md', directory), `${lines.join('\n')}\n`);

@@ -3,7 +3,6 @@
  *
  *   npm run bench -- tuning [--seconds 210] [--only regex]
  */
-import { readFileSync, writeFileSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
 import { bundleServer } from '../../build/cached-build.ts';
@@ -21,9 +20,9 @@ import {
 import { trialCells } from '../../src/tools/tune/tune-report.ts';
 import { GOALS } from '../../src/tools/tune/verdict.ts';
 import { USUAL_WORKLOAD, type Workload, workloadText } from '../../src/tools/tune/workload.ts';
-import { conditions, tableHead, tableLine } from '../support/run-options.ts';
+import { conditions, fillGuide } from '../support/result-page.ts';
+import { print, tableHead, tableLine } from '../support/run-options.ts';
 
-const DOCUMENT = new URL('../../docs/guide/tuning.md', import.meta.url);
 const ROUNDS = 5;
 const baseline = baselineOf(usualChoices(availableParallelism()), 'off');
 
@@ -50,15 +49,11 @@ const TABLES: readonly [name: string, workload: Partial<Workload>, candidates: T
   ['fsync', WRITES, each('fsync', ['everysec', 'always', 'no', 'off'])],
 ];
 
+const texts = new Map<string, string>();
+
 function place(name: string, text: string): void {
-  const old = readFileSync(DOCUMENT, 'utf8');
-  const part = new RegExp(`(?<=<!-- measured: ${name} -->\n).*?(?=<!-- end -->)`, 's');
-  if (!part.test(old)) throw new Error(`docs/guide/tuning.md has no place for: ${name}`);
-  writeFileSync(
-    DOCUMENT,
-    old.replace(part, () => `${text}\n`),
-  );
-  console.log(`${text}\n`);
+  texts.set(name, text);
+  print(text, '');
 }
 
 const { values } = parseArgs({
@@ -69,7 +64,7 @@ await withServers(await bundleServer(), tmpdir(), async (servers) => {
   const { syncMs, busy } = await machineFacts(servers.directory);
   place(
     'machine',
-    `${conditions(ROUNDS)} A sync took ${syncMs.toFixed(2)} ms. At the start other programs used ${Math.round(100 * busy)} % of the CPU.`,
+    `${conditions()}\nMedians of ${ROUNDS} alternating runs. A sync took ${syncMs.toFixed(2)} ms. At the start other programs used ${Math.round(100 * busy)} % of the CPU.`,
   );
   const generator = new LoadGenerator();
   for (const [name, changes, candidates] of TABLES.filter(([name]) => new RegExp(values.only).test(name))) {
@@ -84,3 +79,4 @@ await withServers(await bundleServer(), tmpdir(), async (servers) => {
   }
   await generator.close();
 });
+fillGuide('tuning.md', texts);

@@ -1,8 +1,7 @@
 /** One measurement: redis-benchmark against one server, with the CPU time that the server used. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { type Contender, cpuMicros, infoNumber } from './compare-servers.ts';
-import { loadKeys } from './load-keys.ts';
+import { type Contender, cpuMicros } from './compare-servers.ts';
 
 export interface Load {
   /** A test of redis-benchmark, or the name of `command`. */
@@ -66,16 +65,4 @@ export function benchmarkArguments(
 
 function csvFields(line: string): string[] {
   return line.split(',').map((field) => field.replaceAll('"', ''));
-}
-
-/** used_memory per key of a fresh server after loading `keys` keys of 16 bytes, in bytes. */
-export async function bytesPerKey(contender: Contender, keys: number, valueBytes: number): Promise<number> {
-  const client = await contender.process.connect();
-  await client.must('FLUSHALL');
-  client.close();
-  const before = await infoNumber(contender.process, 'used_memory');
-  await loadKeys({ port: contender.process.port, keys, valueBytes, order: 'scattered' });
-  const after = await infoNumber(contender.process, 'used_memory');
-  if (before === null || after === null) throw new Error(`${contender.name} shows no used_memory`);
-  return (after - before) / keys;
 }

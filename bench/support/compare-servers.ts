@@ -8,7 +8,7 @@ export interface Contender {
   readonly process: ServerProcess;
 }
 
-export type Persistence = 'off' | 'everysec' | 'always';
+type Persistence = 'off' | 'everysec' | 'always';
 
 function persistenceOptions(persistence: Persistence): Options {
   return persistence === 'off'
@@ -21,14 +21,12 @@ export async function startContenders(
   skein: ServerCommand,
   workers: readonly number[],
   persistence: Persistence,
-  skeinOptions: Options = {},
-  more: Options = {},
 ): Promise<Contender[]> {
-  const options = { ...persistenceOptions(persistence), ...more };
+  const options = persistenceOptions(persistence);
   const contenders = [{ name: 'redis', process: await ServerProcess.start({ command: STOCK, options }) }];
   for (const count of workers) {
     // Workers that ended while other servers have their turn would lose their compiled code.
-    const own = { 'min-workers': count, ...skeinOptions, workers: count };
+    const own = { 'min-workers': count, workers: count };
     const process = await ServerProcess.start({ command: skein, options, skeinOptions: own });
     contenders.push({ name: `skein-${count}w`, process });
   }
@@ -41,11 +39,11 @@ export async function stopContenders(contenders: readonly Contender[]): Promise<
 
 const TICKS_PER_SECOND = 100; // USER_HZ of Linux, the unit of /proc/<pid>/stat on every architecture Node supports
 
-/** CPU microseconds (user and system, all threads) the process has used so far. `withChildren`: and its children that have ended. */
-export function cpuMicros(pid: number, withChildren = false): number {
+/** CPU microseconds (user and system, all threads) the process has used so far. */
+export function cpuMicros(pid: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, 'latin1');
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  const ticks = fields.slice(11, withChildren ? 15 : 13).reduce((sum, field) => sum + Number(field), 0);
+  const ticks = fields.slice(11, 13).reduce((sum, field) => sum + Number(field), 0);
   return (ticks * 1e6) / TICKS_PER_SECOND;
 }
 

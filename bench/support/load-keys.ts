@@ -3,18 +3,16 @@
  */
 import net from 'node:net';
 
-export interface LoadPlan {
+interface LoadPlan {
   readonly port: number;
   readonly keys: number;
   readonly valueBytes: number;
-  /** Keys are `prefix` + 12 decimal digits, as redis-benchmark names them: `key:` makes 16 bytes. */
-  readonly prefix?: string;
   /** Ascending numbers, or each number once in a scattered order. */
   readonly order?: 'ascending' | 'scattered';
-  /** Called after each reply with the number of acknowledged keys. */
-  readonly progress?: (keys: number) => void;
 }
 
+/** Keys have this prefix and 12 decimal digits, as redis-benchmark names them: 16 bytes. */
+const PREFIX = 'key:';
 const DIGITS = 12;
 const OK_BYTES = 5;
 const COMMANDS_PER_WRITE = 512;
@@ -50,8 +48,7 @@ class Load {
     this.done = done;
     this.fail = fail;
     this.step = plan.order === 'scattered' ? coprimeStep(plan.keys) : 1;
-    const prefix = plan.prefix ?? 'key:';
-    this.head = `*3\r\n$3\r\nSET\r\n$${prefix.length + DIGITS}\r\n${prefix}`;
+    this.head = `*3\r\n$3\r\nSET\r\n$${PREFIX.length + DIGITS}\r\n${PREFIX}`;
     this.tail = `\r\n$${plan.valueBytes}\r\n${'v'.repeat(plan.valueBytes)}\r\n`;
     socket.on('data', (chunk) => this.answered(chunk));
     socket.on('drain', () => {
@@ -81,7 +78,6 @@ class Load {
       this.fail(new Error(`the server refused a SET: ${chunk.toString('latin1').slice(0, 200)}`));
     this.answeredBytes += chunk.length;
     const acknowledged = Math.floor(this.answeredBytes / OK_BYTES);
-    this.plan.progress?.(acknowledged);
     if (acknowledged >= this.plan.keys) this.done();
     else this.send();
   }

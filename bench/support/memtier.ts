@@ -3,8 +3,6 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import type { Workload } from '../../src/tools/tune/workload.ts';
 import type { ServerProcess } from '../../test/support/server-process.ts';
-import { infoNumber } from './compare-servers.ts';
-import { cpuMs } from './process-use.ts';
 
 export const MEMTIER = 'memtier_benchmark';
 
@@ -39,23 +37,9 @@ export async function fillByMemtier(server: ServerProcess, workload: Workload): 
   });
 }
 
-export async function measureByMemtier(server: ServerProcess, workload: Workload, seconds: number, maxThreads: number) {
+/** Runs the workload's mix of GET and SET for whole `seconds`, from one thread. */
+export async function measureByMemtier(server: ServerProcess, workload: Workload, seconds: number) {
   const { mix, clients, pipeline } = workload;
-  // it takes the clients per thread
-  let threads = maxThreads;
-  while (clients % threads !== 0) threads--;
-  const used = async () => ({
-    cpu: cpuMs(server.pid),
-    commands: (await infoNumber(server, 'total_commands_processed'))!,
-  });
-  const before = await used();
-  const report = await memtier(server, workload, {
-    threads,
-    clients: clients / threads,
-    pipeline,
-    ratio: `${mix['set']}:${mix['get']}`,
-    'test-time': Math.ceil(seconds),
-  });
-  const after = await used();
-  return { ...totalsOf(report), cpuMicros: (1000 * (after.cpu - before.cpu)) / (after.commands - before.commands) };
+  const ratio = `${mix['set']}:${mix['get']}`;
+  return totalsOf(await memtier(server, workload, { threads: 1, clients, pipeline, ratio, 'test-time': seconds }));
 }

@@ -9,7 +9,7 @@ import { projectFiles } from './house-rules.ts';
 const exists = (...path: string[]): boolean => existsSync(join(PROJECT_DIRECTORY, ...path));
 const read = (path: string): string => readFileSync(join(PROJECT_DIRECTORY, path), 'utf8');
 const find = (pattern: string): string[] => projectFiles(PROJECT_DIRECTORY, pattern);
-const DOCUMENTS = [...find('*.md'), ...find('{docs,src,workers,native-free-shm,test}/**/*.md'), 'bench/README.md'];
+const DOCUMENTS = [...find('*.md'), ...find('{bench,docs,src,workers,native-free-shm,test}/**/*.md')];
 
 /** Returns "document: text" for each first group of `pattern` that `isRight` rejects. */
 function wrong(pattern: RegExp, isRight: (text: string, document: string) => boolean): string[] {

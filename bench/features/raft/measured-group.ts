@@ -36,7 +36,7 @@ export async function measure(
   seconds: number,
 ): Promise<Stats> {
   const serverCpu = () => pids.reduce((sum, pid) => sum + cpuMicros(pid), 0);
-  const before = { servers: serverCpu(), generator: cpuMicros(process.pid), ms: performance.now() };
+  const before = { servers: serverCpu(), ms: performance.now() };
   const times: number[] = [];
   await Promise.all(
     clients.map(async (operation) => {
@@ -49,7 +49,6 @@ export async function measure(
   return {
     rate: (times.length * 1000) / (performance.now() - before.ms),
     servers: (serverCpu() - before.servers) / times.length,
-    generator: (cpuMicros(process.pid) - before.generator) / times.length,
     p50: percentile(times, 0.5),
     p99: percentile(times, 0.99),
   };

@@ -3,38 +3,37 @@ import { tableHead, tableLine } from '../../support/run-options.ts';
 import { alternate, type Stats } from '../../support/taking-turns.ts';
 import { MEMBERS, type MeasuredGroup, measure, type ReadMode } from './measured-group.ts';
 
-export const KEYS = Array.from({ length: 10_000 }, (_, i) => `key:${i}`);
+const KEYS = Array.from({ length: 10_000 }, (_, i) => `key:${i}`);
 
 export interface Effort {
   readonly rounds: number;
   readonly seconds: number;
 }
 
-export interface QuorumLoad {
+interface QuorumLoad {
   readonly name: string;
   /** The share of reads. */
   readonly reads: number;
   readonly clients?: number;
   readonly mode?: ReadMode;
   readonly atFollower?: boolean;
-  readonly goal?: { readonly rate: number; readonly timesEtcd?: number } | { readonly p50: number };
 }
 
 export const LOADS: readonly QuorumLoad[] = [
-  { name: 'writes', reads: 0, goal: { rate: 13_000, timesEtcd: 5 } },
-  { name: 'writes, 100 clients', reads: 0, clients: 100, goal: { rate: 16_000 } },
-  { name: 'writes, 1 client', reads: 0, clients: 1, goal: { p50: 0.8 } },
+  { name: 'writes', reads: 0 },
+  { name: 'writes, 100 clients', reads: 0, clients: 100 },
+  { name: 'writes, 1 client', reads: 0, clients: 1 },
   { name: 'writes through a follower', reads: 0, atFollower: true },
   { name: 'reads, LOG', reads: 1, mode: 'log' },
-  { name: 'reads, INDEX', reads: 1, goal: { rate: 20_000, timesEtcd: 5 } },
-  { name: 'reads, LEASE', reads: 1, mode: 'lease', goal: { rate: 45_000 } },
-  { name: 'reads at a follower, STALE', reads: 1, mode: 'stale', atFollower: true, goal: { rate: 40_000 } },
+  { name: 'reads, INDEX', reads: 1 },
+  { name: 'reads, LEASE', reads: 1, mode: 'lease' },
+  { name: 'reads at a follower, STALE', reads: 1, mode: 'stale', atFollower: true },
   { name: 'reads at a follower that has the token, AFTER', reads: 1, mode: 'after', atFollower: true },
   { name: 'reads, LOG, 1 client', reads: 1, clients: 1, mode: 'log' },
   { name: 'reads, INDEX, 1 client', reads: 1, clients: 1 },
   { name: 'reads, LEASE, 1 client', reads: 1, clients: 1, mode: 'lease' },
   { name: '80 % reads, LOG', reads: 0.8, mode: 'log' },
-  { name: '80 % reads, INDEX', reads: 0.8, goal: { rate: 13_000 } },
+  { name: '80 % reads, INDEX', reads: 0.8 },
   { name: '80 % reads, LEASE', reads: 0.8, mode: 'lease' },
 ];
 
@@ -52,7 +51,7 @@ export async function writeAllKeys(group: MeasuredGroup): Promise<void> {
   await Promise.all(writers);
 }
 
-export async function runLoad(group: MeasuredGroup, load: QuorumLoad, seconds: number): Promise<Stats> {
+async function runLoad(group: MeasuredGroup, load: QuorumLoad, seconds: number): Promise<Stats> {
   const clients = await connectAll(group, load);
   const operations = clients.map((client) => () => {
     const key = KEYS[Math.floor(Math.random() * KEYS.length)];
@@ -69,51 +68,16 @@ export async function warmUp(group: MeasuredGroup, seconds: number): Promise<voi
   for (const clients of [1, 50]) await runLoad(group, { name: 'warm-up', reads: 0.3, clients }, 2 * seconds);
 }
 
-export interface LoadResult {
-  readonly load: QuorumLoad;
-  readonly skein: Stats;
-  readonly etcd: Stats | undefined;
-}
-
-/** Skein is the first of `groups`. */
-export async function compare(groups: MeasuredGroup[], load: QuorumLoad, effort: Effort): Promise<LoadResult> {
-  const able = groups.filter(({ modes }) => modes.includes(load.mode ?? 'index'));
-  for (const group of able) await runLoad(group, load, effort.seconds / 2);
-  const [skein, etcd] = await alternate(able, effort.rounds, (group) => runLoad(group, load, effort.seconds));
-  return { load, skein: skein[1], etcd: etcd?.[1] };
-}
-
-function verdict({ load: { goal }, skein, etcd }: LoadResult): string {
-  const judged = (text: string, isMet: boolean) => `${text}: ${isMet ? 'met' : '**missed**'}`;
-  if (goal === undefined) return '';
-  if ('p50' in goal) return judged(`p50 ≤ ${goal.p50} ms`, skein['p50'] <= goal.p50);
-  const rate = judged(`≥ ${goal.rate}`, skein['rate'] >= goal.rate);
-  if (!goal.timesEtcd || !etcd) return rate;
-  return `${rate}; ${judged(`≥ ${goal.timesEtcd} ×`, skein['rate'] >= goal.timesEtcd * etcd['rate'])}`;
-}
-
-const ratio = ({ skein, etcd }: LoadResult) => (etcd ? (skein['rate'] / etcd['rate']).toFixed(2) : '–');
-const COLUMNS = ['a second', 'p50 ms', 'p99 ms', 'servers µs'];
-const cells = ({ rate, p50, p99, servers }: Stats) => [
-  rate.toFixed(0),
-  p50.toFixed(2),
-  p99.toFixed(2),
-  servers.toFixed(0),
-];
-
-export function fullTable(results: readonly LoadResult[]): string[] {
-  const line = (name: string, server: string, stats: Stats, ...rest: string[]) =>
-    tableLine([name, server, ...cells(stats), stats['generator'].toFixed(0), ...rest]);
-  return [
-    tableHead(['load', 'server', ...COLUMNS, 'generator µs', '× etcd', 'goal']),
-    ...results.flatMap((result) => [
-      line(result.load.name, 'Skein', result.skein, ratio(result), verdict(result)),
-      ...(result.etcd ? [line('', 'etcd', result.etcd, '', '')] : []),
-    ]),
-  ];
-}
-
-export function shortTable(results: readonly LoadResult[]): string[] {
-  const lines = results.map((result) => tableLine([result.load.name, ...cells(result.skein), ratio(result)]));
-  return [tableHead(['load', ...COLUMNS, '× etcd']), ...lines];
+/** Measures the loads, and returns the lines of their table. Skein is the first of `groups`. */
+export async function loadTable(groups: MeasuredGroup[], loads: QuorumLoad[], effort: Effort): Promise<string[]> {
+  const lines = [tableHead(['load', 'a second', 'p50 ms', 'p99 ms', 'servers µs', '× etcd'])];
+  for (const load of loads) {
+    const able = groups.filter(({ modes }) => modes.includes(load.mode ?? 'index'));
+    for (const group of able) await runLoad(group, load, effort.seconds / 2);
+    const [skein, etcd] = await alternate(able, effort.rounds, (group) => runLoad(group, load, effort.seconds));
+    const { rate, p50, p99, servers } = skein[1];
+    const ratio = etcd === undefined ? '–' : (rate / etcd[1]['rate']).toFixed(2);
+    lines.push(tableLine([load.name, rate.toFixed(0), p50.toFixed(2), p99.toFixed(2), servers.toFixed(0), ratio]));
+  }
+  return lines;
 }

@@ -1,6 +1,5 @@
 /** Three Skein processes, with default settings unless others are given. */
 import { RaftGroup } from '../../../test/e2e/raft/raft-group.ts';
-import type { ServerCommand } from '../../../test/support/server-command.ts';
 import { freePort, type Options } from '../../../test/support/server-process.ts';
 import { bundledSkein } from '../../support/run-options.ts';
 import { MEMBERS, type MeasuredGroup, type ReadMode, type StoreClient, VALUE } from './measured-group.ts';
@@ -12,11 +11,8 @@ export class SkeinGroup implements MeasuredGroup {
   readonly modes = ['log', 'index', 'lease', 'stale', 'after'] as const;
   readonly group = new RaftGroup();
   private readonly settings: Options;
-  private readonly command: ServerCommand | undefined;
 
-  /** Without `command` it runs the package's server on this Node.js. */
-  constructor(settings: Options, command?: ServerCommand) {
-    this.command = command;
+  constructor(settings: Options) {
     this.settings = settings;
   }
 
@@ -26,7 +22,7 @@ export class SkeinGroup implements MeasuredGroup {
 
   async start(): Promise<void> {
     const { group } = this;
-    const command = this.command ?? (await bundledSkein());
+    const command = await bundledSkein();
     while (group.nodes.length < MEMBERS) {
       const [first] = group.nodes;
       const role: Options = first ? { 'raft-join': `127.0.0.1:${first.port}` } : { raft: 'yes' };

@@ -1,13 +1,11 @@
 /**
- * `npm run bench -- embedded-replica`: an HTTP service under autocannon. It reads an embedded replica of Redis 8.8, or asks that Redis for each
- * request. Takes about three minutes, and writes bench/results/embedded-replica.md.
+ * `npm run bench -- embedded-replica`: an HTTP service under autocannon. It reads an embedded replica of Redis 8.8, or
+ * asks Redis 8.8 or Valkey 9.1 for each request.
  *
  *   --rounds 15    --seconds 0.3    --products 20000
  */
 import { type ChildProcess, fork } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { bundleLibrary } from '../../../build/cached-build.ts';
@@ -15,7 +13,8 @@ import { inTurns, median, mediansOf } from '../../../src/tools/tune/rounds.ts';
 import { ServerProcess } from '../../../test/support/server-process.ts';
 import { peers } from '../../support/peers.ts';
 import { cpuMs } from '../../support/process-use.ts';
-import { conditions, Printout, tableHead, tableLine } from '../../support/run-options.ts';
+import { ResultPage } from '../../support/result-page.ts';
+import { tableHead, tableLine } from '../../support/run-options.ts';
 import type { Stats } from '../../support/taking-turns.ts';
 
 const { values: options } = parseArgs({
@@ -26,13 +25,15 @@ const { values: options } = parseArgs({
   },
 });
 
-/** The kinds of shop-service.ts. The ratios refer to the first. */
-const SERVICES = {
-  ioredis: 'ioredis',
-  pipelining: 'ioredis with auto-pipelining',
-  replica: 'embedded replica',
-  heap: 'a Map, without Redis',
-};
+const [[REDIS, redisCommand], [VALKEY, valkeyCommand]] = peers();
+/** Each has a name, a kind of shop-service.ts, and the server with its data. The ratios refer to the first. */
+const SERVICES = [
+  [`ioredis with ${REDIS}`, 'ioredis', redisCommand],
+  [`ioredis with ${VALKEY}`, 'ioredis', valkeyCommand],
+  [`ioredis with ${REDIS} and auto-pipelining`, 'pipelining', redisCommand],
+  [`embedded replica of ${REDIS}`, 'replica', redisCommand],
+  ['a Map, without a server', 'heap', redisCommand],
+] as const;
 const LOADS = [
   { title: 'One read per request', route: '/product', connections: 32 },
   { title: 'Three reads, of which one needs the result of another', route: '/page', connections: 32 },
@@ -117,44 +118,43 @@ function rowOf(name: string, rounds: Stats[], reference: Stats[]): string {
   ]);
 }
 
-const directory = mkdtempSync(join(tmpdir(), 'skein-replica-'));
+const page = new ResultPage('embedded-replica', 'An HTTP service with an embedded replica');
 const masters: ServerProcess[] = [];
 try {
   const path = await bundleLibrary();
   const services: Service[] = [];
-  // Each service has its own Redis. Otherwise the replica would take CPU for the writes of the others.
-  for (const [kind, name] of Object.entries(SERVICES)) {
-    const redis = await ServerProcess.start({ command: peers()[0][1] });
+  // Each service has its own server. Otherwise the replica would take CPU for the writes of the others.
+  for (const [name, kind, command] of SERVICES) {
+    const redis = await ServerProcess.start({ command });
     masters.push(redis);
     await fill(redis);
     services.push(await startService(name, [kind, `redis://127.0.0.1:${redis.port}`, path, options.products]));
   }
-  const out = new Printout();
-  out.add('# An HTTP service with an embedded replica', '', conditions(Number(options.rounds)), '');
-  out.add('autocannon, the service and Redis 8.8 share the machine, so a request to Redis crosses no network.');
-  out.add('The service with a Map shares and keeps nothing. It shows the cost of HTTP alone, which no store can beat.');
+  page.add('', `Medians of ${options.rounds} alternating runs. A request to a server crosses no network.`);
+  page.add(
+    'The service with a Map shares and keeps nothing. It shows the cost of HTTP alone, which no store can beat.',
+  );
   for (const load of LOADS) {
     const run = (service: Service, seconds: number) =>
       measure(service, masters[services.indexOf(service)], load, seconds);
     // The first load also warms up Node's HTTP server, and autocannon.
     for (const service of services) await run(service, WARM_UP_SECONDS * (load === LOADS[0] ? 2 : 1));
     const results = await inTurns(services, Number(options.rounds), (service) => run(service, Number(options.seconds)));
-    out.add('', `## ${load.title}`, '', `Connections: ${load.connections}.`, '');
-    out.add(
+    page.add('', `## ${load.title}`, '', `Connections: ${load.connections}.`, '');
+    page.add(
       tableHead([
         'data from',
         'requests/s',
-        '× ioredis',
+        '× the first',
         'middle half of the rounds',
         'CPU of the service, µs',
-        'CPU of Redis, µs',
+        'CPU of the server, µs',
       ]),
     );
-    for (const [i, { name }] of services.entries()) out.add(rowOf(name, results[i], results[0]));
+    for (const [i, { name }] of services.entries()) page.add(rowOf(name, results[i], results[0]));
   }
-  out.keepAs('embedded-replica');
+  page.save();
 } finally {
   for (const child of children) child.kill();
   for (const redis of masters) await redis.remove();
-  rmSync(directory, { recursive: true, force: true });
 }

@@ -9,7 +9,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { bundleLibrary } from '../../../build/cached-build.ts';
-import { conditions, Printout, tableHead, tableLine } from '../../support/run-options.ts';
+import { ResultPage } from '../../support/result-page.ts';
+import { tableHead, tableLine } from '../../support/run-options.ts';
 import { alternate, type Stats } from '../../support/taking-turns.ts';
 import { attachedRows } from './attached-threads.ts';
 import { heapRows } from './heap-growth.ts';
@@ -68,6 +69,7 @@ function goalLines(results: ReadonlyMap<string, Stats>): string[] {
   ];
 }
 
+const page = new ResultPage('library', 'Calls without a socket');
 const directory = mkdtempSync(join(tmpdir(), 'skein-library-'));
 const stores: Store[] = [];
 try {
@@ -80,17 +82,17 @@ try {
     await measure(store);
   }
   const results = await alternate(stores, rounds, measure);
-  const out = new Printout();
-  out.add('# Calls without a socket', '', conditions(rounds), '');
-  out.add(
+  page.add(
+    '',
     `${count.toLocaleString('en')} keys in random order, values of ${VALUE_BYTES} bytes, one call at a time.`,
+    `Medians of ${rounds} alternating runs.`,
     '',
   );
-  out.add(tableHead(['store', 'GET, µs', 'SET, µs']));
-  for (const [name, { get, set }] of results) out.add(tableLine([name, get.toFixed(2), set.toFixed(2)]));
-  out.add('', ...goalLines(new Map(results)));
+  page.add(tableHead(['store', 'GET, µs', 'SET, µs']));
+  for (const [name, { get, set }] of results) page.add(tableLine([name, get.toFixed(2), set.toFixed(2)]));
+  page.add('', ...goalLines(new Map(results)));
   if (options.only === undefined) {
-    out.add(
+    page.add(
       '',
       '## Attached threads',
       '',
@@ -98,9 +100,9 @@ try {
       '',
       ...(await attachedRows(path, count, THREAD_ROUNDS)),
     );
-    out.add('', '## A million keys and the heap', '', ...heapRows(path));
+    page.add('', '## A million keys and the heap', '', ...heapRows(path));
   }
-  out.keepAs('library');
+  page.save();
 } finally {
   for (const store of stores) await store.close();
   rmSync(directory, { recursive: true, force: true });

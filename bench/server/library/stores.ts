@@ -9,7 +9,7 @@ import { LRUCache } from 'lru-cache';
 import type { createServer } from '../../../src/embedded/embedded-server.ts';
 import type { ServerOptions } from '../../../src/embedded/program-api.ts';
 import { ServerProcess } from '../../../test/support/server-process.ts';
-import { peers } from '../../support/peers.ts';
+import { peers, type Titled } from '../../support/peers.ts';
 
 export interface Store {
   readonly name: string;
@@ -78,8 +78,7 @@ function sqlite(): Store {
   return { name: 'node:sqlite, in memory', fill: setAll, getAll, setAll, close: () => db.close() };
 }
 
-async function redis(): Promise<Store> {
-  const [[title, command]] = peers();
+async function ioredis([title, command]: Titled): Promise<Store> {
   const server = await ServerProcess.start({ command });
   const client = new Redis(server.port, '127.0.0.1');
   return {
@@ -108,5 +107,6 @@ export const STORES: Record<string, (directory: string, packagePath: string) => 
   'lru-cache': lruCache,
   lmdb,
   sqlite,
-  redis,
+  redis: () => ioredis(peers()[0]),
+  valkey: () => ioredis(peers()[1]),
 };

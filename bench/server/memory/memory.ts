@@ -1,24 +1,32 @@
 /**
- * Resident memory under loads that shift, and bytes per key, beside Redis 8.8 and Valkey 9.1 (test/compat/install-references.sh).
+ * Resident memory under loads that shift, bytes per key, and the size over time, beside Redis 8.8 and Valkey 9.1.
  *
- *   npm run bench -- memory [--node /path/of/another/node] [--only idle,workers,users,cache,lists,drift,flush,huge,keys] [--no-peers]
+ *   npm run bench -- memory [--only idle,workers,users,cache,lists,drift,flush,huge,keys,time] [--minutes 6]
+ *     [--node /path/of/another/node]
  */
 import { parseArgs } from 'node:util';
 import type { ServerCommand } from '../../../test/support/server-command.ts';
 import { ServerProcess } from '../../../test/support/server-process.ts';
+import { sizeChart } from '../../support/charts.ts';
 import { peers, skeinsOn } from '../../support/peers.ts';
-import { Printout, tableHead, tableLine } from '../../support/run-options.ts';
+import { conditions, ResultPage } from '../../support/result-page.ts';
+import { tableHead, tableLine } from '../../support/run-options.ts';
+import { MAXMEMORY_MB, RULE_MB, sizeOverTime } from './changing-load.ts';
 import { bytesPerKey, KEY_SHAPES } from './key-sizes.ts';
 import { RESIDENT_LOADS, type ResidentLoad } from './resident-loads.ts';
 
 const { values } = parseArgs({
-  options: { node: { type: 'string', multiple: true }, only: { type: 'string' }, 'no-peers': { type: 'boolean' } },
+  options: {
+    node: { type: 'string', multiple: true },
+    only: { type: 'string' },
+    minutes: { type: 'string', default: '6' },
+  },
 });
 const isWanted = (name: string): boolean => values.only?.split(',').includes(name) ?? true;
 
-const opponents = values['no-peers'] ? [] : peers();
+const opponents = peers();
 const skeins = await skeinsOn(values.node);
-const out = new Printout();
+const page = new ResultPage('memory', 'Memory');
 
 async function resident(command: ServerCommand, { options, skeinOptions, run }: ResidentLoad): Promise<string> {
   const server = await ServerProcess.start({
@@ -36,18 +44,18 @@ async function resident(command: ServerCommand, { options, skeinOptions, run }: 
 
 async function residentTable(): Promise<void> {
   const servers = [...opponents, ...skeins];
-  out.add('## Resident MB', '', tableHead(['', ...servers.map(([title]) => title), 'goal']));
+  page.add('', '## Resident MB', '', 'One run each.', '', tableHead(['', ...servers.map(([title]) => title), 'goal']));
   for (const [name, load] of Object.entries(RESIDENT_LOADS)) {
     if (!isWanted(name)) continue;
     const cells: string[] = [];
     for (const [, command] of servers) cells.push(await resident(command, load));
-    out.add(tableLine([load.title, ...cells, load.goal]));
+    page.add(tableLine([load.title, ...cells, load.goal]));
   }
 }
 
 async function keyTable(): Promise<void> {
   const titles = [...opponents.map(([title]) => title), 'Skein', '× the better peer'];
-  out.add('', '## Bytes per key', '', tableHead(['', ...titles]));
+  page.add('', '## Bytes per key', '', tableHead(['', ...titles]));
   const commands = [...opponents.map(([, command]) => command), skeins[0][1]];
   const servers = await Promise.all(commands.map((command) => ServerProcess.start({ command })));
   const clients = await Promise.all(servers.map((server) => server.connect()));
@@ -56,16 +64,33 @@ async function keyTable(): Promise<void> {
     const bytes = await Promise.all(clients.map((client) => bytesPerKey(client, shape)));
     const ratio = bytes[opponents.length] / Math.min(...bytes.slice(0, opponents.length));
     logSum += Math.log(ratio);
-    out.add(tableLine([shape.title, ...bytes.map((one) => one.toFixed(0)), ratio.toFixed(2)]));
+    page.add(tableLine([shape.title, ...bytes.map((one) => one.toFixed(0)), ratio.toFixed(2)]));
   }
-  out.add(
+  page.add(
     '',
     `Geometric mean: ${Math.exp(logSum / KEY_SHAPES.length).toFixed(3)}. The goal is 0.85, with no row above 1.`,
   );
   for (const server of servers) await server.remove();
 }
 
-out.add('# Memory', '', `${new Date().toISOString().slice(0, 10)}. One run each, on Linux.`, '');
+/** The load is light, so the servers get it at the same time. */
+async function timeChart(): Promise<void> {
+  const servers = [...opponents, skeins[0]];
+  const seconds = Math.ceil(60 * Number(values.minutes));
+  const results = await Promise.all(servers.map(([, command]) => sizeOverTime(command, seconds)));
+  const about = `A master with \`maxmemory ${MAXMEMORY_MB}mb\`, a journal and a replica, under a load that changes.`;
+  const rule = `[The rule](../../docs/guide/sizing.md#memory) allows Skein ${RULE_MB.toFixed(0)} MB.`;
+  const head = tableHead(['', 'peak MB, without child processes', 'rewrites', 'full syncs']);
+  page.add('', '## Over time', '', `${about} ${rule}`, '', head);
+  for (const [i, { peakMb, rewrites, fullSyncs }] of results.entries())
+    page.add(tableLine([servers[i][0], peakMb.toFixed(0), rewrites, fullSyncs]));
+  const lines = new Map(servers.map(([title], i) => [title, results[i].residentMb]));
+  lines.set('the rule', Array(seconds).fill(RULE_MB));
+  const chart = sizeChart(`Resident MB under maxmemory ${MAXMEMORY_MB}mb`, lines, conditions());
+  page.addChart('memory-over-time.svg', 'The resident size over time', chart);
+}
+
 await residentTable();
-if (isWanted('keys') && opponents.length > 0) await keyTable();
-out.keepAs('memory');
+if (isWanted('keys')) await keyTable();
+if (isWanted('time')) await timeChart();
+page.save();

@@ -33,7 +33,7 @@ async function listsInTurn(client: RespClient): Promise<void> {
 }
 
 /** Writes `bytesPerSize` of values of each size, and deletes all but one key in 25. So the slabs of each size stay in use, nearly empty. */
-export async function driftingSizes(client: RespClient, bytesPerSize: number): Promise<void> {
+async function driftingSizes(client: RespClient, bytesPerSize: number): Promise<void> {
   const BATCH = 500;
   for (let size = 400; size <= 3400; size += 300) {
     const value = 'v'.repeat(size);

@@ -1,6 +1,6 @@
 /**
- * How throughput grows with the workers, on random keys and without sockets. It measures up to all cores of the machine, and simulates 4 to
- * 64 workers from the times of one. It needs about 500 MB per core. A run without options writes bench/results/scale.md.
+ * How throughput grows with the workers, on random keys and without sockets. It measures up to all cores of the
+ * machine, and needs about 500 MB per core.
  *
  *   npm run bench -- scale [--shards 4,16,64] [--rounds 15] [--ms 100]
  */
@@ -8,14 +8,11 @@ import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { wantedWorkers } from '../../../src/server/threads/worker-count.ts';
 import { inTurns, median } from '../../../src/tools/tune/rounds.ts';
-import { conditions, Printout, tableHead, tableLine } from '../../support/run-options.ts';
-import { fittedTransferNs, shardSequence, simulate } from './latch-model.ts';
+import { print, tableHead, tableLine } from '../../support/run-options.ts';
 import { CONNECTIONS, KEYS, PIPELINE, type Plan } from './load-plan.ts';
 import { LoadedServer } from './loaded-server.ts';
 
 const CORES = wantedWorkers(0, 60);
-const SIMULATED_WORKERS = [2, 4, 8, 16, 32, 64];
-const SKEWS = { uniform: 0, 'Zipf 0.99': 0.99 };
 const LOADS = [
   { title: 'GET', task: 'get', appendonly: 'no' },
   { title: 'SET', task: 'set', appendonly: 'no' },
@@ -62,44 +59,20 @@ async function measure(servers: readonly LoadedServer[], plan: Plan): Promise<Me
   });
 }
 
-/** Returns the rows of a load's simulation. The model is fitted to two workers on the fewest shards, where they meet most often. */
-function simulatedRows(title: string, results: readonly Measured[]): string[] {
-  const [fewest] = results;
-  const transferNs = fittedTransferNs(fewest, shardSequence(fewest.shards, KEYS, 0), fewest.factors[1]);
-  return Object.entries(SKEWS).flatMap(([keys, skew]) =>
-    results.map((result) => {
-      const sequence = shardSequence(result.shards, KEYS, skew);
-      const rates = SIMULATED_WORKERS.map((workers) => simulate(workers, sequence, { ...result, transferNs }));
-      return tableLine([title, keys, result.shards, transferNs, ...rates.map((rate) => (rate / 1e6).toFixed(1))]);
-    }),
-  );
-}
-
 const METHOD = `Each worker sends itself ${CONNECTIONS} pipelines of ${PIPELINE} commands per turn, for ${KEYS.toLocaleString('en')} random keys. The journal is synced every second.`;
-const MODEL =
-  '**Not measured:** million commands per second by a model (bench/server/scale/latch-model.ts), from the times above. The time that a shard needs to change its core is fitted to the first row of each load. For the other rows the model can be off by a quarter already with two workers.';
 
-const out = new Printout();
 const factorNames = workerCounts.slice(1).map((count) => `${count} workers × one`);
-out.add('# Many cores', '', conditions(rounds), '', METHOD, '', '## Measured', '');
-out.add(tableHead(['load', 'shards', 'one worker: ns per command', 'of them under a latch', ...factorNames]));
-const byTitle = new Map<string, Measured[]>();
+print(METHOD, `Medians of ${rounds} alternating runs.`, '');
+print(tableHead(['load', 'shards', 'one worker: ns per command', 'of them under a latch', ...factorNames]));
 for (const [appendonly, loads] of Map.groupBy(LOADS, (load) => load.appendonly)) {
   const servers: LoadedServer[] = [];
   for (const shards of shardCounts) servers.push(await LoadedServer.start(CORES, { shards, appendonly }));
   for (const { title, task } of loads) {
-    byTitle.set(title, await measure(servers, { task, ms }));
-    for (const { shards, freeNs, heldNs, factors } of byTitle.get(title)!) {
+    for (const { shards, freeNs, heldNs, factors } of await measure(servers, { task, ms })) {
       const times = [freeNs + heldNs, heldNs].map(Math.round);
-      out.add(tableLine([title, shards, ...times, ...factors.slice(1).map((factor) => factor.toFixed(2))]));
+      print(tableLine([title, shards, ...times, ...factors.slice(1).map((factor) => factor.toFixed(2))]));
     }
   }
   for (const server of servers) await server.process.remove();
 }
-out.add('', '## Simulated', '', MODEL, '');
-out.add(
-  tableHead(['load', 'keys', 'shards', 'change of core, ns', ...SIMULATED_WORKERS.map((count) => `${count} workers`)]),
-);
-for (const [title, results] of byTitle) out.add(...simulatedRows(title, results));
-out.keepAs('scale');
 process.exit(0);

@@ -1,19 +1,66 @@
-/** BullMQ on a server that has just started, and on one whose code is compiled. The process of the client is warm in both cases. */
+/** BullMQ on a server that has just started, and on one whose code is compiled. The client is warm in both cases. */
+import { Queue, Worker } from 'bullmq';
 import { inTurns, mediansOf } from '../../../src/tools/tune/rounds.ts';
-import type { Options } from '../../../test/support/server-process.ts';
 import type { Contender } from '../../support/compare-servers.ts';
 import type { Titled } from '../../support/peers.ts';
 import type { Stats } from '../../support/taking-turns.ts';
-import { bullmqTask, stopClients } from '../scripts/script-applications.ts';
 import type { Comparison, Figure } from './comparison.ts';
 
 const JOBS = 10_000;
+const ADDED_AT_ONCE = 100;
+const WORKER_CONCURRENCY = 50;
 const ABOUT = `Thousand jobs per second, and × the better peer. A run adds ${JOBS.toLocaleString('en')} jobs, and then processes them.`;
 const STEPS: readonly Figure[] = ['add', 'process'].map((name) => ({ name, digits: 1, best: Math.max }));
 
-async function runJobs(server: Contender): Promise<Stats> {
-  const [added, processed] = await bullmqTask(JOBS).run(server);
-  return { add: added.perSecond / 1000, process: processed.perSecond / 1000 };
+interface Connection {
+  readonly host: string;
+  readonly port: number;
+}
+
+/** Returns the jobs per ms. */
+async function addJobs(connection: Connection): Promise<number> {
+  const queue = new Queue('mails', { connection });
+  await queue.waitUntilReady();
+  const beganMs = performance.now();
+  let added = 0;
+  const add = async (): Promise<void> => {
+    for (let user = added++; user < JOBS; user = added++)
+      await queue.add('welcome', { user, to: `user${user}@example.com`, language: 'en' });
+  };
+  await Promise.all(Array.from({ length: ADDED_AT_ONCE }, add));
+  const rate = JOBS / (performance.now() - beganMs);
+  await queue.close();
+  return rate;
+}
+
+/** Returns the jobs per ms. */
+async function processJobs(connection: Connection): Promise<number> {
+  const all = Promise.withResolvers<void>();
+  const worker = new Worker('mails', async () => 'sent', {
+    connection,
+    concurrency: WORKER_CONCURRENCY,
+    autorun: false,
+  });
+  let left = JOBS;
+  worker.on('completed', () => {
+    if (--left === 0) all.resolve();
+  });
+  worker.on('failed', (_, error) => all.reject(error)).on('error', all.reject);
+  await worker.waitUntilReady();
+  const beganMs = performance.now();
+  worker.run().catch(all.reject);
+  await all.promise;
+  const rate = JOBS / (performance.now() - beganMs);
+  await worker.close();
+  return rate;
+}
+
+async function runJobs({ process: server }: Contender): Promise<Stats> {
+  const client = await server.connect();
+  await client.must('FLUSHALL');
+  client.close();
+  const connection = { host: '127.0.0.1', port: server.port };
+  return { add: await addJobs(connection), process: await processJobs(connection) };
 }
 
 export async function addBullmqTable(comparison: Comparison): Promise<void> {
@@ -25,15 +72,8 @@ export async function addBullmqTable(comparison: Comparison): Promise<void> {
     return comparison.medians(servers, runJobs);
   });
   comparison.addRow('add, process: warm', warm, STEPS, '≥ 1.0');
-  await addFirstRun(comparison, 'add, process: the first run', {});
-  await addFirstRun(comparison, 'add, process: the first run, with `warm-up yes`', { 'warm-up': 'yes' });
-  stopClients();
-}
-
-async function addFirstRun(comparison: Comparison, title: string, skeinOptions: Options): Promise<void> {
   const runFirst = (titled: Titled) =>
-    comparison.withGroup(async (group) => runJobs(await comparison.start(group, titled, {}, skeinOptions)));
-  const first = await inTurns(comparison.all, comparison.options.rounds, runFirst);
-  const medians = first.map((runs) => mediansOf(runs));
-  comparison.addRow(title, medians, STEPS, '≥ 0.8');
+    comparison.withGroup(async (group) => runJobs(await comparison.start(group, titled)));
+  const first = (await inTurns(comparison.all, comparison.options.rounds, runFirst)).map((runs) => mediansOf(runs));
+  comparison.addRow('add, process: the first run', first, STEPS, '');
 }

@@ -3,10 +3,11 @@ import { inTurns, mediansOf } from '../../../src/tools/tune/rounds.ts';
 import { type Options, ServerGroup } from '../../../test/support/server-process.ts';
 import type { Contender } from '../../support/compare-servers.ts';
 import type { Titled } from '../../support/peers.ts';
-import { Printout, tableHead, tableLine } from '../../support/run-options.ts';
+import { ResultPage } from '../../support/result-page.ts';
+import { tableHead, tableLine } from '../../support/run-options.ts';
 import type { Stats } from '../../support/taking-turns.ts';
 
-export interface ComparisonOptions {
+interface ComparisonOptions {
   readonly peers: readonly Titled[];
   readonly skeins: readonly Titled[];
   readonly rounds: number;
@@ -32,7 +33,7 @@ export const CPU: Figure = { name: 'cpuMicros', digits: 2, best: Math.min };
 const WARM_RUNS = 3;
 
 export class Comparison {
-  readonly out = new Printout();
+  readonly page = new ResultPage('speed', 'Speed');
   readonly options: ComparisonOptions;
   readonly all: readonly Titled[];
 
@@ -46,7 +47,7 @@ export class Comparison {
   }
 
   addHead(title: string, about: string, goals: string, names = this.all.map(([name]) => name)): void {
-    this.out.add('', `## ${title}`, '', about, '', tableHead(['', ...names, goals]));
+    this.page.add('', `## ${title}`, '', about, '', tableHead(['', ...names, goals]));
   }
 
   /** Adds a row. The first `opponents` of `results` are compared with the others. */
@@ -64,7 +65,7 @@ export class Comparison {
       );
       return i < opponents ? values : `${values} (${ratios.map((ratio) => ratio.toFixed(2)).join(', ')})`;
     };
-    this.out.add(tableLine([title, ...results.map(cell), goal]));
+    this.page.add(tableLine([title, ...results.map(cell), goal]));
   }
 
   /** Starts one server in `group`. `skeinOptions` are for Skein only. */

@@ -1,19 +1,38 @@
 /** The server's CPU time per command. Servers and load share one core: the server is then saturated, so its CPU time is work and not waking up. */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
+import type { ServerProcess } from '../../../test/support/server-process.ts';
 import { type Load, measure } from '../../support/compare-measure.ts';
 import type { Contender } from '../../support/compare-servers.ts';
 import { loadKeys } from '../../support/load-keys.ts';
 import { measureInSlices } from '../../support/sliced-loads.ts';
 import { type Comparison, CPU } from './comparison.ts';
 
-export const CPU_TITLE = 'CPU per command';
 const ABOUT =
   'µs, and × the better peer. Server and load share one core. One worker, one shard, no journal, 50 clients, a million keys, values of 64 bytes.';
 const DATA = { keys: 1_000_000, valueBytes: 64 };
 const VALUE = 'v'.repeat(DATA.valueBytes);
-const SCRIPT = `local n = redis.call('INCR', KEYS[1]); redis.call('PEXPIRE', KEYS[1], 60000); return {n, redis.call('PTTL', KEYS[1])}`;
-const SCRIPT_CALL = ['EVALSHA', createHash('sha1').update(SCRIPT).digest('hex'), '1', 'limit:__rand_int__'];
+const MEMBERS = 100_000;
+
+const range = <Item>(length: number, item: (i: number) => Item): Item[] => Array.from({ length }, (_, i) => item(i));
+
+const SCRIPTS = {
+  limiter: `local n = redis.call('INCR', KEYS[1]); redis.call('PEXPIRE', KEYS[1], 60000); return {n, redis.call('PTTL', KEYS[1])}`,
+  calls: `for i = 1, 15 do redis.call('HSET', KEYS[1], 'field' .. i, 'value'); redis.call('HGET', KEYS[1], 'field1') end`,
+  cjson: 'return #cjson.encode(cjson.decode(ARGV[1]))',
+  computation: 'local function fib(n) if n < 2 then return n end return fib(n - 1) + fib(n - 2) end return fib(15)',
+};
+const DOCUMENT = JSON.stringify(range(16, (id) => ({ id, name: `user ${id}`, score: id / 4, tags: ['new', 'paid'] })));
+
+function evalsha(script: keyof typeof SCRIPTS, ...args: string[]): Partial<Load> {
+  const sha = createHash('sha1').update(SCRIPTS[script]).digest('hex');
+  return { keys: 10_000, command: ['EVALSHA', sha, '1', `${script}:__rand_int__`, ...args] };
+}
+
+/** Returns the load of a command in pipelines of 16. Its random numbers are those of the members that `fill` adds. */
+function pipelined(line: string): Partial<Load> {
+  return { pipeline: 16, keys: MEMBERS, command: line.split(' ') };
+}
 
 interface Row {
   readonly title: string;
@@ -36,10 +55,35 @@ const ROWS: readonly Row[] = [
   row('LPUSH -P 16', '0.8, 0.95', 300_000, { pipeline: 16, command: ['LPUSH', 'list', VALUE] }),
   row('HSET -P 16', '0.8, 0.95', 300_000, { pipeline: 16, command: ['HSET', 'hash', 'field:__rand_int__', VALUE] }),
   row('XADD -P 16', '0.8, 0.95', 300_000, { pipeline: 16, command: ['XADD', 'stream', '*', 'field', VALUE] }),
+  row('SADD -P 16', '', 300_000, pipelined('SADD set member:__rand_int__')),
+  row('ZADD -P 16', '', 150_000, pipelined('ZADD ranks __rand_int__ member:__rand_int__')),
+  row('ZRANGE of 10 -P 16', '', 100_000, pipelined('ZRANGE ranks 50000 50009')),
+  row('HGETALL of 20 -P 16', '', 80_000, pipelined('HGETALL profile')),
+  row('LRANGE of 100 -P 16', '', 30_000, pipelined('LRANGE timeline 0 99')),
+  row('XREADGROUP of 10 pending -P 16', '', 40_000, pipelined('XREADGROUP GROUP readers one STREAMS events 0')),
   row('MSET of 10', '0.9, 1.05', 30_000, { operation: 'mset' }),
-  row('script', '0.9, 1.05', 40_000, { keys: 10_000, command: SCRIPT_CALL }),
-  row('script -P 16', '0.8, 0.9', 120_000, { keys: 10_000, pipeline: 16, command: SCRIPT_CALL }),
+  row('script', '0.9, 1.05', 40_000, evalsha('limiter')),
+  row('script -P 16', '0.8, 0.9', 120_000, { ...evalsha('limiter'), pipeline: 16 }),
+  row('script of 30 calls', '', 15_000, evalsha('calls')),
+  row('script with cjson of 1 KB', '', 10_000, evalsha('cjson', DOCUMENT)),
+  row('script that computes fib(15)', '', 5000, evalsha('computation')),
 ];
+
+/** Gives a new server the data and the scripts that the rows use. */
+async function fill(server: ServerProcess): Promise<void> {
+  await loadKeys({ port: server.port, ...DATA, order: 'scattered' });
+  const client = await server.connect();
+  for (const script of Object.values(SCRIPTS)) await client.must('SCRIPT', 'LOAD', script);
+  const member = (i: number): string => `member:${String(i).padStart(12, '0')}`;
+  for (let first = 0; first < MEMBERS; first += 1000)
+    await client.must('ZADD', 'ranks', ...range(1000, (i) => [first + i, member(first + i)]).flat());
+  await client.must('HSET', 'profile', ...range(20, (i) => [`field${i}`, `value${i}`]).flat());
+  await client.must('RPUSH', 'timeline', ...range(600, (i) => `element ${i}`));
+  for (let i = 0; i < 10; i++) await client.must('XADD', 'events', '*', 'field', `value ${i}`);
+  await client.must('XGROUP', 'CREATE', 'events', 'readers', 0);
+  await client.must('XREADGROUP', 'GROUP', 'readers', 'one', 'STREAMS', 'events', '>');
+  client.close();
+}
 
 /** Runs `use` while this process, and all that it starts, have only their first core. */
 async function onOneCore(use: () => Promise<void>): Promise<void> {
@@ -56,23 +100,28 @@ async function onOneCore(use: () => Promise<void>): Promise<void> {
   }
 }
 
-export async function addCpuTable(comparison: Comparison): Promise<void> {
+/** Returns the µs of each server, by the titles of the rows. */
+export async function addCpuTable(comparison: Comparison): Promise<Map<string, number[]>> {
+  const micros = new Map<string, number[]>();
   const rows = ROWS.filter(({ title }) => comparison.wants(`CPU: ${title}`));
-  if (rows.length === 0) return;
-  comparison.addHead(CPU_TITLE, ABOUT, 'goals with and without io_uring');
+  if (rows.length === 0) return micros;
+  comparison.addHead('CPU per command', ABOUT, 'goals with and without io_uring');
   await onOneCore(() =>
     comparison.withGroup(async (group) => {
       const contenders: Contender[] = [];
       for (const titled of comparison.all) {
         const contender = await comparison.start(group, titled, {}, { workers: 1 });
-        await loadKeys({ port: contender.process.port, ...DATA, order: 'scattered' });
-        await (await contender.process.connect()).must('SCRIPT', 'LOAD', SCRIPT);
+        await fill(contender.process);
         contenders.push(contender);
       }
       for (const { title, load, goals } of rows) {
         await comparison.warmUp(contenders, (one) => measure(one, load));
-        comparison.addRow(title, await measureInSlices(contenders, load, comparison.options.rounds), [CPU], goals);
+        const results = await measureInSlices(contenders, load, comparison.options.rounds);
+        comparison.addRow(title, results, [CPU], goals);
+        const figures = results.map((stats) => stats[CPU.name]);
+        micros.set(title, figures);
       }
     }),
   );
+  return micros;
 }

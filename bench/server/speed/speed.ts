@@ -1,22 +1,29 @@
 /**
- * Skein beside Redis 8.8 and Valkey 9.1 (test/compat/install-references.sh), on this Node.js and on Node.js 24. It takes 15 to 30 minutes.
- * A run without options writes bench/results/speed.md and draws the chart of the README.
+ * Skein beside Redis 8.8 and Valkey 9.1, on this Node.js and on Node.js 24. It also draws the chart of the README.
  *
  *   npm run bench
- *   npm run bench -- speed [--only 'CPU: GET|rate: SET|workers:|BullMQ|Raft'] [--rounds 5] [--node 22] [--set name=value]
+ *   npm run bench -- speed [--only 'CPU: GET|rate: SET|workers:|BullMQ'] [--rounds 5] [--node 22] [--set name=value]
  */
-import { writeFileSync } from 'node:fs';
-import { availableParallelism, cpus, release, type } from 'node:os';
 import { parseArgs } from 'node:util';
 import { installNode, newestOfLine } from '../../../test/support/node-installs.ts';
+import { cpuChart } from '../../support/charts.ts';
 import { peers, skeinsOn } from '../../support/peers.ts';
+import { conditions } from '../../support/result-page.ts';
 import { settingsOf } from '../../support/run-options.ts';
 import { addBullmqTable } from './bullmq-table.ts';
 import { Comparison } from './comparison.ts';
 import { addCpuTable } from './cpu-table.ts';
-import { addRaftTable } from './raft-table.ts';
-import { CHART, chartOfResults } from './speed-chart.ts';
 import { addThroughputTable, addWorkersTable } from './throughput-table.ts';
+
+/** The titles of the rows that the chart shows, and their labels. */
+const CHARTED: Readonly<Record<string, string>> = {
+  GET: 'GET',
+  SET: 'SET',
+  'GET with one client': 'GET, one client',
+  'GET -P 16': 'GET, pipelines of 16',
+  'SET -P 16': 'SET, pipelines of 16',
+  script: 'a short script',
+};
 
 const { values } = parseArgs({
   options: {
@@ -33,15 +40,18 @@ const comparison = new Comparison({
   only: new RegExp(values.only),
   settings: settingsOf(values.set),
 });
-const { out } = comparison;
-const day = new Date().toISOString().slice(0, 10);
-const machine = `${availableParallelism()} CPUs (${cpus()[0].model}), ${type()} ${Number.parseFloat(release())}`;
-out.add('# Speed', '', `${day}; ${machine}; medians of ${values.rounds} rounds after a warm-up.`);
-out.add(
+const { page } = comparison;
+page.add(
   '',
-  'In a round of redis-benchmark the servers take five turns of 80 ms. p99 and the other loads are of whole runs.',
+  `Medians of ${values.rounds} rounds, after three runs that do not count. In a round of redis-benchmark the servers`,
+  'take five turns of 80 ms. p99 and the other loads are of whole runs.',
 );
-for (const add of [addCpuTable, addThroughputTable, addWorkersTable, addBullmqTable, addRaftTable])
-  await add(comparison);
-if (out.keepAs('speed')) writeFileSync(CHART, chartOfResults(out.text));
+const charted = [...(await addCpuTable(comparison))].filter(([title]) => title in CHARTED);
+if (charted.length > 0) {
+  const servers = comparison.all.map(([name]) => name);
+  const loads = new Map(charted.map(([title, micros]) => [CHARTED[title], micros]));
+  page.addChart('speed.svg', 'CPU per command', cpuChart(servers, loads, conditions()));
+}
+for (const add of [addThroughputTable, addWorkersTable, addBullmqTable]) await add(comparison);
+page.save();
 process.exit(0);

@@ -1,14 +1,17 @@
 /** Requests per second and p99 with default settings and nothing pinned. The one thread of redis-benchmark limits the faster servers. */
-import type { Options } from '../../../test/support/server-process.ts';
+import { LoadGenerator } from '../../../src/tools/tune/load-generator.ts';
+import { USUAL_WORKLOAD, type Workload } from '../../../src/tools/tune/workload.ts';
+import { createKeys } from '../../../src/tools/tune/workload-data.ts';
+import { isInstalled } from '../../../test/support/server-command.ts';
+import type { Options, ServerProcess } from '../../../test/support/server-process.ts';
 import { FILES, tlsOptions } from '../../../test/support/tls-server.ts';
 import { type Load, measure } from '../../support/compare-measure.ts';
 import type { Contender } from '../../support/compare-servers.ts';
 import { loadKeys } from '../../support/load-keys.ts';
-import { percentile } from '../../support/reply-times.ts';
+import { fillByMemtier, MEMTIER, measureByMemtier } from '../../support/memtier.ts';
 import { measureInSlices } from '../../support/sliced-loads.ts';
 import type { Stats } from '../../support/taking-turns.ts';
-import { runLoad } from '../atomic-load.ts';
-import { handOver } from '../hand-over.ts';
+import { blockingPops, publish, transactions } from './client-loads.ts';
 import { type Comparison, CPU, P99, RATE } from './comparison.ts';
 
 const ABOUT =
@@ -16,7 +19,7 @@ const ABOUT =
 const GOAL = '≥ 1.0, ≤ 1.2';
 const SHORT = { keys: 100_000, valueBytes: 64 };
 const LONG = { keys: 5000, valueBytes: 16_384 };
-const HAND_OVERS = 2000;
+const MIX_SECONDS = 1;
 
 interface Served extends Contender {
   readonly options: Options;
@@ -24,12 +27,13 @@ interface Served extends Contender {
 
 /** Its second element is a load for redis-benchmark, or a function that makes one whole run. */
 type Row = readonly [title: string, load: Load | Run];
-type Run = (server: Served) => Promise<Stats>;
+type Run = (server: ServerProcess) => Promise<Stats>;
 
 /** Loads that share their servers and their data. */
 interface Group {
   readonly options?: () => Options | Promise<Options>;
-  readonly data: typeof SHORT;
+  /** Prepares a new server. `startOther` starts one more of its kind. */
+  prepare(server: ServerProcess, startOther: (options: Options) => Promise<unknown>): Promise<unknown>;
   readonly goal: string;
   readonly rows: readonly Row[];
 }
@@ -47,7 +51,7 @@ function connectionOf({ options }: Served): string[] {
 
 /** The p99 comes from whole runs. The rate of redis-benchmark comes from slices, which are far less noisy. */
 async function resultsOf(comparison: Comparison, servers: readonly Served[], load: Row[1]): Promise<Stats[]> {
-  if (typeof load === 'function') return comparison.medians(servers, load);
+  if (typeof load === 'function') return comparison.medians(servers, (one) => load(one.process));
   const runs = await comparison.medians(servers, async (one) => ({ ...(await measure(one, load, connectionOf(one))) }));
   const slices = await measureInSlices(servers, load, comparison.options.rounds, connectionOf);
   return slices.map((stats, i) => ({ ...stats, p99Ms: runs[i].p99Ms }));
@@ -57,32 +61,62 @@ function getAndSet(title: string, pipeline: number, requests: number, data = SHO
   return ['get', 'set'].map((name) => [`${name.toUpperCase()} ${title}`, benchmark(name, pipeline, requests, data)]);
 }
 
-function journalled(appendfsync: string, requests: number): Group {
-  const options = () => ({ appendonly: 'yes', appendfsync, 'auto-aof-rewrite-percentage': 0 });
+function withKeys(data: typeof SHORT): (server: ServerProcess) => Promise<unknown> {
+  return ({ port }) => loadKeys({ port, ...data, order: 'scattered' });
+}
+
+function journalled(appendfsync: string, requests: number, ...more: Row[]): Group {
   return {
-    options,
-    data: SHORT,
+    options: () => ({ appendonly: 'yes', appendfsync, 'auto-aof-rewrite-percentage': 0 }),
+    prepare: withKeys(SHORT),
     goal: GOAL,
-    rows: [[`SET with appendfsync ${appendfsync}`, benchmark('set', 1, requests)]],
+    rows: [[`SET with appendfsync ${appendfsync}`, benchmark('set', 1, requests)], ...more],
   };
 }
 
-/** One client publishes. The p99 is that of the time until a subscriber has the message. */
-function publish(subscribers: number, pipeline: number, messages: number): Row {
-  const run: Run = async ({ process: { port } }) => {
-    const { seconds, p99Ms } = await runLoad({ kind: 'publish', port, subscribers, pipeline, messages });
-    return { thousandsPerSecond: messages / seconds / 1000, p99Ms };
-  };
-  return [`PUBLISH -P ${pipeline} to ${subscribers} subscribers`, run];
+const REPLICATED: Group = {
+  // A master that has dropped its replica would look fast.
+  options: () => ({ 'client-output-buffer-limit': ['replica', 0, 0, 0] }),
+  async prepare(master, startOther) {
+    await startOther({ replicaof: ['127.0.0.1', master.port] });
+    await withKeys(SHORT)(master);
+    const client = await master.connect();
+    await client.must('SET', 'last', 'write');
+    if ((await client.must('WAIT', 1, 60_000)) !== 1) throw new Error('the replica has not caught up');
+    client.close();
+  },
+  goal: '',
+  rows: [['SET -P 16 with a replica', benchmark('set', 16, 240_000)]],
+};
+
+/** Returns the rows of the usual workload of memtier_benchmark, as `tool` sends it. */
+function mixRows(
+  tool: string,
+  run: (server: ServerProcess, workload: Workload) => Promise<{ perSecond: number; p99Ms: number }>,
+): Row[] {
+  return [1, 16].map((pipeline) => [
+    `GET and SET 10:1 of 256 bytes -P ${pipeline}, by ${tool}`,
+    async (server) => {
+      const { perSecond, p99Ms } = await run(server, { ...USUAL_WORKLOAD, pipeline });
+      return { thousandsPerSecond: perSecond / 1000, p99Ms };
+    },
+  ]);
 }
 
-/** The rate is that of hand-overs which take the median time each. */
-async function blockingPops({ process }: Served): Promise<Stats> {
-  const clients = [await process.connect(), await process.connect()] as const;
-  const micros = await handOver(...clients, HAND_OVERS);
-  for (const client of clients) client.close();
-  return { thousandsPerSecond: 1000 / percentile(micros, 0.5), p99Ms: percentile(micros, 0.99) / 1000 };
-}
+let generator: LoadGenerator | undefined;
+
+const MIX: Group = {
+  prepare: ({ port }) => createKeys({ port }, USUAL_WORKLOAD),
+  goal: GOAL,
+  rows: mixRows('the generator of `skein tune`', ({ port }, workload) =>
+    (generator ??= new LoadGenerator()).measure({ port }, workload, 1000 * MIX_SECONDS),
+  ),
+};
+const MIX_BY_MEMTIER: Group = {
+  prepare: (server) => fillByMemtier(server, USUAL_WORKLOAD),
+  goal: GOAL,
+  rows: mixRows(MEMTIER, (server, workload) => measureByMemtier(server, workload, MIX_SECONDS)),
+};
 
 const PLAIN_ROWS = [
   ...getAndSet('-P 1', 1, 50_000),
@@ -90,13 +124,19 @@ const PLAIN_ROWS = [
   ...getAndSet('-P 64', 64, 640_000),
 ];
 const GROUPS: readonly Group[] = [
-  { data: SHORT, goal: GOAL, rows: PLAIN_ROWS },
-  { data: LONG, goal: GOAL, rows: getAndSet('of 16 KB', 1, 25_000, LONG) },
+  { prepare: withKeys(SHORT), goal: GOAL, rows: PLAIN_ROWS },
+  { prepare: withKeys(LONG), goal: GOAL, rows: getAndSet('of 16 KB', 1, 25_000, LONG) },
+  MIX,
+  ...(isInstalled(MEMTIER) ? [MIX_BY_MEMTIER] : []),
   journalled('everysec', 50_000),
-  journalled('always', 30_000),
+  journalled('always', 30_000, [
+    'SET with appendfsync always, one client',
+    { ...benchmark('set', 1, 2000), clients: 1 },
+  ]),
+  REPLICATED,
   {
     options: () => tlsOptions(FILES.rsa),
-    data: SHORT,
+    prepare: withKeys(SHORT),
     goal: '',
     rows: [
       ['GET -P 1 over TLS', benchmark('get', 1, 30_000)],
@@ -104,9 +144,14 @@ const GROUPS: readonly Group[] = [
     ],
   },
   {
-    data: SHORT,
+    prepare: withKeys(SHORT),
     goal: '',
-    rows: [publish(10, 1, 3000), publish(100, 16, 6000), ['RPUSH to a client in BLPOP', blockingPops]],
+    rows: [
+      ['MULTI of 10 SETs', (server) => transactions(server, 15_000)],
+      ['PUBLISH -P 1 to 10 subscribers', (server) => publish(server, 10, 1, 3000)],
+      ['PUBLISH -P 16 to 100 subscribers', (server) => publish(server, 100, 16, 375)],
+      ['RPUSH to a client in BLPOP', (server) => blockingPops(server, 2000)],
+    ],
   },
 ];
 
@@ -117,18 +162,19 @@ export async function addThroughputTable(comparison: Comparison): Promise<void> 
   }));
   const groups = chosen.filter(({ rows }) => rows.length > 0);
   if (groups.length > 0) comparison.addHead('Throughput', ABOUT, 'goals');
-  for (const { options: optionsOfOne, data, goal, rows } of groups)
+  for (const { options: optionsOfOne, prepare, goal, rows } of groups)
     await comparison.withGroup(async (group) => {
       const servers: Served[] = [];
       for (const titled of comparison.all) {
         const options = (await optionsOfOne?.()) ?? {};
         const contender = await comparison.start(group, titled, options);
-        await loadKeys({ port: contender.process.port, ...data, order: 'scattered' });
+        await prepare(contender.process, (more) => comparison.start(group, titled, more));
         servers.push({ ...contender, options });
       }
       for (const [title, load] of rows)
         comparison.addRow(title, await resultsOf(comparison, servers, load), [RATE, P99], goal);
     });
+  if (groups.length > 0 && !isInstalled(MEMTIER)) comparison.page.add('', `${MEMTIER} was not installed.`);
 }
 
 /** Shows that the workers which default settings allow cost nothing where they cannot help. */

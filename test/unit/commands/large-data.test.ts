@@ -1,10 +1,10 @@
-/** Runs the cases of bench/server/large/large-data.ts and checks that no command takes superlinear time on a large value. */
+/** Runs the cases of large-values/ and checks that no command takes superlinear time on a large value. */
 import { afterAll, describe, expect, it } from 'vitest';
-import { encode, type LargeCase, type LargeGroup } from '../../../bench/server/large/large-case.ts';
-import { LARGE_GROUPS, WITHOUT_CASE } from '../../../bench/server/large/large-cases.ts';
 import type { Command } from '../../../src/engine/api/command.ts';
 import { COMMANDS } from '../../../src/features/list.ts';
 import { InProcess } from './in-process.ts';
+import { encode, type LargeCase, type LargeGroup } from './large-values/large-case.ts';
+import { LARGE_GROUPS, WITHOUT_CASE } from './large-values/large-cases.ts';
 
 /** This exceeds the sizes up to which commands reuse their scratch memory, so buffers have to grow on every run. */
 const ELEMENTS = 70_000;
@@ -25,7 +25,7 @@ describe('commands that are not O(1)', () => {
   const withCase = new Set(LARGE_GROUPS.flatMap((group) => group.cases.map((one) => one.command)));
   const hasReason = (name: string) => name in WITHOUT_CASE || name.split('|')[0] in WITHOUT_CASE;
 
-  it('have a case on a large value in bench/, or a written reason', () => {
+  it('have a case on a large value, or a written reason', () => {
     const without = COMMANDS.byId.filter((command) => needsCase(command) && !withCase.has(command.fullName));
     expect(without.map((command) => command.fullName).filter((name) => !hasReason(name))).toEqual([]);
   });

@@ -1,0 +1,65 @@
+/** Draws the charts of the result pages with ECharts. Each function returns SVG. */
+import { type EChartsCoreOption, init } from 'echarts';
+
+const WIDTH = 760;
+const TOP = 60;
+const BOTTOM = 44;
+/** The colors are readable on a light page and on a dark one. The two peers come first, in grey. */
+const COLORS = ['#6e7781', '#afb8c1', '#218bff', '#80ccff'];
+const TEXT = { color: '#768390' };
+const PEERS = 2;
+
+function draw(title: string, footnote: string, height: number, option: EChartsCoreOption): string {
+  const chart = init(null, null, { renderer: 'svg', ssr: true, width: WIDTH, height });
+  chart.setOption({
+    animation: false,
+    color: COLORS,
+    title: [
+      { text: title, left: 'center', top: 0, textStyle: { ...TEXT, fontSize: 14 } },
+      { text: footnote, left: 'center', bottom: 0, textStyle: { ...TEXT, fontSize: 11, fontWeight: 'normal' } },
+    ],
+    legend: { top: 26, itemGap: 30, textStyle: TEXT },
+    ...option,
+  });
+  const svg = chart.renderToSVGString();
+  chart.dispose();
+  return `${svg}\n`;
+}
+
+/** Draws a group of bars for each load. `micros` has the CPU time per command of each server, the peers first. */
+export function cpuChart(servers: readonly string[], micros: ReadonlyMap<string, number[]>, footnote: string): string {
+  const bar = (ofLoad: number[], server: number) => {
+    const value = ofLoad[server] / Math.min(...ofLoad.slice(0, PEERS));
+    const formatter = `${ofLoad[server].toFixed(2)} µs${server < PEERS ? '' : ` · ${value.toFixed(2)}×`}`;
+    return { value, label: { ...TEXT, show: true, position: 'right', fontSize: 11, formatter } };
+  };
+  const title = 'CPU per command, × the better of Redis and Valkey. Shorter is better.';
+  return draw(title, footnote, TOP + BOTTOM + 16 * servers.length * micros.size, {
+    grid: { left: 160, right: 110, top: TOP, bottom: BOTTOM },
+    xAxis: { show: false, min: 0, max: 'dataMax' },
+    yAxis: { type: 'category', inverse: true, data: [...micros.keys()], axisLine: { show: false }, axisLabel: TEXT },
+    series: servers.map((name, server) => ({
+      name,
+      type: 'bar',
+      silent: true,
+      barCategoryGap: '20%',
+      data: [...micros.values()].map((ofLoad) => bar(ofLoad, server)),
+    })),
+  });
+}
+
+/** Draws a line for each entry of `megabytes`, which has a value for each second. */
+export function sizeChart(title: string, megabytes: ReadonlyMap<string, number[]>, footnote: string): string {
+  return draw(title, footnote, 360, {
+    grid: { left: 50, right: 30, top: TOP, bottom: BOTTOM + 10 },
+    xAxis: { max: 'dataMax', axisLabel: { ...TEXT, formatter: '{value} s' }, splitLine: { show: false } },
+    yAxis: { axisLabel: TEXT, splitLine: { lineStyle: { ...TEXT, opacity: 0.3 } } },
+    series: [...megabytes].map(([name, values]) => ({
+      name,
+      type: 'line',
+      silent: true,
+      symbol: 'none',
+      data: values.map((value, second) => [second, value]),
+    })),
+  });
+}

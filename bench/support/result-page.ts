@@ -1,0 +1,73 @@
+/**
+ * Writes figures into the repository: the pages of bench/results, their charts, and the measured tables of the guides.
+ * Only a run without options, of code that is committed, writes anything. Other runs only print.
+ */
+import { spawnSync } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { availableParallelism, cpus, release, type } from 'node:os';
+import { join } from 'node:path';
+import { PROJECT_DIRECTORY } from '../../test/support/server-command.ts';
+import { peers } from './peers.ts';
+import { print } from './run-options.ts';
+
+/** Returns the commit of the code, or null if it has none. Documents do not count, because benchmarks change them. */
+function cleanCommit(): string | null {
+  const git = (...args: string[]) => spawnSync('git', args, { cwd: PROJECT_DIRECTORY, encoding: 'utf8' });
+  const isClean = git('diff', '--quiet', 'HEAD', '--', ':!*.md', ':!bench/results').status === 0;
+  return isClean ? git('rev-parse', '--short=8', 'HEAD').stdout.trim() : null;
+}
+
+const COMMIT = cleanCommit();
+const WRITES = COMMIT !== null && process.argv.length <= 2;
+
+/** Returns the line that says what was measured, when and where. test/tidy/result-pages.test.ts knows its form. */
+export function conditions(): string {
+  const code = COMMIT === null ? 'Code that is not committed, so nothing is written' : `Commit ${COMMIT}`;
+  const day = new Date().toISOString().slice(0, 10);
+  const machine = `${availableParallelism()} cores (${cpus()[0].model}, ${type()} ${release().split('.', 2).join('.')})`;
+  return `${code}, ${day}. Node.js ${process.versions.node} on ${machine}, which servers and load share.`;
+}
+
+function keep(path: string, text: string): void {
+  if (WRITES) writeFileSync(join(PROJECT_DIRECTORY, path), text);
+}
+
+/** A page of bench/results. Its lines are printed as they come, and written by `save`. */
+export class ResultPage {
+  private readonly name: string;
+  private readonly files = new Map<string, string>();
+  private text = '';
+
+  /** `name` is that of the file, and of the benchmark in `npm run bench`. Throws if a peer is not installed. */
+  constructor(name: string, title: string) {
+    this.name = name;
+    const beside = peers().map(([peer]) => peer);
+    this.add(`# ${title}`, '', conditions(), `Beside ${beside.join(' and ')}, by \`npm run bench -- ${name}\`.`);
+  }
+
+  add(...lines: string[]): void {
+    print(...lines);
+    this.text += `${lines.join('\n')}\n`;
+  }
+
+  addChart(file: string, description: string, svg: string): void {
+    this.files.set(file, svg);
+    this.add('', `![${description}](${file})`);
+  }
+
+  save(): void {
+    for (const [file, text] of this.files.set(`${this.name}.md`, this.text)) keep(`bench/results/${file}`, text);
+  }
+}
+
+/** Puts each text between `<!-- measured: its name -->` and `<!-- end -->` in a guide. Throws if a place is missing. */
+export function fillGuide(guide: string, texts: ReadonlyMap<string, string>): void {
+  const path = `docs/guide/${guide}`;
+  let document = readFileSync(join(PROJECT_DIRECTORY, path), 'utf8');
+  for (const [name, text] of texts) {
+    const place = new RegExp(`(?<=<!-- measured: ${name} -->\n).*?(?=<!-- end -->)`, 's');
+    if (!place.test(document)) throw new Error(`${path} has no place for: ${name}`);
+    document = document.replace(place, () => `${text}\n`);
+  }
+  keep(path, document);
+}

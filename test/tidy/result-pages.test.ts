@@ -1,0 +1,34 @@
+/** Figures in the repository say where they come from. bench/support/result-page.ts writes them. */
+import { readFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { expect, test } from 'vitest';
+import { PROJECT_DIRECTORY } from '../support/server-command.ts';
+import { projectFiles } from './house-rules.ts';
+
+const CONDITIONS = /^Commit [0-9a-f]{8,}, \d{4}-\d\d-\d\d\. Node\.js [\d.]+ on \d+ cores/m;
+const PEERS = ['Redis 8.8', 'Valkey 9.1'];
+/** These were measured before their benchmarks had Valkey. A page leaves the list when it is measured again. */
+const WITHOUT_VALKEY = ['bench/results/embedded-replica.md', 'bench/results/library.md'];
+
+const read = (path: string): string => readFileSync(join(PROJECT_DIRECTORY, path), 'utf8');
+const find = (pattern: string): string[] => projectFiles(PROJECT_DIRECTORY, pattern).sort();
+const PAGES = find('bench/results/*.md');
+
+test('each result page, and each guide with measured tables, names its commit, date, Node.js and cores', () => {
+  const guides = find('docs/guide/*.md').filter((guide) => read(guide).includes('<!-- measured: '));
+  expect(guides).toContain('docs/guide/tuning.md');
+  expect([...PAGES, ...guides].filter((path) => !CONDITIONS.test(read(path)))).toEqual([]);
+});
+
+test('each result page has both peers in its tables', () => {
+  const lacking = PAGES.flatMap((page) => {
+    const tables = read(page).match(/^\|.*/gm) ?? [];
+    return PEERS.filter((peer) => !tables.some((line) => line.includes(peer))).map((peer) => `${page}: ${peer}`);
+  });
+  expect(lacking).toEqual(WITHOUT_VALKEY.map((page) => `${page}: Valkey 9.1`));
+});
+
+test('each chart is shown by a result page, which names its commit', () => {
+  const isShown = (chart: string): boolean => PAGES.some((page) => read(page).includes(`](${basename(chart)})`));
+  expect(find('bench/results/*.svg').filter((chart) => !isShown(chart))).toEqual([]);
+});
