@@ -1,37 +1,27 @@
 #!/usr/bin/env node
 /** The entry that stands in redis-server's place. bin/skein.js has checked the version of Node.js. */
 import nodeModule from 'node:module';
+import type { Subcommand } from './config/settings-parser.ts';
 import { startWithNotifySocket } from './env/notify-socket.ts';
 import { THREADS_SHARE_FILES } from './env/runtime.ts';
 
+const dataTools = () => import('../workers/data-tools.ts');
+/** Each loads its program, runs it with the arguments after its name, and returns the exit status. */
+const SUBCOMMANDS: Record<Subcommand, (args: string[]) => Promise<number>> = {
+  cli: async (args) => (await import('./tools/cli/run-cli.ts')).runCli(args),
+  check: async (args) => (await dataTools()).runCheck(args),
+  tune: async (args) => (await import('./tools/tune/run-tune.ts')).runTune(args, import.meta.filename),
+  health: async (args) => (await import('./tools/health/run-health.ts')).runHealth(args),
+  migrate: async (args) => (await dataTools()).runMigrate(args),
+  export: async (args) => (await dataTools()).runExport(args),
+};
+
 // Without a listener this signal opens Node's debugger, through which any local user could run code in the process.
 process.on('SIGUSR1', () => {});
+const [subcommand, ...words] = process.argv.slice(2);
 // The arguments of these programs can have a password, which `ps` would show to every user of the machine.
-if (['cli', 'tune', 'migrate'].includes(process.argv[2])) process.title = `skein ${process.argv[2]}`;
-if (process.argv[2] === 'check') {
-  const { runCheck } = await import('../workers/data-tools.ts');
-  process.exit(runCheck(process.argv.slice(3)));
-}
-if (process.argv[2] === 'cli') {
-  const { runCli } = await import('./tools/cli/run-cli.ts');
-  process.exit(await runCli(process.argv.slice(3)));
-}
-if (process.argv[2] === 'health') {
-  const { runHealth } = await import('./tools/health/run-health.ts');
-  process.exit(await runHealth(process.argv.slice(3)));
-}
-if (process.argv[2] === 'tune') {
-  const { runTune } = await import('./tools/tune/run-tune.ts');
-  process.exit(await runTune(process.argv.slice(3), import.meta.filename));
-}
-if (process.argv[2] === 'migrate') {
-  const { runMigrate } = await import('../workers/data-tools.ts');
-  process.exit(await runMigrate(process.argv.slice(3)));
-}
-if (process.argv[2] === 'export') {
-  const { runExport } = await import('../workers/data-tools.ts');
-  process.exit(await runExport(process.argv.slice(3)));
-}
+if (['cli', 'tune', 'migrate'].includes(subcommand)) process.title = `skein ${subcommand}`;
+if (Object.hasOwn(SUBCOMMANDS, subcommand)) process.exit(await SUBCOMMANDS[subcommand as Subcommand](words));
 if (!THREADS_SHARE_FILES) {
   process.stderr.write(
     'The server needs Node.js or Bun: the threads of Deno share no sockets. createServer() works in Deno.\n',

@@ -306,7 +306,9 @@ export function informationWanted(args: readonly string[]): 'version' | 'help' |
   return null;
 }
 
-const SUBCOMMANDS = ['cli', 'check', 'tune'];
+const SUBCOMMANDS = ['cli', 'check', 'tune', 'health', 'migrate', 'export'] as const;
+/** The name of a program that src/main.ts runs in place of the server. */
+export type Subcommand = (typeof SUBCOMMANDS)[number];
 
 /** Returns the error for a first argument that is neither a subcommand nor the name of an existing file, or null. */
 export function unknownSubcommand(args: readonly string[], exists: (path: string) => boolean): string | null {

@@ -304,6 +304,7 @@ describe('help for beginners', () => {
 
   test.each([
     ['chekc', "Did you mean 'skein check'?"],
+    ['migrat', "Did you mean 'skein migrate'?"],
     ['serve', "'skein' alone starts the server"],
     ['redis', null],
     ['redis.conf', null],
