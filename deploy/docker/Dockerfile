@@ -2,7 +2,7 @@
 FROM node:26-slim AS build
 WORKDIR /build
 COPY . .
-RUN npm ci --ignore-scripts --no-audit --no-fund && node build/build.ts && npm prune --omit=dev --ignore-scripts --no-audit --no-fund
+RUN npm ci --ignore-scripts --no-audit --no-fund && node build/build.ts && npm prune --omit=dev --omit=optional --ignore-scripts --no-audit --no-fund
 
 FROM node:26-slim
 COPY --from=build /build/package.json /build/LICENSE /opt/skein/

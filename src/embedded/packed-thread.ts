@@ -3,6 +3,7 @@
  * module, so a program's bundler takes it along unchanged, and no file is needed at run time.
  */
 import { Worker, type WorkerOptions } from 'node:worker_threads';
+import type { PoolOptions, ThreadPool } from '../env/new-thread.ts';
 
 declare const __dirname: string | undefined;
 declare function require(name: './thread-code.cjs'): Readonly<Record<string, string>>;
@@ -10,6 +11,7 @@ declare function require(name: './thread-code.cjs'): Readonly<Record<string, str
 /**
  * What each thread runs first: a loader for CommonJS modules that are given as text. It is text itself, because a bundler would rewrite a
  * function. The modules get their file names only for stack traces, whose source maps lie there unless the program is bundled.
+ * If the entry exports `runTask`, that gets the tasks of `newPool`, one after the other.
  */
 const LOADER = `
 const threads = process.getBuiltinModule('node:worker_threads');
@@ -29,7 +31,12 @@ function load(name) {
   run(module, module.exports, load, directory);
   return module.exports;
 }
-load(entry);
+const { runTask } = load(entry);
+let last = Promise.resolve();
+const answer = (outcome) => (value) => threads.parentPort.postMessage({ outcome, value });
+if (runTask) threads.parentPort.on('message', (task) => {
+  last = last.then(() => runTask(task)).then(answer('resolve'), answer('reject'));
+});
 `;
 
 /** Starts a thread that runs `workers/<name>.ts`. Throws if the system refuses it; later failures are 'error' events of the thread. */
@@ -40,6 +47,33 @@ export function newThread(name: string, options: WorkerOptions = {}): Worker {
   const directory = typeof __dirname === 'string' ? __dirname : '';
   const workerData = { code, entry, directory, workerData: options.workerData };
   return new Worker(LOADER, { ...withoutProgramOptions(), ...options, eval: true, workerData });
+}
+
+/** Stands in for piscina, which finds its own files by their paths. This pool has one thread, whatever is asked for. */
+export function newPool<Task, Result>(name: string, options: PoolOptions): ThreadPool<Task, Result> {
+  const { workerData, resourceLimits } = options;
+  const thread = newThread(name, { name: `skein-${name}`, workerData, resourceLimits, trackUnmanagedFds: false });
+  const waiting: PromiseWithResolvers<Result>[] = [];
+  let failure: unknown = null;
+  const fail = (error: unknown): void => {
+    failure ??= error;
+    for (const task of waiting.splice(0)) task.reject(failure);
+  };
+  thread.on('error', fail).on('exit', (code) => fail(new Error(`the thread has ended with code ${code}`)));
+  thread.on('message', ({ outcome, value }: { outcome: 'resolve' | 'reject'; value: Result }) => {
+    waiting.shift()?.[outcome](value);
+    if (waiting.length === 0) thread.unref();
+  });
+  return {
+    async run(task) {
+      if (failure !== null) throw failure;
+      thread.postMessage(task);
+      thread.ref();
+      waiting.push(Promise.withResolvers());
+      return waiting.at(-1)!.promise;
+    },
+    close: async () => void (await thread.terminate()),
+  };
 }
 
 /**

@@ -16,7 +16,7 @@ import type { InfoCommand, InfoSource } from './info-source.ts';
 import { sendsRedirects } from './info-source.ts';
 import { MemoryUse, slotIndexBytes, tableBytes } from './memory-use.ts';
 import { modulesSection } from './modules.ts';
-import { SAVE } from './save-state.ts';
+import { SAVE, writtenKeys } from './save-state.ts';
 import type { CounterName } from './server-counters.ts';
 
 const SECONDS_PER_DAY = 86_400;
@@ -219,8 +219,8 @@ function persistence(source: InfoSource, fields: InfoFields): void {
   const begunMs = saves[SAVE.begunMs];
   const saving = begunMs !== 0 || saves[SAVE.rewriteBegunMs] !== 0;
   fields.add('current_cow_size', saving ? saves[SAVE.keptBytes] : 0);
-  fields.add('current_fork_perc', saving ? ratio(saves[SAVE.keysDone] * 100, saves[SAVE.keysTotal]) : '0.00');
-  fields.add('current_save_keys_processed', saving ? saves[SAVE.keysDone] : 0);
+  fields.add('current_fork_perc', saving ? ratio(writtenKeys(saves) * 100, saves[SAVE.keysTotal]) : '0.00');
+  fields.add('current_save_keys_processed', saving ? writtenKeys(saves) : 0);
   fields.add('current_save_keys_total', saving ? saves[SAVE.keysTotal] : 0);
   fields.add('rdb_changes_since_last_save', source.counters.sum('changes') - saves[SAVE.changesThen]);
   fields.add('rdb_bgsave_in_progress', begunMs === 0 ? 0 : 1);

@@ -28,18 +28,26 @@ export const SAVE = {
   baseBytes: 12,
   /** 1 if the current snapshot or rewrite must stop. Any thread sets it; it is cleared when that has ended. */
   stop: 13,
-  /** Keys of the current snapshot: all, and those that are written. */
+  /** The number of keys in the current snapshot. */
   keysTotal: 14,
-  keysDone: 15,
   /** Current copy-on-write memory. */
-  keptBytes: 16,
+  keptBytes: 15,
   /** The setting rdb-key-save-delay. */
-  keyDelayMicros: 17,
+  keyDelayMicros: 16,
   /** Keys of the last RDB file that was loaded: added, and skipped because they had expired. */
-  loadedKeys: 18,
-  expiredKeys: 19,
+  loadedKeys: 17,
+  expiredKeys: 18,
+  /** The keys of the current snapshot that are written: a number for each thread that writes it, up to the end. */
+  keysDone: 19,
 } as const;
-const SAVE_WORDS = 24;
+/** The most threads that write one snapshot. More would only wait for the disk. */
+export const MAX_WRITERS = 4;
+const SAVE_WORDS = SAVE.keysDone + MAX_WRITERS;
+
+/** Returns the number of keys of the current snapshot that are written. */
+export function writtenKeys(saves: Float64Array): number {
+  return saves.subarray(SAVE.keysDone).reduce((sum, keys) => sum + keys);
+}
 
 /** Allocates the Float64 numbers of SAVE. `nowMs` (unix ms) counts as the time of the last save. */
 export function createSaveState(nowMs: number): SharedArrayBuffer {

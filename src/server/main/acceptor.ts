@@ -174,6 +174,7 @@ export class Acceptor {
     }));
     const snapshots = (this.snapshots = new Snapshots({
       ...{ host, settings, log, access, saves, shared, thread: this.threads + 1 },
+      isMemoryShort: () => this.containerWatch.isNear,
       changes: () => counters.sum('changes'),
       isBehind: () => this.dataKeeper?.isBehind() === true,
       isDiskFull: () => this.dataKeeper?.isDiskFull() === true,

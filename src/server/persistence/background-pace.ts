@@ -24,13 +24,14 @@ const DELAY_STEP_MS = 10;
 const MICROS_PER_MS = 1000;
 
 export class BackgroundPace implements SnapshotPace {
-  /** The number of keys in the files that are complete. */
-  keysBefore = 0;
   isHurried = false;
   private readonly access: ShardAccess;
   private readonly thread: number;
   private readonly workers: number;
   private readonly saves: Float64Array;
+  /** The index in `saves` of the keys that this writer has written, and their number before this file. */
+  private readonly progressAt: number;
+  private readonly keysBefore: number;
   private readonly sleepWord = new Int32Array(new SharedArrayBuffer(4));
   /** When the thread slept last. */
   private pauseEndMs = 0;
@@ -38,11 +39,13 @@ export class BackgroundPace implements SnapshotPace {
   private beats = 0;
   private servedMs = 0;
 
-  constructor(access: ShardAccess, { thread, shared, saves }: Pick<SaveTask, 'thread' | 'shared' | 'saves'>) {
+  constructor(access: ShardAccess, { thread, writer, shared, saves }: SaveTask) {
     this.access = access;
-    this.thread = thread;
+    this.thread = thread + writer;
     this.workers = shared.maxWorkers;
     this.saves = new Float64Array(saves);
+    this.progressAt = SAVE.keysDone + writer;
+    this.keysBefore = this.saves[this.progressAt];
   }
 
   readonly uptimeMs = systemClock.uptimeMs;
@@ -56,7 +59,7 @@ export class BackgroundPace implements SnapshotPace {
     Atomics.wait(this.sleepWord, 0, 0, ms);
   }
 
-  /** Called again and again while the thread waits for replicas. Throws SnapshotStopped if the snapshot must end. */
+  /** Called before a file, and while the thread waits for replicas. Throws SnapshotStopped if the snapshot must end. */
   whileWaiting(): void {
     this.access.heartbeats.beat(this.thread, systemClock.monotonicMs());
     if (this.saves[SAVE.stop] !== 0) throw new SnapshotStopped();
@@ -68,7 +71,7 @@ export class BackgroundPace implements SnapshotPace {
 
   afterSlice(keys: number): void {
     const { saves, access } = this;
-    saves[SAVE.keysDone] = this.keysBefore + keys;
+    saves[this.progressAt] = this.keysBefore + keys;
     saves[SAVE.keptBytes] = access.snapshotMemory.usedBytes();
     access.admitWrites();
     const begunMs = this.uptimeMs();

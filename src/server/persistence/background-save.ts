@@ -1,7 +1,7 @@
-/** Tasks of the background thread: writes a snapshot into RDB files, and syncs files. */
+/** Tasks of the background thread: writes an RDB file of a snapshot, and syncs files. */
 
 import { DurabilityRules } from '../../engine/api/durability-rules.ts';
-import { errnoOf, type Files, removeQuietly, systemFiles } from '../../env/files.ts';
+import { errnoOf, type Files, systemFiles } from '../../env/files.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import { RdbFileWriter } from '../../storage/files/rdb-file-writer.ts';
 import { RdbOutput, type RdbSink } from '../../storage/files/rdb-output.ts';
@@ -15,6 +15,7 @@ import {
 import { DIALECTS } from '../../storage/keyspace/dialects.ts';
 import { ShardAccess } from '../../storage/shard/shard-access.ts';
 import {
+  emptySaveResult,
   type SaveFile,
   type SavePipe,
   type SaveResult,
@@ -26,17 +27,23 @@ import {
 import { BackgroundPace } from './background-pace.ts';
 import { PipeSink } from './pipe-sink.ts';
 
-/** Writes all files of the task, or none. The snapshot is released when it returns. */
+/** A thread works for one server, so it opens the shards once for each thread number, and not for each file. */
+const accesses: ShardAccess[] = [];
+
+/** Writes the whole file of the task, or none. The snapshot of its shards is released when it returns. */
 export function runSave(task: SaveTask): SaveResult {
-  return saveInto(systemFiles, task);
+  return saveInto(systemFiles, task, (accesses[task.writer] ??= accessFor(task)));
 }
 
-/** Works like runSave, but through the given file system. */
-export function saveInto(files: Files, task: SaveTask): SaveResult {
-  const access = new ShardAccess(task.shared, task.thread, task.thread);
+/** Works like runSave, but through the given file system, and for any shared memory. */
+export function saveInto(files: Files, task: SaveTask, access = accessFor(task)): SaveResult {
   const result = new SaveRun(files, task, access).run();
   access.mustHoldNothing();
   return result;
+}
+
+function accessFor({ shared, thread, writer }: SaveTask): ShardAccess {
+  return new ShardAccess(shared, thread + writer, thread + writer);
 }
 
 /** Syncs files and directories. It runs on this thread because the others serve clients. */
@@ -57,16 +64,9 @@ class SaveRun {
   private readonly task: SaveTask;
   private readonly access: ShardAccess;
   private readonly pace: BackgroundPace;
-  private readonly result: SaveResult = {
-    errorText: '',
-    keys: 0,
-    lossyKeys: 0,
-    fileBytes: 0,
-    longestSliceMs: 0,
-    keptBytes: 0,
-  };
+  private readonly result = emptySaveResult();
   /** Shards whose snapshot has not been released. */
-  private readonly captured = new Set<number>();
+  private readonly captured: Set<number>;
   private open: RdbFileWriter | null = null;
 
   constructor(files: Files, task: SaveTask, access: ShardAccess) {
@@ -74,26 +74,21 @@ class SaveRun {
     this.task = task;
     this.access = access;
     this.pace = new BackgroundPace(access, task);
-    for (const { shards } of task.files) for (const shard of shards) this.captured.add(shard);
+    this.captured = new Set(task.file.shards);
   }
 
   run(): SaveResult {
-    const done: SaveFile[] = [];
+    const { file } = this.task;
     try {
-      for (const file of this.task.files) {
-        if ('pipe' in file) this.writePipe(file);
-        else {
-          this.writeFile(file);
-          done.push(file);
-        }
-      }
+      this.pace.whileWaiting();
+      if ('pipe' in file) this.writePipe(file);
+      else this.writeFile(file);
     } catch (error) {
       if (error instanceof SnapshotStopped) this.result.errorText = STOPPED;
       else if (isSystemError(error)) this.result.errorText = error.message;
       else if (error instanceof EntryTooLarge) this.result.errorText = error.message;
       else throw error;
       this.open?.abandon();
-      for (const { directory, finalName } of done) removeQuietly(this.files, `${directory}/${finalName}`);
       const { latches, snapshots } = this.access;
       for (const shard of this.captured)
         releaseSnapshot({ latch: latches[shard], snapshot: snapshots[shard] }, this.pace);
@@ -107,7 +102,7 @@ class SaveRun {
     this.write(shards, this.beginFile(shards, file));
     file.finish(directory, `${directory}/${finalName}`);
     this.open = null;
-    this.result.fileBytes += file.bytes;
+    this.result.fileBytes = file.bytes;
   }
 
   private writePipe(target: SavePipe): void {
@@ -116,7 +111,7 @@ class SaveRun {
     const { shards, asCommands } = target;
     this.write(shards, asCommands ? new RestoreOutput(sink, this.task.packs) : this.beginFile(shards, sink));
     sink.finish();
-    this.result.fileBytes += sink.bytes;
+    this.result.fileBytes = sink.bytes;
   }
 
   private beginFile(shards: readonly number[], sink: RdbSink): RdbOutput {
@@ -147,10 +142,9 @@ class SaveRun {
       });
     }
     output.end();
-    result.keys += writer.keys;
-    result.lossyKeys += writer.lossyKeys;
-    pace.keysBefore = result.keys;
-    result.keptBytes += writer.keptBytes;
-    result.longestSliceMs = Math.max(result.longestSliceMs, writer.longestSliceMs);
+    result.keys = writer.keys;
+    result.lossyKeys = writer.lossyKeys;
+    result.keptBytes = writer.keptBytes;
+    result.longestSliceMs = writer.longestSliceMs;
   }
 }

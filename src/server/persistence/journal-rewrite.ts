@@ -4,7 +4,7 @@
  *   before   base 1, increment 1                              manifest: b1 i1
  *   cut      all latches: i1 is written out, i2 begins        manifest: b1 i1 i2
  *   sync     no latch: i1, i2 and their names
- *   base     the background thread writes b2
+ *   base     the background thread and its helpers write b2
  *   after    old files and remains of failed rewrites go      manifest: b2 i2
  *
  * Invariant 1: after a crash at any point each manifest names files that hold everything: the old ones and the new increment, or the

@@ -62,7 +62,8 @@ export function warmUpSnapshots({ ended }: WarmUpTask): number {
     const task: SaveTask = {
       shared,
       thread: THREAD,
-      files: [{ shards: [0], directory: '', workingName: '', finalName: '' }],
+      writer: 0,
+      file: { shards: [0], directory: '', workingName: '', finalName: '' },
       roots: [[space.root(0)]],
       expiries: [[space.expiries.count(0)]],
       saves: createSaveState(0),

@@ -6,12 +6,13 @@
  */
 
 import { crc32 } from 'node:zlib';
+import { MAX_THREAD } from '../../../native-free-shm/latch.ts';
 import { PoolKeeper } from '../../../native-free-shm/pool-keeper.ts';
 import { needsUsage, readKeyUsage } from '../../commands/server/key-usage-setting.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { snapshotMemoryBound } from '../../config/snapshot-bound.ts';
 import type { Log } from '../../engine/stats/log.ts';
-import { SAVE } from '../../engine/stats/save-state.ts';
+import { MAX_WRITERS, SAVE } from '../../engine/stats/save-state.ts';
 import type { Host } from '../../env/host.ts';
 import { nextIteration, pause } from '../../env/pauses.ts';
 import { isSystemError } from '../../env/thrown.ts';
@@ -30,6 +31,7 @@ import {
   type SyncResult,
   type SyncTask,
 } from '../threads/background-tasks.ts';
+import { workerRange } from '../threads/worker-count.ts';
 import { BackgroundThread } from './background-thread.ts';
 import { claimsOf } from './directory-claim.ts';
 
@@ -37,6 +39,8 @@ import { claimsOf } from './directory-claim.ts';
 const LARGE_BYTES = 64 * 1024 * 1024;
 /** Memory for old bytes that is prefaulted before the cut, per pool. */
 const PREFAULTED_BYTES = 4 * 1024 * 1024;
+/** A helper takes memory, and time to start and to compile its code. That pays for this much data. */
+const BYTES_PER_HELPER = 128 * 1024 * 1024;
 const STOP_POLL_MS = 2;
 /** The name of a file of the data set while it is being written. */
 export const WORKING_NAME = `temp-${process.pid}.rdb`;
@@ -58,8 +62,10 @@ export interface SnapshotParts {
   /** The shared state of saving, indexed by SAVE. */
   saves: Float64Array;
   shared: SharedMemory;
-  /** The thread number of the background thread. */
+  /** The thread number of the background thread. No other thread has a higher one, so its helpers take those. */
   thread: number;
+  /** Returns true if the process is near the memory limit of its container. Then no helper starts. */
+  isMemoryShort: () => boolean;
   /** Returns the number of changes by all workers. */
   changes: () => number;
   /** Returns true while memory may lack committed data, which a saved file must not. */
@@ -109,7 +115,7 @@ export class Snapshots {
 
   constructor(parts: SnapshotParts) {
     this.parts = parts;
-    this.background = new BackgroundThread(parts.host);
+    this.background = new BackgroundThread(parts.host, parts.log);
     this.nowMs = parts.host.clock.monotonicMs;
     this.lastSaveMs = this.nowMs();
   }
@@ -239,7 +245,7 @@ export class Snapshots {
       this.busy = false;
     }
     this.parts.saves[SAVE.keysTotal] = cut.keys;
-    this.parts.saves[SAVE.keysDone] = 0;
+    this.parts.saves.fill(0, SAVE.keysDone);
     return agreed ? cut : null;
   }
 
@@ -277,16 +283,15 @@ export class Snapshots {
    */
   async write(
     cut: Cut,
-    files: SaveTask['files'],
+    files: readonly SaveTask['file'][],
     isWhole: boolean,
     dialect: DialectName = 'skein',
   ): Promise<SaveResult> {
     const { settings, shared, access, thread, aux, saves } = this.parts;
     this.readDelay();
-    const task: SaveTask = {
+    const common = {
       shared,
       thread,
-      files,
       roots: cut.roots,
       expiries: cut.expiries,
       saves: saves.buffer as SharedArrayBuffer,
@@ -299,7 +304,7 @@ export class Snapshots {
       dialect,
     };
     try {
-      return await this.background.save(task);
+      return await this.background.save(common, files, this.helpersFor(files.length));
     } finally {
       saves[SAVE.stop] = 0;
       saves[SAVE.keptBytes] = 0;
@@ -309,9 +314,21 @@ export class Snapshots {
     }
   }
 
-  /** Syncs files and directories on the background thread. */
+  /**
+   * Returns how many threads may help to write so many files. They stand in for workers that the load does not need, so
+   * they use no more cores and no more memory than the setting `workers` allows.
+   */
+  private helpersFor(files: number): number {
+    const { settings, shared, access, thread, isMemoryShort } = this.parts;
+    if (isMemoryShort()) return 0;
+    const unusedWorkers = Math.max(workerRange(settings, shared.maxWorkers).max - access.owners.inService, 0);
+    const useful = Math.min(files - 1, MAX_WRITERS - 1, Math.floor(access.liveBytes() / BYTES_PER_HELPER));
+    return Math.min(useful, unusedWorkers, MAX_THREAD - thread);
+  }
+
+  /** Syncs files and directories on another thread. Throws an error with `syscall` if none can start. */
   sync(task: SyncTask): Promise<SyncResult> {
-    return this.background.sync(task);
+    return this.background.sync(task, !this.parts.isMemoryShort());
   }
 
   /** Starts the background thread, so that the next `cut` need not wait for it. A failure is left for `cut` to report. */

@@ -26,12 +26,14 @@ export interface SavePipe {
   asCommands?: boolean;
 }
 
-/** Writes a snapshot that has begun into RDB files, all or none. */
+/** Writes one file of a snapshot that has begun, and releases its shards. */
 export interface SaveTask {
   shared: SharedMemory;
-  /** The thread number of the background thread. */
+  /** The thread number of writer 0. Those of the other writers follow it. */
   thread: number;
-  files: readonly (SaveFile | SavePipe)[];
+  /** A number below MAX_WRITERS that no other running task has. */
+  writer: number;
+  file: SaveFile | SavePipe;
   /** Progress, and the request to stop, see src/engine/stats/save-state.ts. */
   saves: SharedArrayBuffer;
   /** The table roots, and the numbers of keys with an expiry time, when the snapshot began. Both are indexed by shard and database. */
@@ -70,7 +72,7 @@ export interface SyncResult {
 /** The `errorText` of a task that was stopped. */
 export const STOPPED = 'it was stopped';
 
-/** The outcome of a SaveTask. `errorText` is '' on success. */
+/** The outcome of a SaveTask, or of all tasks of a snapshot. `errorText` is '' on success. */
 export interface SaveResult {
   errorText: string;
   keys: number;
@@ -81,10 +83,13 @@ export interface SaveResult {
   keptBytes: number;
 }
 
-/** A message to the background thread. It runs one task at a time. */
+/** Returns the result of a save that has done nothing yet. */
+export function emptySaveResult(): SaveResult {
+  return { errorText: '', keys: 0, lossyKeys: 0, fileBytes: 0, longestSliceMs: 0, keptBytes: 0 };
+}
+
+/** A task for the background thread or a helper. */
 export type TaskRequest =
   | { name: 'runSave'; task: SaveTask }
   | { name: 'runSync'; task: SyncTask }
   | { name: 'warmUpSnapshots'; task: WarmUpTask };
-
-export type TaskAnswer = { result: unknown } | { error: unknown };

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { Arena, createArenaIn } from '../../../../native-free-shm/arena.ts';
 import { createPoolMemory, type PoolMemory } from '../../../../native-free-shm/page-pool.ts';
 import type { SettingsMemory } from '../../../../src/config/settings-store.ts';
+import { processHost } from '../../../../src/env/host.ts';
 import { createProcessMemory } from '../../../../src/server/main/process-memory.ts';
 import { type SnapshotParts, Snapshots } from '../../../../src/server/persistence/snapshots.ts';
 import { Journal } from '../../../../src/storage/journal/journal.ts';
@@ -72,7 +73,7 @@ test('the snapshot of a connection ends when its old bytes exceed their share', 
 test('a snapshot for a file may keep a quarter of the free pages', () => {
   const { access, settings, shared } = new InProcess({ arenaBytes: DATA_BYTES });
   const { pool } = fillWithData(shared.shards[0].arena.pool);
-  const host = { clock: { monotonicMs: () => 0 } };
+  const host = processHost;
   const snapshots = new Snapshots({ access, settings, host } as SnapshotParts);
   expect(snapshots['memoryBound']()).toBe(pool.sizes().freeBytes / 4);
 });

@@ -93,7 +93,8 @@ export function save(server: InProcess, usage: SavedUsage | null = null): Memory
   const { errorText } = saveInto(files, {
     shared,
     thread: FIRST_WORKER + 1,
-    files: [{ shards: access.spaces.map((_, i) => i), directory: DIRECTORY, workingName: 'temp.rdb', finalName: FILE }],
+    writer: 0,
+    file: { shards: access.spaces.map((_, i) => i), directory: DIRECTORY, workingName: 'temp.rdb', finalName: FILE },
     roots: access.spaces.map((space) => databases.map((db) => space.root(db))),
     expiries: access.spaces.map((space) => databases.map((db) => space.expiries.count(db))),
     saves: createSaveState(0),

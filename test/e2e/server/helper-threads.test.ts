@@ -1,0 +1,170 @@
+/** Helpers of the background thread write the files of a rewrite side by side, and sync while a snapshot runs. */
+import { existsSync, globSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, expect, test } from 'vitest';
+import { type Plant, planted } from '../../support/planted-server.ts';
+import { type Options, ServerGroup } from '../../support/server-process.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+import { infoNumber } from '../../support/worker-churn.ts';
+import { describeSkein } from '../crash/data-files.ts';
+
+const servers = new ServerGroup();
+afterEach(() => servers.removeAll());
+
+const SHARDS = 4;
+const SMALL_KEYS = 200;
+/** This much data gets one helper. */
+const LARGE_BYTES = 130 * 2 ** 20;
+const FOR_EVER_MICROS = 1e9;
+const ANY_SIZE: Plant = {
+  file: 'src/server/persistence/snapshots.ts',
+  text: 'BYTES_PER_HELPER = 128 * 1024 * 1024',
+  replacement: 'BYTES_PER_HELPER = 1',
+};
+
+/** Starts a server that has two workers to spare. Without plants it gets enough data for a helper. */
+async function start(plants: readonly Plant[] = [], options: Options = {}) {
+  const server = await servers.start({
+    ...planted(plants),
+    options: { appendonly: 'yes', 'auto-aof-rewrite-percentage': 0, ...options },
+    skeinOptions: { workers: 3, shards: SHARDS, 'connection-routing': 'slot', 'enable-debug-command': 'yes' },
+  });
+  const client = await server.connect();
+  await client.pipeline(Array.from({ length: SMALL_KEYS }, (_, n) => ['SET', `k${n}`, n]));
+  if (plants.length === 0) await client.must('SETRANGE', 'large', LARGE_BYTES, 'end');
+  const files = (pattern: string) => globSync(`appendonlydir/shard-*/${pattern}`, { cwd: server.directory }).sort();
+  const delay = (micros: number) => client.must('CONFIG', 'SET', 'rdb-key-save-delay', micros);
+  return {
+    server,
+    client,
+    files,
+    delay,
+    /** Begins a rewrite whose writers stand still after their first keys, and waits for so many of them. */
+    async holdRewrite(writers: number): Promise<void> {
+      await delay(FOR_EVER_MICROS);
+      await client.must('BGREWRITEAOF');
+      await waitUntil('the writers', async () => (await infoNumber(client, 'current_save_keys_processed')) === writers);
+      expect(files('temp-*.rdb')).toHaveLength(writers);
+    },
+    /** Waits for the end of the rewrite, and returns its status. */
+    async outcome(): Promise<string> {
+      await waitUntil('the rewrite', async () => (await infoNumber(client, 'aof_rewrite_in_progress')) === 0);
+      return /aof_last_bgrewrite_status:(\w+)/.exec(String(await client.must('INFO', 'persistence')))![1];
+    },
+    /** Changes all small keys, ends the server by `end`, and expects the same data after a restart. */
+    async expectKept(end: () => Promise<unknown>): Promise<void> {
+      await client.pipeline(Array.from({ length: SMALL_KEYS }, (_, n) => ['INCR', `k${n}`]));
+      const digest = await client.must('DEBUG', 'DIGEST');
+      await end();
+      const again = servers.add(await server.restart());
+      expect(await (await again.connect()).must('DEBUG', 'DIGEST')).toBe(digest);
+    },
+  };
+}
+
+describeSkein('helper threads', () => {
+  test('write files at the same time, and end with the rewrite', async () => {
+    const { server, client, delay, holdRewrite, outcome, expectKept } = await start();
+    await holdRewrite(2);
+    const threads = () => readdirSync(`/proc/${server.pid}/task`).length;
+    const withHelper = threads();
+    await expectKept(async () => {
+      await delay(0);
+      expect(await outcome()).toBe('ok');
+      expect(server.log()).toContain(`rewrite finished successfully: ${SMALL_KEYS + 1} keys`);
+      await waitUntil('the end of the helper', () => threads() < withHelper);
+      await client.must('SHUTDOWN').catch(() => server.exit());
+    });
+  });
+
+  test.each(['kill', 'stop'] as const)('a %s among three writers loses nothing', async (end) => {
+    const { server, files, holdRewrite, expectKept } = await start([ANY_SIZE]);
+    await holdRewrite(3);
+    await expectKept(async () => {
+      const { code } = await server[end]();
+      if (end === 'stop') expect([code, files('temp-*.rdb')]).toEqual([0, []]);
+    });
+  });
+
+  test.each([
+    ['stops the others', 1, FOR_EVER_MICROS],
+    ['removes those that are complete', SHARDS - 1, 0],
+  ])('a file that fails %s, and the next rewrite works', async (_, shard, delayMicros) => {
+    const { server, client, files, delay, outcome, expectKept } = await start([ANY_SIZE]);
+    const bases = files('*.base.*');
+    const obstacle = join(server.directory, `appendonlydir/shard-${shard}/temp-${server.pid}.rdb`);
+    mkdirSync(join(obstacle, 'full'), { recursive: true });
+    await delay(delayMicros);
+    await client.must('BGREWRITEAOF');
+    expect(await outcome()).toBe('err');
+    expect(server.log()).toMatch(/rewrite failed: .*shard-\d\/temp-/);
+    rmSync(obstacle, { recursive: true });
+    expect([files('*.base.*'), files('temp-*')]).toEqual([bases, []]);
+    await delay(0);
+    // A shard whose snapshot was not released could not begin another one.
+    await client.must('BGREWRITEAOF');
+    expect(await outcome()).toBe('ok');
+    await expectKept(() => server.kill());
+  });
+
+  test('if they cannot start, the background thread writes all files', async () => {
+    const refused: Plant = {
+      file: 'workers/background.ts',
+      text: 'if (areTypesListed) addDataTypes',
+      replacement: `if (process.getBuiltinModule('fs').existsSync('refuse')) throw new Error('planted');
+        if (areTypesListed) addDataTypes`,
+    };
+    const { server, client, outcome, expectKept } = await start([ANY_SIZE, refused]);
+    await client.must('SAVE');
+    writeFileSync(join(server.directory, 'refuse'), '');
+    await client.must('BGREWRITEAOF');
+    expect(await outcome()).toBe('ok');
+    await waitUntil('the warning', () => server.log().includes('its helpers cannot start: planted'));
+    await expectKept(() => server.kill());
+  });
+
+  test('the death of one ends the server', async () => {
+    const dies: Plant = {
+      file: 'src/server/persistence/background-save.ts',
+      text: 'const result = new SaveRun(',
+      replacement: 'if (task.writer === 2) process.exit(7); const result = new SaveRun(',
+    };
+    const { server, client, delay, expectKept } = await start([ANY_SIZE, dies]);
+    await delay(FOR_EVER_MICROS);
+    await expectKept(async () => {
+      await client.must('BGREWRITEAOF');
+      expect((await server.exit()).code).toBe(1);
+      expect(server.log()).toContain('exited with code: 7');
+    });
+  });
+
+  test('none starts near the memory limit of a container', async () => {
+    const near: Plant = {
+      file: 'src/server/main/container-watch.ts',
+      text: '  isNear = false;\n  private',
+      replacement: '  isNear = true;\n  private',
+    };
+    const noHelper: Plant = {
+      file: 'src/server/persistence/background-thread.ts',
+      text: 'const pool = await this.open(threads)',
+      replacement: 'process.exit(7); const pool = await this.open(threads)',
+    };
+    const { client, outcome } = await start([ANY_SIZE, near, noHelper]);
+    await client.must('BGREWRITEAOF');
+    expect(await outcome()).toBe('ok');
+  });
+
+  test('the commit log is synced, and used, while a snapshot stands still', async () => {
+    const { server, client, delay } = await start([ANY_SIZE], { appendfsync: 'no' });
+    await delay(FOR_EVER_MICROS);
+    await client.must('BGSAVE');
+    expect(existsSync(join(server.directory, 'appendonlydir/skein.commits'))).toBe(false);
+    await client.must('CONFIG', 'SET', 'appendfsync', 'always');
+    await waitUntil('a commit of all shards with one sync', async () => {
+      const before = await infoNumber(client, 'aof_fsyncs');
+      await client.must('MSET', ...[...'abcdefghijkl'].flatMap((key) => [key, before]));
+      return (await infoNumber(client, 'aof_fsyncs')) === before + 1;
+    });
+    expect(await infoNumber(client, 'rdb_bgsave_in_progress')).toBe(1);
+  });
+});
