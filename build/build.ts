@@ -17,7 +17,7 @@ const PROJECT = join(import.meta.dirname, '..');
  * cut it into many small files, and each file costs each thread a millisecond at the start.
  */
 const ENTRIES = [
-  ['src/main'],
+  ['src/main', 'workers/data-tools'],
   ['workers/shard'],
   ['workers/journal', 'workers/sync-lane'],
   ['workers/background'],

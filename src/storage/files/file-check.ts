@@ -34,11 +34,26 @@ export interface RecordValidators {
   value: ValueValidator;
 }
 
-/** Checks a file and, if it is a manifest, the files that it names. Throws system errors. */
-export function checkFile(files: Files, path: string, validators: RecordValidators): CheckedFile[] {
-  if (basename(path) === TOP_MANIFEST) return checkDataSet(files, path, validators);
-  if (path.endsWith('.manifest')) return checkManifest(files, path, validators);
-  return [checkOne(files, path, true, validators)];
+/** Files whose contents are still to be checked. Tasks do not depend on each other, so any thread can run one. */
+export interface FileTask {
+  /** One file, or with `chain` all files of a shard of Skein. */
+  paths: readonly string[];
+  chain: { shard: number; shards: number } | null;
+  /** True if the end of the last path may be torn. */
+  isLast: boolean;
+}
+
+/** Returns the task for a file or, if it is a manifest, its result and the tasks for what it names. Throws system errors. */
+export function planCheck(files: Files, path: string): (CheckedFile | FileTask)[] {
+  if (basename(path) === TOP_MANIFEST) return planDataSet(files, path);
+  if (path.endsWith('.manifest')) return planManifest(files, path);
+  return [{ paths: [path], chain: null, isLast: true }];
+}
+
+/** Runs a task. Throws system errors. */
+export function checkFiles(files: Files, task: FileTask, validators: RecordValidators): CheckedFile {
+  const { paths, chain, isLast } = task;
+  return chain === null ? checkOne(files, paths[0], isLast, validators) : checkChain(files, paths, chain);
 }
 
 function whole(path: string, lines: string[]): CheckedFile {
@@ -67,24 +82,24 @@ function outcome(path: string, lines: string[], check: () => CheckedFile): Check
   }
 }
 
-function checkDataSet(files: Files, path: string, validators: RecordValidators): CheckedFile[] {
+function planDataSet(files: Files, path: string): (CheckedFile | FileTask)[] {
   const lines = ['the manifest of a data set of Skein'];
   let shards = 0;
   const top = outcome(path, lines, () => {
     shards = parseTopManifest(path, readWhole(files, path)).shards;
     return whole(path, [...lines, `shards: ${shards}`]);
   });
-  const checked = [top];
+  const checked: (CheckedFile | FileTask)[] = [top];
   for (let shard = 0; shard < shards; shard++) {
     const directory = `${dirname(path)}/${shardDirectoryName(shard)}`;
     const manifest = files.list(directory).find((name) => name.endsWith('.manifest') && !name.startsWith('temp-'));
-    if (manifest !== undefined) checked.push(...checkManifest(files, `${directory}/${manifest}`, validators));
+    if (manifest !== undefined) checked.push(...planManifest(files, `${directory}/${manifest}`));
     else checked.push(incomplete(directory, ['the directory of a shard'], 'it has no manifest'));
   }
   return checked;
 }
 
-function checkManifest(files: Files, path: string, validators: RecordValidators): CheckedFile[] {
+function planManifest(files: Files, path: string): (CheckedFile | FileTask)[] {
   const lines = ['a manifest of append-only files'];
   let names: string[] = [];
   try {
@@ -97,9 +112,8 @@ function checkManifest(files: Files, path: string, validators: RecordValidators)
   const missing = paths.find((file) => !files.exists(file));
   if (missing !== undefined) return [incomplete(path, lines, `it names ${missing}, which is missing`)];
   const chain = ownChain(files, paths);
-  if (chain === null)
-    return [whole(path, lines), ...paths.map((file, i) => checkOne(files, file, i === paths.length - 1, validators))];
-  return [whole(path, lines), ...checkChain(files, paths, chain)];
+  if (chain !== null) return [whole(path, lines), { paths, chain, isLast: true }];
+  return [whole(path, lines), ...paths.map((file, i) => ({ paths: [file], chain, isLast: i === paths.length - 1 }))];
 }
 
 /** Returns the shard that these files belong to, or null if they are not journals of Skein. */
@@ -116,27 +130,25 @@ function checkChain(
   files: Files,
   paths: readonly string[],
   { shard, shards }: { shard: number; shards: number },
-): CheckedFile[] {
+): CheckedFile {
   const isBase = (path: string): boolean => /\.base\.(rdb|aof)$/.test(path);
   const last = paths[paths.length - 1];
   const lines = [
     `${paths.length} files of shard ${shard} of ${shards}: ${paths.map((path) => basename(path)).join(', ')}`,
   ];
-  return [
-    outcome(last, lines, () => {
-      const chain = paths.map((path) => ({ path, isBase: isBase(path) }));
-      const { end, endOffset, tornBytes, safe } = scanShard(files, chain, shard, shards);
-      if (end >= 0) lines.push(`position ${end}, durable up to ${safe}, last good offset ${endOffset}`);
-      if (tornBytes === 0) return whole(last, lines);
-      return torn(last, lines, endOffset, tornBytes, true);
-    }),
-  ];
+  return outcome(last, lines, () => {
+    const chain = paths.map((path) => ({ path, isBase: isBase(path) }));
+    const { end, endOffset, tornBytes, safe } = scanShard(files, chain, shard, shards);
+    if (end >= 0) lines.push(`position ${end}, durable up to ${safe}, last good offset ${endOffset}`);
+    if (tornBytes === 0) return whole(last, lines);
+    return torn(last, lines, endOffset, tornBytes, true);
+  });
 }
 
 /** Checks a single file. With `isLast` its end may be torn. */
 function checkOne(files: Files, path: string, isLast: boolean, validators: RecordValidators): CheckedFile {
   const own = readFileLine(files, path);
-  if (own !== null) return checkChain(files, [path], own)[0];
+  if (own !== null) return checkChain(files, [path], own);
   const lines: string[] = [];
   return outcome(path, lines, () => {
     const from = isRdbFile(files, path) ? checkRdb(files, path, lines, validators.value) : 0;

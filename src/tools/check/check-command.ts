@@ -1,35 +1,27 @@
 /** `skein check <file …>`: verifies files of a data set. On request it runs their records, cuts off a torn end, and skips bad records. */
 
-import { readSync } from 'node:fs';
+import { readSync, statSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import { addressLimits } from '../../env/address-space.ts';
+import { parseArgs } from 'node:util';
 import { OPEN, realDirectory, systemFiles } from '../../env/files.ts';
 import { isSystemError } from '../../env/thrown.ts';
-import { COMMANDS } from '../../features/list.ts';
 import { checkNodeDirectory } from '../../features/raft/store/directory-check.ts';
 import { IDENTITY_FILE } from '../../features/raft/store/node-identity.ts';
-import type { Args } from '../../resp/args.ts';
 import { Claims } from '../../server/persistence/directory-claim.ts';
-import { loadableCommand } from '../../server/persistence/redis-records.ts';
 import { DamageError } from '../../storage/files/damage.ts';
 import { COMMIT_LOG, DataSetError, TOP_MANIFEST } from '../../storage/files/data-set.ts';
-import { type CheckedFile, checkFile, type RecordValidators } from '../../storage/files/file-check.ts';
+import { type CheckedFile, type FileTask, planCheck } from '../../storage/files/file-check.ts';
 import { raftDirectory } from '../../storage/files/raft-directory.ts';
-import type { ValueValidator } from '../../storage/files/rdb-survey.ts';
 import { linesOfRedis } from '../../storage/files/redis-files.ts';
-import { RdbValueReader, READ } from '../../storage/keyspace/rdb-value-reader.ts';
-import { poolCapacity } from '../../storage/shard/pool-capacity.ts';
-import { ShardAccess } from '../../storage/shard/shard-access.ts';
-import { createSharedMemory } from '../../storage/shard/shared-memory.ts';
-import { DamagedRdbError } from '../../storage/types/rdb-reader.ts';
 import { checkCommitLog, replayDataSet } from './data-set-replay.ts';
+import { type Finding, runFileTask } from './file-tasks.ts';
 import { replayMember } from './member-replay.ts';
 import { countedItems, OTHER_STATE } from './other-state.ts';
+import { ToolPool } from './tool-pool.ts';
 import { isReplayError, type Replayed, ReplayRefusedError } from './trial-replay.ts';
 
-/** The thread number in the temporary memory that values are read into. */
-const THREAD = 1;
-const BLOCKS_PER_STEP = 4096;
+/** Fewer bytes are verified in the time that threads need to start. */
+const MIN_BYTES_FOR_THREADS = 32 * 2 ** 20;
 
 const USAGE = `Usage: skein check [--replay] [--fix] [--yes] [--databases <number>] <file> ...
 
@@ -46,6 +38,13 @@ Stop the server first. Without --replay, two faults are found only when a server
 and a record that cannot be applied.
 `;
 
+const OPTIONS = {
+  replay: { type: 'boolean', default: false },
+  fix: { type: 'boolean', default: false },
+  yes: { type: 'boolean', default: false },
+  databases: { type: 'string' },
+} as const;
+
 interface Options {
   paths: string[];
   replay: boolean;
@@ -54,8 +53,10 @@ interface Options {
   databases: number | null;
 }
 
+type Pool = ToolPool<FileTask, Finding>;
+
 /** Runs `skein check`, and returns the exit status. */
-export function runCheck(args: readonly string[]): number {
+export async function runCheck(args: readonly string[]): Promise<number> {
   if (args.includes('--help') || args.includes('-h')) {
     process.stdout.write(USAGE);
     return 0;
@@ -65,19 +66,18 @@ export function runCheck(args: readonly string[]): number {
     process.stderr.write(USAGE);
     return 1;
   }
-  const validators = {
-    record: (path: string, offset: number, args: Args) => loadableCommand(path, offset, args, COMMANDS),
-    value: valueValidator(),
-  };
+  const { paths, fix, replay } = options;
+  const pool = new ToolPool('runFileTask', runFileTask);
+  // A fix can change what a later argument names, and a replay needs the memory. Otherwise all arguments begin now.
+  const begun = fix || replay ? [] : paths.map((path) => verify(path, pool, paths.length > 1));
   let allValid = true;
-  for (const path of options.paths) {
+  for (const [i, path] of paths.entries()) {
     const claims = new Claims();
     try {
-      allValid = checkPath(path, validators, options, claims) && allValid;
+      allValid = (await checkPath(path, begun[i], pool, options, claims)) && allValid;
     } catch (error) {
       if (!isSystemError(error)) throw error;
-      process.stdout.write(`${path}: ${error.message}\n`);
-      allValid = false;
+      allValid = complain(`${path}: ${error.message}`);
     } finally {
       claims.releaseAll();
     }
@@ -86,8 +86,17 @@ export function runCheck(args: readonly string[]): number {
   return allValid ? 0 : 1;
 }
 
-/** Checks what an argument names, and prints the results. Returns true if all of it is valid now. Throws system errors. */
-function checkPath(path: string, validators: RecordValidators, options: Options, claims: Claims): boolean {
+/**
+ * Checks what an argument names, and prints the results. `begun` is the result of `verify` if that was called already.
+ * Returns true if all of it is valid now. Throws system errors.
+ */
+async function checkPath(
+  path: string,
+  begun: Promise<Finding[]> | undefined,
+  pool: Pool,
+  options: Options,
+  claims: Claims,
+): Promise<boolean> {
   const files = filesOf(resolve(path));
   if (files.length === 0) return complain(`${path}: this directory has no manifest and no RDB file`);
   const directories = files.map(replayableDirectory).filter((directory) => directory !== null);
@@ -97,8 +106,11 @@ function checkPath(path: string, validators: RecordValidators, options: Options,
   }
   for (const directory of directories) if (!settleCommitLog(directory, options)) return false;
   let isValid = true;
-  for (const file of files)
-    for (const checked of check(file, validators)) isValid = report(checked, options) && isValid;
+  for (const finding of await (begun ?? verify(path, pool, false))) {
+    if (typeof finding === 'string') return complain(`${path}: ${finding}`);
+    isValid = report(finding, options) && isValid;
+  }
+  if (begun === undefined) await pool.endThreads();
   if (options.replay && directories.length === 0 && !files.every((file) => file.endsWith('.rdb')))
     return complain(`${path}: --replay needs the whole directory of a data set of Skein, or of a Raft member`);
   for (const directory of directories) {
@@ -106,6 +118,28 @@ function checkPath(path: string, validators: RecordValidators, options: Options,
     else process.stdout.write(`${directory}\n  its records were not run: --replay does that\n`);
   }
   return isValid;
+}
+
+/** Verifies the files that an argument names, side by side. `hasCompany` means that other arguments use the pool, too. */
+function verify(path: string, pool: Pool, hasCompany: boolean): Promise<Finding[]> {
+  const parts: (Finding | FileTask)[] = [];
+  let bytes = 0;
+  try {
+    for (const file of filesOf(resolve(path)))
+      for (const part of (isNodeDirectory(file) ? checkNodeDirectory : planCheck)(systemFiles, file)) {
+        parts.push(part);
+        for (const one of isTask(part) ? part.paths : []) bytes += statSync(one).size;
+      }
+  } catch (error) {
+    if (!isSystemError(error)) throw error;
+    parts.push(error.message);
+  }
+  const isWorthThreads = bytes >= MIN_BYTES_FOR_THREADS && (hasCompany || parts.filter(isTask).length > 1);
+  return Promise.all(parts.map((part) => (isTask(part) ? pool.run(part, isWorthThreads) : part)));
+}
+
+function isTask(part: Finding | FileTask): part is FileTask {
+  return typeof part !== 'string' && 'paths' in part;
 }
 
 /** Checks a commit log, and applies it with --fix. Returns false if it does not fit, or if the other files are incomplete without it. */
@@ -174,30 +208,8 @@ function reportReplay({ data, skipped, plan, fix }: Replayed, options: Options):
   return true;
 }
 
-function check(path: string, validators: RecordValidators): Iterable<CheckedFile> {
-  const checkOne = (file: string) => checkFile(systemFiles, file, validators);
-  return isNodeDirectory(path) ? checkNodeDirectory(systemFiles, path, checkOne) : checkOne(path);
-}
-
 function isNodeDirectory(path: string): boolean {
   return systemFiles.exists(join(path, IDENTITY_FILE));
-}
-
-/** Reads a value like a start does, into temporary memory, and frees it. */
-function valueValidator(): ValueValidator {
-  const capacity = poolCapacity(addressLimits(), 1);
-  const shared = createSharedMemory({ shards: 1, workers: 1, databases: 1, ...capacity, hashKey: [1, 2] });
-  const [space] = new ShardAccess(shared, THREAD, THREAD).spaces;
-  const { values } = space;
-  const reader = new RdbValueReader(space);
-  return (rdbType, from) => {
-    const outcome = reader.read(rdbType, from);
-    const { type, root, encoding } = reader;
-    if (outcome === READ.ok && root !== 0) values.drop(type, root, encoding);
-    while (values.freeStep(BLOCKS_PER_STEP));
-    if (outcome === READ.damaged) throw reader.damage!;
-    if (outcome === READ.outOfMemory) throw new DamagedRdbError('a value that is larger than the memory of a shard');
-  };
 }
 
 /** Returns the files to check: the manifests in a directory of append-only files, and in a server's `dir` also its RDB files. */
@@ -220,18 +232,16 @@ function pathsIn(directory: string, ending: string): string[] {
   return names.map((name) => join(directory, name));
 }
 
+/** Returns null for a command line that does not fit the usage. */
 function parse(args: readonly string[]): Options | null {
-  const options: Options = { paths: [], replay: false, fix: false, yes: false, databases: null };
-  for (let i = 0; i < args.length; i++) {
-    const arg = args[i];
-    if (arg === '--fix') options.fix = true;
-    else if (arg === '--replay') options.replay = true;
-    else if (arg === '--databases' && /^[1-9]\d{0,8}$/.test(args[i + 1] ?? '')) options.databases = Number(args[++i]);
-    else if (arg === '--yes') options.yes = true;
-    else if (arg.startsWith('-')) return null;
-    else options.paths.push(arg);
+  try {
+    const { values, positionals: paths } = parseArgs({ args: [...args], options: OPTIONS, allowPositionals: true });
+    if (paths.length === 0 || !/^[1-9]\d{0,8}$/.test(values.databases ?? '1')) return null;
+    return { ...values, paths, databases: values.databases === undefined ? null : Number(values.databases) };
+  } catch (error) {
+    if (!(error as NodeJS.ErrnoException).code?.startsWith('ERR_PARSE_ARGS')) throw error;
+    return null;
   }
-  return options.paths.length === 0 ? null : options;
 }
 
 /** Prints the result and, if requested, cuts the file. Returns true if the file is now valid. */

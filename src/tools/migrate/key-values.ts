@@ -1,8 +1,9 @@
 /** Reads keys at both servers, and decides whether they are equal. */
 import { STREAM_TYPE } from '../../storage/keyspace/data-types/stream-type.ts';
 import { MAX_EXPIRY_MS } from '../../storage/keyspace/entry.ts';
+import { type Fingerprint, Fingerprints, ownBench } from './fingerprints.ts';
 import { keyName, type Omissions } from './omissions.ts';
-import { foreignTypeOf, formOf, hasSameBytes, PayloadBench, PayloadError } from './payload-bench.ts';
+import { foreignTypeOf, formOf, hasSameBytes, PayloadError } from './payload-bench.ts';
 import { type KeyBatch, MigrateError, type Peer } from './peer.ts';
 
 /** The replies to one batch of DUMPs lie in the memory of the source, which must not run short of it. */
@@ -24,7 +25,8 @@ export class KeyValues {
   readonly source: Peer;
   readonly target: Peer;
   readonly omissions: Omissions;
-  private readonly bench = new PayloadBench();
+  private readonly bench = ownBench();
+  private readonly fingerprints = new Fingerprints();
   /** How far the later of the servers' clocks is ahead of this machine's, in ms. */
   private readonly clockLeadMs: number;
 
@@ -72,17 +74,35 @@ export class KeyValues {
   async differing(batch: KeyBatch, isStrict = false): Promise<string[]> {
     const [originals, copies] = await Promise.all([this.atSource(batch), read(this.target, batch)]);
     const nowMs = isStrict ? 0 : Date.now() + this.clockLeadMs + EXPIRY_MARGIN_MS;
-    return batch.keys.filter((key, i) => {
+    const different = new Set<string>();
+    const unsure: { key: string; isPlain: boolean; values: Value[] }[] = [];
+    for (const [i, key] of batch.keys.entries()) {
       const [original, copy] = [originals[i], copies[i]];
       if (original !== null && copy !== null) {
-        if (original.expiry === copy.expiry && hasSameBytes(original.payload, copy.payload)) return false;
-        if (isStrict && STREAM_TYPE.rdbTypes.includes(formOf(original.payload))) return true;
+        if (original.expiry === copy.expiry && hasSameBytes(original.payload, copy.payload)) continue;
+        if (isStrict && STREAM_TYPE.rdbTypes.includes(formOf(original.payload))) {
+          different.add(key);
+          continue;
+        }
       }
-      return named(batch.db, key, () => {
-        const isPlain = original !== null && this.isLossy(original);
-        return this.fingerprint(original, nowMs, isPlain) !== this.fingerprint(copy, nowMs, isPlain);
+      const isPlain = original !== null && named(batch.db, key, () => this.isLossy(original));
+      unsure.push({ key, isPlain, values: [original, copy].filter((value) => isAlive(value, nowMs)) });
+    }
+    const requests = unsure.flatMap(({ isPlain, values }) =>
+      values.map(({ payload }) => [payload, nowMs, isPlain] as const),
+    );
+    const fingerprints = (await this.fingerprints.of(requests)).values();
+    for (const { key, values } of unsure) {
+      // A key that is absent has no content, and neither has a hash whose fields have all expired.
+      const contents = values.flatMap((value) => {
+        const fingerprint = fingerprints.next().value as Fingerprint;
+        if (typeof fingerprint === 'string') return `${expiryOf(value)} ${fingerprint}`;
+        if (fingerprint !== null) throw unreadable(batch.db, key, fingerprint.errorText);
+        return [];
       });
-    });
+      if (contents[0] !== contents[1]) different.add(key);
+    }
+    return batch.keys.filter((key) => different.has(key));
   }
 
   /** Returns the keys of a batch of the target that the source does not have. */
@@ -100,14 +120,14 @@ export class KeyValues {
   private isLossy({ payload }: Value): boolean {
     return !this.target.isSkein && this.bench.isLossy(payload, this.target.dialect);
   }
+}
 
-  /** Returns null for a key that is absent at `nowMs`. */
-  private fingerprint(value: Value | null, nowMs: number, isPlain: boolean): string | null {
-    if (value === null) return null;
-    const expiry = Math.min(Number(value.expiry), MAX_EXPIRY_MS);
-    const content = expiry !== 0 && expiry <= nowMs ? null : this.bench.fingerprint(value.payload, nowMs, isPlain);
-    return content === null ? null : `${expiry} ${content}`;
-  }
+function expiryOf({ expiry }: Value): number {
+  return Math.min(Number(expiry), MAX_EXPIRY_MS);
+}
+
+function isAlive(value: Value | null, nowMs: number): value is Value {
+  return value !== null && (expiryOf(value) === 0 || expiryOf(value) > nowMs);
 }
 
 async function read(peer: Peer, { db, keys }: KeyBatch): Promise<(Value | null)[]> {
@@ -128,6 +148,10 @@ function named<T>(db: number, key: string, work: () => T): T {
     return work();
   } catch (error) {
     if (!(error instanceof PayloadError)) throw error;
-    throw new MigrateError(`The value of ${keyName(db, key)} cannot be read: ${error.message}`);
+    throw unreadable(db, key, error.message);
   }
+}
+
+function unreadable(db: number, key: string, reason: string): MigrateError {
+  return new MigrateError(`The value of ${keyName(db, key)} cannot be read: ${reason}`);
 }

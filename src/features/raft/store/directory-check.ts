@@ -1,7 +1,7 @@
 /** `skein check` for the directory of a node: reads it as a start does, and changes nothing. */
 import type { Files } from '../../../env/files.ts';
 import { DamageError } from '../../../storage/files/damage.ts';
-import type { CheckedFile } from '../../../storage/files/file-check.ts';
+import { type CheckedFile, type FileTask, planCheck } from '../../../storage/files/file-check.ts';
 import { readUsers } from '../users/users-file.ts';
 import { readSnapshot } from './file-store.ts';
 import { scanLog } from './log-scan.ts';
@@ -12,12 +12,11 @@ function valid(path: string, line: string): CheckedFile {
   return { path, lines: [line], errorText: '', advice: '', cutTo: -1 };
 }
 
-/** Checks a directory that has an identity, up to the first damage. A torn end of a log is valid: no node has acknowledged it. */
-export function* checkNodeDirectory(
-  files: Files,
-  directory: string,
-  checkRdb: (path: string) => CheckedFile[],
-): Generator<CheckedFile> {
+/**
+ * Checks a directory that has an identity, up to the first damage, and leaves a task for each snapshot. A torn end of a
+ * log is valid: no node has acknowledged it.
+ */
+export function* checkNodeDirectory(files: Files, directory: string): Generator<CheckedFile | FileTask> {
   try {
     const { node, group, salt } = readIdentity(files, directory)!;
     yield valid(`${directory}/${IDENTITY_FILE}`, `Raft node ${node} of the group ${group.id}, ${group.shards} shards`);
@@ -29,7 +28,7 @@ export function* checkNodeDirectory(
       const covered = snapshot?.head.index ?? 0;
       const last = scanLog(files, path, salt, covered).segments.at(-1)!.next - 1;
       yield valid(path, `term ${term}, snapshot up to log entry ${covered}, log up to log entry ${last}`);
-      if (snapshot !== null) yield* checkRdb(snapshot.path);
+      if (snapshot !== null) yield* planCheck(files, snapshot.path);
     }
   } catch (error) {
     if (!(error instanceof DamageError)) throw error;
