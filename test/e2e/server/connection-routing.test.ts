@@ -10,6 +10,13 @@ import { waitUntil } from '../../support/wait-until.ts';
 const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 
+/** The other tests of a run keep the cores busy. */
+const IDLE_CORES = {
+  file: 'src/env/idle-cores.ts',
+  text: 'if (before === null) return { idle: 0, own: 0 };',
+  replacement: 'return { idle: 4, own: 4 };',
+};
+
 /** `admin` uses the Unix socket, so it never moves. */
 async function start(options: Options = {}, other: Partial<StartOptions> = {}) {
   const threads = { workers: 2, 'min-workers': 2 };
@@ -164,15 +171,27 @@ test('if Node.js cannot move connections, all workers serve clients', async () =
 });
 
 test('a busy worker gives connections to a new one if a core is idle', async () => {
-  const idle = {
-    file: 'src/env/idle-cores.ts',
-    text: 'if (before === null) return { idle: 0, own: 0 };',
-    replacement: 'return { idle: 4, own: 4 };',
-  };
-  const { server, info } = await start({ 'connection-routing': 'slot', 'min-workers': 1 }, planted([idle]));
+  const { server, info } = await start({ 'connection-routing': 'slot', 'min-workers': 1 }, planted([IDLE_CORES]));
   const clients = await Promise.all(Array.from({ length: 4 }, () => clientAfter(server)));
   await workUntil(
     waitUntil('worker 1 serves', async () => (await info('workers')) === 2 && (await info('worker1_clients')) > 0),
     clients.map((client) => [client, new Array(20).fill(['DEBUG', 'SLEEP', 0.005])]),
   );
+});
+
+test('with the default routing, load moves connections, and a busy latch sends commands through the rings', async () => {
+  const options = { save: '', appendonly: 'no' };
+  const { server, admin, info } = await start({}, { ...planted([IDLE_CORES]), hasDefaults: true, options });
+  expect(await admin.must('CONFIG', 'GET', 'connection-routing')).toEqual(['connection-routing', 'slot']);
+  // Counting these bits holds a latch for longer than another worker spins. The two keys have different owners.
+  for (const key of ['a', 'b']) await admin.must('SETBIT', key, 2 ** 25, 1);
+  const clients = await Promise.all(Array.from({ length: 4 }, () => clientAfter(server)));
+  const counts = async () => [await info('connection_moves'), await info('forwarded_commands')];
+  expect(await counts()).toEqual([0, 0]);
+  let isDone = false;
+  const working = clients.map(async (client) => {
+    while (!isDone) expect(await client.pipeline([...'abab'].map((key) => ['BITCOUNT', key]))).toEqual([1, 1, 1, 1]);
+  });
+  const haveRisen = waitUntil('both have risen', async () => !(await counts()).includes(0));
+  await Promise.all([haveRisen.finally(() => (isDone = true)), ...working]);
 });
