@@ -20,6 +20,7 @@ const BENCHMARKS: NamedRuns = {
   scripts: ['Lua: calls, computations, cjson and applications', 'node bench/server/scripts/script-speed.ts'],
   large: ['every command that is not O(1), on a million elements', 'node bench/server/large/large-data.ts'],
   persistence: ['the price of durability and snapshots, and the time to load', 'node bench/server/persistence.ts'],
+  pools: ['what threads gain for a rewrite, skein check and skein migrate', 'node bench/server/pools.ts'],
   'hit-ratio': ['how good eviction is, and what it costs', 'node bench/server/hit-ratio.ts'],
   tls: ['GET and SET over TLS', 'node bench/server/tls.ts'],
   memory: ['resident memory and bytes per key, beside Redis and Valkey', 'node bench/server/memory/memory.ts'],
