@@ -6,6 +6,7 @@ import { createHttpMemory, HISTORY_STEP_MS, type HttpMemory } from './http-memor
 import { HTTP_SETTINGS } from './http-settings.ts';
 import { HttpSockets } from './http-sockets.ts';
 import { refuseHttp } from './refused-request.ts';
+import { addressText, reachableHost } from '../../env/addresses.ts';
 
 declare module '../../server/threads/thread-messages.ts' {
   interface FeatureMemory {
@@ -13,13 +14,9 @@ declare module '../../server/threads/thread-messages.ts' {
   }
 }
 
-/** A browser cannot open the address that stands for all addresses. */
-const LOOPBACK: Readonly<Record<string, string>> = { '0.0.0.0': '127.0.0.1', '::': '::1' };
-
 function dashboardLine([first]: readonly AddressInfo[]): string {
   if (first === undefined) return 'Dashboard: off (the setting http-port turns it on)';
-  const host = LOOPBACK[first.address] ?? first.address;
-  return `Dashboard: http://${host.includes(':') ? `[${host}]` : host}:${first.port}/dashboard/`;
+  return `Dashboard: http://${addressText(reachableHost(first.address), first.port)}/dashboard/`;
 }
 
 export const HTTP: Feature = {

@@ -12,13 +12,12 @@ const reply = new ReplyWriter(256);
  * Tries once to run a data command, by its original name, without a client and without the gate. `stateBits` is the
  * state in which the caller has decided that it may run.
  *
- * Returns the reply, which may be an error. Returns null, with nothing done, if a latch is busy, the state has changed
- * or the command's code is loading. After its last command the caller must call `dispatcher.publish`.
+ * Returns the reply, which may be an error. Returns null, with nothing done, if a latch is busy or the state has
+ * changed. After its last command the caller must call `dispatcher.publish`.
  */
 export function tryInternalCommand(worker: WorkerThread, args: Args, db: number, stateBits: number): Reply | null {
   const { executor, pushes } = worker;
   const command = executor.commands.lookupOwn(args)!;
-  if (command.spec.code !== undefined && !executor.code.isSettled(command.spec.code)) return null;
   // Neither the rights nor the NOLOOP of the client that was served last must apply.
   executor.ctx.session = null;
   pushes.reads.beginForwarded(-1, -1, false);
