@@ -1,5 +1,6 @@
 /** CONFIG GET and CONFIG SET without their replies. Names, values and errors are byte strings. */
 
+import { isRemovedSetting } from './removed-settings.ts';
 import type { Setting } from './setting.ts';
 import { missingFeatureOf, valueWords } from './setting.ts';
 import type { SettingValue } from './settings-codec.ts';
@@ -149,6 +150,7 @@ function findSettings(
   const allowed = store.text('enable-protected-configs');
   const guardOpen = allowed === 'yes' || (allowed === 'local' && context.localClient);
   for (const [given, value] of pairs) {
+    if (isRemovedSetting(given)) continue;
     const setting = configurable(given);
     if (setting === undefined) return `ERR Unknown option or number of arguments for CONFIG SET - '${given}'`;
     if (setting.atStart) return failed(given, "can't set immutable config");

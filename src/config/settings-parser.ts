@@ -4,6 +4,7 @@
  */
 import { resolve } from 'node:path';
 import { nearestWord } from './nearest-word.ts';
+import { isRemovedSetting } from './removed-settings.ts';
 import { readSecretFiles } from './secret-files.ts';
 import { missingFeatureOf } from './setting.ts';
 import type { ParseContext, SettingValue } from './settings-codec.ts';
@@ -29,7 +30,7 @@ export interface LoadedSettings {
   values: Map<SettingName, SettingValue>;
   /** Absolute path of the configuration file, or ''. */
   configFile: string;
-  /** Settings with a changed value that this version ignores. */
+  /** Settings with a changed value that this version ignores, and those that only earlier versions had. */
   withoutEffect: string[];
   /** The settings that a line names, even with their default value. */
   mentioned: ReadonlySet<SettingName>;
@@ -139,6 +140,7 @@ class Start {
   readonly #values = new Map<SettingName, SettingValue>();
   readonly #mentioned = new Set<SettingName>();
   readonly #locations = new Map<SettingName, string[]>();
+  readonly #removed = new Set<string>();
   /** The reports of all lines that are refused, so that one attempt shows everything that is to be changed. */
   readonly #errors: string[] = [];
   #depth = 0;
@@ -195,6 +197,10 @@ class Start {
         else locations.push(location);
       }
       this.#mentioned.add(setting.name);
+      return null;
+    }
+    if (isRemovedSetting(name)) {
+      this.#removed.add(name);
       return null;
     }
     if (WITHDRAWN.includes(name) && rest.length === 1) return null;
@@ -266,6 +272,7 @@ class Start {
         this.#mentioned.has(setting.name) &&
         this.#values.get(setting.name) !== setting.defaultValue,
     ).map((setting): string => setting.name);
+    withoutEffect.push(...this.#removed);
     return { values: this.#values, configFile, withoutEffect, mentioned: this.#mentioned, locations: this.#locations };
   }
 }

@@ -1,8 +1,9 @@
 /**
  * CONFIG REWRITE: computes the new text of the configuration file from the old text and the current values.
  * Comments and order stay. Each setting keeps its lines, with the current value. Changed settings without a line get one at the end.
- * Surplus lines (repeated settings, shorter lists) are removed.
+ * Surplus lines (repeated settings, shorter lists, settings of earlier versions) are removed.
  */
+import { isRemovedSetting } from './removed-settings.ts';
 import type { Setting } from './setting.ts';
 import type { SettingValues } from './settings-store.ts';
 import type { SettingName } from './settings-table.ts';
@@ -35,6 +36,7 @@ function readLine(line: string, lines: string[], linesBySetting: LinesBySetting)
     return;
   }
   const name = splitWords(line)?.[0]?.toLowerCase() ?? '';
+  if (isRemovedSetting(name)) return;
   const setting = settingByName(name);
   if (setting === undefined || setting.keepsLines) {
     lines.push(setting !== undefined || name === 'include' ? line : `# ??? ${line}`);

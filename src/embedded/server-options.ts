@@ -4,6 +4,7 @@ import '../features/list.ts';
 import { mkdirSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
+import { isRemovedSetting } from '../config/removed-settings.ts';
 import { readSecretFiles } from '../config/secret-files.ts';
 import { missingFeatureOf, type Setting, valueWords } from '../config/setting.ts';
 import { type ParseContext, Refusal, type SettingValue } from '../config/settings-codec.ts';
@@ -30,7 +31,7 @@ const DEFAULTS = {
 /** Settings that an embedded server refuses. It has one worker on its program's event loop, and that program handles signals and reports to the init system itself. */
 export const WITHOUT_MEANING: readonly string[] = [
   ...['workers', 'min-workers', 'max-workers', 'worker-idle-time', 'shard-balancing', 'io-backend'],
-  ...['shutdown-on-sigterm', 'shutdown-on-sigint', 'supervised', 'daemonize', 'warm-up'],
+  ...['shutdown-on-sigterm', 'shutdown-on-sigint', 'supervised', 'daemonize'],
 ];
 /** These settings, and those with `namesFile` or `fileOf`, are paths relative to the program's working directory, not to `dir`. */
 const PATHS: readonly SettingName[] = ['logfile', 'pidfile', 'unixsocket', 'aclfile'];
@@ -51,7 +52,7 @@ export function settingsOf(options: ServerSettings): LoadedSettings {
   const locations = new Map<SettingName, string[]>();
   for (const given of [DEFAULTS, options])
     for (const [name, value] of Object.entries(given)) {
-      if (value === undefined) continue;
+      if (value === undefined || isRemovedSetting(name)) continue;
       const setting = settingByName(name);
       if (setting === undefined || (given === options && WITHOUT_MEANING.includes(setting.name)))
         throw skeinError('SKEIN_INVALID_OPTION', `There is no setting ${name}`);
@@ -77,7 +78,8 @@ export function settingsOf(options: ServerSettings): LoadedSettings {
     throw skeinError('SKEIN_INVALID_OPTION', 'The settings appendonly and save need the setting dir');
   const isImplemented = ({ name, implemented, defaultValue }: Setting<SettingName>): boolean =>
     implemented === true || !locations.has(name) || values.get(name) === defaultValue;
-  const withoutEffect = SETTINGS.filter((setting) => !isImplemented(setting)).map(({ name }) => name);
+  const ignored = SETTINGS.filter((setting) => !isImplemented(setting)).map(({ name }) => name);
+  const withoutEffect = [...ignored, ...Object.keys(options).filter(isRemovedSetting)];
   return { values, configFile: '', withoutEffect, mentioned: new Set(locations.keys()), locations };
 }
 

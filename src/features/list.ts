@@ -9,7 +9,6 @@ import { RAFT } from './raft/raft-feature.ts';
 import { REPLICATION } from './replication/replication-feature.ts';
 import { SEARCH } from './search/search-feature.ts';
 import { VECTOR_SETS } from './vector-sets/vector-sets-feature.ts';
-import { WARM_UP } from './warm-up/warm-up-feature.ts';
 
 export const FEATURES = declareFeatures([
   MIGRATE,
@@ -22,7 +21,6 @@ export const FEATURES = declareFeatures([
   SEARCH,
   VECTOR_SETS,
   HTTP,
-  WARM_UP,
 ]);
 
 /** All commands of this build. */

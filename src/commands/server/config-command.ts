@@ -1,5 +1,6 @@
 /** CONFIG. */
 import { missingPortError } from '../../config/listeners.ts';
+import { isRemovedSetting } from '../../config/removed-settings.ts';
 import {
   asksAcceptor,
   configGet,
@@ -12,7 +13,7 @@ import {
 import { DEFAULT_USER, passwordRules } from '../../engine/acl/users.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { isLocal } from '../../engine/api/local-client.ts';
-import type { ServerContext, Session } from '../../engine/api/session.ts';
+import type { Session } from '../../engine/api/session.ts';
 import { NOT_IN_TRANSACTION } from '../../engine/api/user-keeper.ts';
 import { COUNTER_NAMES, KEPT_COUNTERS } from '../../engine/stats/server-counters.ts';
 import type { Args } from '../../resp/args.ts';
@@ -42,6 +43,7 @@ export function configSetCommand(session: Session, args: Args, reply: ReplyWrite
   // A command can wait for only one answer.
   if (keeper !== undefined && given.some(asksAcceptor))
     return reply.error(failed('requirepass', 'set it apart from ports, addresses and workers'));
+  const logNoEffect = (name: string) => control.log(`CONFIG SET ${name} is accepted, but has no effect in this version`);
   let isAnsweredLater = false;
   let undoAll: (() => void) | undefined;
   const error = configSet(settings, pairs, {
@@ -58,8 +60,7 @@ export function configSetCommand(session: Session, args: Args, reply: ReplyWrite
         ? users.protectHistories(settings.text('history-rule'))
         : null;
       if (historyError !== null) return historyError.message;
-      for (const name of names.filter(hasNoEffect))
-        control.log(`CONFIG SET ${name} is accepted, but has no effect in this version`);
+      names.filter(hasNoEffect).forEach(logNoEffect);
       if (session.isExecuting && !names.every(isOnlyChecked)) return session.deferSettings(names, undo);
       return control.settingsChanged(names.filter((name) => !opensSockets(name)));
     },
@@ -69,27 +70,23 @@ export function configSetCommand(session: Session, args: Args, reply: ReplyWrite
       if (isAnsweredLater) control.ask(session, { kind }, undo);
     },
   });
-  if (error !== null) reply.error(error);
-  else if (keeper !== undefined) {
+  if (error !== null) return reply.error(error);
+  given.filter(isRemovedSetting).forEach(logNoEffect);
+  if (keeper !== undefined) {
     // The keeper gets an unchanged value, too: another server may have changed the password since.
     const rules = passwordRules(pairs[given.indexOf('requirepass')][1]);
     keeper.change(session, { kind: 'set', name: DEFAULT_USER, rules }, undoAll);
   } else if (!isAnsweredLater) reply.ok();
 }
 
-/** Lets the statistics of INFO start anew, for all threads. */
-export function resetStatistics(server: ServerContext): void {
-  const { counters, samples, commandStats, errorStats, latencyHistograms } = server;
+export function configResetstat(session: Session, _args: Args, reply: ReplyWriter): void {
+  const { counters, samples, commandStats, errorStats, slotLoads, latencyHistograms } = session.server;
   for (const name of COUNTER_NAMES) if (!KEPT_COUNTERS.includes(name)) counters.reset(name);
   samples.resetRates();
   commandStats.reset();
   errorStats.reset();
-  server.slotLoads.reset();
+  slotLoads.reset();
   latencyHistograms.reset();
-}
-
-export function configResetstat(session: Session, _args: Args, reply: ReplyWriter): void {
-  resetStatistics(session.server);
   reply.ok();
 }
 

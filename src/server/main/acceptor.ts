@@ -300,7 +300,6 @@ export class Acceptor {
     this.manager.loading();
     await this.startThreads(staticReader, usesUring);
     this.limitClients();
-    for (const part of featureParts) await part.afterThreads?.();
     await this.listenUnix();
     const idleMode = new IdleMode(host, access, ACCEPTOR, this.counters);
     const wakeTasks = runPeriodically(

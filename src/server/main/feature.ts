@@ -54,8 +54,6 @@ export interface MainPart extends ShutdownHooks {
   readonly dataKeeper?: DataKeeper;
   /** Called when the ports are open and no worker has started. */
   beforeLoad?(): Promise<void>;
-  /** Called when the first workers run. The shards are empty, no journal is open, and connections still wait. */
-  afterThreads?(): Promise<void>;
   /** Called when the data is loaded, while clients still get LOADING. */
   afterLoad?(): Promise<void>;
   /** Called under all latches, just before commands may run. */

@@ -90,7 +90,6 @@ export class Shutdown {
   private forced = false;
   /** True once the server has served, so that the journal thread can run the last sync. */
   private served = false;
-  private hasForeignData = false;
 
   constructor(parts: ShutdownParts) {
     this.parts = parts;
@@ -111,19 +110,12 @@ export class Shutdown {
     this.served = true;
   }
 
-  /** Runs a step of the start during which the shards hold other data than the server's. A shutdown then exits at once, as during the load. */
-  async withoutSaving(step: () => Promise<void>): Promise<void> {
-    this.hasForeignData = true;
-    await step();
-    this.hasForeignData = false;
-  }
-
   get hasBegun(): boolean {
     return this.begun;
   }
 
   private get isLoading(): boolean {
-    return this.hasForeignData || (this.parts.access.stateBits() & STATE.loading) !== 0;
+    return (this.parts.access.stateBits() & STATE.loading) !== 0;
   }
 
   private onSignal(name: 'SIGTERM' | 'SIGINT'): void {

@@ -79,11 +79,6 @@ export class Values {
     return this.roots[this.firstDropped + PENDING];
   }
 
-  /** Lets `objectsFreed` start anew. */
-  resetFreed(): void {
-    this.roots[this.firstDropped + FREED] = 0;
-  }
-
   /** How many were freed in steps, modulo 2^32. */
   get objectsFreed(): number {
     return this.roots[this.firstDropped + FREED] >>> 0;

@@ -26,7 +26,7 @@ const ELSEWHERE = canUnshare
   : {};
 
 function inside(directory: string, options: Options, more: Partial<StartOptions> = {}): StartOptions {
-  return { command: SKEIN, directory, options, skeinOptions: { workers: 1, shards: 1, 'warm-up': 'no' }, ...more };
+  return { command: SKEIN, directory, options, skeinOptions: { workers: 1, shards: 1 }, ...more };
 }
 
 /** Returns the log of a start that must fail. */

@@ -30,7 +30,7 @@ function replace(path: string): void {
 }
 
 function start(options: Options): Promise<ServerProcess> {
-  const skeinOptions = { workers: 1, shards: 2, 'warm-up': 'no' };
+  const skeinOptions = { workers: 1, shards: 2 };
   return servers.start({ command: SKEIN, directory: newDirectory(), options, skeinOptions });
 }
 

@@ -14,7 +14,6 @@ import { SETTINGS, settingByName, settingNames } from '../../../src/config/setti
 import { HTTP_SETTINGS } from '../../../src/features/http/http-settings.ts';
 import { RAFT_SETTINGS } from '../../../src/features/raft/raft-settings.ts';
 import { OWN_REPLICATION_SETTINGS } from '../../../src/features/replication/replication-settings.ts';
-import { WARM_UP_SETTINGS } from '../../../src/features/warm-up/warm-up-settings.ts';
 import { globMatch } from '../../../src/storage/keyspace/glob.ts';
 import { describeWith } from '../../support/describe-with.ts';
 import { ReplyError } from '../../support/reply-reader.ts';
@@ -51,7 +50,6 @@ const OWN: string[] = [
   ...HTTP_SETTINGS,
   ...SHARED_RAFT_SETTINGS,
   ...RAFT_SETTINGS,
-  ...WARM_UP_SETTINGS,
 ].map((row) => row.name);
 /** Skein defragments by default, and earlier than Redis would. */
 const OTHER_DEFAULTS = ['activedefrag', 'active-defrag-ignore-bytes', 'active-defrag-threshold-upper'];
