@@ -3,7 +3,7 @@
  * accepted with any value, and the log says that they have no effect. CONFIG GET does not show them, and CONFIG REWRITE
  * drops their lines. A setting that users rely on for safety must not be added here.
  */
-const REMOVED = ['warm-up'];
+const REMOVED = ['warm-up', 'shard-balancing'];
 
 /** Returns true if only earlier versions had a setting of this name; case does not matter. */
 export function isRemovedSetting(name: string): boolean {

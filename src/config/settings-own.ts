@@ -56,12 +56,6 @@ export const OWN_SETTINGS = [
       implemented: true,
     },
   ),
-  yesNo(
-    'shard-balancing',
-    'yes',
-    'Give shards to other workers when the load is uneven. It needs more shards than workers.',
-    { implemented: true },
-  ),
   custom(
     'cluster-slot-stats-enabled',
     new YesNoOrPartsCodec(['cpu', 'net', 'mem']),

@@ -30,7 +30,7 @@ const DEFAULTS = {
 };
 /** Settings that an embedded server refuses. It has one worker on its program's event loop, and that program handles signals and reports to the init system itself. */
 export const WITHOUT_MEANING: readonly string[] = [
-  ...['workers', 'min-workers', 'max-workers', 'worker-idle-time', 'shard-balancing', 'io-backend'],
+  ...['workers', 'min-workers', 'max-workers', 'worker-idle-time', 'io-backend'],
   ...['shutdown-on-sigterm', 'shutdown-on-sigint', 'supervised', 'daemonize'],
 ];
 /** These settings, and those with `namesFile` or `fileOf`, are paths relative to the program's working directory, not to `dir`. */

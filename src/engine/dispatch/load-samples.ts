@@ -1,6 +1,6 @@
 /**
  * Charges timed commands to their slots (CLUSTER SLOT-STATS) and keys (HOTKEYS with a high SAMPLE ratio). The same timings make the load of
- * the shards, by which they are balanced. An untimed command costs nothing here.
+ * the shards in INFO. An untimed command costs nothing here.
  *
  * Invariant: a sample counts for all calls that it represents, so the sums are estimates without a bias.
  */

@@ -43,7 +43,7 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
       const errorText = await acceptor.pool.follow();
       answer(message)(errorText === null ? await listen(acceptor) : `-${failed('workers', errorText)}\r\n`);
     },
-    'move-shard': (message) => answer(message)(acceptor.balancer.move(message.shard, message.to)),
+    'move-shard': (message) => answer(message)(acceptor.pool.moveShard(message.shard, message.to)),
     save: (message) => saving.save(message.how, answer(message)),
     'users-changed': async (message) => {
       supervisor.broadcast({ kind: 'check-subscriptions' });

@@ -49,7 +49,6 @@ export function acceptorTasks(acceptor: Acceptor): PeriodicTask[] {
       everyMs: 100,
       run: () => acceptor.newConnections.releaseHeld(),
     },
-    { name: 'balance shards', everyMs: 1000, run: () => acceptor.balancer.tick() },
     { name: 'log long latch holds', everyMs: 100, run: () => latchHolds.tick() },
     { name: 'reload TLS certificates that have changed', everyMs: 100, run: (nowMs) => tlsReload.tick(nowMs) },
     dialectWarnings(counters, log),

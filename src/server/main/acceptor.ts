@@ -63,7 +63,6 @@ import { ClientPause } from './pause-switch.ts';
 import { createProcessMemory, type ProcessMemory } from './process-memory.ts';
 import { Refusals } from './refusals.ts';
 import { ServiceManager } from './service-manager.ts';
-import { ShardBalancer } from './shard-balancer.ts';
 import { Shutdown } from './shutdown.ts';
 import { startSummary } from './start-summary.ts';
 import { CANNOT_LOAD, portAdvice, Startup } from './startup.ts';
@@ -90,7 +89,6 @@ export class Acceptor {
   readonly containerWatch: ContainerWatch;
   readonly supervisor: Supervisor;
   readonly pool: WorkerPool;
-  readonly balancer: ShardBalancer;
   private readonly firstWorkers: readonly WorkerLink[];
   private readonly sockets: SocketPassage;
   readonly shutdown: Shutdown;
@@ -257,7 +255,6 @@ export class Acceptor {
       warn: (text) => log.line('warning', text),
     });
     this.pool = new WorkerPool(this, this.sockets, (worker) => this.newConnections.openOf(worker));
-    this.balancer = new ShardBalancer(this);
     for (const start of starts) this.featureParts.push(start.createPart(this));
     host.atExit(() => {
       this.listeners.close();

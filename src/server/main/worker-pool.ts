@@ -5,6 +5,7 @@
  * Invariant 2: all workers have their rings to a new worker before it starts.
  */
 import { createRingMemory } from '../../../native-free-shm/ring.ts';
+import { spreadShards } from '../../storage/shard/shard-owners.ts';
 import { FIRST_WORKER, LOADING_BITS } from '../../storage/shard/shared-memory.ts';
 import type { SocketPassage } from '../net/socket-passage.ts';
 import { startWorkerThread, type WorkerLink } from '../threads/supervisor.ts';
@@ -96,6 +97,23 @@ export class WorkerPool {
       if (this.mayEnd(worker)) host.watch(this.inTurn(() => this.end(worker)));
   }
 
+  /** Runs DEBUG MOVE-SHARD. Returns the reply. */
+  moveShard(shard: number, worker: number): string {
+    const { inService, ofShard } = this.acceptor.access.owners;
+    if (shard < 0 || shard >= ofShard.length) return `-ERR there is no shard ${shard}\r\n`;
+    if (worker < 0 || worker >= inService) return `-ERR worker ${worker} is not in service\r\n`;
+    this.changeOwners(ofShard.with(shard, worker), inService);
+    return '+OK\r\n';
+  }
+
+  private changeOwners(owners: ArrayLike<number>, inService: number): void {
+    const { access, host, listeners } = this.acceptor;
+    access.owners.change(owners, inService);
+    host.watch(listeners.followOwners());
+    // A worker in idle mode has planned its sleep by the expiry times in its old shards.
+    access.wakeWorkers();
+  }
+
   /** Returns how many of the workers in service stay, whatever their load reports say. */
   private workersToKeep(): number {
     const { access, newConnections } = this.acceptor;
@@ -129,12 +147,12 @@ export class WorkerPool {
   }
 
   private async resize(workers: number): Promise<string | null> {
-    const { host, access, balancer, log, settings, shutdown } = this.acceptor;
+    const { host, access, log, settings, shutdown } = this.acceptor;
     const before = access.owners.inService;
     if (workers === before) return null;
     const errorText = (await this.startMissing(workers)) ?? (shutdown.hasBegun ? 'the server is shutting down' : null);
     if (errorText === null) {
-      balancer.resize(workers);
+      this.changeOwners(spreadShards([...access.owners.ofShard], workers), workers);
       log.line('notice', `Workers in service: ${workers}, before: ${before}`);
     } else {
       this.retryMs = host.clock.uptimeMs() + RETRY_AFTER_MS;

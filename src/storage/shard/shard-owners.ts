@@ -25,6 +25,23 @@ export function createShardOwners(shards: number, workers: number): SharedArrayB
   return memory;
 }
 
+/**
+ * Returns the owner of each shard for a new number of workers. All then have as many shards, or one more. A shard stays
+ * if it can, because connections and cluster clients follow it.
+ */
+export function spreadShards(owners: readonly number[], workers: number): number[] {
+  const counts = Array.from({ length: workers }, (_, worker) => owners.filter((owner) => owner === worker).length);
+  return owners.map((from) => {
+    const to = counts.indexOf(Math.min(...counts));
+    if (from < workers) {
+      if (counts[from] <= counts[to] + 1) return from;
+      counts[from]--;
+    }
+    counts[to]++;
+    return to;
+  });
+}
+
 /** One thread's view of the table from `createShardOwners`. It needs no latch. */
 export class ShardOwners {
   /** The worker that owns each shard. Do not write to it. */

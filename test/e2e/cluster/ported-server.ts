@@ -17,7 +17,6 @@ export const PORTED: Options = {
   workers: 3,
   shards: 6,
   'cross-shard': 'ring',
-  'shard-balancing': 'no',
   'connection-routing': 'slot',
   'enable-debug-command': 'yes',
 };

@@ -30,17 +30,13 @@ async function start(own: Options = {}, env = {}) {
 const setWorkers = (client: RespClient, workers: number) => client.must('CONFIG', 'SET', 'workers', workers);
 
 test('new workers know existing scripts and users, and stats and client ids survive a worker', async () => {
-  const { server, admin } = await start({ 'cross-shard': 'ring', 'shard-balancing': 'no' });
+  const { server, admin } = await start({ 'cross-shard': 'ring' });
   const sha = String(await admin.must('SCRIPT', 'LOAD', 'return redis.call("incr", KEYS[1])'));
   await admin.must('ACL', 'SETUSER', 'ann', 'on', '>secret', '~a*', '+@all');
   const ids = new Set();
-  let moves = 0;
   for (const round of [1, 2]) {
     await setWorkers(admin, 2);
-    const given = (await shardOwners(admin)).filter((owner) => owner === 1).length;
-    // The script of the first round may have made its shard hot.
-    expect(round === 1 ? [2] : [1, 2, 3]).toContain(given);
-    moves += 2 * given;
+    expect(await shardOwners(admin)).toEqual([1, 1, 0, 0]);
     const client = await server.connect();
     await client.must('AUTH', 'ann', 'secret');
     expect(await infoNumber(admin, 'worker1_clients')).toBe(1);
@@ -54,7 +50,7 @@ test('new workers know existing scripts and users, and stats and client ids surv
     expect(String(await admin.must('INFO', 'commandstats'))).toContain(`cmdstat_evalsha:calls=${round},`);
   }
   expect(ids.size).toBe(2);
-  expect(await infoNumber(admin, 'shard_moves')).toBe(moves);
+  expect(await infoNumber(admin, 'shard_moves')).toBe(8);
   // Only the new owner can expire these keys.
   for (let key = 0; key < 20; key++) await admin.must('SET', key, 'v', 'PX', 1);
   await eventually('the keys expire', async () => (await infoNumber(admin, 'expired_keys')) === 20);
@@ -131,18 +127,9 @@ test('a replica loads all keys although its workers change during the load', asy
   expect(await haveSameDigest(master.admin, admin)).toBe(true);
 });
 
-test('a hot shard gets its own worker, unless balancing is off', async () => {
-  // The server without balancing starts first and gets the same load.
-  const off = await start({ workers: 2, 'shard-balancing': 'no' });
-  const on = await start({ workers: 2 });
-  await eventually('shards move', async () => {
-    // Key b is in shard 0.
-    for (const { admin } of [off, on])
-      await admin.must('EVAL', 'for i = 1, 9000 do redis.call("incr", KEYS[1]) end', 1, 'b');
-    return (await infoNumber(on.admin, 'shard_moves')) > 0;
-  });
-  expect(await shardOwners(on.admin)).toEqual([0, 1, 1, 1]);
-  expect(await shardOwners(off.admin)).toEqual([0, 1, 0, 1]);
-  // By now, the unused worker slots are old enough to be mistaken for stuck threads.
-  expect(await off.admin.must('PING')).toBe('PONG');
+test('workers that have never started are not mistaken for stuck threads', async () => {
+  const { admin } = await start({ workers: 2 });
+  // A thread counts as stuck after five seconds without a heartbeat.
+  await eventually('the server is older', async () => (await infoNumber(admin, 'uptime_in_seconds')) > 6);
+  expect(await admin.must('PING')).toBe('PONG');
 });
