@@ -49,14 +49,13 @@ export const CTL_BIN_HEAD = 128;
 export const CTL_BIN_RUNS = CTL_BIN_HEAD + 136;
 export const CTL_BIN_PAGES = CTL_BIN_RUNS + 136;
 export const FREE_RUNS_WORDS = CTL_BIN_PAGES + 136;
-/** One word per size class, see size-classes.ts. */
+/** One word per size class, see size-classes.ts. They follow the lists of free runs. @alias */
 export const CTL_PARTIAL = FREE_RUNS_WORDS;
 export const CONTROL_WORDS = 640;
 export const CONTROL_F64_BYTE = CONTROL_WORDS * 4;
 /** Index of the Float64 counters behind the control words. */
 export const F64_LIVE = 0;
-export const F64_PEAK = 1;
-export const F64_LIVE_BLOCKS = 2;
+export const F64_LIVE_BLOCKS = 1;
 export const CONTROL_BYTES = CONTROL_F64_BYTE + 8 * 8;
 
 export const CONTROL_FIELDS: readonly LayoutField[] = [
@@ -84,7 +83,6 @@ export const CONTROL_FIELDS: readonly LayoutField[] = [
 
 export const COUNTER_FIELDS: readonly LayoutField[] = [
   { at: F64_LIVE, name: 'live bytes', text: 'sum of the block sizes of all live blocks' },
-  { at: F64_PEAK, name: 'peak bytes', text: 'highest value of live bytes' },
   { at: F64_LIVE_BLOCKS, name: 'live blocks', text: 'number of live blocks' },
 ];
 
@@ -104,9 +102,8 @@ export const PAGE2_BUMP = PAGE_WORDS + 2;
 /** Live runs have this word, too. */
 export const PAGE2_OWNER = PAGE_WORDS + 3;
 
+/** The kind is 0 for a page inside a run, free or used. */
 export const KIND_MASK = 7;
-/** A page inside a run, free or used. */
-export const KIND_INNER = 0;
 /** First and last page of a free run that the system may keep resident; bits 3.. its length in pages. */
 export const KIND_DIRTY = 1;
 /** First page of a live block of whole pages; bits 3.. its length in pages. */

@@ -74,8 +74,7 @@ const CTL_SURE_PAGES = 4;
 const CTL_CAPTURE = 5;
 const CTL_PARTIAL = 536;
 const LIVE = 0;
-const PEAK = 1;
-const LIVE_BLOCKS = 2;
+const LIVE_BLOCKS = 1;
 const KIND = 7;
 const RUN = 2;
 const SLAB = 3;
@@ -379,10 +378,6 @@ export class Arena {
     return this.counts[LIVE];
   }
 
-  peakBytes(): number {
-    return this.counts[PEAK];
-  }
-
   liveBlocks(): number {
     return this.counts[LIVE_BLOCKS];
   }
@@ -394,9 +389,7 @@ export class Arena {
 
   private count(bytes: number, blocks: number): void {
     const counts = this.counts;
-    const live = counts[LIVE] + bytes;
-    counts[LIVE] = live;
-    if (live > counts[PEAK]) counts[PEAK] = live;
+    counts[LIVE] += bytes;
     counts[LIVE_BLOCKS] += blocks;
     this.mutations++;
   }

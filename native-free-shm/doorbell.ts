@@ -39,12 +39,9 @@ export class Doorbell {
   private readonly index: number;
   private poll: () => boolean = neverPoll;
   private listening = false;
-  private polling = false;
   /** True while a waitAsync promise is pending. It may be notified already, before its reaction has run. */
   private armed = false;
   private immediate: NodeJS.Immediate | null = null;
-  private idlePolls = 0;
-  private idlePollsLeft = 0;
   private readonly onWake = (): void => {
     this.armed = false;
     if (this.listening && this.immediate === null) this.runPoll();
@@ -73,31 +70,13 @@ export class Doorbell {
 
   /**
    * Calls `poll` soon, and then after every ring. The owner needs an event loop. While `poll` returns true it runs again in the next event
-   * loop iteration. After it returned false it runs `idlePolls` more times before the thread sleeps, which is useful only with a free core.
+   * loop iteration.
    */
-  listen(poll: () => boolean, idlePolls = 0): void {
+  listen(poll: () => boolean): void {
     if (this.listening) throw new Error('this doorbell has a listener');
     this.poll = poll;
     this.listening = true;
-    this.idlePolls = idlePolls;
-    this.idlePollsLeft = idlePolls;
     this.pollSoon();
-  }
-
-  /**
-   * Marks the owner as awake before a batch of other work (sockets), so that ring() needs no notify until endBatch(). This is optional:
-   * without it a thread that is busy with sockets counts as asleep.
-   */
-  beginBatch(): void {
-    if (!this.listening || this.polling || this.immediate !== null) return;
-    Atomics.compareExchange(this.words, this.index, ASLEEP, AWAKE);
-  }
-
-  /** Ends the owner's batch: polls if the doorbell was rung meanwhile, then sleeps again. */
-  endBatch(): void {
-    if (!this.listening || this.polling || this.immediate !== null) return;
-    if (this.words[this.index] === RUNG) this.runPoll();
-    else this.sleep();
   }
 
   /** Stops listening and leaves no pending wait in the engine. */
@@ -128,17 +107,10 @@ export class Doorbell {
   private runPoll(): void {
     // A late notify can wake the owner while the word is ASLEEP. Overwriting is correct because the poll follows.
     if (this.words[this.index] !== AWAKE) Atomics.store(this.words, this.index, AWAKE);
-    this.polling = true;
     const more = this.poll();
-    this.polling = false;
     if (!this.listening) return;
-    if (more) this.idlePollsLeft = this.idlePolls;
-    else if (this.idlePollsLeft > 0) this.idlePollsLeft--;
-    else {
-      this.sleep();
-      return;
-    }
-    this.pollSoon();
+    if (more) this.pollSoon();
+    else this.sleep();
   }
 
   private sleep(): void {
@@ -147,7 +119,6 @@ export class Doorbell {
       this.pollSoon();
       return;
     }
-    this.idlePollsLeft = this.idlePolls;
     if (this.armed) return;
     const wait = Atomics.waitAsync(words, index, ASLEEP);
     if (wait.async) {

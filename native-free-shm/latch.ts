@@ -237,14 +237,9 @@ export function acquireAllOrBusy(latches: readonly Latch[], count: number, spinM
   return -1;
 }
 
-/** Takes all latches or none, like acquireAllOrBusy but without spinning. Returns true if all are held. */
-export function tryAcquireAll(latches: readonly Latch[], count: number): boolean {
-  return acquireAllOrBusy(latches, count, 0) === -1;
-}
-
 /**
- * Works like tryAcquireAll, but registers this thread with the busy latch. If it returns false, none is held, and this thread is woken when
- * it should call again. So an operation waits without latches.
+ * Works like acquireAllOrBusy without spinning, but registers this thread with the busy latch. If it returns false,
+ * none is held, and this thread is woken when it should call again. So an operation waits without latches.
  */
 export function enqueueAll(latches: readonly Latch[], count: number, ownDoorbell: Doorbell): boolean {
   for (let attempt = 0; attempt < ENQUEUE_ATTEMPTS; attempt++) {

@@ -20,7 +20,6 @@ import {
   CTL_USED_PAGES,
   F64_LIVE,
   F64_LIVE_BLOCKS,
-  F64_PEAK,
   FREE_MAGIC,
   FREE_MARK,
   FREE_NEXT,
@@ -257,7 +256,6 @@ class Walk {
       fail(0, `${report.liveBytes} live bytes, counter is ${counts[F64_LIVE]}`);
     if (counts[F64_LIVE_BLOCKS] !== report.liveBlocks)
       fail(0, `${report.liveBlocks} live blocks, counter is ${counts[F64_LIVE_BLOCKS]}`);
-    if (counts[F64_PEAK] < report.liveBytes) fail(0, 'peak below live');
     if (ctl[CTL_USED_PAGES] !== this.usedPages)
       fail(0, `${this.usedPages} used pages, control has ${ctl[CTL_USED_PAGES]}`);
   }

@@ -56,7 +56,7 @@ import {
   TreeNodes,
 } from './tree-nodes.ts';
 
-export { type TieBreak, TREE_ROOT_FIELDS } from './tree-nodes.ts';
+export type { TieBreak } from './tree-nodes.ts';
 
 const OFFSET_MASK = 0x3ffffff;
 

@@ -99,18 +99,16 @@ export class RingWriter {
   }
 
   /**
-   * Appends a message of `kind` (0..RING_MAX_KIND) with the bytes a[aStart, aEnd) and b[bStart, bEnd); it is visible after publish().
+   * Appends a message of `kind` (0..RING_MAX_KIND) with the bytes source[start, end); it is visible after publish().
    * Returns false if the ring is full. Earlier messages are then published, and the reader wakes the writer when there is free space. The
    * caller must retry with the same message first: a part of a message over `maxWholeBytes` may be written already.
    */
-  tryWrite(kind: number, a: Buffer, aStart: number, aEnd: number, b: Buffer = NO_BYTES, bStart = 0, bEnd = 0): boolean {
-    const aBytes = aEnd - aStart;
-    const total = aBytes + bEnd - bStart;
-    if (total > this.maxWholeBytes) return this.writeFragments(kind, a, aStart, aEnd, b, bStart, bEnd);
+  tryWrite(kind: number, source: Buffer, start: number, end: number): boolean {
+    const total = end - start;
+    if (total > this.maxWholeBytes) return this.writeFragments(kind, source, start, total);
     const at = this.reserve(kind, total);
     if (at < 0) return false;
-    copyInto(this.buf, at, a, aStart, aBytes);
-    if (total > aBytes) copyInto(this.buf, at + aBytes, b, bStart, total - aBytes);
+    copyInto(this.buf, at, source, start, total);
     return true;
   }
 
@@ -173,17 +171,7 @@ export class RingWriter {
     return true;
   }
 
-  private writeFragments(
-    kind: number,
-    a: Buffer,
-    aStart: number,
-    aEnd: number,
-    b: Buffer,
-    bStart: number,
-    bEnd: number,
-  ): boolean {
-    const aBytes = aEnd - aStart;
-    const total = aBytes + bEnd - bStart;
+  private writeFragments(kind: number, source: Buffer, start: number, total: number): boolean {
     if (!(kind >= 0 && kind <= RING_MAX_KIND)) throw new RangeError(`ring: no kind ${kind}`);
     if (total > this.maxMessageBytes) throw new RangeError(`ring: a message of ${total} bytes`);
     if (this.sentBytes !== 0 && (this.sentTotal !== total || this.sentKind !== kind)) {
@@ -206,13 +194,8 @@ export class RingWriter {
         this.words[(at >> 2) + 1] = 0;
         at += prefix;
       }
-      const end = sent + bytes;
-      if (sent < aBytes) copyInto(this.buf, at, a, aStart + sent, Math.min(end, aBytes) - sent);
-      if (end > aBytes) {
-        const from = Math.max(sent, aBytes);
-        copyInto(this.buf, at + from - sent, b, bStart + from - aBytes, end - from);
-      }
-      sent = end;
+      copyInto(this.buf, at, source, start + sent, bytes);
+      sent += bytes;
     }
     this.sentBytes = 0;
     return true;

@@ -51,8 +51,3 @@ export function wordsOf(memory: SharedArrayBuffer, from = 0): Int32Array<SharedA
 export function doublesOf(memory: SharedArrayBuffer, from = 0): Float64Array<SharedArrayBuffer> {
   return new Float64Array(memory, from, (memory.byteLength - from) >>> 3);
 }
-
-/** Returns a DataView over the memory from byte `from` to the end. */
-export function dataViewOf(memory: SharedArrayBuffer, from = 0): DataView<SharedArrayBuffer> {
-  return new DataView(memory, from, memory.byteLength - from);
-}

@@ -12,8 +12,6 @@ const HEADER_WORDS = 4;
 export class TreeWalk {
   /** Number of elements. */
   count = 0;
-  /** Key of the entry that `next` returned. */
-  key = 0;
   private readonly blocks: BlockView;
   private leaf = 0;
   private index = 0;
@@ -45,7 +43,6 @@ export class TreeWalk {
       const index = this.index;
       if (index < i32[at + FILLED]) {
         this.index = index + 1;
-        this.key = blocks.view.getFloat64(blocks.byte + (HEADER_WORDS << 2) + (index << 3), true);
         return i32[at + HEADER_WORDS + (i32[at + CAPACITY] << 1) + index];
       }
       this.leaf = i32[at + NEXT];

@@ -39,8 +39,6 @@ export interface SettingsMemory {
   /** The number of settings that the creating thread knew. */
   count: number;
   layout: SettingsLayout;
-  /** Absolute path of the configuration file, or ''. */
-  configFile: string;
 }
 
 export type SettingValues = Readonly<Record<SettingName, SettingValue>>;
@@ -49,8 +47,6 @@ export type SettingValues = Readonly<Record<SettingName, SettingValue>>;
 export class SettingsStore {
   /** The numbers by INDEX, for hot code. Only this class writes them. */
   readonly values: Float64Array;
-  /** Absolute path of the configuration file, or ''. */
-  readonly configFile: string;
   readonly #control: Int32Array;
   readonly #textBytes: Buffer;
   readonly #count: number;
@@ -63,17 +59,13 @@ export class SettingsStore {
    * Creates the shared memory. `initial` has values by name or alias, as loadSettings() returns them or as texts of a configuration file.
    * All other settings get Redis's default.
    */
-  static create(
-    initial: ReadonlyMap<string, SettingValue> | Readonly<Record<string, SettingValue>>,
-    configFile = '',
-  ): SettingsMemory {
+  static create(initial: ReadonlyMap<string, SettingValue> | Readonly<Record<string, SettingValue>>): SettingsMemory {
     const memory: SettingsMemory = {
       control: new SharedArrayBuffer(8),
       values: new SharedArrayBuffer(numberCount() * 8),
       texts: sparseBytes(TEXT_BYTES),
       count: SETTINGS.length,
       layout: LAYOUT,
-      configFile,
     };
     const store = new SettingsStore(memory);
     const changes = new Map(SETTINGS.map((setting) => [setting.name, setting.defaultValue]));
@@ -93,7 +85,6 @@ export class SettingsStore {
     // The thread of a feature only reads settings, and does not load the list of features, which would bring all commands with it.
     if (memory.count > SETTINGS.length) adoptLayout(memory.layout);
     this.values = new Float64Array(memory.values);
-    this.configFile = memory.configFile;
     this.#control = new Int32Array(memory.control);
     this.#count = memory.count;
     this.#textBytes = bufferOf(memory.texts);

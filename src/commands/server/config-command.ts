@@ -43,7 +43,8 @@ export function configSetCommand(session: Session, args: Args, reply: ReplyWrite
   // A command can wait for only one answer.
   if (keeper !== undefined && given.some(asksAcceptor))
     return reply.error(failed('requirepass', 'set it apart from ports, addresses and workers'));
-  const logNoEffect = (name: string) => control.log(`CONFIG SET ${name} is accepted, but has no effect in this version`);
+  const logNoEffect = (name: string) =>
+    control.log(`CONFIG SET ${name} is accepted, but has no effect in this version`);
   let isAnsweredLater = false;
   let undoAll: (() => void) | undefined;
   const error = configSet(settings, pairs, {

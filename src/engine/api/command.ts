@@ -44,8 +44,6 @@ export class Command {
   readonly firstKey: number;
   readonly lastKey: number;
   readonly keyStep: number;
-  /** True if the three numbers above describe all keys. */
-  readonly singleRange: boolean;
   /** True if it has exactly one key, argument `firstKey`. The arity ensures that this argument exists. */
   readonly oneKey: boolean;
   /** True if its key arguments only stand for slots, as shard channels do. */
@@ -97,7 +95,6 @@ export class Command {
     this.firstKey = keys.first;
     this.lastKey = keys.last;
     this.keyStep = keys.step;
-    this.singleRange = !keys.movable;
     this.runsOnClientThread = spec.runsOnClientThread === true;
     this.isScript = spec.runsScript === true;
     this.runsTransaction = spec.runsTransaction === true;

@@ -10,10 +10,6 @@ export interface Due {
 export class DeadlineQueue<T extends Due> {
   private readonly heap: T[] = [];
 
-  get size(): number {
-    return this.heap.length;
-  }
-
   /** The item with the earliest deadline. */
   get first(): T | undefined {
     return this.heap[0];

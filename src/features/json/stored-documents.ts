@@ -9,11 +9,6 @@ export function isDocument(ks: Keyspace, entry: number): boolean {
   return ks.typeOf(entry) === TYPE_JSON;
 }
 
-/** Returns the length of the compact text of the document in `entry`. It takes constant time. */
-export function documentBytes(ks: Keyspace, entry: number): number {
-  return documentsOf(ks).documentBytes(ks.structure(entry));
-}
-
 /** Returns the document with this root block, and allows more work for its size. `keyHash` is the hash of its key. */
 export function openRoot(ks: Keyspace, keyHash: number, root: number, budget: Budget): JsonValue {
   const docs = documentsOf(ks);

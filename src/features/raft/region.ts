@@ -2,7 +2,6 @@
 
 import Denque from 'denque';
 import type { ShardRange } from '../../storage/shard/shard-range.ts';
-import type { FollowerProgress } from './core/follower-progress.ts';
 import type { Leadership } from './core/leadership.ts';
 import { isVoter, memberOf } from './core/members.ts';
 import { RaftCore } from './core/raft-core.ts';
@@ -129,11 +128,6 @@ export class Region implements DriverContext {
       return hasNoSurplus && membersIndex <= committed && other.isFresh(this.host.nowMs());
     };
     return others.every(hasFollowed) ? others.map((other) => other.core.log.members) : null;
-  }
-
-  /** Returns the progress of each follower. The list is empty unless this node leads. */
-  followers(): readonly Readonly<FollowerProgress>[] {
-    return this.core.leadership?.followers ?? [];
   }
 
   receive(message: Message): void {

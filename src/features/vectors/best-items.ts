@@ -19,11 +19,6 @@ export class BestItems<Item> {
     return this.heap[0];
   }
 
-  /** Returns the items in their order. */
-  sorted(): Item[] {
-    return this.heap.toSorted(this.compare);
-  }
-
   /** Returns the item for which there is no room, which may be this one, or undefined. */
   offer(item: Item): Item | undefined {
     const { heap } = this;

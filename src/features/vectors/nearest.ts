@@ -39,9 +39,4 @@ export class Nearest<T extends Hit> {
   takeFarthest(): T | undefined {
     return this.best.size === 0 ? undefined : this.best.takeLast();
   }
-
-  /** Returns the hits, the nearest first. */
-  sorted(): T[] {
-    return this.best.sorted();
-  }
 }

@@ -93,16 +93,6 @@ export class VectorRows {
     return this.word(block, this.offsetOf(root, row) >> 2) !== KIND.empty;
   }
 
-  /** Returns the most bytes that `set` allocates for this row now. Reserve them first. */
-  growthBytes(root: number, row: number): number {
-    const dimensions = this.dimensions(root);
-    const rows = rowsPerBlockFor(dimensions);
-    const index = Math.floor(row / rows);
-    if (row % rows < this.capacity(this.block(root, index))) return 0;
-    const blockBytes = BLOCK_HEADER_BYTES + rows * rowBytesFor(dimensions);
-    return blockBytes + (index < this.directorySlots(root) ? 0 : directoryBytesFor(index));
-  }
-
   /** Stores or replaces the vector of a row. It must have the table's dimensions and only finite numbers, and is not changed. */
   set(root: number, row: number, vector: Float64Array): void {
     const dimensions = this.dimensions(root);

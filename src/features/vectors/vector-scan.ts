@@ -9,7 +9,7 @@
  * The kernel gives q'·r for the rounded q' and r. By the inequality of Cauchy and Schwarz it is off by at most
  * |q'| × (error of r) + (error of q') × (|r| + error of r). So a row is left out only if it is certainly too far.
  */
-import { distance, type Metric, normalize } from './distances.ts';
+import { type Metric, normalize } from './distances.ts';
 import { type Kernel, maxQueryCodeFor, queryCodesFor, threadKernel } from './kernel.ts';
 import { MAX_ROUNDED_SQUARES, round, subtract } from './rounding.ts';
 import { BLOCK_HEADER_BYTES, KIND, ROW, rowBytesFor, rowsPerBlockFor } from './row-layout.ts';
@@ -29,8 +29,6 @@ export const SCAN_END = -1;
 export interface ScanVisitor {
   /** Rows whose distance is certainly greater are left out. It is read again after each visit, so `visit` may lower it. */
   readonly limit: number;
-  /** A cheap filter, which is asked before any arithmetic, also for rows without a vector. */
-  includes?(row: number): boolean;
   /**
    * Gets each row that may be within the limit, to compute its true distance. That is at least `lowerBound`, which may be NaN.
    * It must not change the rows or run another scan.
@@ -79,11 +77,6 @@ export class VectorScan {
     this.codes.copyWithin(this.codes.length / 2, 0);
   }
 
-  /** Returns the true distance of a vector from the query. */
-  distanceTo(vector: Float64Array): number {
-    return distance(this.metric, this.query, vector);
-  }
-
   /**
    * Scans the rows from `row` on in ascending order, for about `micros` microseconds by an estimate that reads no clock; Infinity scans all.
    * Returns the row with which the next step begins, or SCAN_END. The latch must be held during a step, and the table may change between steps.
@@ -102,10 +95,8 @@ export class VectorScan {
       const end = first + (index === 0 || block === 0 ? rows.capacity(block) : rowsPerBlock);
       const start = ((block & OFFSET_MASK) << 4) + BLOCK_HEADER_BYTES;
       while (row < end) {
-        const runEnd = includedUntil(visitor, row, end);
         this.nanosLeft -= NANOS.row;
-        if (runEnd === row) row++;
-        else row = this.scanRun(rows, block >>> 26, start + (row - first) * this.rowBytes, row, runEnd, visitor);
+        row = this.scanRun(rows, block >>> 26, start + (row - first) * this.rowBytes, row, end, visitor);
         if (this.nanosLeft <= 0) return row;
       }
       row = first + rowsPerBlock;
@@ -194,11 +185,4 @@ export class VectorScan {
       half * WEIGHTS,
     );
   }
-}
-
-/** Returns the first row in [row, end) that the visitor excludes, or `end`. */
-function includedUntil(visitor: ScanVisitor, row: number, end: number): number {
-  if (visitor.includes === undefined) return end;
-  while (row < end && visitor.includes(row)) row++;
-  return row;
 }

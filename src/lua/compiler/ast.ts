@@ -84,7 +84,6 @@ export interface FunctionBody {
   argTable: Variable | null;
   body: Statement[];
   line: number;
-  endLine: number;
 }
 
 export interface Chunk {

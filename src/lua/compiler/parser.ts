@@ -17,7 +17,7 @@ class Parser extends LoopParser {
     this.lexer.next();
     const body = this.statements();
     this.expect(t.END_OF_SOURCE);
-    const main = { parameters: [], isVararg: true, argTable: null, body, line: 0, endLine: this.lexer.line };
+    const main = { parameters: [], isVararg: true, argTable: null, body, line: 0 };
     return { main, globals: this.names.globals };
   }
 
@@ -170,7 +170,6 @@ class Parser extends LoopParser {
     if (lexer.token !== t.CLOSE) this.parameters(parameters);
     this.expect(t.CLOSE);
     const body = this.statements();
-    const endLine = lexer.line;
     this.expectClosing(t.END, t.FUNCTION, line);
     const { isVararg, usesVararg } = current;
     const arg =
@@ -179,7 +178,7 @@ class Parser extends LoopParser {
     if (arg !== null && usesVararg) body.unshift({ type: 'local', variables: [arg], values: [], line });
     names.closeFunction();
     this.registers = registers;
-    return { parameters, isVararg, argTable: usesVararg ? null : arg, body, line, endLine };
+    return { parameters, isVararg, argTable: usesVararg ? null : arg, body, line };
   }
 
   private parameters(list: Variable[]): void {

@@ -6,7 +6,7 @@ import { Counters } from '../../../native-free-shm/counters.ts';
 import { usageConflict } from '../../commands/server/key-usage-setting.ts';
 import { listenersOf, mainPort, missingPortError } from '../../config/listeners.ts';
 import type { LoadedSettings } from '../../config/settings-parser.ts';
-import { SettingsStore, type SettingValues } from '../../config/settings-store.ts';
+import { SettingsStore } from '../../config/settings-store.ts';
 import { REDIS_VERSION } from '../../config/version.ts';
 import type { Users } from '../../engine/acl/users.ts';
 import type { Asker } from '../../engine/api/acceptor-requests.ts';
@@ -121,10 +121,7 @@ export class Acceptor {
     this.host = host;
     this.startedMs = host.clock.monotonicMs();
     this.loaded = loaded;
-    const settingsMemory = SettingsStore.create(
-      Object.fromEntries(loaded.values) as unknown as SettingValues,
-      loaded.configFile,
-    );
+    const settingsMemory = SettingsStore.create(loaded.values);
     const settings = (this.settings = new SettingsStore(settingsMemory));
     const startup = (this.startup = new Startup(settings, host, loaded.configFile === ''));
     const log = (this.log = startup.log);

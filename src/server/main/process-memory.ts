@@ -84,7 +84,7 @@ export function createProcessMemory(
     }),
     // There is a record for every value that CONFIG SET maxclients can accept.
     clients: createClientRecords(workers, clientCapacity()),
-    counters: new SharedArrayBuffer(Counters.bytes(COUNTER_NAMES, workers + 1)),
+    counters: Counters.createMemory(COUNTER_NAMES, workers + 1),
     commandStats: createCommandStats(COMMAND_CAPACITY, workers),
     errorStats: createErrorStats(workers),
     samples: createServerSamples(),

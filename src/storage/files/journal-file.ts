@@ -107,7 +107,6 @@ export function createBaseMemory(): JournalMemory {
 export class BaseWriter {
   /** Takes the records. Call `next` after each. */
   readonly journal: Journal;
-  records = 0;
   private readonly files: Files;
   private readonly made: NewFile;
 
@@ -124,7 +123,6 @@ export class BaseWriter {
 
   /** Ends a record. Throws if the disk refuses. */
   next(): void {
-    this.records++;
     this.journal.publish();
     if (this.journal.backlogFull()) this.drain();
     this.journal.begin(0);

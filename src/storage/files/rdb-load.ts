@@ -85,8 +85,6 @@ export interface RdbLoaded {
   emptyKeys: string[];
   /** The number of keys in the whole file that were left out for their type. */
   skipped: number;
-  /** The number of function libraries. */
-  libraries: number;
   streamDb: number;
   /** Modules whose data beside the keys was left out. */
   modules: string[];
@@ -125,10 +123,10 @@ export function* loadSteps(reader: RdbInput, parts: RdbLoadParts): LoadSteps<Rdb
       for (const one of skippedInStep.splice(0)) if (parts.owns(0)) parts.skipKey!(one);
       if (isDone) break;
     }
-    const { keys, expired, empty, emptyKeys, libraries, streamDb } = load;
+    const { keys, expired, empty, emptyKeys, streamDb } = load;
     const { shareSum, offset: endOffset } = reader;
     const modules = [...load.modules];
-    return { keys, expired, empty, emptyKeys, skipped, libraries, streamDb, modules, shareSum, endOffset };
+    return { keys, expired, empty, emptyKeys, skipped, streamDb, modules, shareSum, endOffset };
   } catch (error) {
     if (error instanceof DamagedRdbError) throw reader.located(error);
     throw error;

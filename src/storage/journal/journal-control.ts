@@ -267,13 +267,6 @@ export class JournalControl {
     return this.f64[GLOBAL.statistics + SYNC_STATISTIC[name]];
   }
 
-  /** Returns the total size of the files in bytes. */
-  fileBytes(): number {
-    let sum = 0;
-    for (const words of this.words) sum += words.f64[words.fileBytes];
-    return sum;
-  }
-
   /** Tells the journal thread to write and sync everything and to end; then `stopped()` is true. No thread may append any more. */
   stop(): void {
     Atomics.store(this.i32, GLOBAL.stop, 1);

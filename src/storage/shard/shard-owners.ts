@@ -5,12 +5,10 @@
  * sees the previous owner does no harm, and a move copies nothing.
  *
  * Invariant 1: every owner is in service. Workers 0 to `inService` - 1 are in service; a running worker with a higher number retires.
- * Invariant 2: the epoch rises after each change. A reader that caches the table reads the epoch first.
  */
 
-const EPOCH = 0;
-const IN_SERVICE = 1;
-const MOVES = 2;
+const IN_SERVICE = 0;
+const MOVES = 1;
 /** One word per worker: 1 while its thread runs. */
 const RUNNING = 16;
 const FIRST_OWNER = RUNNING + 64;
@@ -53,10 +51,6 @@ export class ShardOwners {
     this.ofShard = new Int32Array(memory, FIRST_OWNER * 4);
   }
 
-  get epoch(): number {
-    return Atomics.load(this.words, EPOCH);
-  }
-
   /** The number of workers that own shards and get new connections. */
   get inService(): number {
     return Atomics.load(this.words, IN_SERVICE);
@@ -90,6 +84,5 @@ export class ShardOwners {
     for (let shard = 0; shard < ofShard.length; shard++)
       if (Atomics.exchange(ofShard, shard, owners[shard]) !== owners[shard]) words[MOVES]++;
     Atomics.store(words, IN_SERVICE, inService);
-    Atomics.add(words, EPOCH, 1);
   }
 }

@@ -169,7 +169,7 @@ export const READ_GATE_BITS = STATE.loading | STATE.briefLoad | STATE.pausedAll 
  */
 export const INTEREST = { waiters: 1, watches: 2, tracking: 4, settling: 32, locks: 256 } as const;
 /** Bits of PROCESS.notify, apart from those of INTEREST: an operation reads both as one number. `localWrites` marks a writable replica. */
-export const NOTIFY = { keyspaceEvents: 8, monitors: 16, stream: 64, localWrites: 128 } as const;
+export const NOTIFY = { keyspaceEvents: 8, stream: 64, localWrites: 128 } as const;
 
 /** Int32 words of a shard header. */
 export const SHARD = {

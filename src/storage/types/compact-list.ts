@@ -59,9 +59,8 @@ export class CompactList {
   vStart = 0;
   vEnd = 0;
   isInteger = false;
-  /** The value of an integer. Beyond ±2^53 it is rounded, and `bigValue` is exact. */
+  /** The value of an integer. Beyond ±2^53 it is rounded. */
   value = Number.NaN;
-  bigValue = 0n;
   /** The offset of the new element, set by `insert`, `append` and `replace`. */
   writeOffset = 0;
 
@@ -231,7 +230,6 @@ export class CompactList {
     if (Number.isSafeInteger(value)) return this.readInteger(value);
     this.isInteger = true;
     this.value = value;
-    this.bigValue = big;
     const start = this.textSlot();
     this.vEnd = start + this.texts.write(big.toString(), start, 'latin1');
   }
@@ -251,11 +249,6 @@ export class CompactList {
   private viewOf(): DataView {
     for (let i = 0; i < this.arena.buf.length; i++) if (this.arena.buf[i] === this.vBuf) return this.arena.view[i];
     return this.textView;
-  }
-
-  /** Returns the exact value of the last integer. */
-  exactValue(): bigint {
-    return Number.isSafeInteger(this.value) ? BigInt(this.value) : this.bigValue;
   }
 
   /** Returns true if the element at `at` equals bytes[start, end). Overwrites the registers of `read`. */

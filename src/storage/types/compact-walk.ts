@@ -12,9 +12,6 @@ export class CompactWalk {
   vBuf: Buffer = Buffer.alloc(0);
   vStart = 0;
   vEnd = 0;
-  /** True if the element is an integer. `value` is then its value, rounded beyond ±2^53. */
-  isInteger = false;
-  value = 0;
   private buf: Buffer = Buffer.alloc(0);
   private at = 0;
   private readonly number = Buffer.alloc(NUMBER_BYTES);
@@ -53,23 +50,18 @@ export class CompactWalk {
     if (first === 0xf2) return this.setInteger(buf.readIntLE(at, 3));
     if (first === 0xf3) return this.setInteger(buf.readInt32LE(at));
     const big = buf.readBigInt64LE(at);
-    this.isInteger = true;
-    this.value = Number(big);
     this.vBuf = this.number;
     this.vStart = 0;
     this.vEnd = this.number.write(big.toString(), 0, 'latin1');
   }
 
   private setString(start: number, length: number): void {
-    this.isInteger = false;
     this.vBuf = this.buf;
     this.vStart = start;
     this.vEnd = start + length;
   }
 
   private setInteger(value: number): void {
-    this.isInteger = true;
-    this.value = value;
     this.vBuf = this.number;
     this.vStart = 0;
     this.vEnd = writeInteger(this.number, 0, value);

@@ -248,13 +248,6 @@ export class Lists implements ValueKind {
     }
   }
 
-  /** Counts the elements from the cursor to `at`, an offset in the same node that is not before it. */
-  distance(at: number): number {
-    let elements = 0;
-    for (let offset = this.at; offset !== at; offset = this.list.next(this.node, offset)) elements++;
-    return elements;
-  }
-
   /** Inserts after or before the element at the cursor. The bytes must not be in this list. */
   insert(after: boolean, buf: Buffer, start: number, end: number): void {
     const { node, at, compact } = this;

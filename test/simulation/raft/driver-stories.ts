@@ -582,10 +582,7 @@ export const STORIES = {
     group.conditions.saveMs = 3 * TIMING.electionMs;
     group.writeBadEntry(5);
     group.until('the reports', () =>
-      group
-        .region(1)
-        .followers()
-        .every(({ failedIndex }) => failedIndex > 0),
+      (group.region(1).core.leadership?.followers ?? []).every(({ failedIndex }) => failedIndex > 0),
     );
     group.begin<void>(1, (done) => group.node(1).regions.retire(done))();
     group.node(1).crash();

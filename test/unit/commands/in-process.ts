@@ -261,7 +261,7 @@ export class InProcess {
     }));
     const access = (this.access = new ShardAccess(shared, FIRST_WORKER, FIRST_WORKER));
     this.settings = new SettingsStore(SettingsStore.create(settingsOf(options.settings ?? {})));
-    const counters = new Counters(new SharedArrayBuffer(Counters.bytes(COUNTER_NAMES, 2)), COUNTER_NAMES, 2);
+    const counters = new Counters(Counters.createMemory(COUNTER_NAMES, 2), COUNTER_NAMES, 2);
     const journals = shared.shards.map(
       (_, i) => new RecordingJournal(i, this.log, options.journalled ?? !options.replays) as unknown as Journal,
     );

@@ -51,7 +51,7 @@ describe('SettingsStore', () => {
   });
 
   test('another store on the same memory sees a change and a new epoch', () => {
-    const memory = SettingsStore.create(new Map(), '/etc/s.conf');
+    const memory = SettingsStore.create(new Map());
     const one = new SettingsStore(memory);
     const two = new SettingsStore(memory);
     const epoch = two.epoch;
@@ -66,12 +66,7 @@ describe('SettingsStore', () => {
         context(),
       ),
     ).toBe(null);
-    expect([two.text('requirepass'), two.number('timeout'), two.epoch, two.configFile]).toEqual([
-      'secr\xffet',
-      7,
-      epoch + 2,
-      '/etc/s.conf',
-    ]);
+    expect([two.text('requirepass'), two.number('timeout'), two.epoch]).toEqual(['secr\xffet', 7, epoch + 2]);
     expect(two.path('dir')).toBe('.');
   });
 

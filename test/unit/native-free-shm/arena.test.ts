@@ -82,7 +82,6 @@ describe('arena', () => {
     expect(handles.length).toBe(31 * Math.floor(65536 / 48));
     expect(new Set(handles).size).toBe(handles.length);
     expect(checkMemory(memory).liveBytes).toBe(handles.length * 48);
-    expect(arena.peakBytes()).toBe(handles.length * 48);
     for (const handle of handles) arena.release(handle);
     expect(checkMemory(memory).freeRuns).toBe(1);
     expect(arena.usedPageBytes()).toBe(0);

@@ -12,7 +12,7 @@ export interface DoorbellJob {
   bell: SharedArrayBuffer;
   /** Holds one Int32 per ringer (LINE words apart) for its number, then the owner's replies, then the count of finished ringers. */
   numbers: SharedArrayBuffer;
-  style: 'blocking' | 'events' | 'batches';
+  style: 'blocking' | 'events' | 'busy';
   runMs: number;
   lostMs: number;
 }
@@ -73,21 +73,16 @@ function own(): void {
   }
   // This timer keeps the event loop alive and busy, as sockets do in a server.
   const other = setInterval(() => {
-    if (job.style !== 'batches') return;
-    bell.beginBatch();
+    if (job.style !== 'busy') return;
     for (let n = Math.floor(Math.random() * 2000); n > 0; n--) Atomics.pause();
-    bell.endBatch();
   }, 1);
-  bell.listen(
-    () => {
-      if (!answer()) return false;
-      clearInterval(other);
-      bell.close();
-      parentPort!.postMessage(report);
-      return false;
-    },
-    job.style === 'batches' ? 3 : 0,
-  );
+  bell.listen(() => {
+    if (!answer()) return false;
+    clearInterval(other);
+    bell.close();
+    parentPort!.postMessage(report);
+    return false;
+  });
 }
 
 if (job.ringer >= 0) wakeAndWait();

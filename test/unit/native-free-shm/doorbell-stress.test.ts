@@ -7,7 +7,7 @@ import { LOST_MS, runThreads, STRESS_MS, stressTimeout } from './thread-fleet.ts
 const LINE = 16;
 const RINGERS = 2;
 
-for (const style of ['blocking', 'events', 'batches'] as const) {
+for (const style of ['blocking', 'events', 'busy'] as const) {
   test(`no wake-up is lost by an owner that waits in style "${style}"`, { timeout: stressTimeout(1) }, async () => {
     const shared = {
       ringers: RINGERS,

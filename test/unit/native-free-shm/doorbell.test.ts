@@ -6,7 +6,6 @@ import { runThreads } from './thread-fleet.ts';
 
 const AWAKE = 0;
 const ASLEEP = 1;
-const RUNG = 2;
 
 /** A bell whose owner counts polls and returns "more" a given number of times. */
 class Owner {
@@ -33,9 +32,9 @@ class Owner {
   }
 }
 
-async function sleeping(emptyTurns = 0): Promise<Owner> {
+async function sleeping(): Promise<Owner> {
   const owner = new Owner();
-  owner.bell.listen(owner.poll, emptyTurns);
+  owner.bell.listen(owner.poll);
   await owner.until(() => owner.state === ASLEEP);
   return owner;
 }
@@ -69,51 +68,6 @@ test('a wake-up during a poll causes another poll', async () => {
   owner.ringer.ring();
   await owner.until(() => owner.state === ASLEEP);
   expect(owner.polls).toBe(4);
-  owner.bell.close();
-});
-
-test('polls `idlePolls` more times before it sleeps', async () => {
-  const owner = await sleeping(3);
-  expect(owner.polls).toBe(4);
-  owner.more = 1;
-  owner.ringer.ring();
-  await owner.until(() => owner.state === ASLEEP);
-  expect(owner.polls).toBe(9);
-  owner.bell.close();
-});
-
-test('a wake-up during a batch is remembered, and endBatch polls', async () => {
-  const owner = await sleeping();
-  owner.bell.beginBatch();
-  expect(owner.state).toBe(AWAKE);
-  owner.ringer.ring();
-  for (let n = 0; n < 5; n++) await turn();
-  expect([owner.polls, owner.state]).toEqual([1, RUNG]);
-  owner.bell.endBatch();
-  expect([owner.polls, owner.state]).toEqual([2, ASLEEP]);
-  // The waitAsync from before the batch still works.
-  owner.ringer.ring();
-  await owner.until(() => owner.polls === 3 && owner.state === ASLEEP);
-  // Batches without a wake-up do not poll.
-  for (let n = 0; n < 5; n++) {
-    owner.bell.beginBatch();
-    owner.bell.endBatch();
-  }
-  expect([owner.polls, owner.state]).toEqual([3, ASLEEP]);
-  owner.bell.close();
-});
-
-test('no wake-up is lost if a batch begins right after one', async () => {
-  const owner = await sleeping();
-  owner.ringer.ring();
-  owner.bell.beginBatch();
-  owner.bell.endBatch();
-  // The owner is asleep again before the first wake-up arrives, so that wake-up must serve the second one too.
-  expect([owner.polls, owner.state]).toEqual([2, ASLEEP]);
-  owner.ringer.ring();
-  await owner.until(() => owner.polls === 3 && owner.state === ASLEEP);
-  owner.ringer.ring();
-  await owner.until(() => owner.polls === 4 && owner.state === ASLEEP);
   owner.bell.close();
 });
 

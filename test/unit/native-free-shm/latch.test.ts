@@ -9,7 +9,6 @@ import {
   Latch,
   MAX_THREAD,
   releaseAll,
-  tryAcquireAll,
 } from '../../../native-free-shm/latch.ts';
 import { LATCH_PRIORITY_WORDS, LatchPriority } from '../../../native-free-shm/latch-priority.ts';
 
@@ -189,15 +188,15 @@ describe('several latches', () => {
     const [mine, others] = fleet.latches;
     expect(others[2].tryAcquire()).toBe(true);
     expect(acquireAllOrBusy(mine, 4, 0)).toBe(2);
-    expect(tryAcquireAll(mine, 3)).toBe(false);
+    expect(acquireAllOrBusy(mine, 3, 0)).toBe(2);
     expect(mine.map((latch) => latch.holder())).toEqual([0, 0, 2, 0]);
-    expect(tryAcquireAll(mine, 2)).toBe(true);
+    expect(acquireAllOrBusy(mine, 2, 0)).toBe(-1);
     releaseAll(mine, 2);
     others[2].release();
     expect(acquireAllOrBusy(mine, 4, 0)).toBe(-1);
     releaseAll(mine, 4);
     expect(mine.map((latch) => latch.holder())).toEqual([0, 0, 0, 0]);
-    expect(tryAcquireAll(mine, 0)).toBe(true);
+    expect(acquireAllOrBusy(mine, 0, 0)).toBe(-1);
   });
 
   test('enqueueAll holds no latch while it waits, and is woken when the busy one is released', () => {

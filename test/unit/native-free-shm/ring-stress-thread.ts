@@ -53,8 +53,7 @@ function watch(): NodeJS.Timeout {
 function produce(): void {
   const writer = new RingWriter(job.there, consumerBell, job.maxBytes);
   const reader = new RingReader(job.back, null, 1024);
-  const head = Buffer.alloc(HEAD_BYTES);
-  const body = Buffer.alloc(job.maxBytes);
+  const message = Buffer.alloc(job.maxBytes);
   const free = Array.from({ length: blockCount }, (_, i) => i);
   const endMs = performance.now() + job.runMs;
   const watchdog = watch();
@@ -76,10 +75,10 @@ function produce(): void {
     bodyBytes = Math.floor(
       Math.random() * (long ? job.maxBytes - HEAD_BYTES : Math.min(100, job.maxBytes - HEAD_BYTES)),
     );
-    head.writeInt32LE(seq, 0);
-    head.writeInt32LE(block, 4);
-    head.writeInt32LE(bodyBytes, 8);
-    for (let i = 0; i < bodyBytes; i++) body[i] = seq + i;
+    message.writeInt32LE(seq, 0);
+    message.writeInt32LE(block, 4);
+    message.writeInt32LE(bodyBytes, 8);
+    for (let i = 0; i < bodyBytes; i++) message[HEAD_BYTES + i] = seq + i;
   };
 
   producerBell.listen(() => {
@@ -88,7 +87,7 @@ function produce(): void {
     let budget = 200;
     while (!(over && bodyBytes < 0) && budget-- > 0 && (bodyBytes >= 0 || free.length > 0)) {
       prepare();
-      if (!writer.tryWrite(MESSAGE, head, 0, HEAD_BYTES, body, 0, bodyBytes)) {
+      if (!writer.tryWrite(MESSAGE, message, 0, HEAD_BYTES + bodyBytes)) {
         report.full++;
         report.sleeps++;
         return false;
@@ -100,7 +99,7 @@ function produce(): void {
     writer.publish();
     if (over) {
       if (free.length < blockCount) return false;
-      if (!writer.tryWrite(END, head, 0, 0)) return false;
+      if (!writer.tryWrite(END, message, 0, 0)) return false;
       writer.publish();
       clearInterval(watchdog);
       producerBell.close();

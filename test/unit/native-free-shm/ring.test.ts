@@ -42,12 +42,12 @@ class Bench {
     return { kind: (seq * 977) & RING_MAX_KIND, bytes };
   }
 
-  /** One attempt to write, in two parts split at `split`. */
-  write(length: number, split: number): void {
+  /** One attempt to write. The message begins at byte `start` of its buffer. */
+  write(length: number, start: number): void {
     const message = this.pending ?? this.message(length);
     const { kind, bytes } = message;
-    const at = Math.min(split, bytes.length);
-    if (this.writer.tryWrite(kind, bytes, 0, at, bytes, at, bytes.length)) {
+    const source = Buffer.concat([Buffer.alloc(start), bytes]);
+    if (this.writer.tryWrite(kind, source, start, source.length)) {
       this.expected.push(message);
       this.pending = null;
     } else {

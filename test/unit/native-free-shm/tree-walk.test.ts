@@ -15,7 +15,6 @@ test('a walk returns the elements of a tree of any size in order', () => {
       walk.start(root);
       const met: number[] = [];
       for (let entry = walk.next(); entry !== 0; entry = walk.next()) {
-        expect(walk.key).toBe(entry * 0.5);
         met.push(entry);
       }
       expect(walk.count).toBe(size);

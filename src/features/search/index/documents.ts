@@ -103,16 +103,6 @@ export class Documents extends Blocks {
     return textOfBytes(this.bufferOf(doc), start, start + this.word(doc, DOC.keyBytes));
   }
 
-  /** Compares the key with a text, as `sort` expects it. */
-  compareKey(doc: number, text: string): number {
-    const buf = this.bufferOf(doc);
-    const start = this.startOf(doc) + KEY_AT;
-    const bytes = this.word(doc, DOC.keyBytes);
-    for (let i = 0; i < bytes && i < text.length; i++)
-      if (buf[start + i] !== text.charCodeAt(i)) return buf[start + i] - text.charCodeAt(i);
-    return bytes - text.length;
-  }
-
   /** Returns the index of the double with the first number's field. */
   numbersAt(doc: number): number {
     return (KEY_AT + this.word(doc, DOC.keyBytes) + 7) >> 3;

@@ -194,7 +194,7 @@ export class RigWorker {
   constructor(rig: WorkerRig, worker: number, rings: SharedArrayBuffer[][], options: Required<RigOptions>) {
     const thread = FIRST_WORKER + worker;
     const access = (this.access = new ShardAccess(rig.shared, thread, FIRST_WORKER + options.workers));
-    const counters = new Counters(new SharedArrayBuffer(Counters.bytes(COUNTER_NAMES, 2)), COUNTER_NAMES, 2);
+    const counters = new Counters(Counters.createMemory(COUNTER_NAMES, 2), COUNTER_NAMES, 2);
     const journals = options.journals();
     const clients = new ClientRecords(rig.clients, worker);
     const interests = access.interestTables(rig.shared, clients.watchWords);

@@ -74,7 +74,7 @@ describe('error statistics', () => {
 
 describe('server samples', () => {
   it('reports the mean rate of the last 16 samples and the peak memory', () => {
-    const counters = new Counters(new SharedArrayBuffer(Counters.bytes(COUNTER_NAMES, 1)), COUNTER_NAMES, 1);
+    const counters = new Counters(Counters.createMemory(COUNTER_NAMES, 1), COUNTER_NAMES, 1);
     const own = counters.own(0);
     const samples = new ServerSamples(createServerSamples());
     samples.sample(1000, counters, 50, 800);

@@ -3,7 +3,7 @@ import { expect, test, vi } from 'vitest';
 import { parsePath } from '../../../../src/features/json/path/parse-path.ts';
 import { allMatches } from '../../../../src/features/json/path/select-values.ts';
 import { JsonValue } from '../../../../src/features/json/store/json-value.ts';
-import { documentBytes, openDocument } from '../../../../src/features/json/stored-documents.ts';
+import { openDocument } from '../../../../src/features/json/stored-documents.ts';
 import { bytesOf } from '../../../../src/features/json/text/compact-text.ts';
 import { JsonServer } from './json-server.ts';
 
@@ -241,7 +241,6 @@ test('other features select values from a stored document, also where they lie i
   const texts: string[] = [];
   const path = Buffer.from('$["o","n"]');
   ks.forEach(0, (entry) => {
-    expect(documentBytes(ks, entry)).toBe(Buffer.byteLength(DOCUMENT));
     for (const value of allMatches(
       openDocument(ks, entry, server.parts().executor.ctx.budget),
       parsePath(path, 0, path.length).segments,

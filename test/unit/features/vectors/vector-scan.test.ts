@@ -70,33 +70,26 @@ function release({ root }: Table): void {
   expect(arena.liveBytes()).toBe(0);
 }
 
-function search(table: Table, query: Float64Array, count: number, kernel: Kernel, includes?: (row: number) => boolean) {
+function search(table: Table, query: Float64Array, count: number, kernel: Kernel) {
   const scan = new VectorScan(table.metric, query, kernel);
   const best = new Nearest<{ distance: number; row: number }>(count, (a, b) => b.row - a.row);
   let visits = 0;
   const visitor = {
-    includes,
     get limit() {
       return best.limit;
     },
     visit(row: number) {
       visits++;
-      best.add({ row, distance: scan.distanceTo(table.vectors.get(row) as Float64Array) });
+      best.add({ row, distance: distance(table.metric, query, table.vectors.get(row) as Float64Array) });
       return 0;
     },
   };
   for (let row = 0; row !== SCAN_END; ) row = scan.step(rows, table.root, row, pick([0, 5, 500]), visitor);
-  return { hits: best.sorted(), visits };
+  return { hits: Array.from({ length: best.size }, () => best.takeFarthest()!).reverse(), visits };
 }
 
-function plainSearch(
-  { metric, vectors }: Table,
-  query: Float64Array,
-  count: number,
-  includes = (_row: number) => true,
-) {
+function plainSearch({ metric, vectors }: Table, query: Float64Array, count: number) {
   return [...vectors]
-    .filter(([row]) => includes(row))
     .map(([row, vector]) => ({ row, distance: distance(metric, query, vector) }))
     .sort((a, b) => (a.distance === b.distance ? b.row - a.row : a.distance - b.distance))
     .slice(0, count);
@@ -125,9 +118,8 @@ describe.each([
         ];
         for (const query of queries) {
           const count = pick([1, 3, 10, 1000]);
-          const includes = pick([undefined, (row: number) => row % 5 > 1]);
-          const { hits } = search(table, query, count, kernel, includes);
-          expect(hits, `${shape}, ${dimensions}`).toEqual(plainSearch(table, query, count, includes));
+          const { hits } = search(table, query, count, kernel);
+          expect(hits, `${shape}, ${dimensions}`).toEqual(plainSearch(table, query, count));
         }
         release(table);
       }
@@ -170,8 +162,7 @@ describe('rows', () => {
     const table = fill('L2', 100, 0, SHAPES.even);
     const numbers = [0, 1, 5, 127, 128, 100_000, 700];
     for (const row of numbers) {
-      const [before, growth] = [arena.liveBytes(), rows.growthBytes(table.root, row)];
-      expect(growth).toBeLessThanOrEqual(VectorRows.maxGrowthBytes(100, row));
+      const [before, growth] = [arena.liveBytes(), VectorRows.maxGrowthBytes(100, row)];
       put(table, row, SHAPES.even(100));
       expect(arena.liveBytes() - before).toBeLessThanOrEqual(growth * 1.25);
     }

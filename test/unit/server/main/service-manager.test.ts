@@ -23,7 +23,7 @@ test('during a long load, the systemd start timeout is extended', () => {
   const nothing = Buffer.alloc(0);
   const sources = { readFile: () => nothing, readStdin: () => nothing, listFiles: () => [], cwd: base };
   const { values } = loadSettings(['--supervised', 'auto'], { ...sources, directory: (path) => path });
-  const settings = new SettingsStore(SettingsStore.create(Object.fromEntries(values) as unknown as SettingValues, ''));
+  const settings = new SettingsStore(SettingsStore.create(Object.fromEntries(values) as unknown as SettingValues));
   const manager = new ServiceManager(settings, new Log(1, Date.now, () => {}, settings));
   manager.loading();
   vi.advanceTimersByTime(25_000);
