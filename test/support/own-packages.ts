@@ -12,7 +12,7 @@ import { PROJECT_DIRECTORY } from './server-command.ts';
 
 export const FRAMEWORKS = 'test/e2e/frameworks';
 export const TOOLCHAINS = 'test/e2e/toolchains';
-export const WITH_OWN_PACKAGES = [FRAMEWORKS, TOOLCHAINS, 'bench', 'docs'];
+export const WITH_OWN_PACKAGES = [FRAMEWORKS, TOOLCHAINS, 'test/knip', 'bench', 'docs'];
 
 /** Installs what the lock file of a directory of the project names, unless that is there already. Throws if npm fails. */
 function install(directory: string): void {

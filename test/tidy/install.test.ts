@@ -32,6 +32,11 @@ test("the lock file has no `engines` for rolldown's binaries, and no `libc` for 
   expect(leftOut.map(([path]) => path)).toEqual([]);
 });
 
+test('the lock file of knip has no `libc` for glibc either', () => {
+  const leftOut = lockedIn('test/knip').filter(([, { libc }]) => libc?.includes('glibc'));
+  expect(leftOut.map(([path]) => path)).toEqual([]);
+});
+
 test.each(WITH_OWN_PACKAGES)(
   "%s has no vitest of its own, which its tests would import instead of the runner's",
   (directory) => {
