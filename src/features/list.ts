@@ -10,7 +10,6 @@ import { RAFT } from './raft/raft-feature.ts';
 import { REPLICATION } from './replication/replication-feature.ts';
 import { SEARCH } from './search/search-feature.ts';
 import { VECTOR_SETS } from './vector-sets/vector-sets-feature.ts';
-import { WARM_UP } from './warm-up/warm-up-feature.ts';
 
 export const FEATURES = declareFeatures([
   NODES,
@@ -24,7 +23,6 @@ export const FEATURES = declareFeatures([
   SEARCH,
   VECTOR_SETS,
   HTTP,
-  WARM_UP,
 ]);
 
 /** All commands of this build. */

@@ -7,7 +7,7 @@ import { usageConflict } from '../../commands/server/key-usage-setting.ts';
 import { listenersOf, mainPort } from '../../config/listeners.ts';
 import { settingsConflict } from '../../config/settings-config.ts';
 import type { LoadedSettings } from '../../config/settings-parser.ts';
-import { SettingsStore, type SettingValues } from '../../config/settings-store.ts';
+import { SettingsStore } from '../../config/settings-store.ts';
 import { REDIS_VERSION } from '../../config/version.ts';
 import type { Users } from '../../engine/acl/users.ts';
 import type { Asker } from '../../engine/api/acceptor-requests.ts';
@@ -63,7 +63,6 @@ import { ClientPause } from './pause-switch.ts';
 import { createProcessMemory, type ProcessMemory } from './process-memory.ts';
 import { Refusals } from './refusals.ts';
 import { ServiceManager } from './service-manager.ts';
-import { ShardBalancer } from './shard-balancer.ts';
 import { Shutdown } from './shutdown.ts';
 import { startSummary } from './start-summary.ts';
 import { CANNOT_LOAD, portAdvice, Startup } from './startup.ts';
@@ -90,7 +89,6 @@ export class Acceptor {
   readonly containerWatch: ContainerWatch;
   readonly supervisor: Supervisor;
   readonly pool: WorkerPool;
-  readonly balancer: ShardBalancer;
   private readonly firstWorkers: readonly WorkerLink[];
   private readonly sockets: SocketPassage;
   readonly shutdown: Shutdown;
@@ -123,10 +121,7 @@ export class Acceptor {
     this.host = host;
     this.startedMs = host.clock.monotonicMs();
     this.loaded = loaded;
-    const settingsMemory = SettingsStore.create(
-      Object.fromEntries(loaded.values) as unknown as SettingValues,
-      loaded.configFile,
-    );
+    const settingsMemory = SettingsStore.create(loaded.values);
     const settings = (this.settings = new SettingsStore(settingsMemory));
     const startup = (this.startup = new Startup(settings, host, loaded.configFile === ''));
     const log = (this.log = startup.log);
@@ -259,7 +254,6 @@ export class Acceptor {
       warn: (text) => log.line('warning', text),
     });
     this.pool = new WorkerPool(this, this.sockets, (worker) => this.newConnections.openOf(worker));
-    this.balancer = new ShardBalancer(this);
     for (const start of starts) this.featureParts.push(start.createPart(this));
     host.atExit(() => {
       this.listeners.close();
@@ -302,7 +296,6 @@ export class Acceptor {
     this.manager.loading();
     await this.startThreads(staticReader, usesUring);
     this.limitClients();
-    for (const part of featureParts) await part.afterThreads?.();
     await this.listenUnix();
     const idleMode = new IdleMode(host, access, ACCEPTOR, this.counters);
     const wakeTasks = runPeriodically(

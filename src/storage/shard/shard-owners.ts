@@ -5,12 +5,10 @@
  * sees the previous owner does no harm, and a move copies nothing.
  *
  * Invariant 1: every owner is in service. Workers 0 to `inService` - 1 are in service; a running worker with a higher number retires.
- * Invariant 2: the epoch rises after each change. A reader that caches the table reads the epoch first.
  */
 
-const EPOCH = 0;
-const IN_SERVICE = 1;
-const MOVES = 2;
+const IN_SERVICE = 0;
+const MOVES = 1;
 /** One word per worker: 1 while its thread runs. */
 const RUNNING = 16;
 const FIRST_OWNER = RUNNING + 64;
@@ -25,6 +23,23 @@ export function createShardOwners(shards: number, workers: number): SharedArrayB
   return memory;
 }
 
+/**
+ * Returns the owner of each shard for a new number of workers. All then have as many shards, or one more. A shard stays
+ * if it can, because connections and cluster clients follow it.
+ */
+export function spreadShards(owners: readonly number[], workers: number): number[] {
+  const counts = Array.from({ length: workers }, (_, worker) => owners.filter((owner) => owner === worker).length);
+  return owners.map((from) => {
+    const to = counts.indexOf(Math.min(...counts));
+    if (from < workers) {
+      if (counts[from] <= counts[to] + 1) return from;
+      counts[from]--;
+    }
+    counts[to]++;
+    return to;
+  });
+}
+
 /** One thread's view of the table from `createShardOwners`. It needs no latch. */
 export class ShardOwners {
   /** The worker that owns each shard. Do not write to it. */
@@ -34,10 +49,6 @@ export class ShardOwners {
   constructor(memory: SharedArrayBuffer) {
     this.words = new Int32Array(memory, 0, FIRST_OWNER);
     this.ofShard = new Int32Array(memory, FIRST_OWNER * 4);
-  }
-
-  get epoch(): number {
-    return Atomics.load(this.words, EPOCH);
   }
 
   /** The number of workers that own shards and get new connections. */
@@ -73,6 +84,5 @@ export class ShardOwners {
     for (let shard = 0; shard < ofShard.length; shard++)
       if (Atomics.exchange(ofShard, shard, owners[shard]) !== owners[shard]) words[MOVES]++;
     Atomics.store(words, IN_SERVICE, inService);
-    Atomics.add(words, EPOCH, 1);
   }
 }
