@@ -84,7 +84,8 @@ async function rewrites(hasPool: boolean): Promise<Record<string, number>> {
 async function checks(): Promise<void> {
   const server = await filledServer({});
   await (await server.connect()).must('SAVE');
-  await server.stop();
+  server.signal('SIGTERM');
+  await server.exit();
   const [dataSet, ...copies] = ['appendonlydir', 'dump.rdb', 'copy.rdb'].map((name) => join(server.directory, name));
   copyFileSync(copies[0], copies[1]);
   await compare(async (hasPool) => ({

@@ -1,5 +1,6 @@
 /** Helpers of the background thread write the files of a rewrite side by side, and sync while a snapshot runs. */
-import { existsSync, globSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import { existsSync, globSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { type Plant, planted } from '../../support/planted-server.ts';
@@ -62,27 +63,34 @@ async function start(plants: readonly Plant[] = [], options: Options = {}) {
   };
 }
 
+function threadNames(pid: number): string[] {
+  // A thread may end between the listing and the read, which `cat` survives.
+  return spawnSync('sh', ['-c', `cat /proc/${pid}/task/*/comm`], { encoding: 'utf8' }).stdout.split('\n');
+}
+
 describeSkein('helper threads', () => {
   test('write files at the same time, and end with the rewrite', async () => {
-    const { server, client, delay, holdRewrite, outcome, expectKept } = await start();
+    const { server, delay, holdRewrite, outcome, expectKept } = await start();
     await holdRewrite(2);
-    const threads = () => readdirSync(`/proc/${server.pid}/task`).length;
+    // Threads with names of Skein, such as those that sync the journal, may start meanwhile.
+    const threads = () => threadNames(server.pid).filter((name) => !name.startsWith('skein-')).length;
     const withHelper = threads();
     await expectKept(async () => {
       await delay(0);
       expect(await outcome()).toBe('ok');
       expect(server.log()).toContain(`rewrite finished successfully: ${SMALL_KEYS + 1} keys`);
       await waitUntil('the end of the helper', () => threads() < withHelper);
-      await client.must('SHUTDOWN').catch(() => server.exit());
+      await server.kill();
     });
   });
 
-  test.each(['kill', 'stop'] as const)('a %s among three writers loses nothing', async (end) => {
+  test.each(['SIGKILL', 'SIGTERM'] as const)('%s among three writers loses nothing', async (signal) => {
     const { server, files, holdRewrite, expectKept } = await start([ANY_SIZE]);
     await holdRewrite(3);
     await expectKept(async () => {
-      const { code } = await server[end]();
-      if (end === 'stop') expect([code, files('temp-*.rdb')]).toEqual([0, []]);
+      server.signal(signal);
+      const { code } = await server.exit();
+      if (signal === 'SIGTERM') expect([code, files('temp-*.rdb')]).toEqual([0, []]);
     });
   });
 
