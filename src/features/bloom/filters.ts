@@ -46,6 +46,7 @@ function bitOf(probe: number, bits: number): number {
   return Math.floor(((high >>> 0) / 2 ** 32 + (low >>> 11) / 2 ** 53) * bits);
 }
 
+/** Returns the number of pages in a row of `bytes`. A shorter last page counts, too. */
 export function pageCount(bytes: number): number {
   return Math.ceil(bytes / PAGE_BYTES);
 }
@@ -60,6 +61,7 @@ export function emptyBytes({ bytes }: Extent): number {
   return ROOT_BYTES + 4 * pageCount(bytes);
 }
 
+/** Returns the one object for all Bloom filters of this keyspace's shard. */
 export function filtersOf(ks: Keyspace): Filters {
   return ks.values.kind(TYPE_BLOOM) as Filters;
 }

@@ -12,6 +12,7 @@ declare module '../../engine/api/client-state.ts' {
 /** The command ASKING applies to no request, to the running one, or to the next one. */
 export const ASKING = { no: 0, now: 1, next: 2 } as const;
 
+/** Exists only once `clusterClient` was called for the connection. `reset` ends READONLY, but not ASKING. */
 export class ClusterClient extends ClientState {
   /** One of the values of ASKING. */
   asking: number = ASKING.no;

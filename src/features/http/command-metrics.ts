@@ -5,6 +5,7 @@ import type { ServerContext } from '../../engine/api/session.ts';
 import type { LatencySample } from '../../engine/stats/latency-events.ts';
 import type { MetricText } from './metric-text.ts';
 
+/** Adds the counters of each command that has been used and, with latency-tracking, its histogram and percentiles. */
 export function addCommandMetrics(metrics: MetricText, server: ServerContext): void {
   const { commandStats, latencyHistograms, settings } = server;
   const used = infoCommands(server.commands).flatMap(({ name, ids }) => {
@@ -44,6 +45,7 @@ export function addCommandMetrics(metrics: MetricText, server: ServerContext): v
   }
 }
 
+/** Adds the key counts of each database, summed over the shards. It takes no latch. */
 export function addDatabaseMetrics(metrics: MetricText, server: ServerContext): void {
   const sum = (of: (space: ServerContext['spaces'][number]) => number): number =>
     server.spaces.reduce((total, space) => total + of(space), 0);

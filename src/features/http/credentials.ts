@@ -22,6 +22,7 @@ export function readCredentials(authorization: string, isUser: (name: string) =>
   return colon < 0 ? null : { name: text.slice(0, colon) || DEFAULT_USER, password: text.slice(colon + 1) };
 }
 
+/** Splits `name:password` if `isUser` knows the name. Any other token is the password of the default user. */
 export function readToken(token: string, isUser: (name: string) => boolean): Credentials {
   const colon = token.indexOf(':');
   const name = token.slice(0, Math.max(colon, 0));

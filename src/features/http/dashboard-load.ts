@@ -22,6 +22,7 @@ const COMMANDS_AT = LATENCY_AT + BUCKETS;
 const WORDS = COMMANDS_AT + 2 * COMMAND_CAPACITY;
 const LOCK = 0;
 
+/** One worker's access to the counts, which all workers share in `memory`. Changes take its lock; readings do not. */
 export class DashboardLoad {
   private readonly server: ServerContext;
   private readonly lock: Int32Array;

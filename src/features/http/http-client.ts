@@ -46,6 +46,7 @@ export interface RequestBudgets {
   readonly users: HeapBudget;
 }
 
+/** Has its requests answered one at a time, in order. It disconnects a client whose waiting requests pass a limit. */
 export class HttpClient implements ReplySink {
   readonly socket: Socket;
   readonly figures: Figures;

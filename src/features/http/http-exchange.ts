@@ -12,6 +12,7 @@ const REQUEST_HEAP_BYTES = 2048;
 const HEADER_HEAP_BYTES = 64;
 const CHUNK_HEAP_BYTES = 256;
 
+/** Must end by `send`, `end` or one of their relatives, because the connection's next request waits for that. */
 export class HttpExchange implements BodyHolder {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;

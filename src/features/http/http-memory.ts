@@ -13,6 +13,7 @@ export interface HttpMemory {
   readonly dashboardLoad: SharedArrayBuffer;
 }
 
+/** Returns new, zeroed memory. Call it once per server, so that all workers share the same figures. */
 export function createHttpMemory(): HttpMemory {
   return { history: sparseBytes(PART_BYTES), dashboardLoad: sparseBytes(PART_BYTES) };
 }

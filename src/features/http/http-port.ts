@@ -32,6 +32,7 @@ const MAX_HEADERS = 128;
 /** Node.js keeps the headers of an unfinished request, so a connection can take up to 64 KiB of the heap without a login. */
 const MAX_STRANGERS = HEAP_SHARE.request / (64 * 1024);
 
+/** Owns the adopted sockets until they close. With too many that have not logged in, it drops the oldest of those. */
 export class HttpPort {
   private readonly worker: HttpWorker;
   private readonly figures: Figures;

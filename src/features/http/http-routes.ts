@@ -49,6 +49,7 @@ async function answerDashboard(exchange: HttpExchange): Promise<void> {
   await serveDashboard(request, response);
 }
 
+/** Returns the route for a path without its query. The caller must check that the route allows the method. */
 export function findRoute(method: string, path: string): Route {
   if (path === '/' && READ.includes(method)) return HOME;
   const slash = path.indexOf('/', 1);

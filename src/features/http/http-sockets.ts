@@ -10,6 +10,7 @@ export interface HttpSocketsParts extends HttpWorker {
   finished: () => void;
 }
 
+/** Does the TLS handshake first if http-tls is set. It calls `finished` for a failed handshake, too. */
 export class HttpSockets {
   private readonly parts: HttpSocketsParts;
   private port: Promise<HttpPort> | null = null;

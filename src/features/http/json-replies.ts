@@ -17,6 +17,7 @@ const PART_BYTES = 48 * 1024;
 /** Shorter strings are often ASCII without anything to escape, which a loop finds out faster than JSON.stringify. */
 const SHORT_BYTES = 64;
 
+/** Makes one JSON text. It does not copy the bytes of `give`, which must stay unchanged until `isUsedUp`. */
 export class JsonReplies {
   private buf: Buffer = Buffer.alloc(0);
   private pos = 0;

@@ -15,6 +15,7 @@ const GAP_MS = 15 * HISTORY_STEP_MS;
 const LOCK = 0;
 const NEXT_ROW = 1;
 
+/** One worker's access to the ring in `memory`. The first `add` only notes the totals, and adds no sample. */
 export class LoadHistory {
   private readonly i32: Int32Array;
   private readonly rows: Float64Array;

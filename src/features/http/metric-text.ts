@@ -4,6 +4,7 @@ export type MetricType = 'gauge' | 'counter' | 'summary' | 'histogram';
 
 const ESCAPES: Readonly<Record<string, string>> = { '\\': '\\\\', '"': '\\"', '\n': '\\n' };
 
+/** Collects its lines in `text`. It escapes the values of labels, but not names and help texts. */
 export class MetricText {
   text = '';
 

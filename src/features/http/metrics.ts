@@ -16,6 +16,7 @@ import { MetricText } from './metric-text.ts';
 import { addRaftMetrics } from './raft-metrics.ts';
 import { type ShardStats, shardStats, workerStats } from './server-stats.ts';
 
+/** Sends all metrics as one text. It does not check the user's rights. */
 export function answerMetrics(exchange: HttpExchange): void {
   exchange.send(200, 'text/plain; version=0.0.4; charset=utf-8', metricsOf(exchange.client.server));
 }

@@ -5,6 +5,7 @@ import { dataAgeMs, isReachable, membersOf, openRegions } from '../raft/group-vi
 import { MODE, type RegionWords, STATUS } from '../raft/raft-memory.ts';
 import type { MetricText } from './metric-text.ts';
 
+/** Adds the metrics `skein_raft_…`, most of them for each region. Adds nothing without Raft. */
 export function addRaftMetrics(metrics: MetricText, { features: { raft }, counters, uptimeMs }: ServerContext): void {
   if (raft === undefined) return;
   const regions = openRegions(raft);

@@ -4,6 +4,7 @@ import { replyEnd } from '../../resp/reply-end.ts';
 import type { ReplySink } from '../../server/net/local-socket.ts';
 import type { HttpExchange } from './http-exchange.ts';
 
+/** Ends the response after `commands` replies. Its status is 200 also if they are errors. */
 export class RawAnswer implements ReplySink {
   private readonly exchange: HttpExchange;
   /** The number of replies that are still missing. */

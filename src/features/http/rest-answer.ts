@@ -15,6 +15,7 @@ interface Range {
   end: number;
 }
 
+/** If `onReplies` returns false, it keeps the bytes without a copy until it reports them by `client.taken`. */
 export class RestAnswer implements ReplySink {
   private readonly exchange: HttpExchange;
   private readonly json: JsonReplies;

@@ -16,6 +16,7 @@ import { RawAnswer } from './raw-answer.ts';
 import { RestAnswer } from './rest-answer.ts';
 import { TransactionAnswer } from './transaction-answer.ts';
 
+/** Runs the command made of the path's words, the body of a POST or PUT unless it is empty, and the query's words. */
 export function runFromPath(exchange: HttpExchange): void {
   const words: CommandArgument[] | null = exchange.pathWords();
   if (words === null) return;
@@ -43,6 +44,7 @@ function readJson(exchange: HttpExchange, take: (value: unknown) => void): void 
   });
 }
 
+/** Runs the command that the body has as a JSON array. Answers with status 400 if it is none. */
 export function runFromBody(exchange: HttpExchange): void {
   readJson(exchange, (words) => {
     const errorText = checkWords(words);
@@ -80,10 +82,12 @@ function withBatch(exchange: HttpExchange, run: (commands: CommandWords[]) => vo
   });
 }
 
+/** Runs the commands in the body in order, but not atomically. A command that fails does not stop the later ones. */
 export function runPipeline(exchange: HttpExchange): void {
   withBatch(exchange, (commands) => run(exchange, commands, false));
 }
 
+/** Runs the commands in the body between MULTI and EXEC. If one cannot be queued, its error comes with status 400. */
 export function runTransaction(exchange: HttpExchange): void {
   withBatch(exchange, (commands) => {
     const answer = new RestAnswer(exchange, new JsonReplies(0, 1, exchange.wantsBase64), true);

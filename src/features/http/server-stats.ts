@@ -9,6 +9,9 @@ import type { HttpExchange } from './http-exchange.ts';
 
 const INFO_SECTIONS = ['default', 'commandstats'];
 
+/**
+ * Sends the figures or their history as JSON, and status 404 for any other path. It does not check the user's rights.
+ */
 export function answerStats(exchange: HttpExchange): void {
   const { server, figures } = exchange.client;
   if (exchange.path === '/figures') exchange.sendJson(200, JSON.stringify(serverStats(server, figures)));
@@ -36,6 +39,7 @@ export interface WorkerStats {
   clients: number;
 }
 
+/** Returns an entry for each worker number up to the highest running one, so stopped workers below it have one, too. */
 export function workerStats({ counters, clients, owners }: ServerContext): WorkerStats[] {
   const [commands, busyMs] = [counters.perThread('commandsProcessed'), counters.perThread('busyMs')];
   return Array.from({ length: Math.max(...owners.running()) + 1 }, (_, worker) => ({
@@ -56,6 +60,9 @@ export interface ShardStats {
   fileBytes: number;
 }
 
+/**
+ * Returns the figures of a shard, with the keys of all databases. It takes no latch, so they may not fit each other.
+ */
 export function shardStats(server: ServerContext, shard: number): ShardStats {
   const space = server.spaces[shard];
   const journal = server.journals[shard];

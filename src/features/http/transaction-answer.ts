@@ -6,6 +6,10 @@ import type { HttpExchange } from './http-exchange.ts';
 
 const MINUS = 45;
 
+/**
+ * Passes the reply of EXEC on to `answer`, or sends the first error with status 400. `commands` counts neither MULTI
+ * nor EXEC.
+ */
 export class TransactionAnswer implements ReplySink {
   private readonly exchange: HttpExchange;
   private readonly answer: ReplySink;

@@ -27,6 +27,7 @@ export interface KeyDump {
   isLossy: boolean;
 }
 
+/** Returns the entry of a key, also of an expired one, or 0. The shard's latch must be held. */
 export function findKey(ks: Keyspace, db: number, key: Buffer): number {
   return ks.find(db, ks.hasher.hash(key, 0, key.length), key, 0, key.length);
 }

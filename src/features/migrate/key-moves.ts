@@ -21,6 +21,10 @@ interface Move {
 
 const LOCKS_PER_STEP = 1024;
 
+/**
+ * Runs the moves of different clients at the same time, and those of one client in order. `begin` needs the latches of
+ * the keys.
+ */
 export class KeyMoves {
   /** It is null outside a cluster. */
   slotRules: SlotRules | null = null;

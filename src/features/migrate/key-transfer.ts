@@ -30,6 +30,7 @@ const shownKey = (key: Buffer): string => key.toString('latin1', 0, MAX_KEY_SHOW
 const ioError = (phase: RespLinkError['phase']): string =>
   `IOERR error or timeout ${phase} to ${phase === 'connecting' ? 'the client' : 'target instance'}`;
 
+/** Is run once, with no latch held. It can fail in part: keys that the target has taken before stay there. */
 export class KeyTransfer {
   /** Shards in which keys were deleted. */
   readonly changedShards = new Set<number>();

@@ -12,6 +12,7 @@ const IDLE_MS = 10_000;
 /** Returns the cache key of a link. It has the credentials: a client without the password must not get a link that another has authenticated. */
 const nameOf = ({ host, port, credentials }: KeyMoveOrder): string => JSON.stringify([host, port, credentials]);
 
+/** Keeps one idle link per address and credentials, for ten seconds. A link from `open` must go to `giveBack`. */
 export class LinkCache {
   private readonly worker: WorkerThread;
   private readonly idle = new Map<string, { link: RespLink; timer: Timer }>();

@@ -48,6 +48,9 @@ export type FirstStep =
 const wait = (reason: string): FirstStep => ({ kind: 'wait', reason });
 const STRANGER: PeerAnswer = { kind: 'silent', reason: 'it is a member whose raft-peers has no entry of this list' };
 
+/**
+ * Is driven in rounds: the caller puts the question of `beginRound` to all peers, and passes the answers to `decide`.
+ */
 export class Founding {
   private own: WaitingPeer;
   private readonly addressAt: (entry: number) => NodeAddress;

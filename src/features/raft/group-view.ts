@@ -19,6 +19,7 @@ export function groupVersion(raft: RaftWords): number {
   return versionOf(raft.regions[0].description.read()?.members ?? NO_MEMBERS);
 }
 
+/** Returns the voter or learner of region 0 with this id, or null. */
 export function memberOf(raft: RaftWords, id: NodeId): Member | null {
   for (const member of membersOf(raft)) if (member.id === id) return member;
   return null;

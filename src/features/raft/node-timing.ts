@@ -16,6 +16,7 @@ export interface TimingParts {
   store(promiseMs: number): boolean;
 }
 
+/** Begins with the stored promise as its timeout. A longer timeout takes effect only after it has been stored. */
 export class NodeTiming implements Timing {
   readonly drift: number;
   readonly defaultPromiseMs: number;

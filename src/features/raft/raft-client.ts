@@ -12,6 +12,7 @@ declare module '../../engine/api/client-state.ts' {
   }
 }
 
+/** Is created by `raftClient`. `reset` ends what is relayed, and restores the standard read mode. */
 export class RaftClient extends ClientState {
   /** A READ_MODE number. */
   readMode: number = READ_MODE.standard;

@@ -5,6 +5,7 @@ import type { InfoSource } from '../../engine/stats/info-source.ts';
 import type { LinkStats } from '../../storage/backlog/link-state.ts';
 import { LINK } from '../../storage/backlog/replication-memory.ts';
 
+/** Adds the fields from `role` on. The setting replicaof must name a master; `head` is this server's stream offset. */
 export function replicaFields(
   { replication, settings, monotonicMs }: InfoSource,
   fields: InfoFields,

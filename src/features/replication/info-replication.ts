@@ -8,6 +8,7 @@ import { historyFields, replicaLine } from './info-stream.ts';
 /** The names of the states, indexed by FAILOVER. */
 const FAILOVER_NAMES = ['no-failover', 'waiting-for-sync', 'failover-in-progress'];
 
+/** Adds the fields of the section. The role follows the setting replicaof, even before the server has changed it. */
 export function replication(source: InfoSource, fields: InfoFields): void {
   const { replication: stream, settings } = source;
   const stats = stream.stats();

@@ -22,6 +22,7 @@ export interface ReplicaFeedLink {
   end(): void;
 }
 
+/** Binds the connection to its worker. Once it has a feed, the idle timeout of clients no longer applies. */
 export class ReplicaClient extends ClientState {
   /** What the replica has told about itself with REPLCONF. */
   readonly options = defaultReplicaOptions();

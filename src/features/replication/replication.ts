@@ -85,6 +85,7 @@ export function failover(session: Session, args: Args, reply: ReplyWriter): void
   control.ask(session, { kind: 'failover', order: { candidates, timeoutMs, force } });
 }
 
+/** Runs ROLE. A master lists only its online replicas, and a replica shows the offset -1 while it is not connected. */
 export function role({ server }: Session, _args: Args, reply: ReplyWriter): void {
   const { replication, settings } = server;
   if (settings.text('replicaof') !== '') {

@@ -184,6 +184,7 @@ function workOf(operator: Operator, a: Value, b: Value): number {
   return weight(a) + weight(b) + (searchesText ? (a.length * b.length) / WORK_PER_VALUE : 0);
 }
 
+/** One compiled expression. `matches` charges the work of its operators to `budget`. */
 export class Filter {
   /** An estimate of the nanoseconds that the last `matches` took. */
   work = 0;

@@ -61,6 +61,10 @@ function* searchSet(
   }
 }
 
+/**
+ * Runs the steps for the key in argument 1. Returns null if it has no set, or has got another one too often. A
+ * CommandError is not thrown, but kept for `finishedSearch`.
+ */
 export function* searchSteps(ctx: CommandContext, readRequest: RequestReader): Steps<Outcome | null> {
   for (let beginnings = 0; beginnings < MAX_BEGINNINGS; beginnings++) {
     yield ctx.shardOfArg[1];

@@ -8,6 +8,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { MAX_DIMENSIONS, readVector } from '../vectors/distances.ts';
 import { TYPE_VECTOR_SET, type VectorSets, vectorSetsOf } from './vector-sets.ts';
 
+/** Its message is the whole error reply, including a code such as ERR. */
 export class VectorSetError extends CommandError {}
 
 export const INVALID_VECTOR = 'ERR invalid vector specification';
@@ -32,23 +33,28 @@ export function findElement(set: OpenSet | null, args: Args, arg: number): numbe
   return set === null ? 0 : set.sets.find(set.root, viewOf(args, arg));
 }
 
+/** Returns the bytes of an argument without a copy, so they are valid only as long as `args` is. */
 export function viewOf(args: Args, arg: number): Buffer {
   return args.buf.subarray(args.starts[arg], args.ends[arg]);
 }
 
+/** Writes a bulk string, or the null reply for null. */
 export function replyBytes(reply: ReplyWriter, bytes: Buffer | null): void {
   if (bytes === null) reply.null();
   else reply.bulk(bytes, 0, bytes.length);
 }
 
+/** Returns Redis's error for a wrong number of arguments, for the caller to throw. `name` appears as it is given. */
 export function wrongArity(name: string): VectorSetError {
   return new VectorSetError(`ERR wrong number of arguments for '${name}' command`);
 }
 
+/** Returns the error for a vector with `given` dimensions, where the set has `expected`. */
 export function dimensionMismatch(given: number, expected: number): VectorSetError {
   return new VectorSetError(`ERR Vector dimension mismatch - got ${given} but set has ${expected}`);
 }
 
+/** Returns the error for a vector with `given` dimensions, where the projection of REDUCE takes `expected`. */
 export function inputMismatch(given: number, expected: number): VectorSetError {
   return new VectorSetError(
     `ERR Input dimension mismatch for projection - got ${given} but projection expects ${expected}`,

@@ -39,6 +39,7 @@ export interface Similar {
 
 const bytesOf = ({ name, attributes }: Similar): number => HIT_BYTES + name.length + (attributes?.length ?? 0);
 
+/** Call `scanStep` under the latch until it is done, then `sortStep`. The heap of the hits is held in `budget`. */
 export class SimilaritySearch implements ScanVisitor {
   readonly request: SearchRequest;
   /** The result, the farthest first. */

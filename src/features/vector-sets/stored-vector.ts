@@ -29,6 +29,7 @@ export interface Shape {
 
 export const LINKS = { min: 4, usual: 16, max: 4096 } as const;
 
+/** Returns the length of a stored vector, including the original length and the range before its numbers. */
 export function storedBytes({ dimensions, quantization }: Shape): number {
   if (quantization === 'bin') return NUMBERS_AT + Math.ceil(dimensions / 64) * 8;
   return NUMBERS_AT + dimensions * (quantization === 'f32' ? 4 : 1);

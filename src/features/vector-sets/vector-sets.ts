@@ -59,10 +59,12 @@ const OFFSET_MASK = 0x3ffffff;
 /** The number of sets that this thread has created. */
 let serial = 0;
 
+/** Returns the one object for all vector sets of this keyspace's shard. */
 export function vectorSetsOf(ks: Keyspace): VectorSets {
   return ks.values.kind(TYPE_VECTOR_SET) as VectorSets;
 }
 
+/** Names sets and elements by the handles of their blocks. Reserve `growthBytes` before a change that allocates. */
 export class VectorSets implements ValueKind, TieBreak {
   readonly rows: VectorRows;
   private readonly arena: Arena;

@@ -28,12 +28,14 @@ export function readVector(buf: Buffer, start: number, type: NumberType, vector:
   return true;
 }
 
+/** Returns the dot product. `b` must be at least as long as `a`. */
 export function product(a: Float64Array, b: Float64Array): number {
   let sum = 0;
   for (let i = 0; i < a.length; i++) sum += a[i] * b[i];
   return sum;
 }
 
+/** Returns the greatest absolute value of the numbers, or 0 if there are none. NaN is skipped. */
 export function largestMagnitude(vector: Float64Array): number {
   let largest = 0;
   for (let i = 0; i < vector.length; i++) {

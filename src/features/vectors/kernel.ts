@@ -43,6 +43,7 @@ export function maxQueryCodeFor(dimensions: number): number {
   return Math.min(0x7fff, Math.floor(0x7fffffff / (MAX_ROW_CODE * (queryCodesFor(dimensions) / 4))));
 }
 
+/** Falls back to JavaScript if WebAssembly cannot be used. Each `multiply` overwrites `products` and `rows`. */
 export class Kernel {
   /** Says why the slower JavaScript loop is used, or is null if WebAssembly is. */
   readonly fallbackReason: string | null = null;

@@ -27,10 +27,12 @@ export const MAX_ROW_CODE = 127;
 /** The mean of this many vectors makes the differences only 3 % longer than the true mean would. */
 export const CENTRE_SAMPLES = 16;
 
+/** Returns the length of a row with its header, which is a multiple of 8. */
 export function rowBytesFor(dimensions: number): number {
   return ROW.codes + ((dimensions + 7) & ~7);
 }
 
+/** Returns the number of rows in a full block. It is at least 1, also if a row is longer than a small block. */
 export function rowsPerBlockFor(dimensions: number): number {
   return Math.max(1, Math.floor((MAX_SMALL_BYTES - BLOCK_HEADER_BYTES) / rowBytesFor(dimensions)));
 }

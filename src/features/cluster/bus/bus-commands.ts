@@ -17,6 +17,7 @@ import {
 } from './node-roles.ts';
 import { addSlots, adoptSlots, deleteSlots, flushSlots, setSlot, takeSlots } from './ownership-commands.ts';
 
+/** Returns the reply to a command, also a refusal. The caller emits it with `answer`, which awaits the save. */
 export function runCommand(state: BusState, command: BusCommand): BusReply {
   if (command.name === 'count-failure-reports') {
     const node = state.find(command.node);

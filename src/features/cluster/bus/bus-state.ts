@@ -33,6 +33,7 @@ export interface Election {
   readonly votes: Set<KnownNode>;
 }
 
+/** Begins as a master with a random id, no slots and no peers. Its times are in ms, on the clock of `now`. */
 export class BusState {
   settings: BusSettings;
   readonly random: () => number;

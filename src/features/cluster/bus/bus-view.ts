@@ -91,6 +91,7 @@ function recordOf(state: BusState, node: KnownNode, slots: SlotRange[]): NodeRec
   };
 }
 
+/** Fills a new state from nodes.conf. The first record must be this node. Peers in a handshake are left out. */
 export function restoreConfig(state: BusState, config: ClusterConfig): void {
   state.currentEpoch = config.currentEpoch;
   state.lastVoteEpoch = config.lastVoteEpoch;

@@ -14,6 +14,7 @@ const RANK_MS = 1000;
 const MIN_WINDOW_MS = 2000;
 const LOG_EVERY_MS = 60_000;
 
+/** Plans, starts or wins this replica's election, whichever is due. Does nothing if it may not replace its master. */
 export function runElection(state: BusState): void {
   const { master } = state.myself;
   if (master === null || state.facts.isStuck || state.facts.hasApplyError) return;
@@ -82,11 +83,13 @@ function headerIn(state: BusState, epoch: number): Header {
   return { ...headerOf(state), currentEpoch: epoch };
 }
 
+/** Asks all peers for their votes, unless the election has been dropped. Call it once its epoch is saved. */
 export function requestVotes(state: BusState, election: Election): void {
   if (election !== state.election) return;
   broadcast(state, { type: 'auth-req', header: headerIn(state, election.epoch), isForced: election.isForced });
 }
 
+/** Counts a voter's vote if `epoch` is that of the running election. With a majority this node becomes the master. */
 export function onVote(state: BusState, voter: KnownNode, epoch: number): void {
   const { election } = state;
   if (election === null || election.epoch === 0 || !voter.isVoter) return;
@@ -94,6 +97,7 @@ export function onVote(state: BusState, voter: KnownNode, epoch: number): void {
   runElection(state);
 }
 
+/** Grants a vote, which leaves after the next save, or logs why not. A refusal sends no packet. */
 export function onVoteRequest(state: BusState, candidate: KnownNode, header: Header, isForced: boolean): void {
   if (!state.myself.isVoter || state.facts.isStuck) return;
   const objection = objectionTo(state, candidate, header, isForced);
@@ -116,6 +120,7 @@ function objectionTo(state: BusState, { master }: KnownNode, header: Header, isF
   return null;
 }
 
+/** Sends a granted vote. Call it only after `lastVoteEpoch` is saved, or a restart could vote twice. */
 export function sendVote(state: BusState, candidate: KnownNode, epoch: number): void {
   state.log('notice', `Failover auth granted to ${candidate.id} for epoch ${epoch}`);
   sendTo(state, candidate, { type: 'auth-ack', header: headerIn(state, epoch) });

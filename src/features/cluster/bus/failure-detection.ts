@@ -21,6 +21,7 @@ export function suspectIfSilent(state: BusState, node: KnownNode, heardUntil: nu
   return true;
 }
 
+/** Records or withdraws a master's report that it cannot reach `node`. A report may make the node count as failed. */
 export function noteReport(state: BusState, node: KnownNode, reporter: KnownNode, isReachable: boolean): void {
   if (isReachable) {
     if (countReports(state, node) > 0) node.reports.delete(reporter);
@@ -30,6 +31,7 @@ export function noteReport(state: BusState, node: KnownNode, reporter: KnownNode
   failIfAgreed(state, node);
 }
 
+/** Returns the number of masters that cannot reach the node. Drops reports older than two node timeouts first. */
 export function countReports(state: BusState, { reports }: KnownNode): number {
   if (reports.size === 0) return 0;
   const oldest = state.now - 2 * state.settings.nodeTimeoutMs;
@@ -46,6 +48,7 @@ function failIfAgreed(state: BusState, node: KnownNode): void {
   broadcast(state, { type: 'fail', header: headerOf(state), node: node.id });
 }
 
+/** Marks the node `id` as failed on the sender's word, unless it is unknown or this node itself. */
 export function onFailPacket(state: BusState, sender: KnownNode, id: string): void {
   const node = state.find(id);
   if (node === undefined || node === state.myself || node.health === 'failed') return;
@@ -53,12 +56,14 @@ export function onFailPacket(state: BusState, sender: KnownNode, id: string): vo
   markFailed(state, node);
 }
 
+/** Marks the node as failed from now on, and requests a save. It tells no peer. */
 export function markFailed(state: BusState, node: KnownNode): void {
   node.health = 'failed';
   node.failedAt = state.now;
   state.changed();
 }
 
+/** Ends the wait for a pong, and clears the node's health. A failed voter stays failed for two node timeouts. */
 export function notePong(state: BusState, node: KnownNode): void {
   node.pongAt = state.now;
   node.awaitedSince = NEVER;
@@ -74,6 +79,7 @@ export function notePong(state: BusState, node: KnownNode): void {
   state.needsView = true;
 }
 
+/** Sets `isUp` from the reachable masters and the covered slots. A master that may have been replaced comes up late. */
 export function updateClusterState(state: BusState): void {
   const voters = state.voters();
   const reachable = voters.filter((node) => node.health === 'ok');

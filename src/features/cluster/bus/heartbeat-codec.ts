@@ -9,6 +9,7 @@ const AT = { pingSent: 40, pongReceived: 44, ip: 48, mainPort: 94, busPort: 96, 
 const EXTENSION = { hostname: 0, humanName: 1, forgotten: 2, groupId: 3, zone: 8 };
 const EXTENSION_HEAD = 8;
 
+/** Decodes the entry in the first GOSSIP_BYTES of `bytes`. Throws MalformedPacket if its id is invalid. */
 export function decodeGossip(bytes: Buffer, isTls: boolean): Gossip {
   return {
     id: readId(bytes, 0),
@@ -19,6 +20,7 @@ export function decodeGossip(bytes: Buffer, isTls: boolean): Gossip {
   };
 }
 
+/** Returns a new buffer of GOSSIP_BYTES. With `isTls` the main port is the TLS port. */
 export function encodeGossip(gossip: Gossip, isTls: boolean): Buffer {
   const bytes = Buffer.alloc(GOSSIP_BYTES);
   bytes.write(gossip.id, 'latin1');
@@ -53,6 +55,7 @@ export function decodeExtensions(bytes: Buffer, count: number): Extensions {
   return found;
 }
 
+/** Returns one buffer for each extension, padded to a multiple of 8 bytes. Empty texts are left out. */
 export function encodeExtensions({ hostname, humanName, zone, groupId, forgotten }: Extensions): Buffer[] {
   const all: Buffer[] = [];
   if (hostname !== '') all.push(extension(EXTENSION.hostname, hostname, 1));

@@ -9,6 +9,7 @@ import { addressOf, identify, learnDetails, learnGossip, learnOwnIp, moveTo, onS
 import type { Heartbeat, Packet } from './packet.ts';
 import { learnClaim, onUpdate } from './slot-claims.ts';
 
+/** Handles a packet that has come on `link`, which it may close. Of a stranger's packets only PING and MEET count. */
 export function onPacket(state: BusState, link: Link, packet: Packet): void {
   const { type, header } = packet;
   if (link.node?.dialled === link) {

@@ -7,6 +7,7 @@ import { subtract } from './slot-ranges.ts';
 export const NEVER = -Infinity;
 export const NO_ADDRESS: Address = { ip: '', port: 0, tlsPort: 0, busPort: 0 };
 
+/** Returns true if the IP address, as text, and all three ports are equal. */
 export function sameAddress(a: Address, b: Address): boolean {
   return a.ip === b.ip && a.port === b.port && a.tlsPort === b.tlsPort && a.busPort === b.busPort;
 }
@@ -27,6 +28,7 @@ export interface Link {
   hasGossiped: boolean;
 }
 
+/** Begins as a healthy master without slots or links. A time of NEVER means that the event has not happened. */
 export class KnownNode {
   id: string;
   /** The id of its group. Redis 7.0 announces none; the node's id then stands in. */

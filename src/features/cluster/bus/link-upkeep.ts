@@ -22,6 +22,7 @@ function addLink(state: BusState, id: LinkId, node: KnownNode | null): Link {
   return link;
 }
 
+/** Asks the driver for a new link to the node, if that has an address. The wait for a pong begins in any case. */
 export function dial(state: BusState, node: KnownNode): void {
   // A node that cannot be dialled must time out like one that does not answer.
   awaitPong(state, node);
@@ -30,6 +31,7 @@ export function dial(state: BusState, node: KnownNode): void {
   state.outputs.push({ type: 'dial', link: node.dialled.id, ip: node.address.ip, port: node.address.busPort });
 }
 
+/** Notes an open connection. A negative id adds an accepted link; a dialled link gets its first ping. */
 export function onLinkUp(state: BusState, id: LinkId, remoteIp: string, localIp: string): void {
   const link = id < 0 ? addLink(state, id, null) : state.links.get(id);
   if (link === undefined) return;
@@ -41,6 +43,7 @@ export function onLinkUp(state: BusState, id: LinkId, remoteIp: string, localIp:
   ping(state, link.node);
 }
 
+/** Forgets a link without telling the driver. An unknown id is ignored. */
 export function onLinkDown(state: BusState, id: LinkId): void {
   const link = state.links.get(id);
   if (link === undefined) return;
@@ -53,6 +56,7 @@ export function onLinkDown(state: BusState, id: LinkId): void {
   link.isUp = false;
 }
 
+/** Forgets a link at once, and has the driver close it. Does nothing for null. */
 export function closeLink(state: BusState, link: Link | null): void {
   if (link === null) return;
   onLinkDown(state, link.id);
@@ -70,11 +74,13 @@ function awaitPong(state: BusState, node: KnownNode): void {
   if (node.awaitedSince === NEVER) node.awaitedSince = state.now;
 }
 
+/** Sends PING, or the greeting of a handshake, on the dialled link. The node is awaited even if nothing can leave. */
 export function ping(state: BusState, node: KnownNode): void {
   awaitPong(state, node);
   sendHeartbeat(state, node.dialled, node.handshake?.greeting ?? 'ping');
 }
 
+/** Sends a pong on the link. While this node is stuck, the pong is owed instead (`answerOwedPings`). */
 export function answerPing(state: BusState, link: Link): void {
   link.owesPong = state.facts.isStuck;
   sendHeartbeat(state, link, 'pong');
@@ -90,6 +96,7 @@ export function silenceOf(node: KnownNode, now: number): number {
   return node.awaitedSince === NEVER ? 0 : now - Math.max(node.awaitedSince, node.packetAt);
 }
 
+/** Dials, replaces a silent link, or pings, whichever is due. Silence is measured up to the time `heardUntil`. */
 export function tendLink(state: BusState, node: KnownNode, heardUntil: number): void {
   const { now } = state;
   const timeout = state.settings.nodeTimeoutMs;

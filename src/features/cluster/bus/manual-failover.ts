@@ -15,6 +15,7 @@ export function startManualFailover(state: BusState, master: KnownNode, isForced
   if (!isForced) sendTo(state, master, { type: 'mfstart', header: headerOf(state) });
 }
 
+/** Stores the offset that this replica must reach, if the header is from its paused master. The offset only rises. */
 export function noteFinalOffset(state: BusState, sender: KnownNode, { isPaused, offset }: Header): void {
   const attempt = state.manualFailover;
   if (attempt === null || !isPaused || sender !== state.myself.master || offset <= (attempt.offset ?? -1)) return;
@@ -22,16 +23,19 @@ export function noteFinalOffset(state: BusState, sender: KnownNode, { isPaused, 
   state.log('notice', `Received replication offset for paused master manual failover: ${offset}`);
 }
 
+/** Returns true while a manual failover runs that is forced, or whose replica is at the master's final offset. */
 export function isManualFailoverReady({ manualFailover: attempt, facts, now }: BusState): boolean {
   if (attempt === null || now > attempt.endsAt) return false;
   // A replica that never had a sync is at offset 0, and so is a master that never had a replica.
   return attempt.isForced || (attempt.offset === facts.offset && facts.masterSilenceMs < Infinity);
 }
 
+/** Returns true on a replica that knows its paused master's final offset, and has no election yet. */
 export function isCatchingUp(state: BusState): boolean {
   return state.manualFailover !== null && state.manualFailover.offset !== null && state.election === null;
 }
 
+/** Handles MFSTART: has the driver pause writes. It is ignored unless this node serves as the master of `replica`. */
 export function onPauseRequest(state: BusState, replica: KnownNode): void {
   if (replica.master !== state.myself || !state.myself.isMaster || state.following !== null) return;
   state.pause = { id: ++state.lastPause, startedAt: state.now, replica, offset: null };
@@ -40,6 +44,7 @@ export function onPauseRequest(state: BusState, replica: KnownNode): void {
   state.outputs.push({ type: 'pause', pause: state.pause.id });
 }
 
+/** Tells the replica the offset at which writes have stopped, unless the pause `id` is over or has taken too long. */
 export function onPaused(state: BusState, id: number, offset: number): void {
   if (state.pause?.id !== id) return;
   if (state.now > state.pause.startedAt + ATTEMPT_MS) return;
@@ -47,6 +52,7 @@ export function onPaused(state: BusState, id: number, offset: number): void {
   sendNews(state, [state.pause.replica]);
 }
 
+/** Ends a manual failover that has timed out, on either side. A paused master repeats its offset to the replica. */
 export function tendManualFailover(state: BusState): void {
   const { pause, manualFailover, now } = state;
   const endsAt = pause === null ? (manualFailover?.endsAt ?? Infinity) : pause.startedAt + 2 * ATTEMPT_MS;

@@ -19,6 +19,7 @@ function addPeer(state: BusState, node: KnownNode): void {
   dial(state, node);
 }
 
+/** Removes a node with its links, reports and open slots. Unlike `forget`, it lets gossip bring the node back. */
 export function removePeer(state: BusState, node: KnownNode): void {
   closeLink(state, node.dialled);
   closeLink(state, node.accepted);
@@ -32,6 +33,7 @@ export function removePeer(state: BusState, node: KnownNode): void {
   state.changed();
 }
 
+/** Removes a node, and bans its id from gossip for at least `seconds`. Does nothing for this node and its master. */
 export function forget(state: BusState, id: string, seconds: number): void {
   const node = state.find(id);
   if (node === state.myself || node === state.myself.master) return;
@@ -39,10 +41,12 @@ export function forget(state: BusState, id: string, seconds: number): void {
   if (node !== undefined) removePeer(state, node);
 }
 
+/** Lets gossip bring back the forgotten nodes whose time is over. */
 export function endBans(state: BusState): void {
   for (const [id, until] of state.forgotten) if (until < state.now) state.forgotten.delete(id);
 }
 
+/** Adds and dials a peer with a made-up id, unless a handshake with this address is running. */
 export function startHandshake(state: BusState, address: Address, greeting: 'meet' | 'ping'): void {
   if (state.nodes().some((node) => node.handshake !== null && sameAddress(node.address, address))) return;
   const node = new KnownNode(state.newId(), address);
@@ -50,11 +54,13 @@ export function startHandshake(state: BusState, address: Address, greeting: 'mee
   addPeer(state, node);
 }
 
+/** Starts a handshake with an unknown sender of MEET, unless there are too many handshakes or nodes. */
 export function onStrangerMeet(state: BusState, address: Address): void {
   const handshakes = state.nodes().filter((node) => node.handshake !== null).length;
   if (handshakes < MAX_HANDSHAKES && state.peers.size < MAX_NODES) startHandshake(state, address, 'ping');
 }
 
+/** Returns true if by `heardUntil` the node's handshake has lasted longer than both the node timeout and a second. */
 export function isHandshakeOverdue(state: BusState, { handshake }: KnownNode, heardUntil: number): boolean {
   return (
     handshake !== null && heardUntil - handshake.startedAt > Math.max(state.settings.nodeTimeoutMs, MIN_HANDSHAKE_MS)
@@ -83,10 +89,12 @@ export function identify(state: BusState, node: KnownNode, link: Link, header: H
   state.changed();
 }
 
+/** Returns the sender's address. If the header names no IP address, that of the link's other end stands in. */
 export function addressOf({ address }: Header, link: Link): Address {
   return { ip: address.ip || link.remoteIp, port: address.port, tlsPort: address.tlsPort, busPort: address.busPort };
 }
 
+/** Changes a node's address. The dialled link is closed if the IP address or the bus port differs. */
 export function moveTo(state: BusState, node: KnownNode, address: Address): void {
   if (sameAddress(node.address, address)) return;
   if (address.ip !== node.address.ip || address.busPort !== node.address.busPort) closeLink(state, node.dialled);
@@ -108,6 +116,7 @@ export function learnOwnIp(state: BusState, link: Link, isMeet: boolean): void {
   state.changed();
 }
 
+/** Takes the sender's names, zone, group and no-failover flag from a heartbeat, and forgets the nodes that it bans. */
 export function learnDetails(state: BusState, sender: KnownNode, { header, extensions }: Heartbeat): void {
   sender.knowsExtensions = (header.flags & FLAG.extensions) !== 0;
   update(state, sender, 'neverFailsOver', (header.flags & FLAG.noFailover) !== 0);
@@ -127,6 +136,9 @@ function update<Key extends keyof KnownNode>(state: BusState, node: KnownNode, k
   state.changed();
 }
 
+/**
+ * Applies one entry: adds an unknown node, or takes a master's report, a newer pong or a new address of a known one.
+ */
 export function learnGossip(state: BusState, sender: KnownNode, entry: Gossip): void {
   if (entry.id === state.myself.id) return;
   const node = state.peers.get(entry.id);

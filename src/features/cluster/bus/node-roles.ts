@@ -20,6 +20,7 @@ export function assignSlots(state: BusState, slots: SlotRange[], owner: KnownNod
   else state.changed();
 }
 
+/** Makes a replica a master in the same group. It gets no slots and no new epoch by that. */
 export function makeMaster(state: BusState, node: KnownNode): void {
   if (node.isMaster) return;
   node.wantsReplica = node.master !== null;
@@ -58,17 +59,20 @@ export function abandonPlans(state: BusState): void {
   state.importing.clear();
 }
 
+/** Makes this node a replica of `successor`, and logs it. Slots that it still has are left without an owner. */
 export function followSuccessor(state: BusState, successor: KnownNode): void {
   state.log('notice', `Configuration change detected. Reconfiguring myself as a replica of ${successor.id}`);
   makeReplica(state, state.myself, successor);
 }
 
+/** Makes this node a master with `epoch`, and gives it the slots that `master` claims. */
 export function replaceMaster(state: BusState, master: KnownNode, epoch: number): void {
   makeMaster(state, state.myself);
   assignSlots(state, master.claimed, state.myself);
   setOwnEpoch(state, epoch);
 }
 
+/** Sets this node's epoch, and raises the current epoch to it. The peers hear of it after the next save. */
 export function setOwnEpoch(state: BusState, epoch: number): void {
   state.myself.epoch = epoch;
   state.seeEpoch(epoch);

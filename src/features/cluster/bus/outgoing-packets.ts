@@ -8,6 +8,7 @@ const FIRST_GOSSIP = 20;
 const MIN_GOSSIP = 3;
 const MAX_ENTRIES = 4096;
 
+/** Returns this node's header. Role, epochs and slots are those of the last save, and the rest is up to date. */
 export function headerOf(state: BusState): Header {
   const claim = state.savedClaim;
   const finalOffset = state.pause?.offset ?? null;
@@ -30,20 +31,26 @@ export function canSend(state: BusState, link: Link | null): link is Link {
   return link?.isUp === true && !state.facts.isStuck;
 }
 
+/** Adds the packet to the outputs of the step, or drops it silently if `canSend` is false. */
 export function send(state: BusState, link: Link | null, packet: Packet): void {
   if (canSend(state, link)) state.outputs.push({ type: 'send', links: [link.id], packet });
 }
 
+/** Works like `send`, on the dialled link if that is up, and otherwise on the accepted one. */
 export function sendTo(state: BusState, node: KnownNode, packet: Packet): void {
   send(state, node.dialled?.isUp ? node.dialled : node.accepted, packet);
 }
 
+/** Sends a packet on the dialled links of `to`. Nodes in a handshake, or whose link is not up, do not get it. */
 export function broadcast(state: BusState, packet: Packet, to: Iterable<KnownNode> = state.peers.values()): void {
   const links = [];
   for (const { dialled, handshake } of to) if (handshake === null && canSend(state, dialled)) links.push(dialled.id);
   if (links.length > 0) state.outputs.push({ type: 'send', links, packet });
 }
 
+/**
+ * Sends a heartbeat with gossip and extensions if `canSend` allows it. The time of a PING or MEET joins `link.pings`.
+ */
 export function sendHeartbeat(state: BusState, link: Link | null, type: Heartbeat['type']): void {
   if (!canSend(state, link)) return;
   const gossip = gossipFor(state, link);

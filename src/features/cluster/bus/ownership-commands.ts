@@ -23,6 +23,7 @@ function checkSlots(state: BusState, ranges: SlotRange[], mustBeAssigned: boolea
   }
 }
 
+/** Gives unassigned slots to this master, all or none. Its epoch stays the same. */
 export function addSlots(state: BusState, ranges: SlotRange[]): string | undefined {
   const refusal = checkSlots(state, ranges, false);
   if (refusal !== undefined) return refusal;
@@ -30,6 +31,7 @@ export function addSlots(state: BusState, ranges: SlotRange[]): string | undefin
   assignSlots(state, normalize(ranges), state.myself);
 }
 
+/** Leaves assigned slots without an owner in this node's view, all or none. They may be those of any node. */
 export function deleteSlots(state: BusState, ranges: SlotRange[]): string | undefined {
   const refusal = checkSlots(state, ranges, true);
   if (refusal !== undefined) return refusal;
@@ -37,11 +39,13 @@ export function deleteSlots(state: BusState, ranges: SlotRange[]): string | unde
   assignSlots(state, normalize(ranges), null);
 }
 
+/** Leaves all slots of this node without an owner. Refuses if the node has keys. */
 export function flushSlots(state: BusState, hasKeys: boolean): string | undefined {
   if (hasKeys) return 'DB must be empty to perform CLUSTER FLUSHSLOTS.';
   assignSlots(state, state.myself.slots, null);
 }
 
+/** Runs a form of CLUSTER SETSLOT. A master that gives its last slot away may become a replica of the new owner. */
 export function setSlot(state: BusState, command: Extract<BusCommand, { slot: number }>): string | undefined {
   const { name, slot } = command;
   if (!state.myself.isMaster) return 'Please use SETSLOT only with masters.';
@@ -75,6 +79,10 @@ function setOwner(state: BusState, slot: number, owner: KnownNode, hasKeys: bool
   if (givesAway && myself.slots.length === 0 && state.settings.allowsReplicaMigration) followSuccessor(state, owner);
 }
 
+/**
+ * Takes slots of the node `id` without a vote, with an epoch above `sourceEpoch` and the current one. Refuses if that
+ * epoch would exceed `maxEpoch`.
+ */
 export function takeSlots(
   state: BusState,
   ranges: SlotRange[],
@@ -94,6 +102,7 @@ export function takeSlots(
   assignSlots(state, slots, state.myself);
 }
 
+/** Takes the unassigned ones of these slots, in which this master has keys. Those of peers are marked as importing. */
 export function adoptSlots(state: BusState, ranges: SlotRange[]): undefined {
   if (!state.myself.isMaster) return;
   const slots = subtract(normalize(ranges), rangesOf(state.importing.keys()));

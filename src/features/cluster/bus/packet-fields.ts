@@ -8,12 +8,15 @@ export const ID_BYTES = 40;
 export const BITMAP_BYTES = SLOTS / 8;
 const IP_BYTES = 46;
 
+/** Says that the bytes of a peer break the format. It has no message. */
 export class MalformedPacket extends Error {}
 
+/** Throws MalformedPacket unless the condition holds. */
 export function demand(isWellFormed: boolean): void {
   if (!isWellFormed) throw new MalformedPacket();
 }
 
+/** Returns the node id in the ID_BYTES from `at` on. Throws MalformedPacket if they are none. */
 export function readId(bytes: Buffer, at: number): string {
   const id = bytes.toString('latin1', at, at + ID_BYTES);
   demand(isNodeId(id));
@@ -27,17 +30,20 @@ export function readName(field: Buffer): string {
   return isPlainName(name) ? name : '';
 }
 
+/** Reads an unsigned number of 64 bits. Throws MalformedPacket if it is 2^53 or more. */
 export function readLong(bytes: Buffer, at: number): number {
   const value = bytes.readUInt32BE(at) * 2 ** 32 + bytes.readUInt32BE(at + 4);
   demand(Number.isSafeInteger(value));
   return value;
 }
 
+/** Writes 8 bytes. `value` must be a safe integer, and not negative. */
 export function writeLong(bytes: Buffer, at: number, value: number): void {
   bytes.writeUInt32BE(Math.floor(value / 2 ** 32), at);
   bytes.writeUInt32BE(value >>> 0, at + 4);
 }
 
+/** Returns the set in a bitmap of BITMAP_BYTES, in which slot 0 is the lowest bit of the first byte. */
 export function readSlots(bytes: Buffer, at: number): SlotRange[] {
   const set: SlotRange[] = [];
   let first = -1;
@@ -60,6 +66,7 @@ export function readSlots(bytes: Buffer, at: number): SlotRange[] {
 /** A cache of bitmaps, because each published message carries the same set again. */
 const bitmaps = new WeakMap<SlotRange[], Uint8Array>();
 
+/** Writes a bitmap of BITMAP_BYTES. It is cached by the identity of `set`, which must never change afterwards. */
 export function writeSlots(bytes: Buffer, at: number, set: SlotRange[]): void {
   let bitmap = bitmaps.get(set);
   if (bitmap === undefined) {
@@ -78,6 +85,7 @@ interface AddressLayout {
   busPort: number;
 }
 
+/** Reads an address. Its `ip` is '' if the field is empty, or is not acceptable to `readName`. */
 export function readAddress(bytes: Buffer, at: AddressLayout, isTls: boolean): Address {
   return {
     ip: readName(bytes.subarray(at.ip, at.ip + IP_BYTES)),
@@ -87,6 +95,7 @@ export function readAddress(bytes: Buffer, at: AddressLayout, isTls: boolean): A
   };
 }
 
+/** Writes an address. The IP address is cut at 45 bytes, so that a zero byte follows it. */
 export function writeAddress(bytes: Buffer, at: AddressLayout, isTls: boolean, address: Address): void {
   bytes.write(address.ip, at.ip, IP_BYTES - 1, 'latin1');
   bytes.writeUInt16BE(address.port, isTls ? at.otherPort : at.mainPort);

@@ -6,6 +6,7 @@ import { followSuccessor, makeReplica } from './node-roles.ts';
 /** After a failover the other replicas need time to follow the winner. */
 const ORPHAN_MS = 5000;
 
+/** Moves this replica to its master's master, or as a spare to an orphaned master. Call it regularly. */
 export function reviewOwnMaster(state: BusState): void {
   const { myself, settings } = state;
   const { master } = myself;

@@ -73,6 +73,7 @@ export function countSlots(set: readonly SlotRange[]): number {
   return set.reduce((sum, range) => sum + range[1] - range[0] + 1, 0);
 }
 
+/** Compares range by range, so both sets must be normalized. */
 export function sameSlots(a: readonly SlotRange[], b: readonly SlotRange[]): boolean {
   return a === b || (a.length === b.length && a.every((range, i) => range[0] === b[i][0] && range[1] === b[i][1]));
 }

@@ -47,6 +47,7 @@ function follow(state: BusState, node: KnownNode): void {
   state.outputs.push({ type: 'follow', node: node.id, address });
 }
 
+/** Emits a save if one is needed and none is running. The outputs held so far wait for that save. */
 export function startSave(state: BusState): void {
   if (!state.needsSave || state.saving !== null) return;
   const { isMaster, slots } = state.myself;
@@ -56,6 +57,7 @@ export function startSave(state: BusState): void {
   state.outputs.push({ type: 'save', config: configOf(state) });
 }
 
+/** Puts the saved claim in force, and releases the outputs that waited for it. Throws if no save is running. */
 export function onSaved(state: BusState): void {
   if (state.saving === null) throw new Error('the cluster bus has not asked for a save');
   const { claim, grant, held } = state.saving;

@@ -19,6 +19,7 @@ export function withBus(handler: SessionHandler, otherwise: SessionHandler): Ses
   return (session, args, reply) => (session.server.features.cluster ? handler : otherwise)(session, args, reply);
 }
 
+/** Returns a handler that sends the parsed order to the bus. It needs cluster mode, and refuses calls from scripts. */
 export function ordering(parse: OrderParser): SessionHandler {
   return (session, args, reply) => {
     const { scripting, thread, features } = session.server;
@@ -36,10 +37,12 @@ function wordAt({ buf, starts, ends }: Args, index: number): string {
   return buf.toString('latin1', starts[index], Math.min(ends[index], starts[index] + LONGEST_WORD));
 }
 
+/** Returns the parser of a subcommand without arguments. It never fails. */
 export function plainOrder(name: 'bumpepoch' | 'flushslots' | 'saveconfig'): OrderParser {
   return () => ({ name });
 }
 
+/** Returns the parser of a subcommand whose argument is a node id. Only the bus checks the id. */
 export function nodeOrder(name: 'forget' | 'replicate' | 'count-failure-reports'): OrderParser {
   return (args) => ({ name, node: wordAt(args, 2) });
 }

@@ -12,6 +12,7 @@ import { TopologyView } from './topology-view.ts';
 
 export const NO_CLUSTER = 'ERR This instance has cluster support disabled';
 
+/** Returns true with Raft, or once the topology table has been filled. Only then may `viewOf` be called. */
 export function hasTopology({ server }: Session): boolean {
   return server.features.raft !== undefined || server.topology.read() !== null;
 }
@@ -21,6 +22,7 @@ export function inCluster(handler: SessionHandler): SessionHandler {
   return (session, args, reply) => (hasTopology(session) ? handler(session, args, reply) : reply.error(NO_CLUSTER));
 }
 
+/** Returns the present topology as this client sees it. `hasTopology` must hold. */
 export function viewOf({ server, nodePort, laddr, isUnixSocket, isTls }: Session): TopologyView {
   const setting = 'cluster-preferred-endpoint-type';
   const { settings } = server;

@@ -18,6 +18,9 @@ export function keySlot(_session: Session, args: Args, reply: ReplyWriter): void
   reply.integer(slotOf(args.buf, args.starts[2], args.ends[2]));
 }
 
+/**
+ * Returns the shard of the slot in argument 2. For an invalid slot it returns 0, and leaves the error to the handler.
+ */
 export function shardOfSlotArgument(
   args: Args,
   _spaces: readonly Keyspace[],

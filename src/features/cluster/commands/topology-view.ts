@@ -20,6 +20,7 @@ export interface Viewer {
 
 type Field = [name: string, value: string | number];
 
+/** Does not follow later changes of the topology. Without a bus, a node that has no IP address shows the viewer's. */
 export class TopologyView {
   readonly nodes: readonly TopologyNode[];
   readonly myself: TopologyNode;

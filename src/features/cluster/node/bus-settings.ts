@@ -13,6 +13,9 @@ const MAX_PORT = 65535;
 /** cluster-announce-ip takes any text. This much of it fits into a packet and a line of nodes.conf. */
 const ANNOUNCED_IP = /^[\w.:%-]{0,45}/;
 
+/**
+ * Returns cluster-port or, if that is 0, the client port plus BUS_PORT_DISTANCE. The sum may be too high for a port.
+ */
 export function busPort(settings: SettingsStore): number {
   return settings.number('cluster-port') || settings.number(clientPortSetting(settings)) + BUS_PORT_DISTANCE;
 }
@@ -65,6 +68,7 @@ export function replicationAddress(settings: SettingsStore, { ip, port, tlsPort 
   return `${ip || '?'} ${settings.flag('tls-replication') ? tlsPort || port : port || tlsPort}`;
 }
 
+/** Returns true from 1 to 65535. So 0, which stands for no port, does not count. */
 export function isPort(number: number): boolean {
   return number > 0 && number <= MAX_PORT;
 }

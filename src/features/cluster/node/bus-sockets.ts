@@ -28,6 +28,9 @@ export interface SocketOwner {
   log(level: 'verbose' | 'warning', text: string): void;
 }
 
+/**
+ * Turns sockets into events for the core. Dialled links have the core's positive ids; accepted ones get negative ids.
+ */
 export class BusSockets {
   /** Packets of this type are ignored (DEBUG DROP-CLUSTER-PACKET-FILTER). */
   droppedType = -1;

@@ -10,6 +10,7 @@ import { replicationAddress } from './bus-settings.ts';
 
 const LOAD_POLL_MS = 10;
 
+/** Runs on the acceptor, and has worker 0 delete the keys. Their slots stay hidden until they are gone. */
 export class ClusterEffects {
   /** Resolves when the keys of all slots that were lost so far are gone. */
   keysDropped: Promise<unknown> = Promise.resolve();

@@ -16,6 +16,7 @@ const SHORTEST_STALL_MS = 2000;
 const SHORTEST_ACCEPTOR_STALL_MS = 5000;
 const NO_DATA = { offset: 0, masterSilenceMs: Number.POSITIVE_INFINITY };
 
+/** Supplies the LocalFacts of the core. It calls `warn` once each time that a thread becomes stuck. */
 export class LocalWatch {
   /** It is only used for reading, so it needs no thread number of its own. */
   readonly access: ShardAccess;

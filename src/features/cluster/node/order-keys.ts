@@ -20,6 +20,7 @@ export function dependsOnKeys({ name }: BusOrder): boolean {
   return ['addslots', 'setslot-importing', 'setslot-node', 'flushslots', 'replicate', 'reset'].includes(name);
 }
 
+/** Returns the order, with `hasKeys` if its command needs that. For those it briefly takes all latches. */
 export async function commandOf(order: BusOrder, access: ShardAccess): Promise<NumberedCommand['command']> {
   const { spaces, shardOfSlot } = access;
   let hasKeys = false;

@@ -12,6 +12,7 @@ interface PacketSink {
   knows(node: string): boolean;
 }
 
+/** Starts to read at once. The sink gets views of the input, not copies, and may get `onEnd` more than once. */
 export class PacketSocket {
   readonly socket: Socket;
   readonly createdMs = Date.now();

@@ -8,6 +8,7 @@ import { redirection, SLOT_ERROR } from './slot-errors.ts';
 import type { SlotGate } from './slot-gate.ts';
 import type { SlotOwners } from './slot-view.ts';
 
+/** Serves the clients of one worker. A blocked client gets MOVED or CLUSTERDOWN as its reply. */
 export class LostSlots {
   private readonly gate: SlotGate;
   private readonly blocked: BlockedClients;

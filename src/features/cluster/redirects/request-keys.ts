@@ -25,6 +25,7 @@ export function namesChannels(command: Command): boolean {
   return command.spec.group === 'pubsub';
 }
 
+/** Is reused for each request: its fields describe the one that `locate` has seen last. */
 export class RequestKeys {
   /** The slot of the first key, or NO_SLOT. `locate` sets it. */
   slot = NO_SLOT;

@@ -14,6 +14,7 @@ const WHILE_DOWN = new Map<string, string>([
   [SLOT_ERROR.onlyReads, 'ERR Script attempted to execute a write command while the cluster is down and readonly'],
 ]);
 
+/** Tracks one script at a time, from `begin` on. A script that begins with NO_SLOT gets the slot of its first key. */
 export class ScriptSlots {
   private readonly gate: SlotGate;
   private latch: (shard: number) => boolean = () => false;

@@ -34,6 +34,7 @@ function runsScripts({ multi }: Session, command: Command): boolean {
   return command.runsTransaction ? multi!.commands.some(({ isScript }) => isScript) : command.isScript;
 }
 
+/** Serves one worker. After the verdict REDIRECT, `error` has the reply until the next request is checked. */
 export class SlotGate {
   readonly view: SlotView;
   /** The keys of the last request that `admit` has seen. */

@@ -7,6 +7,7 @@ import { MigrationError } from './migration-job.ts';
 /** A source sends no value over 1 GiB. The rest is for its key and the command. */
 const MAX_RECORD_BYTES = 2 ** 30 + 2 ** 25;
 
+/** Returns a new reader that has no limit for the length of a value. */
 export function recordReader(): RequestReader {
   const reader = new RequestReader();
   // The source has accepted the values already.
@@ -14,6 +15,7 @@ export function recordReader(): RequestReader {
   return reader;
 }
 
+/** Keeps the incomplete last record between pieces. `add` throws MigrationError for a malformed or huge record. */
 export class ImportFrames {
   private readonly input = new ReplyWriter();
   private readonly reader = recordReader();

@@ -13,6 +13,7 @@ export const WINDOW_BYTES = DATA_AT_ONCE * DATA_BYTES;
 /** While commands are held, the target must answer within the node timeout, or this time if it is longer. */
 const MIN_TIMEOUT_MS = 5000;
 
+/** Runs on the acceptor. It logs in with masteruser and masterauth, and its timeout begins as repl-timeout. */
 export class ImportLink {
   private readonly acceptor: Acceptor;
   private readonly link: RespLink;

@@ -29,6 +29,7 @@ export interface SwitchNote {
 /** The text of a note: name source target max-epoch first last … */
 const NOTE = /^([0-9a-f]{40} ){3}\d{1,15}( \d{1,5} \d{1,5})+$/;
 
+/** Returns the value for a marker key: name, source, target, `maxEpoch`, and the two ends of each range. */
 export function formatNote({ plan, maxEpoch }: SwitchNote): string {
   return [plan.name, plan.source, plan.target, maxEpoch, ...plan.slots.flat()].join(' ');
 }
@@ -59,6 +60,7 @@ export async function askWorker({ supervisor }: Acceptor, work: ImportWork): Pro
   if (errorText !== null) throw new MigrationError(errorText);
 }
 
+/** Returns the slots that have a marker, and the valid notes in those. It takes all latches, in several short steps. */
 export async function readMarks({ access }: Acceptor): Promise<{ slots: SlotRange[]; notes: SwitchNote[] }> {
   const { spaces, shardOfSlot } = access;
   const marked: number[] = [];

@@ -23,18 +23,22 @@ export type JobReport = Record<string, string | number>;
 export const FLUSHED = 'Data was flushed';
 export const POLL_MS = 1;
 
+/** Returns the record of a node, which may be this one, or undefined if the view lacks it. */
 export function nodeOf(view: BusView, id: string): NodeRecord | undefined {
   return view.nodes.find((node) => node.id === id);
 }
 
+/** Returns true if the node has each of the slots, which must be normalized. An unknown node gives false. */
 export function ownsAll(node: NodeRecord | undefined, slots: SlotRange[]): boolean {
   return node !== undefined && subtract(slots, node.slots).length === 0;
 }
 
+/** Returns true if the node has at least one of the slots, which must be normalized. */
 export function ownsAny(node: NodeRecord, slots: SlotRange[]): boolean {
   return intersect(slots, node.slots).length > 0;
 }
 
+/** Runs on the acceptor. `run` resolves also after a MigrationError, and `state` then tells the outcome. */
 export abstract class MigrationJob {
   readonly plan: MigrationPlan;
   /** The slots of the plan, in ascending order. */

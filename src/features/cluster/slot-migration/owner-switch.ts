@@ -16,6 +16,7 @@ import type { MigrationPlan } from './migration-messages.ts';
 
 const ASK_MS = 100;
 
+/** Is used once: `decide`, then `confirm` if that succeeds. The caller holds the slots' commands during `decide`. */
 export class OwnerSwitch {
   private readonly acceptor: Acceptor;
   private readonly plan: MigrationPlan;

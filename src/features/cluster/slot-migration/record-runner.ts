@@ -17,6 +17,7 @@ import { MigrationError } from './migration-job.ts';
 const TURN_MS = 1;
 const MINUS = 45;
 
+/** Takes the latches record by record, so a failed `run` leaves the earlier records applied. */
 export class RecordRunner {
   private readonly worker: WorkerThread;
   private readonly applier: RecordApplier;

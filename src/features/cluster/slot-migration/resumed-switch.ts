@@ -4,6 +4,7 @@ import { endMarks, type SwitchNote } from './import-marks.ts';
 import { MigrationJob } from './migration-job.ts';
 import { OwnerSwitch } from './owner-switch.ts';
 
+/** An export that begins in the state failover-granted, so it cannot be stopped. This node counts as its source. */
 export class ResumedSwitch extends MigrationJob {
   private readonly ownerSwitch: OwnerSwitch;
 

@@ -17,6 +17,7 @@ import { keysInSlots } from './record-slots.ts';
 /** The event loop runs after this many bytes of the stream. */
 const TURN_BYTES = 512 * 1024;
 
+/** Makes the stream keep all that `read` has not reached yet, until `close` is called. */
 export class SlotChanges {
   /** The offset up to which the stream has been read. */
   offset: number;

@@ -21,6 +21,7 @@ const KEEP_ALIVE_MS = 250;
 /** Commands are held once a round of changes takes less than this, times the number of rounds. So a distant target gets its turn, too. */
 const ROUND_MS = 10;
 
+/** Needs a target that is in the present view. `cancel` stops it only before the state failover-granted. */
 export class SlotExport extends MigrationJob {
   private readonly link: ImportLink;
   /** The changes to send. It is set from the cut until the target has them all. */

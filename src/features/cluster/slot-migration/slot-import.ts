@@ -10,6 +10,7 @@ import type { ImportClient, ImportStep, MigrationPlan } from './migration-messag
 
 const WATCH_MS = 50;
 
+/** Hides the slots while their keys are only a copy. It stops if `client` leaves, or is silent for repl-timeout. */
 export class SlotImport extends MigrationJob {
   private readonly client: ImportClient;
   private readonly frames = new ImportFrames();

@@ -13,6 +13,7 @@ const PIPE_BYTES = 4 * 2 ** 20;
 const READER = 0;
 const REFUSING_BITS = LOADING_BITS | STATE.shuttingDown | STATE.replica;
 
+/** Is made by `begin`, and must be closed. `begin` and `read` throw MigrationError if the snapshot fails. */
 export class SlotSnapshot {
   private readonly acceptor: Acceptor;
   private readonly pipe: BroadcastPipe;

@@ -39,6 +39,7 @@ export function emptySample(timeMs: number): Sample {
   return sampleOf(timeMs, () => null);
 }
 
+/** Returns at least 0.001, so that a rate can always be divided by it. */
 export function secondsBetween(before: Totals, now: Totals): number {
   return Math.max(0.001, (now.timeMs - before.timeMs) / 1000);
 }
@@ -48,6 +49,7 @@ export function grownBy(before: number, now: number): number {
   return Math.max(0, now - before);
 }
 
+/** Returns the rates per second and the latencies in µs between two moments, with the time and the sizes of `now`. */
 export function sampleBetween(before: Totals, now: Totals): Sample {
   const seconds = secondsBetween(before, now);
   const rate = (name: Exclude<keyof Totals, 'latency'>) => grownBy(before[name], now[name]) / seconds;

@@ -16,6 +16,7 @@ export interface PageFile {
   readonly text: string;
 }
 
+/** Returns the minified script, the joined style sheets, the HTML and the icon. It writes no file. */
 export async function buildPage(): Promise<PageFile[]> {
   return [
     { name: 'dashboard.js', text: await script() },

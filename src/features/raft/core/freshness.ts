@@ -6,6 +6,7 @@ const MAX_WAITING = 64;
 
 import Denque from 'denque';
 
+/** Takes and returns times in ms of the follower's clock. `at` returns -Infinity while the age is unknown. */
 export class Freshness {
   /** The first timestamp is random, so that one from before a restart, when the clock had another origin, is out of range. */
   private readonly firstTimestamp: number;

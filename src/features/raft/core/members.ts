@@ -40,6 +40,7 @@ export function encodeMembers(members: Members): Uint8Array {
   return new TextEncoder().encode(JSON.stringify(members));
 }
 
+/** Parses the bytes of `encodeMembers`. It throws if they are not JSON, but does not check their shape. */
 export function decodeMembers(bytes: Uint8Array): Members {
   return JSON.parse(new TextDecoder().decode(bytes));
 }

@@ -21,6 +21,9 @@ export const UNKNOWN_OUTCOME = Buffer.from(
   '-UNKNOWN The leader changed before the write was committed. It may or may not take effect\r\n',
 );
 
+/**
+ * Serves one worker, and is reused for each batch: `endBatch` drops the marks, so `copyOffsets` must come before it.
+ */
 export class DataReplies implements ReplyLedger {
   readonly unknownOutcome = UNKNOWN_OUTCOME;
   /** The setting raft-reads, as a READ_MODE number. */

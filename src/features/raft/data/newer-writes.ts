@@ -20,6 +20,7 @@ export function mayBeNewer({ isWrite, parent, spec, payloadArg }: Command): bool
   return isWrite && (payloadArg !== 0 || (parent?.spec ?? spec).module !== undefined);
 }
 
+/** Returns true once the group has the version in which the values of modules may be written. */
 export function takesNewerWrites(raft: RaftWords): boolean {
   return groupVersion(raft) >= VERSION_WITH_MODULES;
 }

@@ -15,6 +15,7 @@ import type { DriverContext } from './driver-context.ts';
 const STUCK_ELECTIONS = 5;
 const REMINDER_MS = 60_000;
 
+/** Serves one region on the Raft thread. A repair lasts from `begin` until a snapshot covers the failed log entry. */
 export class DataRepair {
   /** The log entry that cannot be applied, or null while the data is sound. */
   failure: ApplyFailure | null = null;

@@ -11,6 +11,7 @@ const SPACE_VERSION = 2;
 /** A hand-over pauses writes, so one that fails is repeated only after this many election timeouts. */
 const RETRY_ELECTIONS = 6;
 
+/** Serves one region on the Raft thread. `isGroupFull`, and whether the disk hangs, are as of the last `tick`. */
 export class DiskWatch {
   /** True if this node leads, and no majority has space. */
   isGroupFull = false;

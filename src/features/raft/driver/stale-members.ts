@@ -15,6 +15,7 @@ const MARKS_VERSION = 2;
 /** A demotion leaves at least this many voters, so that no write is acknowledged from one disk. Two voters elect only together, so a forgotten vote does no harm there. */
 const MIN_VOTERS = 2;
 
+/** Serves one region, also on a follower. It only names the voter to demote (`next`); the caller demotes it. */
 export class StaleMembers {
   /** The members that wait for their demotion. */
   readonly ids = new Set<NodeId>();

@@ -24,6 +24,7 @@ export function finished(begin: (done: Done) => void): Promise<void> {
   return new Promise((resolve, reject) => begin((error) => (error === null ? resolve() : reject(error))));
 }
 
+/** Runs on the Raft thread. A request that only the leader of region 0 can carry out is passed on to it. */
 export class GroupRequests {
   private readonly thread: RaftThread;
   /** The time until which a new node counts as waiting, by its address. It asks again after each refusal. */

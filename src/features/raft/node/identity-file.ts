@@ -6,6 +6,7 @@ import type { RaftThread } from './raft-thread.ts';
 
 const RETRY_MS = 1000;
 
+/** Writes the file on the Raft thread, which waits for the disk. After a failure it refuses changes for a second. */
 export class IdentityFile {
   /** What the file has on stable storage. */
   stored: NodeIdentity;

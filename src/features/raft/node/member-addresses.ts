@@ -11,6 +11,7 @@ const SEARCH_MS = 500;
 /** Names may resolve late, so the warning that no entry leads to this node waits this many searches. */
 const QUIET_SEARCHES = 20;
 
+/** Runs on the Raft thread. `search` tries the entries of `raft-peers` at most twice a second, in the background. */
 export class MemberAddresses {
   private readonly thread: RaftThread;
   /** The entry of `raft-peers` that leads to this node. */

@@ -14,6 +14,7 @@ import type { CallAnswer, LeaderCall } from './leader-calls.ts';
 import { listenOptions, raftPort } from './own-address.ts';
 import type { RaftThread } from './raft-thread.ts';
 
+/** Runs on the Raft thread. All regions share its links, and it accepts no connection before `listen`. */
 export class NodeNetwork {
   readonly port: PeerPort;
   readonly links: PeerLinks;

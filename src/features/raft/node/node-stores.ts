@@ -14,6 +14,7 @@ const SMALL_SEGMENT_BYTES = 2 ** 18;
 /** The disk gets space back by whole segments. */
 const SEGMENTS_PER_SNAPSHOT = 4;
 
+/** Computes its limits anew at each use. `seal` and the sizes cover only the stores that `open` has returned. */
 export class NodeStores implements StoreParts, RegionLimits {
   readonly disk = new ThreadDisk();
   readonly directory: string;

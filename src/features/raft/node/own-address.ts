@@ -10,6 +10,7 @@ import { splitPeers } from '../raft-settings.ts';
 const PORT_DISTANCE = 10_000;
 const ANY_ADDRESS = ['*', '::*', '0.0.0.0', '::'];
 
+/** Returns the port to listen on: raft-port or, if that is 0, the main port plus 10 000. */
 export function raftPort(settings: SettingsStore): number {
   return settings.number('raft-port') || mainPort(settings) + PORT_DISTANCE;
 }
@@ -44,6 +45,7 @@ export function addressAsPeer(settings: SettingsStore, entry: { host: string; po
   return { ...ownAddress(settings), host: settings.text('cluster-announce-ip') || entry.host, port: entry.port };
 }
 
+/** Compares the host and both ports. Names are not resolved, so a name differs from its IP address. */
 export function isSameAddress(a: NodeAddress, b: NodeAddress): boolean {
   return a.host === b.host && a.port === b.port && a.raftPort === b.raftPort;
 }

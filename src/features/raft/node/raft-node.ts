@@ -18,6 +18,7 @@ import type { FromRaftThread, RaftThreadData, ThreadRequest, ToRaftThread } from
 /** A disk that hangs must not hold up the shutdown: all that was acknowledged is stored. */
 const SHUTDOWN_STEP_MS = 10_000;
 
+/** Answers each request with a reply in RESP, which is -LOADING until `start` has resolved. */
 export class RaftNode {
   readonly identity: NodeIdentity;
   /** The first members if this node creates a new group, with the data that the directory has. Otherwise it is null. */

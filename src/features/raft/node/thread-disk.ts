@@ -43,6 +43,7 @@ async function syncInBackground(fd: number, directory: string | null): Promise<v
   if (directory !== null) await syncDirectoryInPool(directory);
 }
 
+/** Calls `done` of `write` and `sync` either before it returns or later, so callers must be ready for both. */
 export class ThreadDisk implements StoreDisk {
   readonly files: Files = { ...systemFiles, remove: removeInBackground };
   private readonly blocking = blockingDisk(this.files, this.link);

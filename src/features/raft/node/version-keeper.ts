@@ -3,6 +3,9 @@ import type { Members, NodeId } from '../core/raft-types.ts';
 import { FIRST_VERSION, OWN_VERSION, versionOf } from '../group-version.ts';
 import type { RaftThread } from './raft-thread.ts';
 
+/**
+ * Runs on the Raft thread, and stores `required` in the identity file. `follow` throws for a version that is too new.
+ */
 export class VersionKeeper {
   /** The highest version that this node has had in its log. It refuses programs that do not understand it. */
   required: number;

@@ -58,6 +58,7 @@ async function expectProof(frames: FrameSocket, wanted: string): Promise<void> {
     throw new Error('the secrets of the group differ');
 }
 
+/** Does the caller's side, and sets `frames.peerVersion`. Rejects if the secrets differ or the callee is too old. */
 export async function greet(frames: FrameSocket, own: Credentials, to: NodeId, purpose: Purpose): Promise<void> {
   const hello: Hello = {
     ...{ version: VERSION, group: own.group.id, from: own.node, to, purpose },
@@ -72,6 +73,10 @@ export async function greet(frames: FrameSocket, own: Credentials, to: NodeId, p
   frames.peerVersion = checkedVersion(own, to, maxVersion);
 }
 
+/**
+ * Does the callee's side, sets `frames.peerVersion`, and returns the caller's hello. Rejects if that names another
+ * protocol, group or node, if the secrets differ, or if the caller is too old.
+ */
 export async function answerGreeting(frames: FrameSocket, own: Credentials): Promise<Hello> {
   const hello = await frames.nextJson<Hello>();
   if (hello.version !== VERSION) throw new Error(`the node there speaks version ${VERSION} of the protocol`);

@@ -48,6 +48,7 @@ function* inPieces(region: number, parts: Uint8Array[], bytes: number): Generato
   if (piece.bytes > 0) yield piece;
 }
 
+/** Needs a socket whose handshake is done, and delivers from `listen` on. It drops log entries while 64 MiB wait. */
 export class PeerLink {
   readonly frames: FrameSocket;
   private readonly peer: NodeId;

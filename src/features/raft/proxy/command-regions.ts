@@ -13,6 +13,7 @@ import { redirectsByMoved } from '../raft-settings.ts';
 import { ROUTE } from './command-routes.ts';
 import type { LeaderRequests } from './leader-requests.ts';
 
+/** Serves one worker. It also keeps `sharesKeyspace` of the gate equal to `redirects` when the settings change. */
 export class CommandRegions {
   /** True if the setting raft-redirect is `moved`. */
   redirects = false;

@@ -32,6 +32,7 @@ const AT_LEADER = /^(s?publish|wait|waitaof)$|^(pubsub|script|function)\|/;
 /** Local commands that mean the same at the leader, inside a transaction. */
 const ANYWHERE = /^(ping|echo|time|select|unwatch|client\|once)$/;
 
+/** Returns one of ROUTE. It tests the name with regular expressions, so callers should keep the result. */
 export function routeOf(command: Command): number {
   const named = NAMED.find(([, names]) => names.test(command.fullName));
   if (named !== undefined) return named[0];
@@ -40,6 +41,7 @@ export function routeOf(command: Command): number {
   return command.spec.showsStream || AT_LEADER.test(command.fullName) ? ROUTE.leader : ROUTE.local;
 }
 
+/** Returns true if a transaction with this command may be passed on to the leader. `route` is that of `routeOf`. */
 export function mayLeaveInTransaction(command: Command, route: number): boolean {
   return (route >= ROUTE.data && route <= ROUTE.both) || ANYWHERE.test(command.fullName);
 }

@@ -8,6 +8,7 @@ import { raftClient } from '../raft-client.ts';
 import { type RaftWords, STATUS } from '../raft-memory.ts';
 import { LINK_STATE } from '../relayed.ts';
 
+/** Serves one worker, and notices a change only when `take` is called. */
 export class GroupChanges {
   private readonly worker: WorkerThread;
   private readonly raft: RaftWords;

@@ -36,6 +36,7 @@ const PUSH = 62;
 /** State that only the leader has. */
 type Held = 'none' | 'open' | 'lost';
 
+/** Has at most one link, opened on demand. Requests that find no leader within raft-wait fail with NO_LEADER. */
 export class LeaderRequests implements LinkEvents {
   readonly queue: RequestQueue;
   /** The requests go to the leader of this region. */

@@ -19,6 +19,9 @@ const EMPTY_LINE = Buffer.from('\n');
 const MINUS = 45;
 const LF = 10;
 
+/**
+ * Sends `commands` one by one, and drops their replies. From the last one on, the client gets the leader's raw bytes.
+ */
 export class LeaderTunnel implements StreamTunnel, LinkEvents {
   private readonly session: Session;
   private readonly link: MemberLink;

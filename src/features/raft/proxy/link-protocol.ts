@@ -51,6 +51,7 @@ export function passwordMarks(secret: string, hashes: readonly string[]): string
   return hashes.map((hash) => sign(secret, 'password', hash));
 }
 
+/** Returns the state for the step `adopt`. `tracking` is null unless the client uses RESP3 without a redirect. */
 export function stateOf(session: Session): LinkedState {
   const { addr, isUnixSocket, user, resp, db, noTouch, tracking } = session;
   const { readMode } = raftClient(session);

@@ -38,6 +38,7 @@ export interface LinkEvents {
   ended(end: LinkEnd): void;
 }
 
+/** Connects at once, and ends if it is not ready within five seconds. A failure comes by `events.ended`. */
 export class MemberLink {
   readonly member: Member;
   private phase: 'challenge' | 'adopt' | 'ready' | 'closed' = 'challenge';

@@ -24,6 +24,7 @@ const WINDOW_BYTES = 1 << 20;
 const FOLLOWERS_MS = 250;
 export const CHANGES = FLAG.write | FLAG.may_replicate;
 
+/** Is the `relayed` of the session's RaftClient from its construction until `end`, which it calls itself when idle. */
 export class RelayedClient implements Relayed {
   readonly requests: LeaderRequests;
   subscriptions: SubscriptionLinks | null = null;

@@ -19,6 +19,7 @@ export const REQUEST = {
 const KEPT_BYTES = 4096;
 const MAX_UNUSED_ENTRIES = 1024;
 
+/** Keeps a copy of each request until `shift`, so that a new link can get it again after `markUnsent`. */
 export class RequestQueue {
   /** The number of requests, from the oldest on, that the present link has got. */
   sent = 0;

@@ -31,6 +31,7 @@ interface Mirror {
   retryMs: number;
 }
 
+/** Opens a link to each other member at once. A lost link is opened again only by a later call of `connect`. */
 export class SubscriptionLinks {
   private readonly worker: WorkerThread;
   private readonly raft: RaftWords;

@@ -7,6 +7,7 @@ function withSum(line: string): string {
   return `${line}\n${crc32(line).toString(16).padStart(8, '0')}\n`;
 }
 
+/** Returns the whole content of such a file, which `readCheckedJson` reads back. */
 export function checkedJson(value: object): Buffer {
   return Buffer.from(withSum(JSON.stringify(value)));
 }

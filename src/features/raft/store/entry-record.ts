@@ -21,10 +21,12 @@ export interface RecordHeader {
   readonly bodySum: number;
 }
 
+/** Returns the size in a segment of a log entry with `length` bytes, including its header and padding. */
 export function recordBytes(length: number): number {
   return HEADER_BYTES + Math.ceil(length / ALIGNMENT) * ALIGNMENT;
 }
 
+/** Returns the CRC-32 of a log entry's bytes, without the salt. Long ones are read in slices (`inSlices`). */
 export function bodySumOf(bytes: Uint8Array): number {
   let sum = 0;
   inSlices(bytes.length, (start, end) => (sum = crc32(bytes.subarray(start, end), sum)));
@@ -43,6 +45,7 @@ function encodeHeader(header: RecordHeader, salt: number): Buffer {
   return bytes;
 }
 
+/** Returns the HEADER_BYTES before a log entry, with the checksum of its bytes. `salt` seeds the header's checksum. */
 export function entryHeader({ index, term, kind, bytes }: LogEntry, indexInBatch: number, salt: number): Buffer {
   const bodySum = bodySumOf(bytes);
   return encodeHeader(

@@ -11,6 +11,7 @@ import { inSlices } from '../long-work.ts';
 import { ALIGNMENT, decodeEntry, decodeHeader, HEADER_BYTES, recordBytes } from './entry-record.ts';
 import { damage } from './store-disk.ts';
 
+/** The offsets of the log entries in one file, whose first one has the index `first`. It does not open the file. */
 export class Segment {
   readonly first: number;
   readonly name: string;

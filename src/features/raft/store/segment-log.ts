@@ -31,6 +31,7 @@ function errorOfSync(error: NodeJS.ErrnoException): Error {
   return error.syscall === 'fdatasync' && lacksSpace(error) ? error : finalError(error);
 }
 
+/** Keeps its last segment open until `close`. `append` calls `done` after the sync, and no change may overlap it. */
 export class SegmentLog {
   /** The index of the first log entry. The first segment may begin earlier. */
   firstIndex: number;

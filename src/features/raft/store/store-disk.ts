@@ -70,6 +70,7 @@ export function once(run: () => void): void {
 /** An older copy of the directory would forget votes and acknowledgements. */
 const ADVICE = 'Remove this node with CLUSTER FORGET, move its directory away, and let it join as a new node.';
 
+/** Returns the error for damage at byte `offset` of a Raft file, with the advice to replace the node. */
 export function damage(path: string, offset: number, errorText: string): DamageError {
   return new DamageError(path, offset, errorText, ADVICE);
 }

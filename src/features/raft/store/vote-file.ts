@@ -43,6 +43,7 @@ export function readVote(files: Files, directory: string): { vote: Vote; slot: n
   return { vote, slot };
 }
 
+/** Keeps the file open until `close`; opening throws DamageError. `save` blocks until the vote is on stable storage. */
 export class VoteFile {
   vote: Vote;
   /** The slot that has `vote` on stable storage. */

@@ -13,6 +13,7 @@ function digestOf(name: string, text = ''): string {
   return createHash('sha256').update(`${name} ${text}`).digest('base64url').slice(0, DIGEST_LENGTH);
 }
 
+/** Returns the lookup for the records of these users. It builds a map, so one result should serve many questions. */
 export function endsIn({ former }: GroupUsers): EndedAt {
   const revisions = new Map(former);
   return (name, text) => revisions.get(digestOf(name, text)) ?? 0;

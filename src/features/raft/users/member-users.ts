@@ -33,6 +33,9 @@ function setRules(texts: Texts, name: string, text: string | undefined): void {
   else texts.set(name, text);
 }
 
+/**
+ * Changes the table `parts.users`, but closes no connection: it returns the numbers of the users whose clients must go.
+ */
 export class MemberUsers {
   /** The users of the configuration at this start. */
   readonly atStart: UserLines;

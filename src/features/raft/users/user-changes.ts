@@ -29,6 +29,7 @@ export interface UserCommand {
 
 const errorReply = (text: string): string => `-${text.replace(/[\r\n]/g, ' ')}\r\n`;
 
+/** Answers TRYAGAIN if 1024 changes wait already, or if a change cannot be made in time. */
 export class UserChanges {
   readonly member: MemberUsers;
   private readonly acceptor: Acceptor;

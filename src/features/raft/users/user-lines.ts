@@ -7,10 +7,12 @@ export const VERSION_WITH_USERS = 2;
 export const MAX_USERS_BYTES = 192 * 1024;
 export const TOO_MANY_USERS = `The users of a Raft group can have ${MAX_USERS_BYTES / 1024} KiB of names and rules`;
 
+/** Returns true if the lines, as JSON in UTF-8, take at most MAX_USERS_BYTES. */
 export function fitsGroup(lines: UserLines): boolean {
   return Buffer.byteLength(JSON.stringify(lines)) <= MAX_USERS_BYTES;
 }
 
+/** Returns a pair of name and rules for each user, in the same order. */
 export function linesOf(users: readonly { name: string; text: string }[]): UserLines {
   return users.map(({ name, text }) => [name, text]);
 }
@@ -20,6 +22,7 @@ export function loginOf(text: string): string {
   return /^(on|off)( nopass)? \S+( #\w+)*/.exec(text)?.[0] ?? '';
 }
 
+/** Returns true if the rules, in the form of `User.text`, are those of a user that is on and has nopass. */
 export function needsNoPassword(text = ''): boolean {
   return text.startsWith('on nopass ');
 }

@@ -10,6 +10,7 @@ import type { GlobPattern } from '../../../storage/keyspace/glob-pattern.ts';
 /** Every other record counts as a change, also one that this server does not know: the feed must have no silent gap. */
 const NO_CHANGES: ReadonlySet<string> = new Set(['ping', 'replconf', 'publish', 'spublish']);
 
+/** Passes a record if any of its keys fits `pattern`. Scripts, and changes without keys, pass with every pattern. */
 export class FeedChanges {
   private readonly commands: CommandTable;
   private readonly pattern: GlobPattern;

@@ -34,6 +34,7 @@ export interface FeedPosition {
   readonly offset: number;
 }
 
+/** Returns a position as clients see and send it: `<replication id>-<offset>`. */
 export function positionText(id: string, offset: number): string {
   return `${id}-${offset}`;
 }
@@ -44,6 +45,7 @@ export function feedRefusal(log: StreamLog): string | null {
   return log.isOpen ? null : FEED_ERROR.notBegun;
 }
 
+/** Is used by calling `advance` until that returns true or the client stops waiting, and then `answer`. */
 export class FeedRead {
   private readonly log: StreamLog;
   private readonly changes: FeedChanges;

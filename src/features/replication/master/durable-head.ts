@@ -20,6 +20,7 @@ export interface DurableHeadParts {
   readonly ctx: Pick<CommandContext, 'rules' | 'refreshRules'>;
 }
 
+/** Belongs to one worker. Where no sync or commit must be awaited, `now` is simply the head of the stream. */
 export class DurableHead {
   private readonly parts: DurableHeadParts;
   private readonly synced = new SyncedOffset(0, (positions) => this.isSynced(positions));

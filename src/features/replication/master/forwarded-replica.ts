@@ -29,6 +29,7 @@ export function requestCommands(options: ReplicaOptions, request: SyncRequest | 
   return words.length === 0 ? [last] : [['REPLCONF', ...words], last];
 }
 
+/** Passes the replica's acknowledgements through `tunnel`, except with `isRdbOnly`. `end` closes the tunnel. */
 export class ForwardedReplica implements ReplicaFeedLink {
   private readonly session: Session;
   private readonly tunnel: StreamTunnel;

@@ -48,12 +48,16 @@ export interface FullSyncParts {
   readonly dataKeeper: () => Pick<DataKeeper, 'beginProof' | 'isDiskFull'> | undefined;
 }
 
+/** Returns true if both ask for the same content, and agree in being foreign and in wanting only the snapshot. */
 export function canShareSnapshot(a: WaitingReplica, b: WaitingReplica): boolean {
   const [one, other] = [a.options, b.options];
   const isSameKind = isForeignReplica(one) === isForeignReplica(other) && one.isRdbOnly === other.isRdbOnly;
   return isSameKind && one.content === other.content;
 }
 
+/**
+ * Is run once, for replicas that can share a snapshot. After a failure `run` tells each of them, and still resolves.
+ */
 export class FullSync {
   /** True if a diskless transfer has lost a replica while the memory for snapshots was full, or had to give way. */
   wasTooSlow = false;

@@ -48,6 +48,10 @@ interface Replica {
   onEnd(): void;
 }
 
+/**
+ * Runs on the worker that has the connection. It closes that if the replica is silent, too far behind, or of an old
+ * history.
+ */
 export class ReplicaFeed implements ReplicaFeedLink {
   private readonly parts: ReplicaFeedParts;
   private readonly replica: Replica;

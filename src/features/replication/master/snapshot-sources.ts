@@ -17,6 +17,9 @@ export interface SnapshotSource {
   close(): void;
 }
 
+/**
+ * Reads a file of `bytes` from its start, and owns `fd` until `close`. A failed read sets `errorText`, and returns 0.
+ */
 export class FileSource implements SnapshotSource {
   readonly header: string;
   readonly endsWithMark = false;
@@ -54,6 +57,7 @@ export class FileSource implements SnapshotSource {
   }
 }
 
+/** Reads as number `reader` of the pipe, and adds the mark at its end. An early `close` removes it from the pipe. */
 export class PipeSource implements SnapshotSource {
   private readonly mark = randomHex(MARK_BYTES);
   readonly header = `$EOF:${this.mark}\r\n`;

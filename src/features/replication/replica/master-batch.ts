@@ -26,6 +26,7 @@ function fits(command: Command | null, args: Args): boolean {
   );
 }
 
+/** Takes and releases the latches within `run`, so the caller must hold none. */
 export class MasterBatch {
   /** Where the reply of the last command begins. */
   lastReplyAt = 0;

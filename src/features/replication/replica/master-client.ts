@@ -18,6 +18,7 @@ import { LinkError, type MasterSocket } from './master-socket.ts';
 /** Commands run for this long before other clients get their turn. */
 const TURN_MS = 4;
 
+/** Has a record among the clients until `close`. The constructor throws LinkError if there are too many clients. */
 export class MasterClient {
   private readonly worker: WorkerThread;
   private readonly socket: MasterSocket;

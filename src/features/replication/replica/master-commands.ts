@@ -83,6 +83,7 @@ export interface MasterCommandsParts {
   askedForAck(): void;
 }
 
+/** Begins in the database that the stream has selected last. The bytes that `run` has not used must be passed again. */
 export class MasterCommands implements OwingClient {
   readonly reader = new RequestReader();
   stop: number = STOP.input;

@@ -16,6 +16,7 @@ export interface MasterError {
   readonly isFatal: boolean;
 }
 
+/** Collects errors until `report`. Each is fatal unless its command changes no data, or `areIgnored` is set. */
 export class MasterErrors {
   /** The setting replica-ignore-apply-errors. */
   areIgnored = false;

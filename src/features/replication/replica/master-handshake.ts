@@ -33,6 +33,7 @@ export interface SyncStart {
 /** Yields the commands that are sent next, and takes one line of the answers each time. Throws LinkError. */
 export type Handshake = Generator<Words[], SyncStart, string>;
 
+/** Runs PING, AUTH, REPLCONF, HELLO and PSYNC, and returns the answer to PSYNC. Empty lines must not be passed in. */
 export function* handshake(settings: SettingsStore, log: StreamLog, notice: (text: string) => void): Handshake {
   const pong = yield [['PING']];
   if (!/^\+|^-(NOAUTH|NOPERM|ERR operation not permitted)/.test(pong))

@@ -28,6 +28,7 @@ export interface SocketEvents {
   lost(reason: string): void;
 }
 
+/** Keeps its input until `use`. The result of `unread` is a view, which is valid until `use` or the next read. */
 export class MasterSocket {
   readonly socket: net.Socket;
   /** Length of the incomplete command at the beginning of the input, as far as it is known. */

@@ -13,6 +13,7 @@ import type { MasterErrors } from './master-errors.ts';
 
 const changesLibraries = (command: Command): boolean => command.isWrite && command.spec.group === 'scripting';
 
+/** Guards one transaction at a time, under its latches. `undo` restores the function libraries, too. */
 export class MasterUndo implements TransactionGuard {
   private readonly parts: MasterCommandsParts;
   private readonly errors: MasterErrors;

@@ -4,6 +4,7 @@ import type { SnapshotTarget } from './snapshot-targets.ts';
 
 const MARK_BYTES = 40;
 
+/** Receives one snapshot. It opens the target only for a valid header, and leaves later bytes in the socket's input. */
 export class SnapshotReceiver {
   /** The length of the snapshot in bytes, or 0 if the master does not know it. */
   readonly total: number;

@@ -21,6 +21,7 @@ export interface SnapshotTarget {
 
 type Load = (source: SyncSource) => void;
 
+/** With a pipe the load begins at once, and with a file after its last byte. `needsFile` overrides the setting. */
 export class SnapshotTargets {
   /** True if the last snapshot had an entry that is too large for the pipe. */
   needsFile = false;

@@ -86,6 +86,7 @@ export async function keepSyncFile({ host, settings, log }: Acceptor, source: Sy
   }
 }
 
+/** Removes the received file, and ignores errors. Does nothing if the source is a pipe. */
 export function removeSyncFile(source: SyncSource): void {
   if (typeof source === 'string') removeQuietly(systemFiles, source);
 }

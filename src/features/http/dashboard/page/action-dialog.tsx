@@ -27,6 +27,7 @@ interface ActionDialogProps {
   readonly onClose: () => void;
 }
 
+/** Opens as a modal dialog at once. `onClose` is called after the action has succeeded, and also if it is cancelled. */
 export function ActionDialog({ action, onClose }: ActionDialogProps) {
   const { title, text, choice, confirm, isDangerous = false } = action;
   const options = Object.keys(choice?.fields ?? {});

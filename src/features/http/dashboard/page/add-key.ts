@@ -35,6 +35,7 @@ async function createKey(api: ServerApi, db: number, write: Command, ttlMs: numb
   return writeIf(api, db, { name, read: ['EXISTS', name], expected: '0', writes });
 }
 
+/** Returns the action for ActionDialog. It never overwrites a key, and calls `onAdded` only after a success. */
 export function addKey(api: ServerApi, db: number, onAdded: (name: Bytes) => void): Action {
   return {
     title: 'Add a key',

@@ -35,6 +35,7 @@ interface AppFrameProps {
   readonly onSignOut: () => void;
 }
 
+/** Shows the view that the address names, and keeps the title of the document up to date. */
 export function AppFrame({ session, onSignOut }: AppFrameProps) {
   const [routes] = useState(watchRoute);
   const route = useObserved(routes);

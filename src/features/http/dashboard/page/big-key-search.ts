@@ -23,6 +23,7 @@ export interface BigKeysState {
   readonly error: Error | null;
 }
 
+/** Searches all databases, and publishes the 20 largest keys in `state`. An error ends up there, too. */
 export class BigKeySearch {
   readonly state = new Observable<BigKeysState>({ status: 'never', found: [], seen: 0, total: 0, error: null });
   private readonly api: ServerApi;

@@ -5,6 +5,7 @@ import { useObserved } from './observable.ts';
 import { Refusal } from './refusal.tsx';
 import { shortBytes, wholeNumber } from './units.ts';
 
+/** Shows the progress and the result of `search`, which only the card's button starts. */
 export function BigKeysCard({ search }: { search: BigKeySearch }) {
   const state = useObserved(search.state);
   const { status, error, found } = state;

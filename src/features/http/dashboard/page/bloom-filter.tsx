@@ -12,6 +12,7 @@ function shownFact(name: string, value: Reply): string {
   return name === 'Size' ? shortBytes(Number(value)) : wholeNumber(Number(value));
 }
 
+/** Reads the filter again when `version` or the entered item changes, and offers to add an item. */
 export function BloomFilter({ api, db, name, version, ask }: ShownKey) {
   const [item, setItem] = useState('');
   const [loaded, setLoaded] = useState<{ item: string; info: Reply; has: Reply } | null>(null);

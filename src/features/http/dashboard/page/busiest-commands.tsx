@@ -6,6 +6,7 @@ import { percent, shortMicros, shortNumber } from './units.ts';
 
 const SHOWN = 8;
 
+/** Shows the top eight between two snapshots, and none while `before` is null. */
 export function BusiestCommands({ before, now }: { before: ServerSnapshot | null; now: ServerSnapshot }) {
   const rates = before === null ? [] : commandRates(before, now).slice(0, SHOWN);
   return (

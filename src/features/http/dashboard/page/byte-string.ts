@@ -9,6 +9,7 @@ const encoder = new TextEncoder();
 /** A long list of arguments would not fit on the stack. */
 const CHUNK = 8192;
 
+/** Encodes text as UTF-8. A lone surrogate becomes U+FFFD. */
 export function bytesOfText(text: string): Bytes {
   return bytesOfArray(encoder.encode(text));
 }

@@ -123,10 +123,12 @@ export function columnsOf(lines: readonly Line[], samples: readonly Sample[]): u
   ];
 }
 
+/** Returns the inner size of the element in CSS pixels, but at least 50 in each direction. */
 export function sizeOf(element: HTMLElement): { width: number; height: number } {
   return { width: Math.max(50, element.clientWidth), height: Math.max(50, element.clientHeight) };
 }
 
+/** Formats a time in unix ms as `14:05:09`, in the browser's time zone. */
 export function clockTime(ms: number): string {
   return new Date(ms).toLocaleTimeString('en-GB');
 }

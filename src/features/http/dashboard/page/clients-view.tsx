@@ -36,6 +36,7 @@ function matches(client: Client, text: string): boolean {
   return ['addr', 'name', 'user', 'cmd', 'lib-name'].some((field) => client[field]?.toLowerCase().includes(text));
 }
 
+/** Polls every five seconds, and shows the first 100 clients that match the filter, in the chosen order. */
 export function ClientsView({ api }: { api: ServerApi }) {
   const { value, error, refresh } = usePolled(EVERY_MS, () => readClients(api));
   const [text, setText] = useState('');

@@ -8,6 +8,7 @@ export interface CommandHelp {
   readonly summary: string;
 }
 
+/** Returns the commands sorted by name, with subcommands in place of their container. Rejects as `api.run` does. */
 export async function readCommandHelp(api: ServerApi): Promise<CommandHelp[]> {
   const docs = pairsOf(await api.run(['COMMAND', 'DOCS']));
   return docs.flatMap(([name, doc]) => helpOf(name, new Map(pairsOf(doc)))).sort((a, b) => (a.name < b.name ? -1 : 1));

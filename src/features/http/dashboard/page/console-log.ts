@@ -22,6 +22,7 @@ export interface ConsoleEntry {
   readonly isError: boolean;
 }
 
+/** Keeps the last 200 lines, and the database that SELECT has chosen. An error becomes the answer of its line. */
 export class ConsoleLog {
   readonly entries = new Observable<readonly ConsoleEntry[]>([]);
   readonly help = new Observable<readonly CommandHelp[]>([]);

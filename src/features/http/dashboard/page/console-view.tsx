@@ -9,6 +9,7 @@ const SHOWN_COMPLETIONS = 8;
 /** These commands cannot be undone, so they need a confirmation. */
 const ASKS_FIRST = /^\s*(FLUSHALL|FLUSHDB|SHUTDOWN)\b/i;
 
+/** Shows `log` and runs lines through it. FLUSHALL, FLUSHDB and SHUTDOWN need a confirmation. */
 export function ConsoleView({ log }: { log: ConsoleLog }) {
   const entries = useObserved(log.entries);
   const [action, setAction] = useState<Action | null>(null);

@@ -41,6 +41,7 @@ function Title({ text, count }: { text: string; count: number }) {
   );
 }
 
+/** Polls every three seconds, and shows nothing for a stream without groups. */
 export function ConsumerGroups(shown: ShownKey) {
   const { value, error } = useRecords(shown, ['XINFO', 'GROUPS', shown.name]);
   const [chosen, setChosen] = useState<Bytes | null>(null);

@@ -6,6 +6,7 @@ import { wholeNumber } from './units.ts';
 
 const SHOWN = 8;
 
+/** Shows the eight most frequent codes, and nothing if there has been no error. */
 export function ErrorsCard({ info }: { info: InfoFields }) {
   const codes = info.groups('errorstat_').sort(([, a], [, b]) => b['count'] - a['count']);
   if (codes.length === 0) return null;

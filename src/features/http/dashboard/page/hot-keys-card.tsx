@@ -18,6 +18,7 @@ async function readReport(api: ServerApi): Promise<HotKeysReport | 'no tracking'
   return Array.isArray(reply) ? new Map(pairsOf(reply[0])) : 'no tracking';
 }
 
+/** Polls HOTKEYS GET every second. Its button starts tracking for a minute, or stops it. */
 export function HotKeysCard({ api }: { api: ServerApi }) {
   const { value, error, refresh } = usePolled(1000, () => readReport(api));
   const [refusal, setRefusal] = useState<Error | null>(null);

@@ -4,6 +4,7 @@ import { HotKeysCard } from './hot-keys-card.tsx';
 import type { Session } from './login-session.ts';
 import { SlowCommandsCard } from './slow-commands-card.tsx';
 
+/** Shows three cards. The search for big keys belongs to the session, so it goes on while other views are shown. */
 export function HotSpots({ session }: { session: Session }) {
   return (
     <>

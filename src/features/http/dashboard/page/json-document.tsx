@@ -34,6 +34,7 @@ async function load({ api, db, name }: ShownKey, path: Bytes): Promise<Loaded> {
   return { path, bytes, text: bytes > SHOWN_BYTES ? null : String(await api.run(getCommand(name, path), db)) };
 }
 
+/** Shows values of up to 256 KiB of memory. Only the whole document can be edited, not the result of a path. */
 export function JsonDocument(shown: ShownKey) {
   const { api, db, name, version, ask } = shown;
   const [path, setPath] = useState<Bytes>(WHOLE);

@@ -3,6 +3,7 @@ import type { Login } from './server-api.ts';
 
 const NAME = 'login';
 
+/** Returns the login of this tab, or null if there is none or the storage cannot be read. */
 export function keptLogin(): Login | null {
   try {
     return JSON.parse(sessionStorage.getItem(NAME) ?? 'null');
@@ -11,12 +12,14 @@ export function keptLogin(): Login | null {
   }
 }
 
+/** Stores the login, with its password in plain text, in sessionStorage. A refusal of the browser is ignored. */
 export function keepLogin(login: Login): void {
   try {
     sessionStorage.setItem(NAME, JSON.stringify(login));
   } catch {}
 }
 
+/** Removes the kept login, if there is one. It never throws. */
 export function forgetLogin(): void {
   try {
     sessionStorage.removeItem(NAME);

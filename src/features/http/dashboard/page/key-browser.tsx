@@ -18,6 +18,7 @@ const TYPES = ['string', ...Object.keys(VALUE_KINDS), 'ReJSON-RL'];
 const TYPING_PAUSE_MS = 250;
 let typing = 0;
 
+/** Takes the database and the selected key from `route`. The list and its filter are kept in the session. */
 export function KeyBrowser({ session, route }: { session: Session; route: Route }) {
   const { keys } = session;
   const state = useObserved(keys.state);

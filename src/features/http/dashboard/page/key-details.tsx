@@ -28,6 +28,7 @@ interface KeyDetailsProps {
   readonly onDeleted: () => void;
 }
 
+/** Reads the key again after each dialog, but does not poll it. `onDeleted` is called after the user has deleted it. */
 export function KeyDetails({ api, db, name, onDeleted }: KeyDetailsProps) {
   const [facts, setFacts] = useState<KeyFacts | null>(null);
   const [error, setError] = useState<Error | null>(null);

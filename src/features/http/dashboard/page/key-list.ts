@@ -38,6 +38,7 @@ export interface KeyListState {
 
 const NOTHING = { rows: [], page: 0, hasMore: false, isBusy: false, passed: 0, error: null };
 
+/** Publishes pages of 100 keys in `state`, and errors, too. Each `find` replaces the search before it. */
 export class KeyList {
   readonly state: Observable<KeyListState>;
   private readonly api: ServerApi;

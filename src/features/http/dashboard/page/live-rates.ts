@@ -43,6 +43,7 @@ export interface ShardRate {
   readonly unsynced: number;
 }
 
+/** Returns one entry per shard, by its number. Sizes are those of `now`, and rates are means since `before`. */
 export function shardRates(before: ServerSnapshot, now: ServerSnapshot): ShardRate[] {
   const seconds = secondsBetween(before, now);
   return now.shards.map((shard, i) => {

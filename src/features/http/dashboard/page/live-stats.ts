@@ -20,6 +20,7 @@ export interface LiveState {
   readonly failure: Error | null;
 }
 
+/** Polls from its construction until `stop`. A refused login ends the polling, and calls `onLoginRefused`. */
 export class LiveStats {
   readonly state = new Observable<LiveState>({ now: null, before: null, failure: null });
   /** The reasons why the server is not ready. */

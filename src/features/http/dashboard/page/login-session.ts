@@ -5,6 +5,7 @@ import { KeyList } from './key-list.ts';
 import { LiveStats } from './live-stats.ts';
 import { type LoginError, ServerApi } from './server-api.ts';
 
+/** Begins to poll the statistics at once. `end` stops that, and the search for big keys. */
 export class Session {
   readonly api: ServerApi;
   readonly live: LiveStats;

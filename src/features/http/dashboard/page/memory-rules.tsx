@@ -19,6 +19,7 @@ function rulesOf(info: InfoFields): MemoryRule[] {
   });
 }
 
+/** Takes the rules from the fields `memory_rule_…` of INFO. A rule without a limit gets no bar. */
 export function MemoryRules({ info }: { info: InfoFields }) {
   const rules = rulesOf(info);
   if (rules.length === 0) return null;

@@ -1,6 +1,7 @@
 /** A value that parts of the page show: they are drawn again when it changes. */
 import { useEffect, useState } from 'preact/hooks';
 
+/** Calls its listeners inside `set`, but only for another value: a change within the same object goes unnoticed. */
 export class Observable<T> {
   private current: T;
   private readonly listeners = new Set<() => void>();
@@ -26,6 +27,7 @@ export class Observable<T> {
   }
 }
 
+/** Returns the present value, and draws the calling component again after each change. */
 export function useObserved<T>(observable: Observable<T>): T {
   const [, redraw] = useState({});
   const shown = observable.value;

@@ -37,6 +37,7 @@ const REMOVED: Line[] = [
   { measure: 'expired', label: 'expired', color: 'blue' },
 ];
 
+/** Shows the charts and cards of `live`, and nothing before its first snapshot. */
 export function Overview({ live }: { live: LiveStats }) {
   const { now, before } = useObserved(live.state);
   const [range, setRange] = useState<Range>(RANGES[0]);

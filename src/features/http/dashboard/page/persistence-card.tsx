@@ -3,6 +3,7 @@ import { Fact, Part } from './card-parts.tsx';
 import type { InfoFields, ServerSnapshot } from './server-snapshot.ts';
 import { shortBytes, shortDuration, shortNumber } from './units.ts';
 
+/** Measures the age of the last save by the server's clock, not the browser's. */
 export function PersistenceCard({ now }: { now: ServerSnapshot }) {
   return (
     <section class="card persistence" aria-labelledby="persistence">

@@ -10,6 +10,10 @@ export interface Polled<T> {
   readonly refresh: () => void;
 }
 
+/**
+ * Calls `ask` at once, and again `everyMs` after each answer, except while the page is hidden. After an error the last
+ * value stays.
+ */
 export function usePolled<T>(everyMs: number, ask: () => Promise<T>): Polled<T> {
   const [state, setState] = useState<{ value: T | null; error: CommandError | null }>({ value: null, error: null });
   const asked = useRef(ask);

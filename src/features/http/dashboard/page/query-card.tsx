@@ -19,6 +19,7 @@ function questionOf(form: FormData): Question | Error {
   return { query, steps, dialect: String(form.get('dialect')), offset: 0 };
 }
 
+/** Runs one query at a time as the user of `login`. Unlike the page's own requests, it counts as load in the charts. */
 export function QueryCard({ login, index }: { login: Login; index: IndexInfo }) {
   const [outcome, setOutcome] = useState<{ question: Question; page: ResultPage } | Error | null>(null);
   const [isRunning, setIsRunning] = useState(false);

@@ -49,6 +49,7 @@ class RangeSamples {
   }
 }
 
+/** Turns totals into about 300 samples for each of RANGES. Totals that come sooner than a range's step are skipped. */
 export class SampleHistory {
   private readonly ranges = new Map(RANGES.map((range) => [range, new RangeSamples(range.ms)]));
 

@@ -72,6 +72,7 @@ function shownFields({ fields }: IndexInfo): Bytes[] {
     .map(({ name }) => name);
 }
 
+/** Returns FT.AGGREGATE if the question has steps, else FT.SEARCH. Both ask for PAGE_ROWS rows from `offset` on. */
 export function commandOf(index: IndexInfo, { query, dialect, steps, offset }: Question): Command {
   const page = ['LIMIT', offset, PAGE_ROWS, 'DIALECT', dialect];
   if (steps.length > 0) return ['FT.AGGREGATE', index.name, query, 'WITHCOUNT', ...steps, ...page];

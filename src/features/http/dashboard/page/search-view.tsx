@@ -13,6 +13,7 @@ import { addressOf } from './view-route.ts';
 
 const EVERY_MS = 5000;
 
+/** Polls the list of indexes every five seconds. `chosen` is the name of the index to show, or null for none. */
 export function SearchView({ api, chosen }: { api: ServerApi; chosen: Bytes | null }) {
   const { value: names, error } = usePolled(EVERY_MS, async () => ((await api.run(['FT._LIST'])) as Bytes[]).sort());
   // A user who may search need not have the right to run INFO, so its refusal only hides the figures.

@@ -33,6 +33,7 @@ export interface NotReady {
 
 const TIMEOUT_MS = 30_000;
 
+/** Sends the login with each request. Its calls reject with LoginError, CommandError or ConnectionError. */
 export class ServerApi {
   readonly login: Login;
   private readonly authorization: string;

@@ -33,6 +33,7 @@ export interface ServerSnapshot extends Stats {
   readonly info: InfoFields;
 }
 
+/** The fields in a text of INFO, without their sections. A missing field reads as '' or 0. */
 export class InfoFields {
   private readonly fields: ReadonlyMap<string, string>;
 
@@ -70,6 +71,7 @@ function numbersOf(text: string): Record<string, number> {
   return Object.fromEntries(Object.entries(textsOf(text)).map(([name, value]) => [name, Number(value)]));
 }
 
+/** Fetches `/figures`, which runs no command on the server. Rejects with the errors of ServerApi. */
 export async function takeSnapshot(api: ServerApi): Promise<ServerSnapshot> {
   const stats = (await api.stats()) as Stats & { info: string };
   return { ...stats, info: new InfoFields(textOfBytes(stats.info) ?? stats.info) };

@@ -9,6 +9,7 @@ interface Snapshots {
   readonly now: ServerSnapshot;
 }
 
+/** Shows a row per shard. Loads and waits are means since `before`, and 0 while that is null. */
 export function ShardTable({ before, now }: Snapshots) {
   const hasJournal = now.info.number('aof_enabled') === 1;
   return (
@@ -56,6 +57,7 @@ export function ShardTable({ before, now }: Snapshots) {
   );
 }
 
+/** Shows a row per worker. Its load is the share of the time since `before` in which its event loop was busy. */
 export function WorkerTable({ before, now }: Snapshots) {
   const elapsedMs = before === null ? 0 : now.timeMs - before.timeMs;
   return (

@@ -8,6 +8,7 @@ interface SignInProps {
   readonly signIn: (login: Login) => Promise<Error | null>;
 }
 
+/** Shows the login form. After a success it stays disabled, so the caller must replace it. */
 export function SignIn({ failure, signIn }: SignInProps) {
   const [refusal, setRefusal] = useState(failure);
   const [isBusy, setIsBusy] = useState(false);

@@ -15,6 +15,7 @@ interface Loaded {
   readonly length: number;
 }
 
+/** Shows at most the first 64 KiB, or 4 KiB of binary data. Only a text that is shown whole can be edited. */
 export function StringValue(shown: ShownKey) {
   const { api, db, name, version, ask } = shown;
   const [loaded, setLoaded] = useState<Loaded | null>(null);

@@ -13,6 +13,7 @@ function keptTheme(): Theme {
   }
 }
 
+/** Sets `data-theme` on the document, by default to the stored choice. It stores nothing itself. */
 export function applyTheme(theme: Theme = keptTheme()): void {
   document.documentElement.dataset['theme'] = theme;
 }
@@ -29,6 +30,7 @@ export function onThemeChange(listener: () => void): () => void {
   };
 }
 
+/** Applies a choice at once, and keeps it in localStorage if the browser allows that. */
 export function ThemeChoice() {
   const [theme, setTheme] = useState(keptTheme);
   const choose = (chosen: Theme) => {

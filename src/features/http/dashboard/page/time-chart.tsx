@@ -12,6 +12,7 @@ interface TimeChartProps extends ChartForm {
   readonly note?: string;
 }
 
+/** Needs `samples` oldest first. The lines and axes of the plot are fixed at the first drawing. */
 export function TimeChart(props: TimeChartProps) {
   const { title, lines, samples, rangeMs, format, note } = props;
   const container = useRef<HTMLDivElement>(null);

@@ -89,6 +89,7 @@ function linkState(info: InfoFields, facts: readonly string[]): Pick<TopologyNod
 
 // ---- Raft
 
+/** Returns a group for each region, whose root is the leader, or a placeholder if none is known. */
 export function raftTopology(info: InfoFields): Topology {
   const members = numbered(info, 'raft_member');
   const voters = members.filter(([, { voter }]) => voter === '1').length;

@@ -20,6 +20,7 @@ const COLOURS = ['blue', 'violet', 'green', 'orange', 'middle'];
 const SHOWN_RANGES = 3;
 const CLUSTER_MS = 2000;
 
+/** Draws from the session's latest INFO, and nothing before the first. Only for a cluster does it poll by itself. */
 export function TopologyView({ session }: { session: Session }) {
   const { now } = useObserved(session.live.state);
   if (now === null) return null;

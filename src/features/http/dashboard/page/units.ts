@@ -19,6 +19,7 @@ function threeDigits(value: number): string {
   return value.toFixed(size >= 9.995 ? 1 : 2).replace(/\.?0+$/, '');
 }
 
+/** Returns a count such as `12.3 k`, in steps of 1000 up to T. */
 export function shortNumber(value: number): string {
   return scaled(value, 1000, LARGE);
 }
@@ -33,12 +34,14 @@ export function shortBytes(bytes: number): string {
   return scaled(bytes, 1024, BYTES);
 }
 
+/** Returns a duration in µs, ms or s, such as `1.25 ms`. */
 export function shortMicros(micros: number): string {
   if (micros < 999.5) return `${threeDigits(micros)} µs`;
   if (micros < 999_500) return `${threeDigits(micros / 1000)} ms`;
   return `${threeDigits(micros / 1e6)} s`;
 }
 
+/** Formats a share, of which 1 is the whole: 0.125 gives `12.5 %`. */
 export function percent(share: number): string {
   return `${threeDigits(share * 100)} %`;
 }

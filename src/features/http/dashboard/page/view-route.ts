@@ -25,6 +25,7 @@ export function addressOf({ view, db, key }: Route): string {
   return `#/${view}${parameters.size === 0 ? '' : `?${parameters}`}`;
 }
 
+/** Parses the form of `addressOf`. Invalid parts become the overview, database 0, and no key. */
 export function routeOf(address: string): Route {
   const [path, query] = address.replace(/^#\/?/, '').split('?', 2);
   const parameters = new URLSearchParams(query);
