@@ -21,6 +21,7 @@ const NEXT = 15;
 const BUCKET_WORDS = 16;
 const BUCKET_BYTES = 64;
 
+/** A cursor on one chain at a time. It has no lock: the caller must be the only user of the arena. */
 export class BucketChains {
   private readonly arena: Arena;
   private readonly segments: Int32Array[];

@@ -50,6 +50,7 @@ for (let bin = 0; bin <= BINS; bin++) {
   BIN_LOWEST[bin] = bin < 8 ? bin : (8 + (bin & 7)) << ((bin >> 3) - 1);
 }
 
+/** One thread's view of one list. Runs are named by their first page, and page 0 means none. */
 export class FreeRuns {
   readonly kind: number;
   private readonly ctl: Int32Array;

@@ -17,6 +17,7 @@
  */
 import { CTL_ORPHANS, PAGE_NEXT, PAGE_PINS, PAGE_PREV } from './arena-layout.ts';
 
+/** The pins and orphans of one arena. Methods take block handles; `unpin` throws if the block has no pin. */
 export class PinnedBlocks {
   private readonly ctl: Int32Array;
   private readonly table: Int32Array;

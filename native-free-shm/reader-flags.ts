@@ -29,6 +29,7 @@ const AWAITED = 1 << 30;
 /** Most reads end within these spins, which take some microseconds. */
 const SPINS = 100;
 
+/** One thread's view of the flags. A reader names its flag by the result of `wordOf`. */
 export class ReaderFlags {
   readonly words: Int32Array;
 

@@ -77,6 +77,7 @@ export class SnapshotMemoryGauge {
   }
 }
 
+/** Returns the number of granules that `bytes` need, rounded up. */
 export function granulesOf(bytes: number): number {
   return Math.ceil(bytes / GRANULE_BYTES);
 }

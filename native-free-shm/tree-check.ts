@@ -22,6 +22,7 @@ import {
 
 const OFFSET_MASK = 0x3ffffff;
 
+/** Checks the tree at `root`, and calls `visit` with each of its elements. Throws at the first broken invariant. */
 export function checkTree(arena: Arena, root: number, visit: (key: number, entry: number) => void): void {
   new TreeCheck(arena, visit).run(root);
 }

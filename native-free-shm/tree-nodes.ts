@@ -56,6 +56,7 @@ export interface TieBreak {
   compare(entry: number): number;
 }
 
+/** The base class of OrderedTree. It keeps the path of the last descent, which the next descent overwrites. */
 export class TreeNodes {
   protected readonly arena: Arena;
   protected readonly i32: Int32Array[];

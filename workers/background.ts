@@ -12,6 +12,7 @@ const areTypesListed = (workerData.featureTypes as string[]).every((one) =>
 );
 if (areTypesListed) addDataTypes(FEATURE_TYPES);
 
+/** Runs one task and resolves with its result. It first loads the features if their data types are not listed yet. */
 export async function runTask({ name, task }: TaskRequest): Promise<unknown> {
   if (!areTypesListed) await import('../src/features/list.ts');
   if (name === 'runSave') return runSave(task);

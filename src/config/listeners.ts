@@ -33,6 +33,7 @@ const featurePorts: FeaturePort[] = [];
 /** It is empty in a thread that has not loaded the list of features. */
 export const FEATURE_PORTS: readonly FeaturePort[] = featurePorts;
 
+/** Registers the port of a feature for this thread. It opens no socket. */
 export function addPort(port: FeaturePort): void {
   featurePorts.push(port);
 }

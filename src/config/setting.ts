@@ -103,6 +103,7 @@ export function missingFeatureOf({ missingFeature, defaultValue }: Setting, valu
 
 const YES_NO = new YesNoCodec();
 
+/** Defines a setting that is `yes` or `no`. `text` is its description. */
 export function yesNo<const N extends string>(
   name: N,
   defaultText: 'yes' | 'no',
@@ -167,6 +168,7 @@ interface TextOptions extends SettingOptions {
   check?: (value: string) => string | null;
 }
 
+/** Defines a setting whose value is a byte string. It must not be empty, unless `options.mayBeEmpty` is set. */
 export function text<const N extends string>(name: N, defaultText: string, about: string, options?: TextOptions) {
   return custom(name, new TextCodec(options?.mayBeEmpty !== true, options?.check), defaultText, about, options);
 }

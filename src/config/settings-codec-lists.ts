@@ -81,6 +81,7 @@ export class OutputLimitsCodec extends WordsCodec {
   }
 }
 
+/** The codec of oom-score-adj-values. The value is the three integers in decimal, with spaces between them. */
 export class OomScoresCodec extends WordsCodec {
   readonly accepts = 'three integers -2000..2000';
   parse(words: string[]): string | Refusal {
@@ -107,6 +108,7 @@ const ALL_EVENTS = EVENT_LETTERS.slice(0, 10);
 /** The channels of Redis 8.8 for the fields of hashes. Their subscribers would wait in vain, so the letters are refused. */
 const SUBKEY_LETTERS = 'STIV';
 
+/** The codec of notify-keyspace-events. The value has each letter once, in a fixed order, with `A` where it fits. */
 export class EventClassesCodec extends WordsCodec {
   override readonly manyWords = false;
   readonly accepts = 'letters out of Ag$lshzxeKEtmdnoca, or ""';
@@ -128,6 +130,7 @@ export class EventClassesCodec extends WordsCodec {
   }
 }
 
+/** The codec of `bind` and its like. The value has spaces between the addresses, which are not checked here. */
 export class AddressesCodec extends WordsCodec {
   readonly accepts = 'up to 16 addresses (* = all IPv4, ::* = all IPv6), or ""';
   parse(words: string[]): string | Refusal {

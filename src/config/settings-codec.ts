@@ -225,6 +225,7 @@ export class IntegerCodec extends NumberCodec {
   }
 }
 
+/** The base of codecs whose value is a normalized text, made of several words by default. It writes no numbers. */
 export abstract class WordsCodec implements Codec {
   readonly kind = 'text';
   readonly manyWords: boolean = true;

@@ -13,6 +13,7 @@ async function turns(count: number): Promise<void> {
   for (let i = 0; i < count; i++) await new Promise((resolve) => setImmediate(resolve));
 }
 
+/** Reschedules timers and expires keys after a change. `afterChange` waits for that, as long as it makes progress. */
 export class ClockEffects implements ClockListener {
   private readonly host: EmbeddedHost;
   private readonly worker: WorkerThread;

@@ -26,6 +26,7 @@ interface Waiting extends Timer {
   restart(ms: number): void;
 }
 
+/** The Host of one server, from its start until `end`. `closed` tells the program how it has ended. */
 export class EmbeddedHost implements Host {
   /** V8 does not count shared memory. This buffer stands in for it, so that closed servers are collected before there are many. */
   readonly weight = new ArrayBuffer(WEIGHT_BYTES, { maxByteLength: WEIGHT_BYTES });

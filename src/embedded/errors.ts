@@ -35,6 +35,7 @@ export type CodedError = Error & { code: string };
 
 export const ERROR_CODES = Object.keys(CODES) as ErrorCode[];
 
+/** Returns a new error with this `code`, of the class that CODES names for it. */
 export function skeinError(code: ErrorCode, message: string, options?: ErrorOptions): CodedError {
   return Object.assign(new CODES[code](message, options), { code });
 }
@@ -58,10 +59,12 @@ export interface SentError {
   readonly code: string | undefined;
 }
 
+/** Prepares an error for `postMessage`, which would drop its `code`. `receivedError` reverses it. */
 export function errorToSend(error: unknown): SentError {
   return { error, code: (error as Partial<CodedError> | null)?.code };
 }
 
+/** Returns the error that `errorToSend` has packed, with its `code` set again. */
 export function receivedError({ error, code }: SentError): unknown {
   return code === undefined ? error : Object.assign(error as Error, { code });
 }

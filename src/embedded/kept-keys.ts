@@ -21,6 +21,7 @@ const WORDS_PER_KEY = 4;
 /** The data of KeptKeys without its class, which can be sent to another thread. */
 export type KeptBytes = Pick<KeptKeys, 'bytes' | 'layout' | 'records'>;
 
+/** The kept data, outside the shards. It shares the bytes that it is given, and can be put back any number of times. */
 export class KeptKeys implements ServerSnapshot {
   readonly bytes: Buffer;
   readonly layout: Float64Array;
@@ -57,6 +58,7 @@ export class KeptKeys implements ServerSnapshot {
   }
 }
 
+/** Copies all live keys and the definitions under all latches. Lifetimes are kept as the time that is left now. */
 export async function keepKeys({ access, executor, host }: WorkerThread): Promise<KeptKeys> {
   const parts: Buffer[] = [RESTORE];
   const layout: number[] = [];
@@ -90,6 +92,7 @@ export async function keepKeys({ access, executor, host }: WorkerThread): Promis
   return new KeptKeys({ bytes: Buffer.concat(parts), layout: Float64Array.from(layout), records });
 }
 
+/** Replaces the server's data: flushes it, and restores what was kept. */
 export function putKeys(running: () => WorkerThread, kept: KeptKeys): Promise<void> {
   return runDirectly(running, withFlush(kept));
 }

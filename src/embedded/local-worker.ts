@@ -7,6 +7,7 @@ import { WorkerThread } from '../server/worker/worker-thread.ts';
 
 function ignore(): void {}
 
+/** Stands in for a worker thread. The first message starts the worker; the event `exit` never comes. */
 export class LocalWorker implements WorkerLink {
   readonly isLocal = true;
   /** The worker, or null until the acceptor has sent its memory. */

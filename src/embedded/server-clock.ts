@@ -30,6 +30,7 @@ export function followsFakeTimers(option: ServerOptions['clock'] = 'system'): bo
   throw skeinError('SKEIN_INVALID_OPTION', `The option clock must be 'system' or 'fake-timers', not ${String(option)}`);
 }
 
+/** Implements ServerClock. It is the only writer of its SharedClock, and tells `server` of each change. */
 export class ProgramClock implements ServerClock {
   private readonly shared: SharedClock;
   private readonly server: ClockListener;

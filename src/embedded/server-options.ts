@@ -38,6 +38,7 @@ const PATHS: readonly SettingName[] = ['logfile', 'pidfile', 'unixsocket', 'aclf
 /** The default of `dir`. It does not exist and nobody can know its name, so nothing is loaded from it. */
 const NO_DIRECTORY = join(tmpdir(), NO_DIRECTORY_PREFIX + randomHex(8));
 
+/** Returns true if a name begins with `raft`, whether or not there is such a setting. */
 export function isForRaft(name: string): boolean {
   return name.startsWith('raft');
 }

@@ -58,6 +58,7 @@ function isOffered({ name, implemented, isHidden }: Setting): boolean {
   return implemented === true && isHidden !== true && !WITHOUT_MEANING.includes(name) && !isForRaft(name);
 }
 
+/** Returns the whole source text of server-settings.ts. */
 export function settingsTypes(): string {
   const settings = [...SETTING_THEMES.values()].flat();
   return fromByteString(`${PREAMBLE}${settings.filter(isOffered).map(describe).join('')}}\n`);

@@ -25,6 +25,7 @@ const WORDS = 4;
 /** The words lie behind the version. */
 const WORDS_OFFSET = 8;
 
+/** One thread's view of the clock. All times are in ms; without `memory` it begins as the system's clock. */
 export class SharedClock implements Clock {
   /** Another thread gets the same time with `new SharedClock(memory)`. */
   readonly memory: SharedArrayBuffer;

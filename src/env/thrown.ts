@@ -4,6 +4,7 @@
  */
 import { isNativeError } from 'node:util/types';
 
+/** Returns true for an Error of any realm. */
 export function isError(thrown: unknown): thrown is Error {
   return thrown instanceof Error || isNativeError(thrown);
 }

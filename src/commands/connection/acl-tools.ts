@@ -32,6 +32,7 @@ export function aclGenpass(_session: Session, args: Args, reply: ReplyWriter): v
   reply.bulkText(randomHex(Math.ceil(digits / 2)).slice(0, digits));
 }
 
+/** Runs ACL LOG [count | RESET]. A negative count shows no entries. */
 export function aclLog({ server }: Session, args: Args, reply: ReplyWriter): void {
   if (args.count > 3) return reply.error(wrongFormError(args, 'ACL'));
   if (args.count === 3 && args.equalsIgnoreCase(2, 'reset')) {

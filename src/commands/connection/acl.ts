@@ -16,14 +16,17 @@ export function aclWhoami(session: Session, _args: Args, reply: ReplyWriter): vo
   reply.bulkText(session.user.name);
 }
 
+/** Runs ACL USERS: replies with the names of all users. */
 export function aclUsers({ server }: Session, _args: Args, reply: ReplyWriter): void {
   reply.bulkTexts(server.users.all().map(({ name }) => name));
 }
 
+/** Runs ACL LIST: replies with one line of rules for each user. */
 export function aclList({ server }: Session, _args: Args, reply: ReplyWriter): void {
   reply.bulkTexts(server.users.all().map(aclLine));
 }
 
+/** Runs ACL GETUSER. The reply is null for an unknown user. */
 export function aclGetuser({ server }: Session, args: Args, reply: ReplyWriter): void {
   const user = server.users.find(args.text(2));
   if (user === null) return reply.null();
@@ -105,6 +108,7 @@ export function aclLoad(session: Session, _args: Args, reply: ReplyWriter): void
   applyToSubscribers(session, reply, null);
 }
 
+/** Runs ACL SAVE. The users are saved before it returns; a failure becomes the error reply. */
 export function aclSave({ server }: Session, _args: Args, reply: ReplyWriter): void {
   const errorText = server.control.saveUsers();
   if (errorText !== null) return reply.error(`ERR ${errorText}`);
@@ -112,6 +116,7 @@ export function aclSave({ server }: Session, _args: Args, reply: ReplyWriter): v
   reply.ok();
 }
 
+/** Runs ACL DRYRUN for the session's database. The reason of a denial is a bulk string, not an error. */
 export function aclDryrun({ server, db }: Session, args: Args, reply: ReplyWriter): void {
   const user = server.users.find(args.text(2));
   if (user === null) return reply.error(`ERR User '${args.text(2)}' not found`);

@@ -101,6 +101,7 @@ const PLAIN: Readonly<Record<string, TestReader>> = {
   idle: ageTest('idle', (info) => info.lastMs),
 };
 
+/** The filter of one command: call `read` once, and then `fits` for each connection. */
 export class ClientFilter {
   private readonly tests = new Map<string, Test>();
   private skipsCaller: boolean;

@@ -14,6 +14,7 @@ const ARROW = Buffer.from('->', 'latin1');
 const STAR = 42;
 const HASH_SIGN = 35;
 
+/** One pattern, which can be parsed anew. The value in the v registers is valid until the next `lookUp`. */
 export class SortPattern {
   /** The value that `lookUp` has found. */
   vBuf: Buffer = Buffer.alloc(0);

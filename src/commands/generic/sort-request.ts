@@ -17,6 +17,7 @@ function hasStar(args: Args, i: number): boolean {
   return false;
 }
 
+/** The parsed options, with patterns and keys as argument indexes. `parse` resets them, so the object is reusable. */
 export class SortRequest {
   isDescending = false;
   isAlpha = false;
@@ -91,6 +92,7 @@ export function crossSlotRefusal(args: Args): string | null {
   return `ERR ${option} option of SORT denied in Cluster mode when keys formed by the pattern may be in different slots.`;
 }
 
+/** Returns the ACL error for a SORT that has GET, or BY with a star, and so may read any key. Else returns null. */
 export function sortReadsUnnamedKeys(args: Args): string | null {
   const option = unnamedKeysOption(args);
   return option === null ? null : `ERR ${option} option of SORT denied due to insufficient ACL permissions.`;

@@ -37,6 +37,7 @@ let order: Uint32Array = new Uint32Array(0);
 let from = 0;
 let to = 0;
 
+/** Runs SORT, or SORT_RO if `mayStore` is false. It is not reentrant, because its buffers belong to the module. */
 export function sort(ctx: CommandContext, args: Args, mayStore: boolean, reply: ReplyWriter): void {
   if (!request.parse(args, mayStore, reply)) return;
   ctx.budget.hold(request.gets.length * HEAP_BYTES_PER_PATTERN);

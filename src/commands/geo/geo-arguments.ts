@@ -15,6 +15,7 @@ function number(args: Args, index: number): number {
   return parseFloatStrict(args.buf, args.starts[index], args.ends[index]);
 }
 
+/** Writes the error reply and returns false, so that a parser can do both in its `return`. */
 export function refuse(reply: ReplyWriter, error: string): false {
   reply.error(error);
   return false;

@@ -46,6 +46,7 @@ export function memberPoint(ctx: CommandContext, args: Args, arg: number, into: 
   return true;
 }
 
+/** Writes the array [longitude, latitude], in degrees. */
 export function replyCoordinates(from: GeoPoint, reply: ReplyWriter): void {
   reply.array(2);
   reply.doubleText(coordinateText(from.longitude));

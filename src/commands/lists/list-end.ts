@@ -12,10 +12,12 @@ export function tailArgument(args: Args, index: number): boolean | null {
   return args.equalsIgnoreCase(index, 'left') ? HEAD : null;
 }
 
+/** Returns the keyspace event `rpop` for the tail, and `lpop` for the head. */
 export function popEvent(atTail: boolean): KeyEvent {
   return atTail ? LIST_EVENT.rpop : LIST_EVENT.lpop;
 }
 
+/** Returns the keyspace event `rpush` for the tail, and `lpush` for the head. */
 export function pushEvent(atTail: boolean): KeyEvent {
   return atTail ? LIST_EVENT.rpush : LIST_EVENT.lpush;
 }

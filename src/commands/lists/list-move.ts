@@ -105,6 +105,7 @@ export function lmove(ctx: CommandContext, args: Args, reply: ReplyWriter): void
   move(ctx, args, fromTail, toTail, reply);
 }
 
+/** Moves an element from key argument 1 to key argument 2. The reply is null if there is none. */
 export function move(ctx: CommandContext, args: Args, fromTail: boolean, toTail: boolean, reply: ReplyWriter): void {
   const mark = reply.mark();
   if (!moveElement(ctx, args, 1, 2, fromTail, toTail, reply) && reply.mark() === mark) reply.null();

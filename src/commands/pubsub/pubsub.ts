@@ -23,6 +23,10 @@ function countOf(session: Session, topic: number): number {
   return topic === TOPIC.shardChannel ? subscriptions.sharded : subscriptions.plain;
 }
 
+/**
+ * Subscribes to the names from argument 1 on, with a push for each. A name that is too long refuses all; a lack of
+ * capacity keeps the earlier ones.
+ */
 export function subscribe(session: Session, args: Args, topic: number, reply: ReplyWriter): void {
   const { pushes } = session.server;
   for (let i = 1; i < args.count; i++) if (args.length(i) > pushes.maxNameBytes) return reply.error(NAME_TOO_LONG);
@@ -40,6 +44,7 @@ export function subscribe(session: Session, args: Args, topic: number, reply: Re
   noteCounts(session);
 }
 
+/** Unsubscribes from the given names, or from all of the topic if there are none. It writes at least one push. */
 export function unsubscribe(session: Session, args: Args, topic: number, reply: ReplyWriter): void {
   session.answersByPush = true;
   const named: string[] = [];
@@ -67,6 +72,7 @@ function noteCounts(session: Session): void {
   session.server.clients.subscribed(session.record, channels?.size ?? 0, patterns?.size ?? 0, shardChannels?.size ?? 0);
 }
 
+/** Runs PUBLISH, or SPUBLISH with `isShard`. The reply counts only the receivers on this server. */
 export function publish(session: Session, args: Args, isShard: boolean, reply: ReplyWriter): void {
   const { registry, log, remoteLog, transactionMessages } = session.server.pushes;
   const isDeferred = session.isExecuting && session.server.pushes.defersMessages;
@@ -116,12 +122,14 @@ export function countPatterns(session: Session, _args: Args, reply: ReplyWriter)
   else reply.integer(countNames(session, TOPIC.pattern, null, null));
 }
 
+/** Replies with the subscribed names of a topic that match the pattern in argument 2, or with all without one. */
 export function replyChannels(session: Session, args: Args, topic: number, reply: ReplyWriter): void {
   if (args.count > 3) return reply.error(wrongFormError(args, 'PUBSUB'));
   const mark = reply.mark();
   reply.arrayBefore(mark, countNames(session, topic, args.count > 2 ? args.bytes(2) : null, reply));
 }
 
+/** Replies with a flat array: each name from argument 2 on, followed by its number of subscribers. */
 export function replyCounts(session: Session, args: Args, topic: number, reply: ReplyWriter): void {
   const { registry } = session.server.pushes;
   reply.array((args.count - 2) * 2);

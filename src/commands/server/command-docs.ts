@@ -118,6 +118,7 @@ class DocsWriter {
   }
 }
 
+/** Describes the named commands, or all if none is named. Unknown names are left out. */
 export function commandDocs({ server }: Session, args: Args, reply: ReplyWriter): void {
   const writer = new DocsWriter(reply);
   if (args.count === 2) return writer.all(server.commands.topLevel);

@@ -229,6 +229,7 @@ function innerCommand({ server }: Session, inner: Args, reply: ReplyWriter): Com
 
 const NO_KEYS_FOUND = 'ERR Invalid arguments specified for command';
 
+/** Runs COMMAND GETKEYS, or GETKEYSANDFLAGS with `withFlags`, for the command that begins at argument 2. */
 export function commandGetkeys(session: Session, args: Args, withFlags: boolean, reply: ReplyWriter): void {
   const inner = args.from(2);
   const command = innerCommand(session, inner, reply);

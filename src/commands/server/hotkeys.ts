@@ -15,6 +15,7 @@ const MAX_COUNT = 64;
 const MAX_SECONDS = 1_000_000;
 const DEFAULTS = { byTime: false, byTraffic: false, count: DEFAULT_COUNT, ratio: 1, durationMs: Infinity, slots: null };
 
+/** Runs HOTKEYS START. It replies with an error if keys are being tracked already. */
 export function hotkeysStart({ server }: Session, args: Args, reply: ReplyWriter): void {
   const options = readOptions(args, server.placement?.localSlots() ?? null);
   if (typeof options === 'string') return reply.error(options);
@@ -84,18 +85,21 @@ function metricAt(args: Args, index: number): 'byTime' | 'byTraffic' | null {
   return args.equalsIgnoreCase(index, 'net') ? 'byTraffic' : null;
 }
 
+/** Runs HOTKEYS STOP. The reply is null if nothing is being tracked. */
 export function hotkeysStop({ server }: Session, _args: Args, reply: ReplyWriter): void {
   if (!server.hotKeys.isTracking) return reply.null();
   server.hotKeys.stop();
   reply.ok();
 }
 
+/** Runs HOTKEYS RESET, which forgets the results. It replies with an error while keys are being tracked. */
 export function hotkeysReset({ server }: Session, _args: Args, reply: ReplyWriter): void {
   if (server.hotKeys.isTracking) return reply.error('ERR hotkey tracking session in progress, stop tracking first');
   server.hotKeys.forget();
   reply.ok();
 }
 
+/** Runs HOTKEYS GET. The reply is an array of one map, or null if there are no results. */
 export function hotkeysGet({ server }: Session, _args: Args, reply: ReplyWriter): void {
   const report = server.hotKeys.report();
   if (report === null) return reply.null();

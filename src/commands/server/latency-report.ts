@@ -71,6 +71,7 @@ function stats({ event, samples, highestMs }: LatencySeries, nowMs: number): str
   return `${event}: ${samples.length} spikes, one every ${every} seconds; mean ${Math.round(average)} ms, mean deviation ${Math.round(deviation)} ms, worst ever ${highestMs} ms.`;
 }
 
+/** Returns the text of LATENCY DOCTOR: statistics and advice for each event, or why there are no events. */
 export function latencyReport(events: readonly LatencySeries[], settings: SettingsStore, nowMs: number): string {
   const threshold = settings.number('latency-monitor-threshold');
   if (events.length === 0) {

@@ -152,6 +152,7 @@ function residentParts(use: MemoryUse): string {
   return `Of ${inMib(use.rss)} resident: ${parts.map(([name, bytes]) => `${name} ${inMib(bytes)}`).join(', ')}.`;
 }
 
+/** Runs MEMORY MALLOC-STATS: a text with one line for each shard's arena and for each pool of pages. */
 export function memoryMallocStats({ server }: Session, _args: Args, reply: ReplyWriter): void {
   const pools = poolsOf(server).map((pool, number) => {
     const { usedBytes, dirtyBytes } = pool.sizes();

@@ -41,6 +41,7 @@ export class RankRange {
   }
 }
 
+/** Fills `range` from the arguments with the indexes `min` and `max`. Returns false after an error reply. */
 export function parseScoreArguments(
   range: ScoreRange,
   args: Args,
@@ -54,6 +55,7 @@ export function parseScoreArguments(
   return false;
 }
 
+/** Works like `parseScoreArguments` for a range of members. */
 export function parseLexArguments(range: LexRange, args: Args, min: number, max: number, reply: ReplyWriter): boolean {
   const { buf, starts, ends } = args;
   if (range.parse(buf, starts[min], ends[min], starts[max], ends[max])) return true;

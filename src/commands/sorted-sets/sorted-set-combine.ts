@@ -206,6 +206,7 @@ function refuse(reply: ReplyWriter, error: string): false {
 
 const combination = new Combination();
 
+/** Runs the command that `form` describes. A form with an event stores the result in key argument 1. */
 export function combine(ctx: CommandContext, args: Args, form: CombineForm, reply: ReplyWriter): void {
   if (!combination.parse(ctx, args, form, reply)) return;
   const count = combination.run();

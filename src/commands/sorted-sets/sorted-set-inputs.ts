@@ -15,6 +15,7 @@ export interface ElementVisitor {
   element(buf: Buffer, start: number, end: number, score: number): boolean;
 }
 
+/** Reads all three kinds alike. After `open` it is valid under the latch, until the key changes. */
 export class CombineInput {
   /** Number of members. */
   count = 0;

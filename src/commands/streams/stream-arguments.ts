@@ -58,14 +58,17 @@ export function quoted(args: Args, index: number): string {
   return nul < 0 ? words : words.slice(0, nul);
 }
 
+/** Writes an id as the bulk string `ms-seq`. */
 export function replyId(reply: ReplyWriter, id: StreamId): void {
   reply.bulk(text, 0, id.write(text, 0));
 }
 
+/** Adds an id to a record, as the one argument `ms-seq`. */
 export function effectId(effect: RecordWriter, id: StreamId): void {
   effect.arg(text, 0, id.write(text, 0));
 }
 
+/** Adds the command's argument `index` to a record, unchanged. */
 export function effectArgument(effect: RecordWriter, args: Args, index: number): void {
   effect.arg(args.buf, args.starts[index], args.ends[index]);
 }
@@ -82,6 +85,7 @@ export function replyTimes(reply: ReplyWriter, times: number): void {
   else reply.integer(times);
 }
 
+/** Adds a delivery count to a record. MAX_TIMES is written as the greatest signed integer of 64 bits. */
 export function effectTimes(effect: RecordWriter, times: number): void {
   if (times === MAX_TIMES) effect.argBig(MAX_I64);
   else effect.argNumber(times);

@@ -15,6 +15,9 @@ export const STREAM_KEYS: Omit<KeySpec, 'begin'> = {
   find: { kind: 'range', last: -1, step: 1, limit: 2 },
 };
 
+/**
+ * The parsed options, with keys and names as argument indexes. The object can be used for one command after another.
+ */
 export class StreamReadRequest {
   /** The max number of entries for each key, or 0 for all. */
   count = 0;

@@ -22,6 +22,7 @@ const MAX_LIMIT_ENTRIES = 1_000_000;
 const groupReferences = new GroupReferences();
 const selective = new SelectiveTrim();
 
+/** Parses the options, trims by them, and records the trim so that a replay has the same result. `parse` resets it. */
 export class StreamTrimming {
   /** A TRIM number. */
   private strategy: number = TRIM.none;

@@ -16,6 +16,7 @@ import {
 
 type Done = (error?: Error | null) => void;
 
+/** A duplex stream of RESP bytes. A write completes only when the server has given credit for all of it. */
 export class ConnectionStream extends Duplex {
   private readonly link: ServerLink;
   private creditBytes = WINDOW_BYTES;

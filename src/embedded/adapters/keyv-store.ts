@@ -16,6 +16,7 @@ export interface KeyvEntry {
   ttl?: number;
 }
 
+/** The object to pass to Keyv as its store. Calls run synchronously where they can, and otherwise by `db.async`. */
 export class KeyvSkein {
   /** Keyv sets it. */
   namespace: string | undefined;

@@ -19,6 +19,7 @@ export function mockServerAt(address: string): MockServer {
   return server;
 }
 
+/** One such server. The constructor starts it in this thread, with a clock that follows fake timers. */
 export class MockServer {
   /** Resolves when the server runs and has the data that was given so far. */
   private readonly started: Promise<SkeinServer>;

@@ -15,6 +15,7 @@ export interface ClientLink {
   poll?(): ToServer | undefined;
 }
 
+/** Stands in for the socket of one client, on the worker's thread. Output beyond the client's credit waits here. */
 export class PipeSocket extends LocalSocket {
   private readonly client: ClientLink;
   private readonly worker: WorkerThread;

@@ -41,6 +41,7 @@ function isOpen(status: RealRedis['status']): boolean {
   return status === 'connecting' || status === 'connect' || status === 'ready';
 }
 
+/** A client of ioredis. Clients with the same path, or the same host and port, share a server and its data. */
 export class RedisMock extends Redis {
   /** These are only declared, because a field would be emptied after the constructor of ioredis has used it. */
   declare private order: CallOrder;

@@ -1,4 +1,4 @@
-/** Runs the requests of an attached thread's `Db`: reads in this thread if it can, everything else on the server's. */
+/** The CommandRunner of attached threads. */
 import type { MessagePort } from 'node:worker_threads';
 import { SettingsStore } from '../../config/settings-store.ts';
 import type { CommandRunner, LeasedConnection } from '../db/command-runner.ts';
@@ -24,6 +24,10 @@ interface Attachment {
   connection: BlockingConnection | null;
 }
 
+/**
+ * Runs the requests of an attached thread's `Db`: reads in this thread if it can, everything else on the server's.
+ * After the server's end it throws SKEIN_SERVER_CLOSED.
+ */
 export class AttachedRunner implements CommandRunner {
   /** It is null after the server's end, so that a `Db` which the program keeps does not keep the pages. */
   private attachment: Attachment | null;

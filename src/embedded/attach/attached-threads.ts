@@ -25,6 +25,7 @@ import { type FromWatcher, startWatcher, type ToWatcher } from './watcher.ts';
 /** The number under which the program of a server with `ownThread` is served. The watcher counts from 1. */
 const PROGRAM = 0;
 
+/** Lives on the server's thread, and closes with its host. The constructor takes all latches once, to admit readers. */
 export class AttachedThreads {
   readonly share: Share;
   /** The number of threads that have died with their flag raised. Tests show by it that they reach this case. */

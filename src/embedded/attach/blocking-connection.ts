@@ -1,4 +1,4 @@
-/** The connection on which an attached thread makes its synchronous calls. It sends a request, and blocks the thread until the reply is there. */
+/** Synchronous calls of an attached thread. */
 import { ReplyScanner } from '../../resp/reply-end.ts';
 import { withCause } from '../db/db-connection.ts';
 import { replyValue } from '../db/reply-values.ts';
@@ -11,6 +11,10 @@ const FIRST_BYTES = 16 * 1024;
 const KEPT_BYTES = 1024 * 1024;
 const MINUS = '-'.charCodeAt(0);
 
+/**
+ * The connection on which an attached thread makes its synchronous calls. It sends a request, and blocks the thread
+ * until the reply is there. A request that ends without its reply closes the connection.
+ */
 export class BlockingConnection implements ChannelListener {
   private readonly link: ServerLink;
   private readonly channel: Channel;

@@ -45,6 +45,7 @@ const NO_BYTES = Buffer.alloc(0);
 const PIECES_PER_POLL = 256;
 const NOT_ACCEPTED: ChannelListener = { onBytes() {}, onSent() {}, onClosed() {} };
 
+/** One end of a link, for one thread. Nothing arrives, and nothing that had to wait leaves, unless `poll` is called. */
 export class Channels {
   private readonly parts: ChannelsParts;
   private readonly reader: RingReader;

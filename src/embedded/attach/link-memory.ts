@@ -34,6 +34,7 @@ export const CONTROL = {
   doorbell: DOORBELL_WORDS,
 } as const;
 
+/** Returns zeroed memory for the CONTROL words and the server's doorbell, which all attached threads share. */
 export function createControl(): SharedArrayBuffer {
   return new SharedArrayBuffer((CONTROL.doorbell + DOORBELL_WORDS) * 4);
 }
@@ -71,6 +72,7 @@ export interface SlotMemory {
 const RING_BYTES = 128 * 1024;
 const TOUCH_RING_BYTES = 64 * 1024;
 
+/** Returns the doorbells, counters and rings of one attached thread. `reader` is the number of its reader flag. */
 export function createSlot(reader: number): SlotMemory {
   return {
     reader,

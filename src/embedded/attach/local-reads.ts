@@ -56,6 +56,7 @@ export function runsLocally({ flagBits, run, session, fullName, spec, hasSteps }
   return (flagBits & FLAG.readonly) !== 0 && run !== null && session === null && !NEEDS_MORE_THAN_KEYS.test(fullName);
 }
 
+/** One attached thread's object. It has one reply buffer, so a reply is valid only until the next `run`. */
 export class LocalReads {
   /** It has the RESP3 reply, from position 0, after `run` has returned true. */
   readonly reply = new ReplyWriter();

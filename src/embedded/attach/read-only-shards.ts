@@ -39,6 +39,7 @@ class ReadOnlyKeyspace extends Keyspace {
   override setClock = refuse;
 }
 
+/** Returns a keyspace for each shard, by shard number, over the server's own memory. Nothing is copied. */
 export function readOnlySpaces(
   { shards, databases, hasSlotIndex }: SharedMemory,
   hasher: HalfSipHash,

@@ -10,6 +10,7 @@ import { ReadCollector } from './read-reports.ts';
 
 const TOO_MANY_CLIENTS = Buffer.from('-ERR max number of clients reached\r\n');
 
+/** Runs on the server's thread. The attached thread's requests run only when `poll` is called. */
 export class ServedThread {
   readonly slot: SlotMemory;
   readonly reads: ReadCollector;

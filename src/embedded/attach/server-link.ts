@@ -11,10 +11,12 @@ import { type Admission, CONTROL, markClosed, SLOT } from './link-memory.ts';
 /** A waiting call checks this often whether the server's thread still exists. That is no timeout: a slow server is waited for. */
 const PROBE_MS = 200;
 
+/** Returns a new error with the code SKEIN_SERVER_CLOSED. */
 export function serverClosed(): Error {
   return skeinError('SKEIN_SERVER_CLOSED', 'The server has ended');
 }
 
+/** Belongs to the attached thread. Replies arrive through its event loop, or while `waitUntil` blocks it. */
 export class ServerLink {
   readonly channels: Channels;
   readonly serverBell: Doorbell;

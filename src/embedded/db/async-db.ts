@@ -9,6 +9,7 @@ import { callWords, checkedResults, QueuedCommands } from './transaction.ts';
 import { addMethods } from './typed-methods.ts';
 import { addressed, ownRequest, requestOf, selected, type View } from './view.ts';
 
+/** The class behind AsyncDb. `buffers`, `select` and `withSignal` return new objects that share the runner. */
 export class PromiseDb extends Scans<AsyncGenerator<unknown>> {
   readonly #view: View;
   readonly #signal: AbortSignal | undefined;

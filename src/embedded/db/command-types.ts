@@ -122,6 +122,7 @@ function methodType(signature: Signature): string {
   return `  ${overloads.map(([list, type]) => `${comment} ${signature.name}(${list}): Result<S, F, ${type}>;`).join(' ')}\n`;
 }
 
+/** Returns the whole source text of db-commands.ts. */
 export function commandTypes(): string {
   const signatures = allSignatures();
   const alwaysBlocks = ({ command }: Signature) =>

@@ -11,6 +11,7 @@ import { checkStack } from './stack-check.ts';
 /** The max number of connections per database that are kept for the next blocking command. */
 const MAX_IDLE = 4;
 
+/** Opens its connections on first use, and replaces closed ones. The caller of `lease` must close what it gets. */
 export class ConnectionPool implements Pick<CommandRunner, 'runAsync' | 'lease'> {
   private readonly open: () => ByteStream;
   private readonly closedError: () => Error;

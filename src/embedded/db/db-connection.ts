@@ -1,4 +1,4 @@
-/** A connection on which the form with promises sends its requests. It speaks RESP3 over any stream, and matches replies to requests. */
+/** One connection of `db.async`. */
 
 import { ReceivedBytes } from '../../resp/received-bytes.ts';
 import { ReplyScanner } from '../../resp/reply-end.ts';
@@ -34,6 +34,10 @@ interface Pending {
   next: Pending | null;
 }
 
+/**
+ * A connection on which the form with promises sends its requests. It speaks RESP3 over any stream, and matches replies
+ * to requests. It serves one database, and stays closed once its stream has ended.
+ */
 export class DbConnection implements LeasedConnection {
   isClosed = false;
   private readonly stream: ByteStream;

@@ -49,6 +49,10 @@ const SLEEP_MS = 0.1;
 const MINUS = 45;
 const INTERRUPTED = 'UNKNOWN The server is too busy to finish the command. Some of its steps may have run';
 
+/**
+ * The CommandRunner of `server.db`. `run` blocks the thread until the reply may leave; `runAsync` uses a
+ * ConnectionPool.
+ */
 export class LocalRunner implements CommandRunner {
   private readonly worker: WorkerThread;
   private readonly host: EmbeddedHost;

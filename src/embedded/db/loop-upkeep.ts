@@ -10,6 +10,7 @@ const CALLS_PER_READING = 1024;
 /** The event loop's work is done this often while the loop stands still. */
 const UPKEEP_MS = 10;
 
+/** Before each synchronous command, the caller asks `isDue`, and calls `run` if that is true. */
 export class LoopUpkeep {
   /** See Clock.monotonicMs. */
   monotonicMs = 0;

@@ -114,6 +114,10 @@ function addElement(words: unknown[], argument: CommandDocArgument, value: unkno
   else words.push(value);
 }
 
+/**
+ * Returns true for a Uint8Array and for all that is no object, except undefined. Null, arrays and options are not
+ * words.
+ */
 export function isWord(value: unknown): boolean {
   return typeof value === 'object' ? isUint8Array(value) : value !== undefined;
 }

@@ -31,6 +31,7 @@ const PROCESS = PROCESS_BITS;
 /** Longer commands may have values that are copied or built outside the latch. */
 const MAX_BYTES = 16 * 1024;
 
+/** Runs such commands on the server's thread. It takes and releases the latch itself. */
 export class QuietCommands {
   readonly getCommand = COMMANDS.byName('GET')!;
   private readonly worker: WorkerThread;

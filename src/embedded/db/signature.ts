@@ -46,6 +46,7 @@ export interface Signature {
 /** A command without a description of its arguments takes any words. */
 const ANY_WORDS: CommandDocArgument[] = [{ name: 'words', type: 'string', multiple: true, optional: true }];
 
+/** Returns a new signature. A command that takes arguments but does not describe them accepts any words. */
 export function signatureOf(command: Command): Signature {
   const names = command.fullName.split('|');
   const parts: Part[] = names.map((name) => ({ kind: 'word', word: name.toUpperCase() }));

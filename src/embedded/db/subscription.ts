@@ -8,6 +8,10 @@ const MAX_UNREAD_BYTES = 32 * 2 ** 20;
 /** What the objects of a message take besides its bytes. */
 const MESSAGE_BYTES = 128;
 
+/**
+ * Keeps messages until they are read. Leaving the loop closes the subscription, and more than 32 MiB of unread messages
+ * end it with SKEIN_OUT_OF_RANGE.
+ */
 export class Messages implements PushReceiver {
   readonly #connection: LeasedConnection;
   readonly #signal: AbortSignal | undefined;

@@ -11,6 +11,7 @@ import { addMethods, checkCallable } from './typed-methods.ts';
 /** Runs a whole transaction. `isAnsweredLater` is true if one of its commands has no synchronous form. */
 export type RunTransaction = (request: Request, isAnsweredLater: boolean) => unknown;
 
+/** One transaction. After `exec`, or after a call that has thrown, all methods throw SKEIN_INVALID_STATE. */
 export class QueuedCommands {
   readonly #request = new Request();
   readonly #run: RunTransaction;

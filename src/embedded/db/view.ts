@@ -14,6 +14,10 @@ export interface View {
   readonly wantsBuffers: boolean;
 }
 
+/**
+ * Returns a copy for database `db`. Throws SKEIN_INVALID_ARGUMENT unless that is an integer from 0 on; the upper limit
+ * is not checked.
+ */
 export function selected(view: View, db: number): View {
   if (!Number.isInteger(db) || db < 0) throw skeinError('SKEIN_INVALID_ARGUMENT', `There is no database ${db}`);
   return { ...view, db };

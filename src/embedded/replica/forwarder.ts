@@ -40,6 +40,7 @@ interface Opened {
   connection?: MasterConnection | null;
 }
 
+/** One thread's connections to the master. Requests for a database share one, unless they block or bring a lease. */
 export class Forwarder {
   private readonly link: LinkView;
   private readonly access: MasterAccess;

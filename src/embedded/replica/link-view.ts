@@ -26,6 +26,7 @@ const LINK_NAMES: Readonly<Record<number, ReplicaStatus['link']>> = {
   [LINK.down]: 'down',
 };
 
+/** Needs no latch, so attached threads can have one, too. Call `end` when the server has ended. */
 export class LinkView {
   readonly settings: SettingsStore;
   readonly news: LinkNews;

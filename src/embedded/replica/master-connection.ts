@@ -66,6 +66,7 @@ async function connectTo(access: MasterAccess, address: string, db: number) {
   }
 }
 
+/** Begins to connect in its constructor, to an address of the form `host port`. It serves one database. */
 export class MasterConnection {
   /** True if the server was a master at its last answer. */
   isMaster = false;

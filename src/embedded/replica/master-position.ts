@@ -11,6 +11,10 @@ export interface MasterPosition {
   readonly follows: string | null;
 }
 
+/**
+ * Parses the text of INFO replication. `id` is '' without a backlog, and `follows` is `host port`, or null for a
+ * master.
+ */
 export function positionOfInfo(info: string): MasterPosition {
   const field = (name: string): string => {
     const at = info.indexOf(`\n${name}:`);

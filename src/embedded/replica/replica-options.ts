@@ -42,6 +42,7 @@ export function replicaPlanOf(given: ServerSettings, options: ReplicaOptions | u
   return { settings, timeoutMs: timeout };
 }
 
+/** Returns true for a number of milliseconds from 1 to MAX_TIMEOUT_MS. */
 export function isTimeout(ms: unknown): boolean {
   return typeof ms === 'number' && ms >= 1 && ms <= MAX_TIMEOUT_MS;
 }

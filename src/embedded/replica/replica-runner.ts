@@ -15,6 +15,10 @@ const ON_BOTH = new Set(['script|load', 'script|flush']);
 /** These change no key, but on the copy a message would reach only its own subscribers, and the scripts are not those of EVALSHA. */
 const ON_MASTER = new Set(['publish', 'spublish', 'script|exists', ...ON_BOTH]);
 
+/**
+ * Wraps the local runner. A synchronous call that is for the master throws SKEIN_MUST_WAIT. Without a master, all
+ * requests run locally.
+ */
 export class ReplicaRunner implements CommandRunner {
   private readonly local: CommandRunner;
   private readonly link: LinkView;

@@ -43,6 +43,9 @@ type EventName = 'up' | 'down' | 'failure';
 /** Only `failure` has an error. */
 type Listener = (error: CodedError) => void;
 
+/**
+ * Implements SkeinReplica with a LinkView and a Forwarder of its own. Listeners run on the thread that has added them.
+ */
 export class Replica implements SkeinReplica {
   readonly #link: LinkView;
   readonly #master: Forwarder;

@@ -5,6 +5,7 @@ const OUT_OF_RANGE = 'The provided database ID is out of range';
 const MAX_DATABASE = 2 ** 31 - 1;
 const PREFIX = 'db=';
 
+/** An immutable set of database numbers: `after` returns a new one. */
 export class DatabaseSet {
   /** True if every database of this server is allowed, by `alldbs` or by a complete list. */
   readonly isComplete: boolean;

@@ -9,6 +9,7 @@ import { KeyMatcher } from '../../storage/keyspace/key-matcher.ts';
 import { isMarkerKey, isSessionKey, keyOfHistory, mayBeHistoryKey } from '../../storage/keyspace/own-keys.ts';
 import type { Selector } from './selector.ts';
 
+/** Checks keys against a selector by these rules. It must be told the pattern of each history rule. */
 export class DerivedKeys {
   /** The patterns of all history rules since the start. Those of removed rules stay, because their streams do. */
   readonly historyPatterns = new Map<string, KeyMatcher>();

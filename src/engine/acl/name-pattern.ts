@@ -6,6 +6,9 @@ const SPECIAL = /[*?[\\]/;
 /** What a name must do with the text of the pattern. */
 const RULE = { equal: 0, beginWith: 1, endWith: 2, match: 3 } as const;
 
+/**
+ * An immutable pattern that matches byte ranges, with regard to case. Only the empty pattern matches the empty name.
+ */
 export class NamePattern {
   /** The pattern, in latin1. */
   readonly text: string;

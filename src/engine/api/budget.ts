@@ -65,6 +65,7 @@ const MAX_OWN_SHARE = 0.75;
 /** `record` has no limits: it has succeeded before, and must not fail because the pieces of its data lie differently here. */
 export type BudgetKind = 'onePiece' | 'steps' | 'record';
 
+/** The account of one command or step. A budget of kind `record` has no limits for the shards and the reply. */
 export class Budget {
   /** The work of the present step. */
   work = 0;

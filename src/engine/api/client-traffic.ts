@@ -7,6 +7,7 @@ const HOME_SHARE = 0.75;
 const HOME_ESTIMATES = 3;
 export const NO_HOME = -1;
 
+/** Finds a connection's *home*, the worker that owns most of what it uses. Several estimates in a row must agree. */
 export class ClientTraffic {
   /** The time that its batches have taken since the last report. */
   busyMs = 0;

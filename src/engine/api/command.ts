@@ -430,6 +430,7 @@ function quotable(args: Args, index: number, maxBytes: number): string {
 export type MissingCommands = readonly [names: RegExp, reason: string];
 const missingCommands: MissingCommands[] = [];
 
+/** Registers, for this thread, reasons that the error for an unknown command gives if its name matches. */
 export function addMissingCommands(missing: readonly MissingCommands[]): void {
   missingCommands.push(...missing);
 }

@@ -3,6 +3,7 @@ import type { SettingsStore } from '../../config/settings-store.ts';
 import { enumWord } from '../../config/settings-table.ts';
 import { DIALECTS, type Dialect, type DialectName } from '../../storage/keyspace/dialects.ts';
 
+/** Returns the dialect that the setting names at the time of the call. */
 export function dumpDialect(settings: Pick<SettingsStore, 'number'>): Dialect {
   return DIALECTS[enumWord('dump-dialect', settings.number('dump-dialect')) as DialectName];
 }

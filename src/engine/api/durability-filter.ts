@@ -33,6 +33,7 @@ function isJournalled(ctx: CommandContext, ks: Keyspace, db: number, h: number):
   return !ctx.rules!.isNone(db, ks.kBuf, ks.kStart, ks.kEnd);
 }
 
+/** A RecordWriter in front of the journals. It copies the arguments, and decides when a record has its last one. */
 export class DurabilityFilter implements RecordWriter {
   private readonly commands: CommandTable;
   /** The journals. */

@@ -10,6 +10,7 @@ export interface AddedHelp {
 
 const added: AddedHelp[] = [];
 
+/** Registers further lines for a HELP reply, for this thread. */
 export function addHelp(help: AddedHelp): void {
   added.push(help);
 }

@@ -24,6 +24,7 @@ export function setHistoryRules(process: Int32Array, setting: string, nowMs: num
   if (rules.length > 0) Atomics.store(process, PROCESS.versioning, 1);
 }
 
+/** The parsed rules. If several match a key, the longest duration counts. */
 export class HistoryRules {
   readonly rules: readonly Rule[];
 

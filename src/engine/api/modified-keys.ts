@@ -20,6 +20,7 @@ const KEPT_KEYS = 1 << 16;
 /** A longer key is stored once if it changes several times in a row. */
 const MIN_SHARED_BYTES = 64;
 
+/** A list in parallel arrays, of which the first `count` elements are valid. A key may be in it more than once. */
 export class ModifiedKeys {
   count = 0;
   readonly spaces: Keyspace[] = [];

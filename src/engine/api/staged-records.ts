@@ -1,4 +1,4 @@
-/** The records of the running operation, as frames one after the other, before they go to the replication stream. */
+/** Records on their way to the replication stream. */
 
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { StreamLog } from '../../storage/backlog/stream-log.ts';
@@ -8,6 +8,10 @@ const FIRST_BYTES = 16 * 1024;
 /** After an operation with more records, their list is freed. */
 const KEPT_RECORDS = 1024;
 
+/**
+ * The records of the running operation, as frames one after the other, before they go to the replication stream. They
+ * are numbered from 0, until `clear`.
+ */
 export class StagedRecords {
   readonly out = new ReplyWriter(FIRST_BYTES);
   count = 0;

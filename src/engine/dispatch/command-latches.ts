@@ -20,6 +20,7 @@ export interface CommandLatchParts {
   doorbell: Doorbell;
 }
 
+/** Takes and releases the latches that `ctx.held` names at the time of the call, so that must not change in between. */
 export class CommandLatches {
   readonly latches: readonly Latch[];
   readonly latchPriority: LatchPriority;

@@ -1,4 +1,4 @@
-/** Items with deadlines, the earliest first. A binary heap in which each item knows its index, so that any item can be removed. */
+/** A priority queue by deadline. */
 
 export interface Due {
   /** The deadline, in monotonic ms. */
@@ -7,6 +7,10 @@ export interface Due {
   heapIndex: number;
 }
 
+/**
+ * Items with deadlines, the earliest first. A binary heap in which each item knows its index, so that any item can be
+ * removed. `heapIndex` must be -1 while an item is in no queue.
+ */
 export class DeadlineQueue<T extends Due> {
   private readonly heap: T[] = [];
 

@@ -1,4 +1,4 @@
-/** The best candidates for eviction that a thread has met, of all shards. Their keys are copies, because an entry can move or go at any time. */
+/** Candidates for eviction. */
 
 const CANDIDATES = 16;
 const FIRST_KEY_BYTES = 64;
@@ -13,6 +13,10 @@ export interface Candidate {
   keyBytes: number;
 }
 
+/**
+ * The best candidates for eviction that a thread has met, of all shards. Their keys are copies, because an entry can
+ * move or go at any time. A higher score is better. Ask `wants` before `offer`, which does not check.
+ */
 export class EvictionPool {
   /** The first `count` are in ascending order of their score; the others are free. */
   private readonly candidates: Candidate[] = Array.from({ length: CANDIDATES }, () => ({

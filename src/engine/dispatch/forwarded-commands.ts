@@ -39,6 +39,7 @@ export interface ForwardedCommandsParts {
   counters: Float64Array;
 }
 
+/** Both roles of one worker: it forwards the commands of its clients, and replies to those of other workers. */
 export class ForwardedCommands {
   private readonly parts: ForwardedCommandsParts;
   /** The sessions that wait for a reply, by request number. */

@@ -13,6 +13,7 @@ import type { ShardRouter } from './shard-router.ts';
 
 export const KEY_IS_MOVING = 'TRYAGAIN An earlier MIGRATE of this transaction has not moved the key yet';
 
+/** Only answers questions: it neither takes locks nor parks commands. */
 export class KeyLocks {
   private readonly ctx: CommandContext;
   private readonly router: ShardRouter;

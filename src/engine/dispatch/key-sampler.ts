@@ -1,4 +1,4 @@
-/** Finds the keys that a limit evicts: samples some of a shard at a time, and keeps the best candidates of all shards. One object per limit. */
+/** The choice of keys for eviction. */
 
 import { CHOICE, type EvictionPolicy } from '../../storage/keyspace/eviction-policy.ts';
 import { USAGE } from '../../storage/keyspace/key-usage.ts';
@@ -20,6 +20,10 @@ const SEARCHES = 4;
 /** There is nothing to evict if no key was found after this number of samples for each key. */
 const SAMPLES_PER_KEY = 10;
 
+/**
+ * Finds the keys that a limit evicts: samples some of a shard at a time, and keeps the best candidates of all shards.
+ * One object per limit. It deletes nothing itself.
+ */
 export class KeySampler {
   readonly pool = new EvictionPool();
   private readonly ctx: CommandContext;

@@ -23,6 +23,7 @@ export interface LoadSamplesParts {
   readonly hotKeys: HotKeys;
 }
 
+/** One worker's sampler. Call `refresh` after settings have changed; `isOn` says whether anybody wants samples. */
 export class LoadSamples {
   private readonly parts: LoadSamplesParts;
   private countsSlots = false;

@@ -22,6 +22,7 @@ const MAX_KEYS = 2 ** 23;
 const SWEEP_MS = 2;
 const KEYS_PER_CLOCK = 64;
 
+/** Remembers up to MAX_KEYS keys with their times, on the heap. Further keys are not noted. */
 export class LocalExpiries {
   private readonly executor: Executor;
   private readonly uptimeMs: () => number;

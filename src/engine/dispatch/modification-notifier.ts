@@ -18,6 +18,7 @@ const NO_KEY = Buffer.alloc(0);
 /** Marks the end of a whole database. Clients never see this event. */
 const FLUSHED: KeyEvent = { name: 'flushed', nameBytes: Buffer.alloc(0), classBit: 0, index: -1 };
 
+/** The ChangeListeners of a worker's commands. A command context calls them; handlers do not. */
 export class ModificationNotifier implements ChangeListeners {
   private readonly tables: readonly InterestTable[];
   private readonly pushes: PushHub;

@@ -16,6 +16,7 @@ interface Paused {
   bits: number;
 }
 
+/** One thread's list. It does not watch the state: the commands wait until `resume` is called. */
 export class PausedCommands {
   private list: Paused[] = [];
   /** This thread's counters. */

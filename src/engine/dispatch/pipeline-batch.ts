@@ -56,6 +56,7 @@ export interface PipelineHost {
   admitsBatch(shard: number): boolean;
 }
 
+/** One worker's runner of batches. `run` takes and releases the latch itself. */
 export class PipelineBatch {
   private readonly executor: Executor;
   private readonly ctx: CommandContext;

@@ -53,6 +53,7 @@ const SERVED = 0;
 const SKIPPED = 1;
 const UNSETTLED = 2;
 
+/** One worker's object. `changed`, `flushing` and `swapping` only note keys; no client is served before `serve`. */
 export class ReadyKeys {
   private readonly executor: Executor;
   private readonly ctx: CommandContext;

@@ -17,6 +17,9 @@ const LAST = 3;
 const BYTES = 4;
 const MAX_BYTES = (ENTRY_WORDS - LAST) * 4;
 
+/**
+ * One thread's cache, in which a key replaces any other at its index. Keys below 4 bytes or above MAX_BYTES bypass it.
+ */
 export class RecentKeys {
   private readonly router: Pick<ShardRouter, 'locateAhead'>;
   private readonly words = new Int32Array(ENTRY_WORDS << INDEX_BITS);

@@ -78,6 +78,7 @@ export interface Forward {
   args: Args;
 }
 
+/** Returns a FORWARD in a new buffer, with a copy of the arguments. `rowId` is the id of the command. */
 export function encodeForward(
   request: number,
   rowId: number,
@@ -168,6 +169,7 @@ export interface Served {
   reply: Buffer;
 }
 
+/** Returns a SERVED in a new buffer, with a copy of the reply. */
 export function encodeServed(served: Served): Buffer {
   const { shards, reply } = served;
   const out = Buffer.allocUnsafe(SERVED_HEADER_BYTES + shards.length * 4 + reply.length);

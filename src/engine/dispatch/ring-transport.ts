@@ -19,6 +19,7 @@ export interface WorkerRings {
 
 type MessageHandler = (kind: number, buf: Buffer, start: number, end: number) => void;
 
+/** One worker's end. A buffer that is passed to `send` may be kept, so it must not change afterwards. */
 export class RingTransport {
   /** This worker. */
   readonly worker: number;

@@ -9,6 +9,7 @@ import { GENERAL_POLICY, type MemoryRules } from '../api/memory-rules.ts';
 import type { KeySpec } from '../api/spec.ts';
 import type { MemoryLimit } from './memory-budget.ts';
 
+/** The limit of one rule. `maxBytes` 0 means none. The used bytes include the indexes, and are read without latches. */
 export class RuleLimit implements MemoryLimit {
   readonly rule: number;
   readonly name: string;
@@ -42,6 +43,7 @@ export class RuleLimit implements MemoryLimit {
   }
 }
 
+/** The limits of all rules, by the number of the rule. There are none until `follow` gets rules. */
 export class RuleLimits {
   limits: readonly RuleLimit[] = [];
   private rules: MemoryRules | null = null;

@@ -6,6 +6,7 @@ const LEVELS = ['debug', 'verbose', 'notice', 'warning'] as const;
 /** Another thread writes the lines. A loop could make them faster than that, and they would pile up in memory. */
 const MAX_LINES_PER_SECOND = 10_000;
 
+/** Drops lines below `loglevel`, and those beyond MAX_LINES_PER_SECOND, of which it warns once in that second. */
 export class ScriptLog {
   private readonly server: ServerContext;
   private secondBeganMs = Number.NEGATIVE_INFINITY;

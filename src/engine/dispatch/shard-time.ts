@@ -33,6 +33,7 @@ export interface ShardTimeParts {
   uptimeMs: () => number;
 }
 
+/** Reads and moves the times in the headers of the shards. Points in time are unix ms. */
 export class ShardTime {
   /** The reading of the clock that the last call went by, in unix ms. */
   clockMs = 0;

@@ -13,6 +13,7 @@ import type { KeyChanges } from '../api/key-changes.ts';
 import { type BatchEffects, HEAD } from './batch-effects.ts';
 import type { ShardRouter } from './shard-router.ts';
 
+/** Marks the positions in the running batch. Call `atStart` for each latched shard, and `note` after each command. */
 export class ShownKeys {
   private readonly ctx: CommandContext;
   private readonly journals: readonly Journal[];

@@ -96,6 +96,7 @@ function refuseWaiting({ command, build }: WaitingCommand, facts: GateFacts, bit
   return refuseByFlags(command.flagBits & ~FLAG.denyoom, facts, bits);
 }
 
+/** One worker's queue. `add` copies the arguments, so the input buffer may be reused. */
 export class WaitingCommands {
   /** Counts the slices of work after which a long command has returned to the event loop. */
   slices = 0;

@@ -16,6 +16,7 @@ const MAX_LATCHED = 64;
 /** The memory of a watch besides its key. Most of it is in the interest table, which one client must not fill either. */
 const WATCH_BYTES = 192;
 
+/** Enters the watches of sessions in the interest tables of the shards, and charges them to the sessions' heap. */
 export class Watches implements WatchedKeys {
   readonly tables: readonly InterestTable[];
   private readonly latches: readonly Latch[];

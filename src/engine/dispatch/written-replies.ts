@@ -17,6 +17,7 @@ const ELEMENTS = -1;
 const MINUS = 45;
 const LF = 10;
 
+/** The list for one reply buffer. Entries stay until `clear`, and `between` copies those of ended batches. */
 export class WrittenReplies {
   private offsets = new Int32Array(INITIAL_CAPACITY);
   private count = 0;

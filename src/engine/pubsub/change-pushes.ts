@@ -18,6 +18,7 @@ export function changesValue(event: KeyEvent | null): boolean {
   return event === null || (event.classBit & NO_CHANGE) === 0;
 }
 
+/** Only appends to the event log. The workers that read the log send the pushes. */
 export class ChangePushes {
   private readonly registry: SubscriptionRegistry;
   private readonly log: EventLog;

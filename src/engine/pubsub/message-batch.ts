@@ -14,6 +14,7 @@ import type { Listener, SharedPushes } from './push-listener.ts';
 const PUSH = 62;
 const WORDS = ['message', 'pmessage', 'smessage'];
 
+/** Collects messages into groups. A group is sent by `flush`, or when a message for other listeners is added. */
 export class MessageBatch implements SharedPushes {
   version = 0;
   private readonly out = new ReplyWriter(4096);

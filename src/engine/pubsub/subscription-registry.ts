@@ -56,6 +56,7 @@ export interface RegistryMemory {
   arena: ArenaMemory;
 }
 
+/** Returns the memory of an empty registry, with counts for `workers` workers. One thread calls it for all. */
 export function createRegistry(workers: number, arenaBytes = REGISTRY_BYTES): RegistryMemory {
   const memory = { control: new SharedArrayBuffer(CONTROL_WORDS * 4), arena: createArenaMemory(arenaBytes) };
   const words = new Int32Array(memory.control);

@@ -57,6 +57,9 @@ function registeredName(prefix: string): Buffer {
   return Buffer.from(prefix.slice(0, MAX_PREFIX_BYTES), 'latin1');
 }
 
+/**
+ * Keeps the names of keys and prefixes on this thread's heap, and learns of changes from the event log (`onRecord`).
+ */
 export class TrackingClients {
   readonly table: TrackingTable;
   private readonly worker: number;

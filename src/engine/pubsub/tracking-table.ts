@@ -33,6 +33,7 @@ export interface TrackingMemory {
 export const TRACKED = { clients: 0, items: 1, prefixes: 2 } as const;
 const WORKER_WORDS = 16;
 
+/** Returns the memory of empty tables: one of a fixed size for each shard, and statistics for each worker. */
 export function createTrackingTable(workers: number, shards: number): TrackingMemory {
   return {
     tables: Array.from({ length: shards }, () => sharedBytes(SLOTS * SLOT_WORDS * 4)),
@@ -41,6 +42,7 @@ export function createTrackingTable(workers: number, shards: number): TrackingMe
   };
 }
 
+/** One thread's view of the tables. They do not grow: ask `isFull`, and `evict`, before `register`. */
 export class TrackingTable {
   private readonly tables: readonly Int32Array[];
   private readonly counts: Int32Array;

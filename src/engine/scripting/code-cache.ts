@@ -9,6 +9,9 @@ export interface CachedCode {
 
 const MAX_ENTRIES = 10_000;
 
+/**
+ * A map by name that evicts its oldest entries first. An entry whose `isUsed` the caller has set gets a second chance.
+ */
 export class CodeCache<Entry extends CachedCode> {
   bytes = 0;
   private readonly entries = new Map<string, Entry>();

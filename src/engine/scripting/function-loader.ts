@@ -20,6 +20,7 @@ export interface Registered extends LibraryFunction {
   readonly callback: LuaFunction;
 }
 
+/** Its `register` is the Lua function. That raises an error outside `load`, and for an invalid or repeated name. */
 export class FunctionLoader {
   private found: Map<string, Registered> | null = null;
 

@@ -47,6 +47,9 @@ function listingBytes(functions: readonly LibraryFunction[]): number {
   return bytes;
 }
 
+/**
+ * A cache over the shared store, brought up to date by `sync`. Code that it has dropped is loaded again by `prepare`.
+ */
 export class LoadedLibraries {
   private readonly store: ScriptStore;
   private readonly engine: () => ScriptEngine;

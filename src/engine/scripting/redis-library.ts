@@ -35,6 +35,7 @@ const LOG_LEVELS = 4;
 /** The field of an error table that tells that its error is in the statistics already. */
 export const IS_COUNTED = 'ignore_error_stats_update';
 
+/** Builds the table in two forms, for scripts and for loading libraries, and passes their commands to the host. */
 export class RedisLibrary {
   /** The protocol version that redis.setresp has set. */
   resp: 2 | 3 = 2;

@@ -79,6 +79,7 @@ export function libraryName(code: Buffer): { name: string } | string {
   return { name };
 }
 
+/** Returns true for one or more ASCII letters, digits and underscores. Names of functions follow the same rule. */
 export function isLibraryName(name: string): boolean {
   return /^[A-Za-z0-9_]+$/.test(name);
 }

@@ -24,6 +24,7 @@ function collectUntil(isEnough: () => boolean): void {
   collectGarbage();
 }
 
+/** The constructor sets the heap limit of the thread's Lua runtime, so a thread needs only one object. */
 export class ScriptHeap {
   /** A script gets "not enough memory" when the heap would exceed this. */
   readonly maxBytes = Math.floor(HEAP_SHARE.scripts);

@@ -77,6 +77,7 @@ function wordsOfSha(sha: string): number[] | null {
   return Array.from({ length: SHA_WORDS }, (_, i) => Number.parseInt(sha.slice(i * 8, i * 8 + 8), 16) | 0);
 }
 
+/** One thread's view of the store. Its methods take the lock themselves, and need no latch. */
 export class ScriptSources {
   private readonly words: Int32Array;
   private readonly slots: Int32Array;

@@ -36,6 +36,7 @@ export interface HotKey {
   sum: number;
 }
 
+/** Returns the memory of an empty table for HOT_KEY_ENTRIES keys. */
 export function createHotKeyTable(): HotKeyTableMemory {
   return {
     head: sharedBytes((INDEX + SLOTS) * 4),

@@ -15,6 +15,7 @@ export interface RedisModule {
 const modules: RedisModule[] = [];
 export const MODULES: readonly RedisModule[] = modules;
 
+/** Registers a module for this thread. That adds none of its commands. */
 export function addModule(module: RedisModule): void {
   modules.push(module);
 }
@@ -36,6 +37,7 @@ export function replyModules(source: InfoSource, reply: ReplyWriter): void {
   }
 }
 
+/** Adds the section `modules` of INFO: one field `module` for each module that is shown. */
 export function modulesSection(source: InfoSource, fields: InfoFields): void {
   for (const { name, version } of shownModules(source))
     fields.add('module', `name=${name},ver=${version},api=1,filters=0,usedby=[],using=[],options=[]`);

@@ -7,6 +7,7 @@ export const REDACTED = '*redacted*';
 const RUNTIME_MESSAGE =
   /\b((?:Type|Range|Syntax|Reference|URI)Error(?: \[\w+\])?: ).*?(?=\n(?: {4}at |-{6} STACK TRACE)|$)/gs;
 
+/** Returns true if keys and arguments must be left out of the log, by the present value of the setting. */
 export function hidesUserData(settings: SettingsStore): boolean {
   return settings.flag('hide-user-data-from-log');
 }

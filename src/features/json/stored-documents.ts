@@ -5,6 +5,7 @@ import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { documentsOf, TYPE_JSON } from './store/documents.ts';
 import { JsonValue } from './store/json-value.ts';
 
+/** Returns true if the entry, which must not be 0, holds a JSON document. */
 export function isDocument(ks: Keyspace, entry: number): boolean {
   return ks.typeOf(entry) === TYPE_JSON;
 }

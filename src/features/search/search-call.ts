@@ -28,6 +28,7 @@ export const DEFAULT_TIMEOUT_MS = 30_000;
 /** Thrown by a step that finds another index than the steps before it. */
 export class IndexReplaced extends Error {}
 
+/** The state of one such command, which lasts over all its steps. */
 export class SearchCall {
   readonly ctx: CommandContext;
   readonly budget: Budget;

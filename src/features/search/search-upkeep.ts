@@ -17,6 +17,7 @@ const SLICE_MS = 1;
 /** In these states this node cannot record a change. */
 const STALLED_BITS = WAIT_BITS | STATE.loading | STATE.shuttingDown | STATE.diskBroken;
 
+/** Returns the periodic tasks of search, and connects the indexes to the worker's evictor and server context. */
 export function searchPart(worker: WorkerThread): WorkerPart {
   const upkeep = new Upkeep(worker);
   worker.evictor.indexSome = () => upkeep.indexSome();

@@ -51,6 +51,7 @@ export const STANDARD_RESULTS: ReadonlyMap<string, StaticType> = new Map([
   ...UNKNOWN.map((path) => [path, null] as const),
 ]);
 
+/** Answers for the expressions of one chunk, and remembers its answers. */
 export class Bindings {
   private readonly library: Library;
   /** Returns the only value that a local variable ever has, or null. */

@@ -19,6 +19,7 @@ const MAX_NAME_LENGTH = 16;
 /** V8 copies or searches this many characters in the time of one step. */
 const CHARACTERS_PER_STEP = 64;
 
+/** Returns the mark that puts the code behind it on this line of the Lua source. */
 export function atLine(line: number): string {
   return `${MARK}${line}${MARK}`;
 }
@@ -91,6 +92,7 @@ export interface CodeContextParts {
   hasCoroutines: boolean;
 }
 
+/** The state of the generator for one chunk. `current` is the function that is being written. */
 export class CodeContext {
   readonly name: string;
   readonly types: VariableTypes;
@@ -208,6 +210,7 @@ function isNever(e: Expression): boolean {
   return e.type === 'nil' || (e.type === 'boolean' && !e.value);
 }
 
+/** Returns the JavaScript name of a variable. Its id makes it unique, even if the Lua name had to be cut. */
 export function nameOf({ name, id }: Variable): string {
   return `${name.slice(0, MAX_NAME_LENGTH)}$${id}`;
 }

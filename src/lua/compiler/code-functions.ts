@@ -12,10 +12,12 @@ export function lessThanSwapped(a: LuaValue, b: LuaValue): boolean {
   return lessThan(b, a);
 }
 
+/** Returns `b <= a` by Lua's rules. JavaScript still evaluates `a` first, as `a >= b` requires. */
 export function lessOrEqualSwapped(a: LuaValue, b: LuaValue): boolean {
   return lessOrEqual(b, a);
 }
 
+/** Converts a value of a numeric `for`, or throws LuaError. `what` is 'initial', 'limit' or 'step'. */
 export function loopNumber(value: LuaValue, what: string): number {
   const found = numberOf(value);
   if (found === undefined) throw new LuaError(`'for' ${what}${what === 'initial' ? ' value' : ''} must be a number`, 1);
@@ -50,6 +52,7 @@ export function mixedTable(pairs: readonly (LuaValue | typeof POSITION)[], more:
   return table;
 }
 
+/** Stands for `pairs` in the head of a loop. Throws the error of `pairs` unless the first argument is a table. */
 export function pairsCursor(...args: readonly LuaValue[]): TableCursor {
   return new TableCursor(checkTable(args[0], 1, 'pairs', args.length), undefined);
 }
@@ -70,6 +73,7 @@ export class SequenceCursor {
   }
 }
 
+/** Stands for `ipairs` in the head of a loop. Throws the error of `ipairs` unless the first argument is a table. */
 export function ipairsCursor(...args: readonly LuaValue[]): SequenceCursor {
   return new SequenceCursor(checkTable(args[0], 1, 'ipairs', args.length));
 }

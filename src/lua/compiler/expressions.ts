@@ -9,6 +9,9 @@ const ITEMS_PER_PORTION = 50;
 
 type TableItem = Extract<Expression, { type: 'table' }>['items'][number];
 
+/**
+ * The layer of the parser above Grammar. It counts registers as Lua does; a subclass parses the bodies of functions.
+ */
 export abstract class ExpressionParser extends Grammar {
   /** Parses what follows the word `function` and its name. */
   protected abstract functionBody(isMethod: boolean, line: number): FunctionBody;

@@ -29,6 +29,7 @@ const OPERATORS: Record<BinaryOperator, readonly [name: string, forNumbers: stri
 /** A constructor with more fields becomes a list: V8 needs stack for each link of a chain of calls. */
 const MAX_CHAINED_FIELDS = 200;
 
+/** Returns the code of `e`, and counts its length and nesting. Throws LuaSyntaxError if the chunk becomes too long. */
 export function expression(ctx: CodeContext, e: Expression): string {
   const { current, codeLength } = ctx;
   current.maxNesting = Math.max(current.maxNesting, ++current.nesting);

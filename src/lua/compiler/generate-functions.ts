@@ -14,6 +14,7 @@ const NAMES_PER_LEVEL = 4;
 const RETURN = '\u0002';
 const END = '\u0003';
 
+/** Returns a function expression, which is a generator if the chunk uses coroutines. */
 export function functionCode(ctx: CodeContext, body: FunctionBody): string {
   const outer = ctx.current;
   const own: FunctionCode = {
@@ -64,6 +65,7 @@ export function jumpToBegin(ctx: CodeContext, value: Expression): string | null 
   return `{${[...values, ...stores].join('')}continue ${BEGIN};}`;
 }
 
+/** Returns a `return` of the code `value` as marks, which `functionCode` replaces once it knows the whole function. */
 export function returnCode(value: string): string {
   return `${RETURN}(${value})${END}`;
 }

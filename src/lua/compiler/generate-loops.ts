@@ -7,6 +7,7 @@ import { block, countSteps } from './generate-statements.ts';
 
 type Of<Type extends Statement['type']> = Extract<Statement, { type: Type }>;
 
+/** Returns the code of `for i = a, b, c`, as one block. Only values that may be no numbers are checked. */
 export function numericFor(ctx: CodeContext, s: Of<'for'>): string {
   const { id } = s.variable;
   const [start, limit, step] = [`$a${id}`, `$e${id}`, `$s${id}`];
@@ -29,6 +30,7 @@ export function numericFor(ctx: CodeContext, s: Of<'for'>): string {
   return `{${declared}for(${head}){${countSteps(body)}${copy}${body}}}`;
 }
 
+/** Returns the code of `for … in`. Without coroutines, `pairs` and `ipairs` use a cursor instead of calls. */
 export function forIn(ctx: CodeContext, s: Of<'forIn'>): string {
   const [only] = s.values;
   const path = s.values.length === 1 && only.type === 'call' ? ctx.resolve(only.callee)?.path : undefined;

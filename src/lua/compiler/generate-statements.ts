@@ -15,6 +15,7 @@ export function countSteps(code: string): string {
 
 type Of<Type extends Statement['type']> = Extract<Statement, { type: Type }>;
 
+/** Returns the code of the statements, without braces. Throws LuaSyntaxError if the chunk becomes too long. */
 export function block(ctx: CodeContext, statements: readonly Statement[]): string {
   return statements.map((one) => ctx.count(ctx.codeLength, statement(ctx, one))).join('');
 }

@@ -13,6 +13,7 @@ import { textOfToken } from './tokens.ts';
 export const MAX_LEVELS = 200;
 const REGISTERS = 250;
 
+/** The lowest layer of the parser. Its methods throw LuaSyntaxError, with Lua's own messages. */
 export abstract class Grammar {
   protected readonly lexer: Lexer;
   protected readonly names: Names;

@@ -13,6 +13,7 @@ const QUOTE = 34;
 const APOSTROPHE = 39;
 const TILDE = 126;
 
+/** Has no current token until the first `next`. Throws LuaSyntaxError for a malformed token, or too many of them. */
 export class Lexer extends LiteralReader {
   token = 0;
   text = '';

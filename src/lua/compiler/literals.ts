@@ -3,6 +3,7 @@ import { allocate, joinedText, spend } from '../runtime/limits.ts';
 import { numberOf } from '../runtime/number-texts.ts';
 import { ASSIGN, DOT, END_OF_SOURCE, MINUS, OPEN_INDEX, PLUS, textOfToken } from './tokens.ts';
 
+/** Says that a chunk cannot be compiled. The message usually begins with `chunk:line:`. */
 export class LuaSyntaxError extends Error {}
 
 // What a byte can be part of.
@@ -33,6 +34,7 @@ const MAX_DIGITS = 15;
 const ESCAPE_BYTES = 64;
 const ESCAPE_STEPS = 5;
 
+/** The base class of Lexer. `source` is latin1, and `chunk` is the name that errors show. */
 export class LiteralReader {
   /** The line on which the newest token ends. */
   line = 1;

@@ -6,6 +6,9 @@ import * as t from './tokens.ts';
 /** Variables without a name that Lua needs for each `for`. */
 const OWN_VARIABLES = 3;
 
+/**
+ * The layer of the parser above ExpressionParser. Each rule begins at its keyword; a subclass parses the statements.
+ */
 export abstract class LoopParser extends ExpressionParser {
   /** Parses statements up to the word that ends their block. */
   protected abstract statements(): Statement[];

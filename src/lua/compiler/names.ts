@@ -36,6 +36,7 @@ export interface FunctionNames {
   loops: number;
 }
 
+/** The scopes of one chunk. It begins inside the main function, and throws LuaSyntaxError when a limit is passed. */
 export class Names {
   readonly globals = new Set<string>();
   /** The innermost function. */

@@ -6,6 +6,7 @@ const TEXTS = (
   '.. ... == >= <= ~= <number> <name> <string> <eof>'
 ).split(' ');
 
+/** Returns the token of a keyword or operator. Any other text yields the code of its first character. */
 export function tokenOf(text: string): number {
   return TEXTS.includes(text) ? FIRST + TEXTS.indexOf(text) : text.charCodeAt(0);
 }

@@ -20,6 +20,7 @@ const ARITHMETIC = new Set(['+', '-', '*', '/', '%', '^']);
 /** After this many rounds no variable gets a type. Real programs need fewer than ten. */
 const MAX_ROUNDS = 50;
 
+/** The types of one chunk. The constructor only collects the assignments; `infer` must follow. */
 export class VariableTypes {
   private readonly types = new Map<Variable, Assumed>();
   /** What the source assigns to each variable. Null stands for a value that no expression shows. */

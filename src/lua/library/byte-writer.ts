@@ -19,6 +19,7 @@ export const written = {
   text: '',
 };
 
+/** Begins a new text, and drops what was written before. */
 export function startText(): void {
   written.used = 0;
   written.text = '';
@@ -29,6 +30,7 @@ export function forgetText(): void {
   written.text = '';
 }
 
+/** Returns what was written since `startText`, as latin1, and charges it to the running script. */
 export function finishText(): string {
   const { used, text } = written;
   if (text !== '') {
@@ -62,12 +64,14 @@ export function reserve(bytes: number): number {
   return written.used;
 }
 
+/** Appends the low 8 bits of `byte`. */
 export function writeByte(byte: number): void {
   const start = reserve(1);
   written.bytes[start] = byte;
   written.used = start + 1;
 }
 
+/** Appends a latin1 text of any length. */
 export function writeText(text: string): void {
   const { length } = text;
   if (length > BUFFER_BYTES) {

@@ -59,6 +59,7 @@ let nextBackslash = 0;
 let nextZero = 0;
 let countedUntil = 0;
 
+/** Returns the value of a latin1 JSON text, or throws a Lua error. It is not reentrant: its state is in the module. */
 export function decodeJson(source: string, given: JsonSettings): LuaValue {
   text = source;
   length = source.length;

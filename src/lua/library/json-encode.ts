@@ -16,6 +16,7 @@ const MAX_PLAIN = 1e14;
 const COMMA = 0x2c;
 const COLON = 0x3a;
 
+/** Returns the JSON text in latin1, or throws a Lua error. It uses the shared writer (byte-writer.ts). */
 export function encodeJson(value: LuaValue, settings: JsonSettings): string {
   startText();
   try {

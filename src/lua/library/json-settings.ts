@@ -2,6 +2,7 @@
 
 const MAX_INT = 2 ** 31 - 1;
 
+/** A new object has the defaults. */
 export class JsonSettings {
   /** True if a script has called one of the functions that change the settings. */
   isChanged = false;

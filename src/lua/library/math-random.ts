@@ -30,6 +30,10 @@ function fraction(): number {
   return ((state.high * 0x80 + (state.low >>> 17)) % MAX_INT) / MAX_INT;
 }
 
+/**
+ * Implements math.random: a fraction without arguments, else an integer in [1, m] or [m, n]. An explicit nil counts as
+ * an argument.
+ */
 export function random(low: LuaValue, high: LuaValue): number {
   // The generator advances even if the arguments are wrong.
   const r = fraction();
@@ -53,6 +57,7 @@ export function random(low: LuaValue, high: LuaValue): number {
   }
 }
 
+/** Implements math.randomseed. The seed also holds for later scripts of this thread. */
 export function randomseed(seed: LuaValue): LuaResults {
   seedRandom(checkInt(seed, 1, 'randomseed', arguments.length));
   return NO_RESULTS;

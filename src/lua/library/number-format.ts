@@ -19,6 +19,7 @@ export interface Conversion {
 const MIN_INTEGER = -(2 ** 63);
 const DEFAULT_PRECISION = 6;
 
+/** Pads with spaces to the width of the conversion, on the right for the flag `-`. It never cuts. */
 export function padded(conversion: Conversion, text: string): string {
   return conversion.isLeft ? text.padEnd(conversion.width) : text.padStart(conversion.width);
 }

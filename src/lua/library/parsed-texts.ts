@@ -7,6 +7,9 @@ const LONGEST_TEXT = 1000;
 /** The texts together may be this long. Each character can become an object of 200 bytes. */
 const MAX_TOTAL_LENGTH = 16 * 1024;
 
+/**
+ * A cache that is emptied when it is full. Its results are shared between all callers; long texts are parsed each time.
+ */
 export class ParsedTexts<Parsed> {
   private readonly known = new Map<string, Parsed>();
   private readonly parse: (text: string) => Parsed;

@@ -77,6 +77,9 @@ function parseItem(format: string, start: number, text: string): FormatItem {
   return { text, conversion, isPlain: all === '', mistake };
 }
 
+/**
+ * Returns the formatted text. Throws LuaError for a wrong conversion, and for a value that is missing or does not fit.
+ */
 export function format(formatText: LuaValue, ...values: LuaValue[]): string {
   const items = formats.get(checkText(formatText, 1, 'format', arguments.length));
   let result = '';

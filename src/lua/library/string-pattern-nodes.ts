@@ -31,6 +31,9 @@ export const NEVER = 12;
 /** The pattern is malformed: `text` says how. */
 export const MISTAKE = 13;
 
+/**
+ * One item of a pattern. `kind` says which fields count. The matcher writes to it, so it serves one match at a time.
+ */
 export class PatternNode {
   readonly kind: number;
   readonly set: ByteSet;

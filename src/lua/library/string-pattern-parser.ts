@@ -33,6 +33,7 @@ const NODE_STEPS = 100;
 
 const patterns = new ParsedTexts((text) => new PatternParser(text).parse());
 
+/** Returns the parsed pattern, usually from a cache. A mistake in it throws only when a match reaches it. */
 export function patternOf(text: string): Pattern {
   return patterns.get(text);
 }

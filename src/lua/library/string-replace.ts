@@ -18,6 +18,7 @@ const PART_STEPS = 10;
 const PART_BYTES = 50;
 const WHOLE_MATCH = -1;
 
+/** Returns [text, number of matches]. A replacement that is a function or table can run Lua code. */
 export function gsub(text: LuaValue, patternText: LuaValue, replacement: LuaValue, max: LuaValue): readonly LuaValue[] {
   const given = arguments.length;
   const subject = checkText(text, 1, 'gsub', given);

@@ -10,6 +10,7 @@ const DEFAULT_ALIGNMENT = 8;
 const SIZES: Record<string, number> = { b: 1, B: 1, h: 2, H: 2, l: 8, L: 8, T: 8, f: 4, d: 8, x: 1 };
 const INTEGERS = 'bBhHlLTiI';
 
+/** A cursor in one format, which ends at a zero byte. Throws LuaError for an invalid option or size. */
 export class StructFormat {
   option = '';
   /** The bytes of the option's value. It is 0 if the value decides, or if the option has none. */

@@ -19,6 +19,7 @@ function naturalOrder(a: LuaValue, b: LuaValue): boolean {
   return callFromLibrary(lessThan as LuaFunction, a, b) as boolean;
 }
 
+/** Sorts the elements 1 to #table in place, by `<` if `order` is nil. An error leaves them partly sorted. */
 export function sort(table: LuaValue, order: LuaValue): LuaResults {
   const checked = checkTable(table, 1, 'sort', arguments.length);
   const length = checked.length();

@@ -46,6 +46,7 @@ export function codeLength(main: LuaFunction): number {
   return codeOf.get(fileOf.get(main) ?? '')?.length ?? 0;
 }
 
+/** Returns true if a frame belongs to compiled Lua code, judged by its file name alone. */
 export function isCompiled(frame: NodeJS.CallSite): boolean {
   return FILE.test(frame.getFileName() ?? '');
 }

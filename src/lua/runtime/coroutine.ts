@@ -21,6 +21,7 @@ interface Resumable extends LuaFunction {
 function AnyGenerator(): void {}
 AnyGenerator.prototype = Object.getPrototypeOf(function* () {}).prototype;
 
+/** Returns true if a call has returned a running generator instead of its results. */
 export function isGenerator(value: unknown): value is Running {
   return value instanceof (AnyGenerator as unknown as new () => Running);
 }

@@ -87,6 +87,7 @@ function indexFurther(object: LuaValue, key: LuaValue, names?: string): LuaValue
   throw new LuaError('loop in gettable', 1);
 }
 
+/** Runs `object[key] = value`, with `__newindex`. Throws LuaError if the object cannot be indexed. */
 export function setIndex(object: LuaValue, key: LuaValue, value: LuaValue, names?: string): void {
   if (object instanceof LuaTable && object.metatable === null) object.set(key, value);
   else setFurther(object, key, value, names);
@@ -157,36 +158,44 @@ export function power(a: number, b: number): number {
   return a === 1 || (a === -1 && (b === Number.POSITIVE_INFINITY || b === Number.NEGATIVE_INFINITY)) ? 1 : a ** b;
 }
 
+/** Returns `a + b`. Like all arithmetic here it converts numeric strings, then tries the metamethod, else throws. */
 export function add(a: LuaValue, b: LuaValue, names?: string): LuaValue {
   return typeof a === 'number' && typeof b === 'number' ? a + b : arithmetic('__add', sum, a, b, names);
 }
 
+/** Returns `a - b`, or the result of `__sub`. */
 export function subtract(a: LuaValue, b: LuaValue, names?: string): LuaValue {
   return typeof a === 'number' && typeof b === 'number' ? a - b : arithmetic('__sub', difference, a, b, names);
 }
 
+/** Returns `a * b`, or the result of `__mul`. */
 export function multiply(a: LuaValue, b: LuaValue, names?: string): LuaValue {
   return typeof a === 'number' && typeof b === 'number' ? a * b : arithmetic('__mul', product, a, b, names);
 }
 
+/** Returns `a / b`, or the result of `__div`. A division by 0 is no error. */
 export function divide(a: LuaValue, b: LuaValue, names?: string): LuaValue {
   return typeof a === 'number' && typeof b === 'number' ? a / b : arithmetic('__div', quotient, a, b, names);
 }
 
+/** Returns Lua's `a % b`, which has the sign of `b`, or the result of `__mod`. */
 export function modulo(a: LuaValue, b: LuaValue, names?: string): LuaValue {
   return typeof a === 'number' && typeof b === 'number' ? remainder(a, b) : arithmetic('__mod', remainder, a, b, names);
 }
 
+/** Returns `a ^ b`, or the result of `__pow`. */
 export function raise(a: LuaValue, b: LuaValue, names?: string): LuaValue {
   return typeof a === 'number' && typeof b === 'number' ? power(a, b) : arithmetic('__pow', power, a, b, names);
 }
 
+/** Returns `-a`, or the result of `__unm`, which gets the operand twice. */
 export function negate(a: LuaValue, names?: string): LuaValue {
   return typeof a === 'number' ? -a : arithmetic('__unm', (value) => -value, a, a, names);
 }
 
 // ---- strings
 
+/** Returns `a .. b`. Numbers become text; other values need `__concat`, or it throws LuaError. */
 export function concat(a: LuaValue, b: LuaValue, names?: string): LuaValue {
   const left = typeof a === 'string' ? a : typeof a === 'number' ? textOfNumber(a) : null;
   const right = typeof b === 'string' ? b : typeof b === 'number' ? textOfNumber(b) : null;
@@ -203,6 +212,7 @@ function concatOthers(a: LuaValue, b: LuaValue, names?: string): LuaValue {
 
 // ---- comparisons
 
+/** Returns `a == b`. `__eq` is called only for two different tables that have the same handler. */
 export function equal(a: LuaValue, b: LuaValue): boolean {
   if (a === b) return true;
   if (!(a instanceof LuaTable) || !(b instanceof LuaTable) || a.metatable === null) return false;

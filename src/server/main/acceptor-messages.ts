@@ -15,6 +15,7 @@ import { CANNOT_LOAD } from './startup.ts';
 
 const ignore = awaitedElsewhere;
 
+/** Returns the handlers by the kind of message. Those that answer a client do so with RESP text. */
 export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker> {
   const { startup, log, clientPause, shutdown, saving, supervisor } = acceptor;
   const answer =

@@ -8,6 +8,7 @@ import type { PeriodicTask } from '../threads/periodic-tasks.ts';
 import type { Acceptor } from './acceptor.ts';
 import { dialectWarnings } from './dialect-warnings.ts';
 
+/** Returns a new list of the tasks. It does not schedule them. */
 export function acceptorTasks(acceptor: Acceptor): PeriodicTask[] {
   const { access, counters, samples, shutdown, saving, freePages, journalThreads, latchHolds, log, settings } =
     acceptor;

@@ -33,6 +33,7 @@ export interface ConnectionRouterParts {
   send: (worker: number, message: RoutingToWorker) => void;
 }
 
+/** Decides how many workers serve, and which connections move. It is off until `canMove` is set. */
 export class ConnectionRouter {
   /** True if this version of Node.js can move open connections. It is set at the start. */
   canMove = false;

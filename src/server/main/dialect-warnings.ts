@@ -5,6 +5,7 @@ import type { PeriodicTask } from '../threads/periodic-tasks.ts';
 
 const QUIET_MS = 60_000;
 
+/** Returns the periodic task that logs new omissions, at most once in QUIET_MS. */
 export function dialectWarnings(counters: Pick<ServerCounters, 'sum'>, log: Pick<Log, 'line'>): PeriodicTask {
   let reported = 0;
   let quietUntilMs = Number.NEGATIVE_INFINITY;

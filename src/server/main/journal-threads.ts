@@ -30,6 +30,7 @@ export interface JournalThreadsParts {
   threads: number;
 }
 
+/** Runs on the acceptor. It starts no journal thread if the journals feed a keeper. */
 export class JournalThreads {
   private readonly parts: JournalThreadsParts;
   private readonly control: JournalControl;

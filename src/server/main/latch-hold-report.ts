@@ -11,6 +11,7 @@ import { FIRST_WORKER, type SharedMemory } from '../../storage/shard/shared-memo
 const FIRST_REPORT_MS = 5000;
 const UNKNOWN = 'a command';
 
+/** Looks at the latches each time `tick` is called, and takes none. A hold is first logged after FIRST_REPORT_MS. */
 export class LatchHoldReport {
   private readonly host: Host;
   private readonly commands: CommandTable;

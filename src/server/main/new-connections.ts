@@ -62,6 +62,7 @@ export interface NewConnectionsParts {
   refuse: (socket: net.Socket, port: PortKind, reply: string) => void;
 }
 
+/** Takes over the sockets that are passed to `accept`. They wait until `acceptAll` or `dropWaiting` is called. */
 export class NewConnections {
   private readonly parts: NewConnectionsParts;
   /** The number of connections that each worker has ever got, without those that have moved on. */

@@ -45,6 +45,10 @@ export type ProcessMemory = Omit<
   'thread' | 'worker' | 'threads' | 'staticReader' | 'usesUring' | 'movesConnections' | 'sockets' | 'identity' | 'rings'
 >;
 
+/**
+ * Runs once, before the other threads start. Memory per worker is sized for the most workers that the settings allow;
+ * `firstWorkers` are in service at first.
+ */
 export function createProcessMemory(
   settings: SettingsStore,
   settingsMemory: SettingsMemory,

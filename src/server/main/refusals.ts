@@ -23,6 +23,7 @@ export interface RefusalsParts {
   handshakes: Pick<TlsHandshakes, 'begin'>;
 }
 
+/** Owns the refused sockets. One that it keeps open is destroyed after MAX_WAIT_MS at the latest. */
 export class Refusals {
   private readonly parts: RefusalsParts;
   /** The open connections, the oldest first, each with its port and its client's address. */

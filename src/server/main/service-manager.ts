@@ -10,6 +10,7 @@ import { isDaemon, releaseStarter } from './daemon.ts';
 /** While the data is loaded, systemd hears from the server this often. */
 const STILL_THERE_MS = 10_000;
 
+/** Talks to systemd, upstart or the starter of a daemon. Under upstart, `ready` stops the process with SIGSTOP. */
 export class ServiceManager {
   private readonly kind: ReturnType<typeof supervisorOf>;
   private readonly wanted: string;

@@ -22,6 +22,7 @@ export interface Demand {
   readonly cores: number;
 }
 
+/** Computes `count`, which begins at 1, from the demand of several rounds. It starts no thread and moves nothing. */
 export class ServingWorkers {
   count = 1;
   /** The counts that the last rounds have asked for, oldest first. */

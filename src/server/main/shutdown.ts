@@ -76,6 +76,7 @@ export interface ShutdownParts {
   stopListening: () => void;
 }
 
+/** Runs on the acceptor. It handles signals and uncaught errors only after `watchProcess`. */
 export class Shutdown {
   /** True while the shutdown has begun, but still waits for ShutdownHooks.handOver. */
   isHandingOver = false;

@@ -23,6 +23,7 @@ const RETRY_AFTER_MS = 30_000;
 /** What is the same in the first message of all workers. */
 type CommonStart = Omit<ThreadStart, 'thread' | 'worker' | 'sockets' | 'rings'>;
 
+/** `begin` takes over the first workers. Later changes come from `tick`, `follow`, `askFor` and `prepareLoad`. */
 export class WorkerPool {
   private readonly acceptor: Acceptor;
   private readonly sockets: SocketPassage;

@@ -6,6 +6,9 @@
 /** A reading serves the batches that begin within this time. */
 const SHARED_MS = 1;
 
+/**
+ * Its times are NaN until the first `beginBatch`. A reading is shared for at most SHARED_MS, and only within a turn.
+ */
 export class BatchClock {
   /** See Clock.monotonicMs. */
   monotonicMs = Number.NaN;

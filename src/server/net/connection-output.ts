@@ -35,6 +35,7 @@ export interface OutputThread {
   readonly limits: ConnectionLimits;
 }
 
+/** The OutputSink of one connection. Sizes are in bytes, and times are monotonic ms. */
 export class ConnectionOutput implements OutputSink {
   readonly heldOutputs: HeldOutput[] = [];
   owedBytes = 0;

@@ -20,6 +20,7 @@ const MAX_READS = 64;
 /** A client is alone after this many reads in a row. */
 const LONE_READS = 8;
 
+/** One worker's Transport. Sockets with TLS bypass the gathering of reads. */
 export class NodeTransport implements Transport {
   readonly name = 'node';
   readonly waitedMs = 0;

@@ -6,6 +6,7 @@
 /** Longer pieces stay in the caller's buffer. */
 const CHUNK_BYTES = 64 * 1024;
 
+/** A queue of bytes without a limit. Pieces above CHUNK_BYTES are kept by reference, and must not change. */
 export class OutputQueue {
   bytes = 0;
   private readonly pieces: Buffer[] = [];

@@ -5,6 +5,7 @@ import { ALL_SHARDS } from '../../engine/pubsub/event-log.ts';
 import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
+/** Keeps them in order until `moveTo`. Call `copyShared` before the shared buffer is reused. */
 export class PendingPushes {
   bytes = 0;
   /** If this is not null, the pushes are `bytes` bytes of its buffer from `sharedStart` on. */

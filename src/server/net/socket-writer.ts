@@ -44,6 +44,7 @@ export function viewOf(buf: Buffer, start: number, end: number): Buffer {
   return (cached[index] = buf.subarray(start, end));
 }
 
+/** Keeps what the kernel does not take, in order and without a limit: the caller must watch `pendingBytes`. */
 export class SocketWriter {
   /** Bytes that the kernel has not taken yet. */
   pendingBytes = 0;

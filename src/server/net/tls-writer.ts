@@ -11,6 +11,7 @@ import { SocketWriter } from './socket-writer.ts';
 /** Node.js gives the kernel up to ten records of 16 KB at once. More would stay encrypted in memory, and hold up other connections. */
 const PASS_BYTES = 128 * 1024;
 
+/** Encrypts at most PASS_BYTES at a time. Bytes that wait may be kept by reference, so heed the result of `write`. */
 export class TlsWriter extends SocketWriter {
   /** The handle of the underlying TCP socket, whose queue shows what the kernel has not taken. */
   private readonly below: WriteHandle | null;

@@ -42,6 +42,7 @@ export interface UringQueueEvents {
   onOwnCompletion(operation: number): void;
 }
 
+/** One worker's queue. Operations are only collected until `submit`; a socket is known by its slot. */
 export class UringQueue {
   /** `readDirectly` reads into this buffer, from `readStart` on. */
   readonly readBuffer: Buffer;

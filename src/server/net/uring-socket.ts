@@ -25,6 +25,7 @@ const LONG_INPUT_BYTES = 2 * RECEIVE_BUFFER_BYTES;
 /** After this many short reads in a row, a socket goes back to the ring's buffers. */
 const SHORT_READS = 8;
 
+/** Takes a slot of the queue, and passes its input to `sink`. Only the thread of that queue may use it. */
 export class UringSocket extends ClientSocket {
   readonly fd: number;
   /** Its index in the queue, which stays taken until its last operation has completed. */

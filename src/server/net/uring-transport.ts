@@ -23,6 +23,7 @@ import { UringSocket } from './uring-socket.ts';
 /** The thread stays while requests come within this time of each other. */
 const STAY_MS = 1;
 
+/** One worker's Transport, with a ring of its own. The constructor throws NoUringError if io_uring cannot be used. */
 export class UringTransport implements Transport {
   readonly name = 'uring';
   waitedMs = 0;

@@ -24,6 +24,9 @@ const IDLE_INTERVAL_MS = 0.05;
 const DELAY_STEP_MS = 10;
 const MICROS_PER_MS = 1000;
 
+/**
+ * The pace of one writer. It also reports progress and heartbeats, and throws SnapshotStopped when the save must end.
+ */
 export class BackgroundPace implements SnapshotPace {
   isHurried = false;
   private readonly access: ShardAccess;

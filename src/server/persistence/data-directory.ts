@@ -46,6 +46,7 @@ import type { Snapshots } from './snapshots.ts';
 export const NO_DIRECTORY_PREFIX = 'skein-without-files-';
 export const NEEDS_DIRECTORY = 'this server has no directory for files: give createServer() the option dir';
 
+/** Returns true if the last part of `dir` begins with NO_DIRECTORY_PREFIX. It does not look at the disk. */
 export function hasNoDirectory(settings: SettingsStore): boolean {
   return basename(settings.text('dir')).startsWith(NO_DIRECTORY_PREFIX);
 }

@@ -118,6 +118,10 @@ export function askForClaim(
   return word[0] === 1 ? null : Buffer.from(answer, 4, word[0] - 1).toString();
 }
 
+/**
+ * Tries a worker's claim on the acceptor, and wakes the worker. Word 0 of `answer` becomes 1 + the bytes of the error
+ * text that follows it, so 1 means success.
+ */
 export function answerClaim(claims: Claims, { purpose, parent, name, answer }: ClaimRequest): void {
   const word = new Int32Array(answer, 0, 1);
   Atomics.store(word, 0, 1 + Buffer.from(answer, 4).write(claims.attempt(purpose, parent, name) ?? ''));

@@ -6,6 +6,7 @@ const MICROS_PER_MS = 1000;
 /** The longest single wait. It is short because the setting may change. */
 const MAX_WAIT_MS = 20;
 
+/** Only computes the delay; the caller sets the timer. All `nowMs` must come from one clock. */
 export class LoadDelay {
   private readonly setting: () => number;
   /** The delay per key, in microseconds. */

@@ -10,6 +10,7 @@ export function loadingWorkers({ owners }: ShardAccess): number {
   return Math.min(owners.inService, owners.ofShard.length);
 }
 
+/** Returns the worker that loads a shard, from 0 to `loaders` - 1. */
 export function loaderOf(shard: number, loaders: number): number {
   return shard % loaders;
 }

@@ -10,6 +10,10 @@ import type { BackgroundPace } from './background-pace.ts';
 /** The longest time for which writes of clients wait because of a slow replica. */
 const POLL_MS = 2;
 
+/**
+ * `write` blocks while the pipe is full, unless it may drop the slowest reader. It throws SnapshotStopped when no
+ * reader is left.
+ */
 export class PipeSink implements RdbSink {
   /** The number of bytes written so far. */
   bytes = 0;

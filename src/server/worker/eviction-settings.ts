@@ -10,6 +10,7 @@ import type { KeyUsage } from '../../storage/keyspace/key-usage.ts';
 /** Up to this tenacity the timeout grows by 50 µs a step, then by 15 %. */
 const LINEAR_TENACITY = 10;
 
+/** Updates `usage`, `memory` and `evictor`. `memory.container` must be set before. */
 export function readEvictionSettings(
   settings: SettingsStore,
   usage: KeyUsage,

@@ -2,6 +2,7 @@
 import type { LatencyEvent, LatencyEvents } from '../../engine/stats/latency-events.ts';
 import type { Clock } from '../../env/clock.ts';
 
+/** One thread's entry to the shared events. Durations are in ms; a run that throws is not noted. */
 export class LatencyMonitor {
   /** The setting latency-monitor-threshold. 0 turns the monitor off. */
   thresholdMs = 0;

@@ -18,6 +18,10 @@ export interface Deletion {
   waitBits(): number;
 }
 
+/**
+ * Its methods take the shard's latch themselves, and wait for it without blocking the thread. Steps must be
+ * synchronous.
+ */
 export class ShardSteps {
   private readonly worker: WorkerThread;
   private readonly waiting = new Set<() => void>();

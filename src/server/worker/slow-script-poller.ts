@@ -41,6 +41,7 @@ export interface SlowScriptPollerParts {
   onMessage: (message: ToWorker) => void;
 }
 
+/** One worker's object. The constructor sets itself as `whileRunning` of the scripts. */
 export class SlowScriptPoller {
   /** The setting busy-reply-threshold. */
   busyAfterMs = Number.POSITIVE_INFINITY;

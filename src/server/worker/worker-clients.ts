@@ -44,6 +44,7 @@ interface ClientOrigin {
   isUnixSocket: boolean;
 }
 
+/** Opens, moves and forgets them on that worker's thread. Connections are named by the id of their session. */
 export class WorkerClients {
   private readonly connections = new Map<number, Connection>();
   private readonly parts: WorkerClientsParts;

@@ -33,6 +33,10 @@ function healthSource({ features, settings, parts, access, durability, control }
   };
 }
 
+/**
+ * Returns the worker's ServerContext, as yet without placement and features. `waiting` has the parts that the caller
+ * makes.
+ */
 export function workerContext(
   worker: WorkerThread,
   waiting: Pick<ServerContext, 'watches' | 'pasts' | 'blocked' | 'users' | 'propagate' | 'usedBytes'>,

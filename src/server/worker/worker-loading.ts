@@ -11,6 +11,7 @@ import { UnknownTypes } from '../persistence/unknown-types.ts';
 import { WorkerLoader } from '../persistence/worker-replay.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
+/** Returns the loader. It makes its executors and scripts only when it needs them. */
 export function workerLoader(worker: WorkerThread, engineParts: Omit<EngineParts, 'host'>): WorkerLoader {
   const { access, control, scripting, settings, server, timing } = worker;
   const nowMs = worker.host.clock.wallMs;

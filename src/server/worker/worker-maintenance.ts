@@ -19,6 +19,10 @@ export interface Maintenance {
   idleMs(): number;
 }
 
+/**
+ * Returns the maintenance, which the caller schedules. `run` repeats itself while work is left, and `hurry` runs it
+ * after a millisecond.
+ */
 export function shardMaintenance(worker: WorkerThread): Maintenance {
   const { host, access, start, executor, args, reply, latency, dispatcher, durability } = worker;
   const { latches, headers, heartbeats, process } = access;

@@ -8,6 +8,7 @@ import type { Rings } from '../threads/thread-messages.ts';
 /** Rings fragment messages; this is the longest value and its frame. */
 const MAX_MESSAGE_BYTES = 1 << 30;
 
+/** `to` and `from` are indexed by the other worker's number, and have null where there is no ring. */
 export class RingEnds implements WorkerRings {
   readonly worker: number;
   readonly to: (RingWriter | null)[] = [];

@@ -14,6 +14,7 @@ function mayHoldReplies({ settings }: WorkerThread): boolean {
   return settings.number('appendonly') !== 0 && names.some((name) => settings.text(name).split(' ').includes('always'));
 }
 
+/** Must run on the worker's own thread. It copies what `worker.settings` has now. */
 export function copySettings(worker: WorkerThread): void {
   const { settings, executor, dispatcher, outbox, latency, limits, pushes, slowScripts } = worker;
   readSizeLimits(settings, worker.access.limits);

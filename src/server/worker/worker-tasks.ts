@@ -8,6 +8,7 @@ import { wantedWorkers } from '../threads/worker-count.ts';
 import { defragTask } from './worker-maintenance.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
+/** Returns a new list of the tasks. It does not schedule them. */
 export function workerTasks(worker: WorkerThread): PeriodicTask[] {
   const { settings, slowScripts, dispatcher, evictor, cleanup, pushes, clients, counters, scripting } = worker;
   const { maintenance } = worker;

@@ -12,6 +12,7 @@ const TEXT_START = 16;
 const MAX_TEXT_BYTES = 496;
 export const APPLY_ERROR_BYTES = TEXT_START + MAX_TEXT_BYTES;
 
+/** One thread's view of the error. `text` and `set` take a lock word; the others need none. */
 export class ApplyError {
   private readonly i32: Int32Array;
   private readonly f64: Float64Array;

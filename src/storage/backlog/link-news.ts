@@ -30,6 +30,7 @@ export interface LinkEvents {
 
 const NO_EVENTS: LinkEvents = { id: '', ups: 0, failures: 0, failure: '', hadConnected: false, applyError: '' };
 
+/** One thread's view of the LINK_NEWS_BYTES from byte `start` of the memory on. */
 export class LinkNews {
   private readonly i32: Int32Array;
   private readonly f64: Float64Array;

@@ -31,10 +31,12 @@ export interface KeptHistory {
   readonly head: number;
 }
 
+/** Returns zeroed memory for the marks of a stream that keeps up to `streamBytes`. */
 export function createMarksMemory(streamBytes: number): SharedArrayBuffer {
   return sharedBytes((RING + 2 * (Math.ceil(streamBytes / SPACING_BYTES) + 1)) * 8);
 }
 
+/** One thread's view of the marks. They are at least SPACING_BYTES apart, and new ones overwrite the oldest. */
 export class StreamMarks {
   private readonly words: Float64Array;
   private readonly capacity: number;

@@ -22,6 +22,7 @@ function hex32(value: number): string {
   return (value >>> 0).toString(16).padStart(8, '0');
 }
 
+/** Returns the first line of a journal file, with its checksum and CRLF. */
 export function formatFileLine({ shard, shards, start, salt }: FileLine): Buffer {
   const fields = `#SKEIN-AOF ${FORMAT_VERSION} ${shard} ${shards} ${start} ${hex32(salt)} `;
   return Buffer.from(`${fields}${hex32(crc32(fields))}\r\n`, 'latin1');
@@ -29,6 +30,7 @@ export function formatFileLine({ shard, shards, start, salt }: FileLine): Buffer
 
 export type FileLineOutcome = { line: FileLine; bytes: number } | { errorText: string };
 
+/** Parses the line at the start of `bytes`. Returns it with its length, or an `errorText`; it does not throw. */
 export function parseFileLine(bytes: Buffer): FileLineOutcome {
   const text = bytes.toString('latin1', 0, MAX_FILE_LINE_BYTES);
   const match = /^(#SKEIN-AOF (\d{1,9}) (\d{1,4}) (\d{1,4}) (\d{1,16}) ([0-9a-f]{8}) )([0-9a-f]{8})\r\n/.exec(text);

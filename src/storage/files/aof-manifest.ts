@@ -21,6 +21,7 @@ export interface ManifestFile {
   sequence: number;
 }
 
+/** Returns a name without a directory, such as `appendonly.aof.1.base.aof`. */
 export function baseFileName(prefix: string, sequence: number): string {
   return `${prefix}.${sequence}.base.aof`;
 }

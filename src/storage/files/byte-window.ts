@@ -3,6 +3,7 @@ import { type Files, readFully } from '../../env/files.ts';
 
 const WINDOW_BYTES = 1024 * 1024;
 
+/** Takes the size of the file once, so it does not see what is appended later. The caller closes `fd`. */
 export class ByteWindow {
   readonly size: number;
   private readonly files: Files;

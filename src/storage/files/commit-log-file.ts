@@ -24,6 +24,7 @@ interface Increment {
   readonly copies: Copy[];
 }
 
+/** Returns the path of the commit log in the data set's directory, whether or not the file exists. */
 export function commitLogPath({ directory }: DataSetLocation): string {
   return `${directory}/${COMMIT_LOG}`;
 }

@@ -76,6 +76,7 @@ export function shardDirectoryName(shard: number): string {
   return `shard-${shard}`;
 }
 
+/** Returns the content of skein.manifest, whose last line is the CRC-32 of the others. */
 export function formatTopManifest({ shards, isStriped, id }: DataSet): Buffer {
   const text = `skein-data ${isStriped ? STRIPED_FORMAT : FORMAT_VERSION}\nshards ${shards}\nid ${id}\n`;
   return Buffer.from(`${text}crc32 ${crc32(text).toString(16).padStart(8, '0')}\n`, 'latin1');

@@ -5,6 +5,7 @@ import { RdbInput, SIGNATURE_BYTES, type SumShare } from './rdb-input.ts';
 const READ_BYTES = 1024 * 1024;
 const WHOLE: SumShare = { part: 0, of: 1 };
 
+/** An RdbInput that reads synchronously, and whose buffer grows for long strings. The caller must `close` it. */
 export class RdbFileReader extends RdbInput {
   private readonly files: Files;
   private readonly fd: number;

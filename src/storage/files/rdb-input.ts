@@ -51,6 +51,7 @@ export function rdbSignature(head: Buffer): RdbSignature | null {
 /** Thrown by `need` while the bytes are still arriving. */
 export const NOT_YET = new Error('the bytes have not arrived yet');
 
+/** The base of the readers. A subclass brings the bytes, in `need`; `path` names the source in errors. */
 export abstract class RdbInput extends RdbReader {
   readonly path: string;
   /** The RDB version, or 0 before the signature is read. */

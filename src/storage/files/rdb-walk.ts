@@ -22,6 +22,7 @@ export interface SkippedKey {
 
 const MAX_SKIPPED_KEY_BYTES = 1024;
 
+/** Call `next` until it returns true. Each key goes to `entry`, which must read its value. */
 export abstract class RdbWalk {
   /** If set, it takes the keys of types that Skein does not have. Otherwise the first one is an error. */
   skipKey: ((skipped: SkippedKey) => void) | null = null;

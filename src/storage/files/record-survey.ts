@@ -67,6 +67,7 @@ export function* surveyRecords(
   return surveyed;
 }
 
+/** Returns the size of a file in bytes. Throws system errors, also if it is missing. */
 export function sizeOf(files: Files, path: string): number {
   const fd = files.open(path, OPEN.read);
   try {

@@ -22,6 +22,7 @@ const SLACK_BYTES = 1 << 20;
 
 export const PUT = { ok: 0, twice: 1, outOfMemory: 2 } as const;
 
+/** A batch of up to ENTRIES strings for one shard. All offsets refer to the buffer that `put` gets. */
 export class StringBatch {
   private readonly ks: Keyspace;
   private readonly hasher: HalfSipHash;

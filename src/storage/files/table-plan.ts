@@ -13,6 +13,7 @@ const BUCKETS_PER_STEP = 2048;
 /** Smallest entry: type, key length, value length. Limits the memory for a damaged number of keys. */
 const MIN_ENTRY_BYTES = 3;
 
+/** Call `expect` for each section, set `met` and call `note` for its keys, and call `step` until it returns false. */
 export class TablePlan {
   /** Holds 1 for each shard of which the section has had a key. */
   readonly met: Uint8Array;

@@ -26,6 +26,7 @@ export function createChangeTables(shards: number): SharedArrayBuffer {
   return sparseBytes(shards * TABLE_WORDS * 8);
 }
 
+/** One thread's view of the table of one shard, in the memory that has those of all shards. */
 export class ChangeTable {
   private readonly words: Float64Array;
 

@@ -35,6 +35,10 @@ const MAX_PARTS = 512;
 /** The buffer for headers and small batches. It is used only during one call, so all journals of the thread share it. */
 const small = Buffer.alloc(MAX_HEADER_BYTES + SMALL_BATCH_BYTES);
 
+/**
+ * Its writes block the thread. A failed one does not throw: it is noted in the journal's words, and `drain` returns
+ * false.
+ */
 export class JournalDrain {
   private readonly words: JournalWords;
   private readonly i32: Int32Array;

@@ -17,6 +17,7 @@ const MULTI = Buffer.from('*1\r\n$5\r\nMULTI\r\n');
 const EXEC = Buffer.from('*1\r\n$4\r\nEXEC\r\n');
 const LINE_END = Buffer.from('\r\n');
 
+/** The base of such logs. A subclass puts the records of each operation between `beginRecords` and `endRecords`. */
 export abstract class RecordLog extends ChainAppender {
   /** The database of the last record, or -1 if the next one begins with SELECT. */
   protected db = -1;

@@ -19,6 +19,7 @@ const DONE = 1;
 /** A sleeping lane reads GLOBAL.stop at this interval, even if it is not woken. */
 const LANE_SLEEP_MS = 60_000;
 
+/** The group commit's side of the lanes. `sync` blocks the calling thread. */
 export class SyncLanes {
   private readonly i32: Int32Array;
   private readonly files: Files;

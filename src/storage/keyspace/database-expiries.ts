@@ -7,6 +7,7 @@ import type { Arena } from '../../../native-free-shm/arena.ts';
 import { ExpiryHeap } from '../../../native-free-shm/expiry-heap.ts';
 import { NO_KEY } from './key-accounts.ts';
 
+/** Needs the shard's latch, except for `bytes`. Times are unix ms, and entries are handles in the arena. */
 export class DatabaseExpiries {
   protected readonly arena: Arena;
   protected readonly heap: ExpiryHeap;

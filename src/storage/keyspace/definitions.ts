@@ -14,10 +14,12 @@ export interface Definition {
   readonly records: readonly (readonly string[])[];
 }
 
+/** Returns the text that carries a definition: a mark, and then its name and records as a JSON array. */
 export function definitionText({ name, records }: Definition): string {
   return MARK + JSON.stringify([name, ...records]);
 }
 
+/** Tells a definition from the code of a library, by the mark alone. */
 export function isDefinitionText(text: string): boolean {
   return text.startsWith(MARK);
 }

@@ -89,6 +89,7 @@ export const DIALECTS = {
   skein: OWN_DIALECT,
 } as const satisfies Record<DialectName, Dialect>;
 
+/** Returns true for one of PEER_DIALECT_NAMES, in exactly that spelling. */
 export function isPeerDialectName(name: string): name is PeerDialectName {
   return (PEER_DIALECT_NAMES as readonly string[]).includes(name);
 }

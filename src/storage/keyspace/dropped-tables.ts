@@ -13,6 +13,7 @@ export const DROPPED_TABLE_WORDS = 1 + 2 * MAX_TABLES;
 /** Replaces the database number when the keys are charged to no account (key-accounts.ts). */
 export const NO_DATABASE = -1;
 
+/** A stack of at most MAX_TABLES tables. If it is full, `add` frees the new table at once. */
 export class DroppedTables {
   private readonly table: HashTable;
   private readonly values: Values;

@@ -43,6 +43,7 @@ const OFFSET_MASK = 0x3ffffff;
 /** The max number of spare bytes that a growing string gets. */
 const MAX_SPARE_BYTES = 1 << 20;
 
+/** One thread's access to the entries of a shard, under its latch. `h` is the handle of an entry, and must not be 0. */
 export class EntryBlocks {
   readonly arena: Arena;
   /** The usage of a key that is used now (KeyUsage.clockAt). */

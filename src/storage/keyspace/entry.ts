@@ -110,6 +110,7 @@ export function headerBytesOf(meta: number): number {
   return (meta & HAS_EXPIRY) !== 0 ? HEADER_BYTES_WITH_EXPIRY : HEADER_BYTES;
 }
 
+/** Returns the length of an entry's key in bytes, for either kind of header. */
 export function keyBytesOf(i32: Int32Array, w: number, meta: number): number {
   return (meta & SHORT) !== 0 ? i32[w + WORD_CLOCK] >>> SHORT_KEY_SHIFT : meta & KEY_BYTES_MASK;
 }

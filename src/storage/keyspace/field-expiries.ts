@@ -29,6 +29,9 @@ const ROOT_POSITION = 2;
 const ROOT_ENTRY = 3;
 const TIMED = HASH_ENCODING.timed;
 
+/**
+ * Its heap holds the roots of the hashes, but `attach`, `detach`, `moved` and `firstEntry` work with entries of keys.
+ */
 export class FieldExpiries extends DatabaseExpiries {
   private readonly hashes: Hashes;
 

@@ -27,6 +27,7 @@ export interface KeyRules {
   ruleOf(db: number, buf: Uint8Array, start: number, end: number): number;
 }
 
+/** One thread's view of the accounts. Changes need the shard's latch; `bytesOf` does not. */
 export class KeyAccounts {
   /** The memory rules, or null if nothing is charged. */
   rules: KeyRules | null = null;

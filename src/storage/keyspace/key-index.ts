@@ -51,10 +51,12 @@ export interface KeyIndexMemory {
   arena: ArenaMemory;
 }
 
+/** Returns the memory of a KeyIndex that follows nothing, with an arena of its own in `pool`. */
 export function createKeyIndexMemory(pool: PoolMemory): KeyIndexMemory {
   return { words: new SharedArrayBuffer(WORDS * 4 + MAX_RULES * 8), arena: createArenaIn(pool) };
 }
 
+/** One thread's view of a shard's queue and index arena. It notes nothing until `follow` is called. */
 export class KeyIndex {
   /** It counts for maxmemory. */
   readonly arena: Arena;

@@ -15,6 +15,7 @@ export const SIZE_CLASSES = 32;
 export const SIZED_TYPES = TYPE_HASH + 1;
 const DATABASE_WORDS = SIZED_TYPES * SIZE_CLASSES;
 
+/** Returns the class of a size in bytes or elements. All sizes from 2^30 on share the last one. */
 export function sizeClass(size: number): number {
   return size < 2 ** 30 ? 32 - Math.clz32(size) : SIZE_CLASSES - 1;
 }

@@ -28,6 +28,7 @@ export const SLOT_INDEX_WORDS = 4;
 /** Does nothing, because the table of the database frees the entries. */
 function keepEntry(): void {}
 
+/** One thread's view of the index. It does not own the entries. Reserve `growthBytes` before `add`. */
 export class SlotIndex {
   private readonly arena: Arena;
   private readonly table: HashTable;

@@ -30,6 +30,7 @@ export const DROPPED_WORDS = 3;
 const PENDING = 1;
 const FREED = 2;
 
+/** One thread's objects for a shard. `kind` throws for a type that has no structures. */
 export class Values {
   readonly lists: Lists;
   readonly hashes: Hashes;

@@ -11,6 +11,7 @@ export interface InterestMemory {
   arena: ArenaMemory;
 }
 
+/** Returns the empty memory for one shard. Its arena is apart from the data, and has INTEREST_ARENA_BYTES. */
 export function createInterestMemory(databases: number): InterestMemory {
   return {
     roots: new SharedArrayBuffer((databases + COUNTS) * 4),

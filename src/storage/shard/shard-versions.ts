@@ -25,6 +25,7 @@ export function createVersionMemory(shards: number): SharedArrayBuffer {
   return sparseBytes(shards * WORDS * 8);
 }
 
+/** Returns this thread's view of the versions of each shard. `arenas` and `files` are indexed by shard, too. */
 export function attachVersions(
   memory: SharedArrayBuffer,
   arenas: readonly Arena[],

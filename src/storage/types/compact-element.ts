@@ -60,6 +60,7 @@ export function backBytes(size: number): number {
   return size < 268435456 ? 4 : 5;
 }
 
+/** Returns true if `length` bytes from each start on are equal. Both ranges must lie within their buffers. */
 export function sameBytes(a: Buffer, aStart: number, b: Buffer, bStart: number, length: number): boolean {
   if (length > 64) return a.compare(b, bStart, bStart + length, aStart, aStart + length) === 0;
   for (let i = 0; i < length; i++) if (a[aStart + i] !== b[bStart + i]) return false;

@@ -116,6 +116,7 @@ export function distanceMeters(longitude1: number, latitude1: number, longitude2
   return 2 * EARTH_RADIUS_METERS * Math.asin(Math.sqrt(u * u + Math.cos(from) * Math.cos(to) * v * v));
 }
 
+/** Returns the distance along a meridian, which is never negative. The latitudes are in degrees. */
 export function latitudeDistanceMeters(latitude1: number, latitude2: number): number {
   return EARTH_RADIUS_METERS * Math.abs(latitude2 * DEGREE - latitude1 * DEGREE);
 }
@@ -125,6 +126,7 @@ export function degreesOf(meters: number): number {
   return meters / EARTH_RADIUS_METERS / DEGREE;
 }
 
+/** Returns the cosine of an angle in degrees, not radians. */
 export function cosine(degrees: number): number {
   return Math.cos(degrees * DEGREE);
 }

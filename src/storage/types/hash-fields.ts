@@ -38,6 +38,9 @@ export const MAX_FIELD_BYTES = 0xfffffe;
 /** Stands for the expiry time of a field that has none. */
 export const NO_FIELD_EXPIRY = -1;
 
+/**
+ * Works on any large hash of one arena, named by the roots of its table and heap. The registers point into the arena.
+ */
 export class HashFields {
   readonly table: HashTable;
   readonly heap: ExpiryHeap;

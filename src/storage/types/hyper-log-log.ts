@@ -63,12 +63,14 @@ export function isDense(bytes: Buffer, start: number): boolean {
   return bytes[start + ENCODING_AT] === HLL_ENCODING.dense;
 }
 
+/** Writes the 16 bytes of a header at `start`, with a cardinality of 0 that counts as known. */
 export function writeHeader(bytes: Buffer, start: number, encoding: number): void {
   bytes.fill(0, start, start + HEADER_BYTES);
   bytes.writeUInt32LE(MAGIC, start);
   bytes[start + ENCODING_AT] = encoding;
 }
 
+/** Changes only the encoding byte of the header at `start`; the body is not converted. */
 export function setEncoding(bytes: Buffer, start: number, encoding: number): void {
   bytes[start + ENCODING_AT] = encoding;
 }

@@ -24,6 +24,7 @@ const TEXT_SLOT_BYTES = 24;
 /** The limit of Redis: sizes must fit into 32 bits. */
 export const MAX_INT_SET_ENTRIES = 2 ** 30;
 
+/** Works on any set of one arena. Set the probe, call `find`, and then `add` or `remove`. */
 export class IntSet {
   readonly arena: Arena;
 

@@ -21,6 +21,9 @@ const FIRST_OFFSET = 6;
 const END = 0xff;
 const MANY = 65535;
 
+/**
+ * A CompactList whose handles are nodes. It does not link them: if a method returns another handle, the caller must.
+ */
 export class ListNodes extends CompactList {
   constructor(arena: Arena) {
     super(arena, LEAD_BYTES, true);

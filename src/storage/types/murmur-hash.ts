@@ -6,6 +6,7 @@ const M_LOW = 0x5bd1e995;
 const M_LOW_TOP = M_LOW >>> 16;
 const M_LOW_BOTTOM = M_LOW & 0xffff;
 
+/** Returns its 64 bits in two fields, which the next `hash` overwrites. Only the low 32 bits of the seed count. */
 export class MurmurHash64 {
   /** The halves of the result of `hash`, as int32. */
   high = 0;

@@ -7,6 +7,7 @@ import { OrderedTree } from '../../../native-free-shm/ordered-tree.ts';
 import type { PendingEntries } from './pending-entry.ts';
 import { IdOrder } from './stream-id.ts';
 
+/** Works on the tree of any group. `put`, `take` and `replace` do nothing for root 0. */
 export class PendingByTime {
   /** The tree. Callers iterate with its `first` and `next`. */
   readonly tree: OrderedTree;

@@ -22,6 +22,7 @@ const MAX_48 = TWO_48 - 1;
 /** The greatest number of deliveries. It stands for 2^63 - 1, the greatest one of Redis. */
 export const MAX_TIMES = MAX_48;
 
+/** Reads and writes the fields of such blocks. It neither allocates them nor announces changes. */
 export class PendingEntries {
   private readonly arena: Arena;
 

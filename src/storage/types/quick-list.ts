@@ -55,6 +55,7 @@ export function elementOverhead(bytes: number): number {
   return bytes < 64 ? 2 : bytes < 4096 ? 4 : 10;
 }
 
+/** Works on any long list of one arena, under the shard's latch. It has one position for all of them. */
 export class QuickList {
   readonly nodes: ListNodes;
   /** The position that the last seek or change left. */

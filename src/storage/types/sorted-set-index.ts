@@ -30,6 +30,7 @@ const PROBE_BYTES = 0;
 const PROBE_BEFORE_ALL = 1;
 const PROBE_BEHIND_ALL = -1;
 
+/** Works on any large sorted set of one arena, named by its root. Ranks count from 0. */
 export class SortedSetIndex implements TieBreak {
   readonly tree: OrderedTree;
   readonly table: HashTable;

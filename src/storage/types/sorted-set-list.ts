@@ -11,6 +11,7 @@ import { compareBytes } from './score-range.ts';
 const SCORE_TEXT_BYTES = 64;
 const MINUS_ZERO = Buffer.from('-0', 'latin1');
 
+/** Works on any small sorted set of one arena. Offset 0 means none, and a change may return another handle. */
 export class SortedSetList {
   readonly list: CompactList;
   private readonly text = Buffer.alloc(SCORE_TEXT_BYTES);

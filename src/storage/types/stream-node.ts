@@ -46,6 +46,7 @@ export interface EntrySource {
   readonly ends: Int32Array;
 }
 
+/** Works on any node of one arena. Its registers describe the node that was opened last. */
 export class StreamNodes extends CompactList {
   /** `openEntries` moves it to the first entry of a node. The node's master entry has `masterFields` names, from `namesAt` on. */
   readonly reader: ElementReader;

@@ -23,6 +23,7 @@ const GROUP_NACKS_F64 = 7;
 /** Stands for the consumer while the group is read from RDB. No consumer has this handle. */
 const UNASSIGNED = -1;
 
+/** Works on the pending entries of any group of one arena. Reserve `growthBytes` before a delivery. */
 export class StreamPending {
   readonly tree: OrderedTree;
   readonly own: OrderedTree;

@@ -52,6 +52,7 @@ const TWO_32 = 4294967296;
 /** Expired ids that each new id frees, so that they do not pile up. */
 const FREED_PER_ID = 4;
 
+/** Works on the producers of any stream of one arena, named by their root. Reserve `growthBytes` before `add`. */
 export class StreamProducers {
   private readonly table: HashTable;
   private readonly arena: Arena;

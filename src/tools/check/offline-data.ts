@@ -31,6 +31,7 @@ import type { StoredState } from './other-state.ts';
 /** No other thread waits for a latch, so a snapshot need not pause. */
 const FULL_SPEED = { uptimeMs: () => 0, nap() {}, afterSlice() {}, isSlow: () => false };
 
+/** Begins empty, with a random hash key. Its script runtime throws if a record tries to run a script. */
 export class OfflineData implements StoredState {
   readonly access: ShardAccess;
   /** The executor journals nothing, and its clock is at 0. */

@@ -28,6 +28,7 @@ const MAX_REDIRECTS = 16;
 /** Ends the program with exit status 1. */
 export class CommandFailed extends Error {}
 
+/** Begins without a connection; `connect` or `run` makes one. */
 export class ClientSession {
   readonly options: CliOptions;
   readonly console: Console;

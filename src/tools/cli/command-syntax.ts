@@ -21,6 +21,7 @@ export function fieldsOf(reply: Reply): Map<string, Reply> {
   return fields;
 }
 
+/** Converts the field `arguments` of COMMAND DOCS, with all nested ones. Without that field the list is empty. */
 export function argumentsOf(list: Reply | undefined): Argument[] {
   return (list?.items ?? []).map((item) => {
     const fields = fieldsOf(item);

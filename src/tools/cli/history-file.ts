@@ -11,6 +11,7 @@ export function personalFile(variable: string, name: string): string | null {
   return path === '/dev/null' ? null : path;
 }
 
+/** With a null path the lines stay in memory. The constructor cuts the file to MAX_LINES; failed writes are ignored. */
 export class HistoryFile {
   /** The lines, oldest first. */
   readonly lines: string[];

@@ -5,6 +5,7 @@ import type { ClientSession } from './client-session.ts';
 const PAUSE_MS = 10;
 const USUAL_INTERVAL_MS = 1000;
 
+/** Prints minimum, maximum, average and the number of samples. Throws LinkError. */
 export async function probeLatency(session: ClientSession): Promise<void> {
   const { format, intervalMs } = session.options;
   const isLive = format === 'text';

@@ -14,6 +14,10 @@ interface Behaviour {
   readonly interrupt: () => void;
 }
 
+/**
+ * Takes over standard input and output until `close`. Ctrl-C at the prompt ends the input, and otherwise calls
+ * `interrupt`.
+ */
 export class LineEditor implements LineSource {
   private readonly lines = new Denque<string>();
   private readonly editor: readline.Interface;

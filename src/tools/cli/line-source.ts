@@ -8,6 +8,7 @@ export interface LineSource {
   close(): void;
 }
 
+/** Splits a stream at LF, and keeps a CR. A last line without LF counts; after it `next` returns null. */
 export class PipedLines implements LineSource {
   private readonly chunks: AsyncIterator<string>;
   private readonly parts: string[] = [];

@@ -9,6 +9,7 @@ export function leadingInteger(text: string): number {
   return Number.parseInt(text, 10) || 0;
 }
 
+/** Returns the integer at the start of the text. Throws UsageError unless it is from 0 to 65535. */
 export function portNumber(text: string): number {
   const value = leadingInteger(text);
   if (value < 0 || value > 65535) throw new UsageError('Invalid server port.');

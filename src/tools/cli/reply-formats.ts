@@ -12,6 +12,7 @@ export interface Delimiters {
   readonly replies: string;
 }
 
+/** Returns the text to print, with its line end, or for `raw` with the delimiter of replies. */
 export function formatReply(reply: Reply, format: OutputFormat, delimiters: Delimiters): string {
   if (format === 'text') return textOf(reply);
   const out: string[] = [];

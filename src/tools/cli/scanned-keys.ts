@@ -17,6 +17,7 @@ async function* scannedKeys(session: ClientSession): AsyncGenerator<string[]> {
   } while (cursor !== '0');
 }
 
+/** Prints one key on each line, quoted in the format `text`. As with SCAN, a key may come twice. */
 export async function listKeys(session: ClientSession): Promise<void> {
   const isQuoted = session.options.format === 'text';
   for await (const keys of scannedKeys(session))
@@ -43,6 +44,7 @@ interface Found {
   size: number;
 }
 
+/** Scans the keys and prints the summary at the end. Keys of types that it cannot measure are left out. */
 export async function findBigKeys(session: ClientSession): Promise<void> {
   const found = new Map<string, Found>();
   for await (const keys of scannedKeys(session)) {

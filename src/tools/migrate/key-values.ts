@@ -21,6 +21,7 @@ export interface Value {
   readonly expiry: string;
 }
 
+/** Works on batches of keys of one database, and changes the selected database of the peers. */
 export class KeyValues {
   readonly source: Peer;
   readonly target: Peer;

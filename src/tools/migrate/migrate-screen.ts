@@ -4,6 +4,7 @@ import { showProgress } from '../tune/tune-screen.ts';
 
 const BAR_WIDTH = 30;
 
+/** Clears the line of progress, and prints a line on standard output. */
 export function say(text: string): void {
   showProgress('');
   process.stdout.write(`${text}\n`);
@@ -14,6 +15,7 @@ export function flushed(): Promise<unknown> {
   return new Promise((resolve) => process.stdout.write('', resolve));
 }
 
+/** Returns a text such as "1,200 keys". `unit` is the plural, which loses its last `s` for 1. */
 export function counted(count: number, unit: string): string {
   return `${count.toLocaleString('en-US')} ${count === 1 ? unit.replace(/s$/, '') : unit}`;
 }

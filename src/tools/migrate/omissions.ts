@@ -9,6 +9,7 @@ const EXAMPLES = 5;
 
 type Allowances = Pick<MigrateOptions, 'skipsUnknownTypes' | 'acceptsLosses' | 'acceptedMissing'>;
 
+/** Returns how reports name a key: quoted, and with its database. */
 export function keyName(db: number, key: string): string {
   return `${quoteWord(key)} in database ${db}`;
 }
@@ -19,6 +20,7 @@ export function examples(names: Iterable<string>): string {
   return first.length > EXAMPLES ? `${first.slice(0, EXAMPLES).join(', ')}, ...` : first.join(', ');
 }
 
+/** Collects them during a run, each key once. It only reports: the caller must ask for `obstacles`. */
 export class Omissions {
   /** Keys of types that Skein does not have. */
   private readonly unknown = new Set<string>();

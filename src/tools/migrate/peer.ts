@@ -22,6 +22,7 @@ export interface KeyBatch {
   readonly keys: readonly string[];
 }
 
+/** Get it by `open`. Its errors are MigrateErrors, from which the secrets are removed. */
 export class Peer {
   readonly role: 'source' | 'target';
   readonly endpoint: Endpoint;

@@ -20,6 +20,7 @@ const MAX_FULL_SYNCS = 3;
 /** More differences are not caused by writes on their way. */
 const MAX_SUSPECTS = 1_000_000;
 
+/** `prepare` waits for the target and compares; `complete` needs the source paused, and throws if keys still differ. */
 export class ReplicaTransfer implements Transfer {
   readonly interim =
     'The target goes on following the source. To finish, run the command again with --hand-over. To give up, send REPLICAOF NO ONE to the target.';

@@ -9,6 +9,7 @@ import type { KeyBatch, Words } from './peer.ts';
 import { compareState, copyState } from './state-transfer.ts';
 import { refuseDifferences, type Transfer, watchEvictions } from './transfer.ts';
 
+/** `prepare` makes the first copy while clients write; `complete` needs the source paused. */
 export class ScanTransfer implements Transfer {
   readonly interim =
     'The target has a copy that is not compared, and gets no further writes. To finish, run the command again with --replace --hand-over.';

@@ -15,6 +15,7 @@ export interface Transfer {
   readonly interim: string;
 }
 
+/** Returns the number of keys in the batches, followed by some of their names in brackets. */
 export function differenceText(batches: readonly KeyBatch[]): string {
   const names = batches.flatMap(({ db, keys }) => keys.map((key) => keyName(db, key)));
   return `${counted(names.length, 'keys')} (${examples(names)})`;

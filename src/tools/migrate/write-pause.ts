@@ -19,6 +19,7 @@ interface Activity {
 /** What the pause needs of a connection. */
 type Source = Pick<Peer, 'ask' | 'info' | 'isRaft'>;
 
+/** One pause. `begin` starts the timer that renews it, so `keep` or `end` must follow. */
 export class WritePause {
   /** A connection of its own, so that a renewal waits for no other command. */
   private readonly source: Source;

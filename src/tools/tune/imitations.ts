@@ -68,6 +68,7 @@ export const IMITATIONS: ReadonlyMap<string, Imitation> = new Map(
   ALL.map((imitation) => [imitation.form.split(' ')[0].toLowerCase(), imitation]),
 );
 
+/** Returns how often `<value>` occurs in a form. */
 export function valuesIn(form: string): number {
   return form.split('<value>').length - 1;
 }

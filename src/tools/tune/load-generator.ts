@@ -56,6 +56,7 @@ function runOf(results: readonly ThreadResult[], cpu: number): Run {
   };
 }
 
+/** Starts its threads in the constructor; `close` ends them. Only one `measure` may run at a time. */
 export class LoadGenerator {
   private readonly threads: Worker[];
 

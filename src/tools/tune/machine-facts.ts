@@ -65,6 +65,7 @@ function syncMs(directory: string): number {
   return median(times);
 }
 
+/** Returns the bytes that a user without privileges can still write there. Throws system errors. */
 export function freeDiskBytes(directory: string): number {
   const { bavail, bsize } = statfsSync(directory);
   return bavail * bsize;
@@ -97,6 +98,7 @@ export function freeMemoryBytes(): number {
   return Math.min(os.freemem(), (process.constrainedMemory() || Infinity) - Number(used));
 }
 
+/** Returns one aligned line for each fact, without line ends. Facts that are null are left out. */
 export function factLines(facts: MachineFacts): string[] {
   const gib = (bytes: number) => `${(bytes / 2 ** 30).toFixed(1)} GiB`;
   const shown = {
@@ -112,6 +114,7 @@ export function factLines(facts: MachineFacts): string[] {
   return Object.entries(shown).flatMap(([name, value]) => (value === null ? [] : `${name.padEnd(12)}${value}`));
 }
 
+/** Returns one text for each problem that the facts show, so none for a good machine. */
 export function adviceFor(facts: MachineFacts): string[] {
   const advice: [applies: boolean, text: string][] = [
     [facts.busy > BUSY_MACHINE, 'Other programs use the CPU. They disturb the measurement, and it slows them down.'],

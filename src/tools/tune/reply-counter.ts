@@ -2,6 +2,7 @@
 
 const [LF, CR, DOLLAR, STAR, MINUS, ZERO] = Buffer.from('\n\r$*-0');
 
+/** The counter of one connection. Its input may be cut anywhere, and is not checked. */
 export class ReplyCounter {
   /** The first error reply, or ''. */
   error = '';

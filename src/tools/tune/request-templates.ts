@@ -8,6 +8,7 @@ const TAG_DIGITS = 4;
 const KEY_DIGITS = 9;
 const ZERO = 48;
 
+/** Returns the kinds of keys that the mix uses, each once. All its commands must be in IMITATIONS. */
 export function kindsOf({ mix }: Workload): KeyKind[] {
   return [...new Set(Object.keys(mix).flatMap((name) => IMITATIONS.get(name)!.kind ?? []))];
 }
@@ -25,6 +26,7 @@ function putDigits(out: Uint8Array, at: number, digits: number, number: number):
 
 const randomBelow = (limit: number): number => (Math.random() * limit) | 0;
 
+/** One form of imitations.ts as a RESP frame. All its requests have the length of `bytes`. */
 export class RequestTemplate {
   readonly bytes: Buffer;
   private readonly tags: number[];

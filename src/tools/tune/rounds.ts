@@ -1,5 +1,6 @@
 /** Measurements in turns: a change in the machine's speed then hits all contenders alike. */
 
+/** Returns the middle value, the mean of the middle two, or NaN without values. The array stays as it is. */
 export function median(values: readonly number[]): number {
   const sorted = [...values].sort((a, b) => a - b);
   const middle = sorted.length >> 1;

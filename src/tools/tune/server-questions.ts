@@ -23,14 +23,17 @@ export async function ask(link: ServerLink, ...words: string[]): Promise<Reply> 
   return reply;
 }
 
+/** Returns the `name:value` lines of an INFO text. Of lines with the same name, the last one counts. */
 export function infoFields(text: string): InfoFields {
   return new Map([...text.matchAll(/^([^#:\r\n]+):(.*)$/gm)].map(([, name, value]) => [name, value]));
 }
 
+/** Sends INFO for one section, and returns its fields as texts. */
 export async function askInfo(link: ServerLink, section: string): Promise<InfoFields> {
   return infoFields((await ask(link, 'INFO', section)).text);
 }
 
+/** Connects to the port on 127.0.0.1, logs in if there is a password, and closes the link when `use` has settled. */
 export async function withLink<T>({ port, password }: LoadTarget, use: (link: ServerLink) => Promise<T>): Promise<T> {
   const link = await ServerLink.open({ host: '127.0.0.1', port, socket: '', tls: null });
   try {

@@ -61,6 +61,7 @@ export function maxServers({ choices, fsync }: Pick<SearchPlan, 'choices' | 'fsy
   return Math.max(fsync.length, ...STEPS.map(({ varies }) => varies.reduce((n, name) => n * choices[name].length, 1)));
 }
 
+/** Returns the best settings and all trials. Steps that no longer fit into `plan.budgetMs` are listed in `skipped`. */
 export async function searchSettings(plan: SearchPlan, tools: SearchTools): Promise<Findings> {
   const { choices, fsync, goal } = plan;
   const endsAt = tools.nowMs() + plan.budgetMs;

@@ -3,10 +3,12 @@
 const BUCKETS = 2048;
 const PER_E = 100;
 
+/** Returns an empty histogram. Two of them can be added element by element. */
 export function newBuckets(): Float64Array {
   return new Float64Array(BUCKETS);
 }
 
+/** Counts a time `count` times. One outside the range goes to the first or last bucket. */
 export function addTime(buckets: Float64Array, ms: number, count: number): void {
   buckets[Math.min(BUCKETS - 1, Math.round(Math.log(Math.max(1, ms * 1000)) * PER_E))] += count;
 }

@@ -46,6 +46,7 @@ function failureOf(child: ChildProcess): Promise<string | null> {
   });
 }
 
+/** Runs them as child processes. `stopAll` kills them and deletes their data; `close` also removes `directory`. */
 export class TrialServers {
   /** Holds everything that the tuner writes. */
   readonly directory: string;

@@ -39,10 +39,12 @@ export function usualChoices(cores: number): Choices {
   };
 }
 
+/** Returns the first choice of each tuned setting, with this durability. */
 export function baselineOf(choices: Choices, fsync: Durability): TrialSettings {
   return { ...Object.fromEntries(TUNED.map((name) => [name, choices[name][0]])), fsync } as TrialSettings;
 }
 
+/** Returns the lines of a configuration file for a durability; `off` means no journal. */
 export function durabilityLines(fsync: Durability): string[] {
   return fsync === 'off' ? ['appendonly no'] : ['appendonly yes', `appendfsync ${fsync}`];
 }

@@ -112,6 +112,7 @@ function choicesOf(given: Given): Choices {
   };
 }
 
+/** Returns the options, with the defaults of those that are not given. */
 export function parseTuneOptions(args: string[]) {
   const given = givenIn(args);
   const policy = oneOf(namesOf(DURABILITIES));

@@ -45,6 +45,10 @@ export function trialCells(trials: readonly Trial[], goal: Goal): string[][] {
   return [head, ...rows];
 }
 
+/**
+ * Returns one line for each row, with its cells aligned to the right. There must be a row, and all must be equally
+ * long.
+ */
 export function aligned(cells: readonly string[][]): string[] {
   const widths = cells[0].map((_, column) => Math.max(...cells.map((row) => row[column].length)));
   return cells.map((row) =>
@@ -55,6 +59,7 @@ export function aligned(cells: readonly string[][]): string[] {
   );
 }
 
+/** Returns the conclusion: the settings in which the winner differs and what it gains, or that the baseline wins. */
 export function winnerText({ baseline, winner, change }: Findings, goal: Goal): string {
   if (change === null) return `The baseline wins: no other settings had clearly better ${goal.name}.`;
   const changed = TUNED.filter((name) => winner[name] !== baseline[name]);

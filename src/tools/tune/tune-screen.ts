@@ -2,6 +2,7 @@
 
 const WIDTH = 100;
 
+/** Replaces the line of progress. The empty text erases it. */
 export function showProgress(text: string): void {
   if (process.stderr.isTTY) process.stderr.write(`\r\x1b[K${text}`);
 }
@@ -18,6 +19,7 @@ export function showLines(title: string, lines: readonly string[]): void {
   process.stdout.write(`${title}\n${lines.map((line) => `  ${line}\n`).join('')}\n`);
 }
 
+/** Works like `showLines`, but wraps each sentence. */
 export function showSentences(title: string, sentences: readonly string[]): void {
   showLines(title, sentences.map(wrapped));
 }

@@ -30,6 +30,9 @@ export function spreadOf(trial: Trial, goal: Goal): number {
   return (Math.max(...stats) - Math.min(...stats)) / 2 / median(stats);
 }
 
+/**
+ * Compares two trials round by round. It is 'unclear' if the change is below MIN_CHANGE, or too many rounds disagree.
+ */
 export function verdictOf(trial: Trial, base: Trial, goal: Goal): 'better' | 'worse' | 'unclear' {
   const change = changeOf(trial, base, goal);
   const others = statsOf(base, goal);

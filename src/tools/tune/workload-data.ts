@@ -10,11 +10,13 @@ const BATCH_BYTES = 1 << 20;
 /** A generous guess for a key without its values. */
 const KEY_BYTES = 200;
 
+/** Estimates the server's memory for one key, as the mean over the workload's kinds of keys. */
 export function bytesOfKey(workload: Workload): number {
   const values = kindsOf(workload).map((kind) => valuesIn(CREATORS[kind]));
   return KEY_BYTES + (workload.valueBytes * sumOf(values)) / Math.max(1, values.length);
 }
 
+/** Writes all keys of each kind that the workload uses, in pipelined batches on a connection of its own. */
 export function createKeys(target: LoadTarget, workload: Workload): Promise<void> {
   const { groups, keysInGroup } = keyGroups(workload);
   const keys = groups * keysInGroup;

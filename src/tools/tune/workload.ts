@@ -49,6 +49,7 @@ export function checkWorkload(workload: Workload): void {
   }
 }
 
+/** Returns the sum, which is 0 for no numbers. */
 export function sumOf(numbers: readonly number[]): number {
   return numbers.reduce((sum, number) => sum + number, 0);
 }
@@ -61,6 +62,7 @@ export function sharesText(weights: Workload['mix'], total = sumOf(Object.values
     .join(', ');
 }
 
+/** Describes a workload in one line, for the report. */
 export function workloadText({ mix, valueBytes, keys, clients, pipeline, slots }: Workload): string {
   const senders = `${clients} client${clients === 1 ? '' : 's'}, ${pipeline === 1 ? 'no pipeline' : `pipelines of ${pipeline}`}`;
   return `${sharesText(mix)}; values of ${valueBytes} bytes; ${senders}; ${keys.toLocaleString('en')} keys ${SLOT_USES[slots]}`;

@@ -18,6 +18,9 @@ const TOO_EARLY = 'NOHISTORY The history of the key does not reach back to that 
 const NO_VALUE = 'NOHISTORY The value that the key had at that time was not kept';
 const NO_LISTS = 'NOHISTORY Keys cannot be listed or counted after CLIENT SNAPSHOT AT';
 
+/**
+ * The data at the unix time `atMs`. Throws PastError for a key whose history does not reach back, and for listing keys.
+ */
 export class HistoryMoment implements Past {
   readonly atMs: number;
   private readonly pasts: ClientPasts;

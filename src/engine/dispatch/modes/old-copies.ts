@@ -40,6 +40,7 @@ interface Shelf {
 
 const nameOf = (db: number, key: Buffer): string => `${db} ${key.toString('latin1')}`;
 
+/** Has an arena of its own in the pool of the shards. Call `releasePages` when all copies are dropped. */
 export class OldCopies {
   /** Handlers read this one. */
   readonly ks: Keyspace;

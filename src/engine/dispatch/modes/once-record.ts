@@ -35,6 +35,7 @@ const MAX_REPLY_BYTES = 1 << 20;
 /** The memory reserved besides the record, for growth of the table and of the heap of expiry times. */
 const SLACK_BYTES = 512 * 1024;
 
+/** The object of one request: `answer` comes before it runs and `store` after it, both under its latches. */
 export class OnceRecord {
   readonly ks: Keyspace;
   private readonly ctx: CommandContext;

@@ -142,6 +142,7 @@ export class VersionedCommands {
   }
 }
 
+/** Returns true if the command declares no keys at all, or reads others than those it names, as SORT with BY can. */
 export function hasUnnamedKeys({ spec }: Command, args: Args): boolean {
   return spec.keys.length === 0 || (spec.readsUnnamedKeys?.(args) ?? null) !== null;
 }

@@ -32,6 +32,7 @@ export function pathArgument({ args, budget }: CommandContext, arg: number): Pat
   return arg < args.count ? heldPath(budget, args.buf, args.starts[arg], args.ends[arg]) : LEGACY_ROOT;
 }
 
+/** Returns argument `arg` as compact text, which may be its own bytes. Throws JsonError if it is not valid JSON. */
 export function valueArgument(ctx: CommandContext, arg: number): CheckedText {
   const { args } = ctx;
   return checkText(args.buf, args.starts[arg], args.ends[arg], ctx.ks.hasher);
@@ -45,15 +46,18 @@ export function indexArgument(args: Args, arg: number, absent = 0): number {
   return Number(index);
 }
 
+/** Throws the arity error as a JsonError if there are more than `max` arguments, counting the command's name. */
 export function checkMaxArguments(args: Args, max: number): void {
   if (args.count > max)
     throw new JsonError(`ERR wrong number of arguments for '${args.text(0).toLowerCase()}' command`);
 }
 
+/** Returns the error for a path without a match. `alternative` is appended to its text as it is. */
 export function missingPath({ shown }: Path, alternative = ''): JsonError {
   return new JsonError(`ERR Path '${shown}' does not exist${alternative}`);
 }
 
+/** Returns the WRONGTYPE error that names the expected kind and that of the value. */
 export function wrongKind(expected: string, { kind }: JsonValue): JsonError {
   return new JsonError(`WRONGTYPE wrong type of path value - expected ${expected} but found ${kind}`);
 }
@@ -70,6 +74,7 @@ export function readDocument(ctx: CommandContext, arg = 1): JsonValue | null {
   return entry === 0 ? null : openDocument(ctx.ks, entry, ctx.budget);
 }
 
+/** Reserves the needed memory, and some slack, in the shard. Throws the OOM error as a JsonError. */
 export function reserveMemory(ks: Keyspace, { bytes, largestBytes }: MemoryNeed): void {
   if (!ks.reserve(bytes + SLACK_BYTES, Math.max(largestBytes, LARGEST_TABLE_BYTES))) throw new JsonError(ERR.OOM);
 }
@@ -139,6 +144,7 @@ export function replyResults<Result>(
   }
 }
 
+/** Works like `replyResults` for results that are integers. */
 export function replyIntegers(reply: ReplyWriter, path: Path, results: readonly (number | null)[]): void {
   replyResults(reply, path, results, (result) => reply.integer(result));
 }

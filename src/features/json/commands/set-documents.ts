@@ -121,6 +121,7 @@ export function planNewMember(plan: ChangePlan, root: JsonValue, { segments }: P
   if (parent?.isObject) plan.append(parent, memberText(last.name, text));
 }
 
+/** Returns a copy of both as `name:value`, with the depth of the value. `name` must have its quotes. */
 export function memberText(name: Text, value: CheckedText): CheckedText {
   const out = new TextBuffer(name.end - name.start + 1 + value.end - value.start);
   out.add(name);

@@ -25,6 +25,7 @@ export function allMatches(root: JsonValue, segments: readonly Segment[]): JsonV
   return matches;
 }
 
+/** Returns the first match, or null. It does not look for further ones. */
 export function firstMatch(root: JsonValue, segments: readonly Segment[]): JsonValue | null {
   let first: JsonValue | null = null;
   visitMatches(root, segments, (value) => {

@@ -34,6 +34,7 @@ export function referenceAt(buf: Buffer, at: number): number {
   return node;
 }
 
+/** Writes the REFERENCE_BYTES of a reference at `at`. It does not announce the change to the arena. */
 export function writeReference(buf: Buffer, at: number, node: number): void {
   buf[at] = REFERENCE;
   for (let i = 1; i < REFERENCE_BYTES; i++) buf[at + i] = 128 | (node >>> (7 * (REFERENCE_BYTES - 1 - i)));

@@ -85,6 +85,7 @@ function writeEdited({ place, edits }: BlockEdits, onEdit: (edit: Edit) => void)
   rewritten.raw(buf, copied, place.end);
 }
 
+/** The plan for the document at `root`. The shard's latch must be held from its creation until `cleanUp`. */
 export class ChangePlan {
   private readonly ks: Keyspace;
   private readonly docs: Documents;

@@ -22,10 +22,12 @@ export interface Piece {
   readonly id: number;
 }
 
+/** Returns this thread's object for the JSON values of a shard; it is the same for each call. */
 export function documentsOf(ks: Keyspace): Documents {
   return ks.values.kind(TYPE_JSON) as Documents;
 }
 
+/** The ValueKind of JSON. Roots, nodes and text blocks are handles in the shard's arena, and need its latch. */
 export class Documents extends Blocks implements ValueKind {
   readonly hasher: HalfSipHash;
   readonly names = new NameTables(this);

@@ -42,6 +42,7 @@ export interface Place extends Text {
 /** Ends a loop over values by returning true. */
 export type Visitor = (value: JsonValue) => unknown;
 
+/** A view of buf[start, end) that copies nothing. Begin with `ofDocument` or `ofText`. */
 export class JsonValue implements Text {
   readonly place: Place;
   readonly buf: Buffer;

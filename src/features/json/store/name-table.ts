@@ -21,6 +21,7 @@ function homeOf(hash: number, slots: number): number {
   return Math.floor(((hash >>> 0) / 2 ** 32) * slots);
 }
 
+/** Works on the table of any node of a shard, under its latch. The caller reserves `growthBytes` before `grow`. */
 export class NameTables {
   private readonly blocks: Blocks;
 

@@ -21,10 +21,12 @@ export interface Text {
   readonly end: number;
 }
 
+/** Returns all of `buf` as a Text, without a copy. */
 export function textOf(buf: Buffer): Text {
   return { buf, start: 0, end: buf.length };
 }
 
+/** Returns a view of the text's bytes, not a copy. */
 export function bytesOf({ buf, start, end }: Text): Buffer {
   return buf.subarray(start, end);
 }

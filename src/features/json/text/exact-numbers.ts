@@ -21,6 +21,7 @@ function shortInteger({ buf, start, end }: Text): number {
   return isNegative ? -value || Number.NaN : value;
 }
 
+/** Parses a valid JSON number. A fraction, an exponent or `-0` makes it a double. */
 export function numberOf(text: Text): JsonNumber {
   const short = shortInteger(text);
   if (!Number.isNaN(short)) return BigInt(short);
@@ -34,6 +35,7 @@ export function comparableNumber(text: Text): JsonNumber {
   return Number.isNaN(short) ? numberOf(text) : short;
 }
 
+/** Returns true if `numberOf` returns a bigint for this number; so false for `1.0`. */
 export function isInteger(text: Text): boolean {
   return !Number.isNaN(shortInteger(text)) || typeof numberOf(text) === 'bigint';
 }
@@ -42,10 +44,15 @@ function within64Bits(integer: bigint): JsonNumber {
   return BigInt.asIntN(64, integer) === integer ? integer : Number(integer);
 }
 
+/**
+ * Returns the sum, exact for two integers if it fits into 64 bits. Throws JsonError if a sum with a double is not
+ * finite.
+ */
 export function add(a: JsonNumber, b: JsonNumber): JsonNumber {
   return typeof a === 'bigint' && typeof b === 'bigint' ? within64Bits(a + b) : finite(Number(a) + Number(b));
 }
 
+/** Returns the product, by the same rules as `add`. */
 export function multiply(a: JsonNumber, b: JsonNumber): JsonNumber {
   return typeof a === 'bigint' && typeof b === 'bigint' ? within64Bits(a * b) : finite(Number(a) * Number(b));
 }

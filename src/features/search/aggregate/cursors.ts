@@ -42,6 +42,7 @@ export type CursorFacts = Readonly<Record<'id' | 'indexId' | 'resp' | 'count' | 
 /** A view of one slot. It is valid while the latch is held. */
 export type Cursor = Float64Array;
 
+/** Returns one of the numbers of a cursor's slot, by its name. */
 export function factOf(cursor: Cursor, name: keyof CursorFacts): number {
   return cursor[SLOT[name]];
 }

@@ -14,6 +14,7 @@ import { beginRows, copyRows } from './row-pages.ts';
 import { asNumber, numberText, type Row, rowBytes, type Value } from './row-values.ts';
 import { Pipeline } from './stages.ts';
 
+/** Runs the command in steps, from the word behind the index on. Throws SearchError, also after the timeout. */
 export function* ftAggregate(call: SearchCall): Steps {
   const { index, words, reply, budget } = call;
   const text = words.next('the query');

@@ -38,6 +38,9 @@ export interface CursorOptions {
   readonly idleMs: number;
 }
 
+/**
+ * The parsed arguments. The constructor takes all remaining words, and puts the options of the query into `options`.
+ */
 export class AggregateRequest {
   /** The fields or paths to load, by the name of their property. */
   readonly loads = new Map<string, string>();

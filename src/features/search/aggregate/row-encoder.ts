@@ -10,6 +10,7 @@ import { ENTRY_BYTES, isList, numberText, type Row, rowBytes, type Value } from 
 const PAGE_BYTES = 64 * 1024;
 const NO_LENGTH = Buffer.alloc(LENGTH_BYTES);
 
+/** Encodes rows in one RESP version, and charges their bytes to the budget. `add` yields when the step should end. */
 export class RowEncoder {
   rows = 0;
   private readonly pages: Buffer[] = [];

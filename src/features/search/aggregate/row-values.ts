@@ -16,6 +16,7 @@ const DIGITS = 12;
 /** The heap that a value or an entry of a Map takes beside its characters, roughly. */
 export const ENTRY_BYTES = 64;
 
+/** Works like `Array.isArray`, which does not narrow readonly arrays. */
 export function isList(value: Value): value is readonly Value[] {
   return Array.isArray(value);
 }
@@ -42,6 +43,7 @@ export function asText(value: Value, user: string): string {
   throw new SearchError(`Invalid type for ${user}: a string is needed`);
 }
 
+/** Returns false for 0, null, the empty text and the empty list. NaN and the text "0" are true. */
 export function isTrue(value: Value): boolean {
   return typeof value === 'number' ? value !== 0 : value !== null && value.length > 0;
 }
@@ -80,6 +82,7 @@ export function valueBytes(value: Value): number {
   return bytes;
 }
 
+/** Estimates the heap bytes of a row, without the names of its properties. */
 export function rowBytes({ id, values }: Row): number {
   let bytes = 4 * ENTRY_BYTES + id.length;
   for (const value of values.values()) bytes += valueBytes(value);

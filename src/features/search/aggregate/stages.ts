@@ -27,6 +27,7 @@ export interface Stage {
 /** A group and each of its reducers take about this much of the heap before they keep a value. */
 const STATE_BYTES = 6 * ENTRY_BYTES;
 
+/** Returns the stage of APPLY, which sets the property `name` in the row itself. */
 export function applyStage(name: string, expression: Expression): Stage {
   return {
     take(row) {
@@ -36,10 +37,12 @@ export function applyStage(name: string, expression: Expression): Stage {
   };
 }
 
+/** Returns the stage of FILTER, which drops the rows whose expression is not true (`isTrue`). */
 export function filterStage(expression: Expression): Stage {
   return { take: (row) => (isTrue(expression(row)) ? row : null) };
 }
 
+/** The stage of LIMIT: skips `offset` rows, passes `count`, and drops the rest. */
 export class LimitStage implements Stage {
   seen = 0;
   readonly end: number;

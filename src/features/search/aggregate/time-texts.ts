@@ -55,6 +55,7 @@ function unsupported(directive: string): never {
   throw new SearchError(`The directive ${directive} in the format of a time is not supported`);
 }
 
+/** Works like strftime in UTC. Throws for a directive that is not supported. */
 export function formatTime(date: Date, format: string): string {
   return partsOf(format)
     .map((part) => (part.length === 1 ? part : (WRITERS[part[1]] ?? unsupported(part))(date)))

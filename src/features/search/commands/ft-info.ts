@@ -114,6 +114,7 @@ function replyField(reply: ReplyWriter, field: Field): void {
   if (reply.resp === 3) reply.bulkTexts(flags);
 }
 
+/** Replies with the distinct tags of a TAG field in all shards. Throws SearchError for any other field. */
 export function* ftTagvals(call: SearchCall): Steps {
   const field = call.index.field(call.words.next('the field'));
   if (field === undefined) throw new SearchError('No such field');

@@ -78,6 +78,7 @@ function returnedFields(words: Words, call: SearchCall): LoadedField[] {
   return fields;
 }
 
+/** Runs the command in steps, from the word behind the index on, and writes `call.reply`. Throws SearchError. */
 export function* ftSearch(call: SearchCall): Steps {
   const { words, index, reply } = call;
   const text = words.next('the query');

@@ -28,6 +28,7 @@ export function catalogOf(store: ScriptStore): Catalog {
   return catalog;
 }
 
+/** A cache of the parsed definitions. It sees the changes of other threads only after `refresh`. */
 export class Catalog {
   /** The indexes by name. The map is replaced with each change. */
   entries: ReadonlyMap<string, CatalogEntry> = new Map();

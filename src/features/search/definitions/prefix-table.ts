@@ -7,6 +7,7 @@ interface Prefix<Owner> {
   readonly parent: Prefix<Owner> | null;
 }
 
+/** An immutable table of owners by their prefixes. The empty prefix matches every key. */
 export class PrefixTable<Owner> {
   /** The prefixes that begin with no other one, in ascending order. A key that has any prefix has one of these. */
   readonly shortest: readonly Buffer[];

@@ -42,6 +42,7 @@ export interface VectorOptions {
   readonly metric: Metric;
 }
 
+/** One field of a schema. Its options have their defaults until the parser sets them. */
 export class Field {
   /** Its position in the schema. */
   readonly number: number;
@@ -70,6 +71,7 @@ export class Field {
   }
 }
 
+/** A parsed FT.CREATE, whose `words` begin with the name of the command. It keeps that array. */
 export class IndexDefinition {
   readonly name: string;
   /** The words of the FT.CREATE that makes this index, with the fields of FT.ALTER. */

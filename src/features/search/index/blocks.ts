@@ -3,6 +3,7 @@ import type { Arena } from '../../../../native-free-shm/arena.ts';
 
 const OFFSET_MASK = 0x3ffffff;
 
+/** Accessors by block handle and index. None checks the bounds of a block, and `resized` does not reserve memory. */
 export class Blocks {
   readonly arena: Arena;
 

@@ -24,6 +24,7 @@ export interface FieldTexts {
   readonly texts: readonly string[];
 }
 
+/** The constructor reads all indexed fields of the reader's key, so it needs the shard's latch. */
 export class Contents {
   readonly texts: FieldTexts[] = [];
   /** Pairs of a field's number and a value. */

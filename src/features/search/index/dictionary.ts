@@ -26,6 +26,7 @@ const ORDER_BYTES = 6;
 /** All dictionaries of a thread use it for the keys that fit. */
 const SHORT_KEY = Buffer.allocUnsafeSlow(4096);
 
+/** Works on any dictionary of one arena, named by its root, under the shard's latch. Texts are latin1. */
 export class Dictionary extends Blocks {
   readonly postings: Postings;
   private readonly hasher: HalfSipHash;

@@ -7,6 +7,7 @@ import { PART } from './part-layout.ts';
 import type { TermCounts } from './term-counts.ts';
 import { eachTag, eachWordRange } from './tokens.ts';
 
+/** The work on one document. Its result is in `counts`, and is whole only if `isComplete` is true. */
 export class DocumentTerms {
   readonly counts: TermCounts;
   /** The number of words, without stop words. */

@@ -36,10 +36,12 @@ export interface DocumentParts {
   readonly vectors: readonly number[];
 }
 
+/** Returns the size of a document's block. `terms` counts pairs of a term and a field. */
 export function documentBytes(key: Key, numberPairs: number, terms: number, vectors: number): number {
   return KEY_AT + ((key.end - key.start + 7) & ~7) + numberPairs * 16 + ((terms * 6 + 3) & ~3) + vectors * 8 + 4;
 }
 
+/** Creates and reads these blocks in one arena, under the shard's latch. `doc` is always the handle of a block. */
 export class Documents extends Blocks {
   create(key: Key, { number, length, expiry, numbers, terms, fields, vectors }: DocumentParts): number {
     const fieldBits = 32 - Math.clz32(fields - 1);

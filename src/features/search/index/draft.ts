@@ -16,6 +16,7 @@ const DRAFT = { number: 0, phase: 1, count: 2, terms: 3 } as const;
 /** `removing` is `cleaning` for a key that is gone. The document is removed afterwards. */
 export const PHASE = { closed: 0, splitting: 1, cleaning: 2, removing: 3 } as const;
 
+/** A view of the draft of a part. It has no state of its own, and needs the shard's latch. */
 export class Draft {
   private readonly part: IndexPart;
 

@@ -144,6 +144,7 @@ export class PartTools extends Blocks {
   }
 }
 
+/** One thread's view of a part. It must not be used after the part is dropped; `serial` tells parts apart. */
 export class IndexPart {
   readonly tools: PartTools;
   readonly block: number;

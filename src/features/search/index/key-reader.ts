@@ -30,10 +30,12 @@ export function isBadValue(error: unknown): error is Error {
   return error instanceof BadValue || error instanceof JsonError;
 }
 
+/** Returns the type id of the keys that an index covers: TYPE_JSON or TYPE_HASH. */
 export function typeOfKeys(index: IndexDefinition): number {
   return index.isJson ? TYPE_JSON : TYPE_HASH;
 }
 
+/** A reader for one entry. It is valid only until that key changes or the latch is released. */
 export class KeyReader {
   private readonly ks: Keyspace;
   private readonly entry: number;
@@ -190,6 +192,7 @@ function loadedText(buf: Buffer, start: number, end: number): string {
 /** Up to this length a loop makes a string faster than a call into Node.js. */
 const SHORT_TEXT_BYTES = 8;
 
+/** Returns buf[start, end) as latin1. For short texts it avoids the native call of `toString`. */
 export function textOfBytes(buf: Buffer, start: number, end: number): string {
   if (end - start > SHORT_TEXT_BYTES) return buf.toString('latin1', start, end);
   let text = '';

@@ -21,6 +21,9 @@ function numberAt(view: DataView, at: number, width: number): number {
   return width === 2 ? view.getUint16(at, true) : view.getInt32(at, true);
 }
 
+/**
+ * Works on any set of one arena. `add` and `remove` return the set's new handle; reserve `growthBytes` before `add`.
+ */
 export class Postings extends Blocks {
   count(set: number): number {
     const header = this.headerOf(set);

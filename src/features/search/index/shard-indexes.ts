@@ -32,6 +32,7 @@ const isBuilding = (part: IndexPart): boolean => part.get(PART.state) === PART_S
 
 const all = new WeakMap<Keyspace, ShardIndexes>();
 
+/** Returns this thread's object for a shard. The first call creates it, and it keeps the `ctx` of that call. */
 export function indexesOf(ctx: CommandContext, shard: number): ShardIndexes {
   const ks = ctx.spaces[shard];
   let indexes = all.get(ks);
@@ -39,6 +40,7 @@ export function indexesOf(ctx: CommandContext, shard: number): ShardIndexes {
   return indexes;
 }
 
+/** One thread's view of a shard's parts. Get it by `indexesOf`. */
 export class ShardIndexes {
   readonly shard: number;
   readonly keys: KeyIndex;

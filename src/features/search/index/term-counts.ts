@@ -2,6 +2,7 @@
 
 const FIRST_CAPACITY = 1024;
 
+/** A table for one document after another: `clear`, `add` for each occurrence, and then `sort`. */
 export class TermCounts {
   /** The number of pairs of a term and a field. The three arrays have them by position. */
   size = 0;

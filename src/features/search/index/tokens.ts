@@ -45,6 +45,7 @@ export function eachWord(original: string, visit: (word: string) => void): void 
   eachWordRange(lower, 0, lower.length + 1, (text, start, end) => visit(text.slice(start, end)));
 }
 
+/** Replaces each backslash and the character behind it by that character. A single backslash at the end stays. */
 export function unescaped(text: string): string {
   return text.replace(/\\(.)/gs, '$1');
 }

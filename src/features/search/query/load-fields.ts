@@ -21,6 +21,7 @@ export function fieldToLoad({ index, budget }: SearchCall, nameOrPath: string, n
   return { name, source: nameOrPath, jsonPath: isPath ? jsonPathOf(nameOrPath, budget) : null };
 }
 
+/** Returns a field as a reply shows it, or null if it is missing. A JSON document has only fields with a path. */
 export function loadField(index: IndexDefinition, reader: KeyReader, { source, jsonPath }: LoadedField): string | null {
   return index.isJson && jsonPath === null ? null : reader.text(source, jsonPath);
 }

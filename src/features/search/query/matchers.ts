@@ -48,6 +48,7 @@ const GAP = String.fromCodePoint(256);
 
 const testing = (test: (doc: number) => boolean): Matcher => ({ size: UNKNOWN, collect() {}, test });
 
+/** Makes the matchers of one part. They draw from `budget`; `nowMs` is the unix time by which keys have expired. */
 export class Binder {
   /** The matchers of words and patterns. */
   readonly bound = new Map<Node, TermMatcher>();

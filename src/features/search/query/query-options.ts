@@ -4,6 +4,7 @@ import { DEFAULT_TIMEOUT_MS } from '../search-call.ts';
 import { notSupported, SearchError, shown } from '../search-error.ts';
 import type { Words } from '../words.ts';
 
+/** Begins with the defaults, and `take` reads one option at a time. It throws SearchError for an invalid one. */
 export class QueryOptions {
   dialect = 1;
   isVerbatim = false;

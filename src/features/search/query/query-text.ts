@@ -9,6 +9,7 @@ const SYNTAX = '()[]{}|-~*%"@$:;';
 /** A parameter can stand for words or tags several times, and each time it is copied. The copies may exceed the parameters by this much. */
 const MAX_REPEATED_BYTES = 64 * 1024;
 
+/** A cursor in one query; `at` is its offset. It bounds the bytes that repeated parameters can add. */
 export class QueryText {
   readonly text: string;
   at = 0;

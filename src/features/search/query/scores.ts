@@ -16,6 +16,7 @@ interface ScoredTerm {
   documents: number;
 }
 
+/** Scores the documents of one query. `count` and `score` need the latch of the part's shard. */
 export class Scorer {
   private readonly terms: ScoredTerm[] = [];
   private documents = 0;

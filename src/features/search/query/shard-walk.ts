@@ -52,6 +52,10 @@ function requiredRange(node: Node): VectorRangeNode | null {
   return node.kind === 'vectorRange' ? node : null;
 }
 
+/**
+ * The walk of one query, which passes its matches to `sink`. The constructor throws SearchError if scores are wanted of
+ * a scorer that is not supported.
+ */
 export class ShardWalk {
   readonly call: SearchCall;
   part!: IndexPart;
