@@ -1,6 +1,6 @@
 /** Blocking commands. XREAD and XREADGROUP are among the stream commands. */
 
-import type { CommandDocArgument, CommandSpec, DataHandler, FlagName, KeySpec } from '../../engine/api/spec.ts';
+import type { CommandDocArgument, FlagName, KeySpec } from '../../engine/api/spec.ts';
 import {
   COUNT_OPTION,
   commandFamily,
@@ -17,6 +17,7 @@ import {
 import { HOW_MANY } from '../lists/list-commands.ts';
 import { blmove, blmovem, blmpop, brpoplpush, hasEnoughToMove, popFromList } from './list-blocking.ts';
 import { bzmpop, popFromSortedSet } from './sorted-set-blocking.ts';
+import type { CommandSpec, DataHandler } from '../../engine/api/command-spec.ts';
 
 const listCommand = commandFamily('list', 'list');
 const sortedSetCommand = commandFamily('sorted-set', 'sortedset');

@@ -73,5 +73,6 @@ export function waitForKeys(
   reply: ReplyWriter,
   runsAgain = false,
 ): void {
-  if (!ctx.session!.server.blocked.block(ctx, args, first, keys, kind, timeoutMs, runsAgain)) reply.error(NO_CAPACITY);
+  const session = ctx.session!;
+  if (!session.server.blocked.block(ctx, session, args, first, keys, kind, timeoutMs, runsAgain)) reply.error(NO_CAPACITY);
 }

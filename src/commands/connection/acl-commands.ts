@@ -1,6 +1,6 @@
 /** The ACL commands. */
 
-import type { CommandSpec, FlagName, SessionHandler } from '../../engine/api/spec.ts';
+import type { FlagName } from '../../engine/api/spec.ts';
 import {
   commandFamily,
   container,
@@ -24,6 +24,7 @@ import {
   aclWhoami,
 } from './acl.ts';
 import { aclCat, aclGenpass, aclLog } from './acl-tools.ts';
+import type { CommandSpec, SessionHandler } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('server');
 

@@ -1,6 +1,6 @@
 /** The subcommands of CLIENT. */
 
-import type { CommandDocArgument, CommandSpec, FlagName } from '../../engine/api/spec.ts';
+import type { CommandDocArgument, FlagName } from '../../engine/api/spec.ts';
 import {
   commandFamily,
   integer,
@@ -34,6 +34,7 @@ import { clientOnce, clientSnapshot } from './client-modes.ts';
 import { clientPause, clientUnpause } from './client-pause.ts';
 import { clientCaching, clientGetredir, clientTracking, clientTrackinginfo } from './client-tracking.ts';
 import { clientUnblock } from './client-unblock.ts';
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 const OWN: FlagName[] = ['noscript', 'loading', 'stale'];
 const ADMIN: FlagName[] = ['admin', 'noscript', 'loading', 'stale'];

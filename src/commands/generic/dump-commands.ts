@@ -1,6 +1,5 @@
 /** DUMP, RESTORE and MIGRATE. */
 
-import type { CommandSpec } from '../../engine/api/spec.ts';
 import {
   commandFamily,
   integer,
@@ -12,6 +11,7 @@ import {
   text,
 } from '../../engine/api/spec-parts.ts';
 import { dump, restore } from './dump.ts';
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('generic', 'keyspace');
 

@@ -1,6 +1,5 @@
 /** Commands that set, return and remove the expiry of keys. */
 
-import type { CommandSpec } from '../../engine/api/spec.ts';
 import {
   commandFamily,
   integer,
@@ -12,6 +11,7 @@ import {
   token,
 } from '../../engine/api/spec-parts.ts';
 import { expire, persist, ttl } from './expire.ts';
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('generic', 'keyspace');
 

@@ -1,6 +1,5 @@
 /** Commands for keys of any type. */
 
-import type { CommandSpec, DataHandler } from '../../engine/api/spec.ts';
 import {
   commandFamily,
   container,
@@ -23,6 +22,7 @@ import { copy, copyDatabase, move, rename } from './keys-move.ts';
 import { keys, randomkey, scan, scanShard } from './keys-scan.ts';
 import { OBJECT_HELP, objectEncoding, objectFreq, objectIdletime, objectRefcount, objectVersion } from './object.ts';
 import { pastKeys, pastRandomkey, pastScan } from './past-keys.ts';
+import type { CommandSpec, DataHandler } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('generic', 'keyspace');
 

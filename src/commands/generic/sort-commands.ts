@@ -1,6 +1,6 @@
 /** SORT and SORT_RO. */
 
-import type { CommandDocArgument, CommandSpec, KeySpec } from '../../engine/api/spec.ts';
+import type { CommandDocArgument, KeySpec } from '../../engine/api/spec.ts';
 import {
   block,
   commandFamily,
@@ -15,6 +15,7 @@ import {
 } from '../../engine/api/spec-parts.ts';
 import { sort } from './sort.ts';
 import { sortKeys, sortReadKeys, sortReadsUnnamedKeys, sortShards } from './sort-request.ts';
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('generic', 'set', 'sortedset', 'list', 'dangerous');
 

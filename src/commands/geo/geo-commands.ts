@@ -1,6 +1,6 @@
 /** Geo commands. */
 
-import type { CommandDocArgument, CommandSpec, FlagName, KeySpec } from '../../engine/api/spec.ts';
+import type { CommandDocArgument, FlagName, KeySpec } from '../../engine/api/spec.ts';
 import {
   block,
   commandFamily,
@@ -17,6 +17,7 @@ import {
 } from '../../engine/api/spec-parts.ts';
 import { geoadd, geodist, geohash, geopos } from './geo.ts';
 import { type SearchForm, search, storingKeys } from './geo-find.ts';
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 const KEY = keyArgument();
 const MEMBER = text('member');

@@ -1,7 +1,7 @@
 /** Hash commands. */
 
 import { scanMembers } from '../../engine/api/member-scan.ts';
-import type { CommandDocArgument, CommandSpec } from '../../engine/api/spec.ts';
+import type { CommandDocArgument } from '../../engine/api/spec.ts';
 import {
   block,
   commandFamily,
@@ -26,6 +26,7 @@ import { hrandfield } from './hash-random.ts';
 import { hexists, hget, hlen, hmget, hstrlen, PART, replyAll } from './hash-read.ts';
 import { HASH_WALK } from './hash-scan.ts';
 import { hdel, hmset, hset, hsetnx } from './hash-write.ts';
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('hash', 'hash');
 

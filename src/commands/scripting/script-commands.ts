@@ -1,6 +1,6 @@
 /** Commands for scripts and functions. src/engine/dispatch/scripts.ts runs EVAL and FCALL. */
 
-import type { CommandSpec, FlagName, KeyFlag } from '../../engine/api/spec.ts';
+import type { FlagName, KeyFlag } from '../../engine/api/spec.ts';
 import {
   commandFamily,
   container,
@@ -36,6 +36,7 @@ import {
   scriptLoad,
   scriptShow,
 } from './script-cache.ts';
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('scripting', 'scripting');
 

@@ -1,10 +1,10 @@
 /** COMMAND DOCS, from the specs of the commands. */
 
-import type { Command } from '../../engine/api/command.ts';
 import type { Session } from '../../engine/api/session.ts';
 import type { CommandDocArgument } from '../../engine/api/spec.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { CommandInfo } from '../../engine/api/command-info.ts';
 
 /** A map whose entries are collected before their number is known. */
 type Entries = (() => void)[];
@@ -86,7 +86,7 @@ class DocsWriter {
     });
   }
 
-  command(command: Command): void {
+  command(command: CommandInfo): void {
     const { spec } = command;
     const entries: Entries = [];
     this.text(entries, 'summary', spec.summary);
@@ -109,7 +109,7 @@ class DocsWriter {
     replyEntries(entries, this.reply);
   }
 
-  all(commands: readonly Command[]): void {
+  all(commands: readonly CommandInfo[]): void {
     this.reply.map(commands.length);
     for (const command of commands) {
       this.reply.bulkText(command.fullName);
@@ -122,7 +122,7 @@ class DocsWriter {
 export function commandDocs({ server }: Session, args: Args, reply: ReplyWriter): void {
   const writer = new DocsWriter(reply);
   if (args.count === 2) return writer.all(server.commands.topLevel);
-  const commands: Command[] = [];
+  const commands: CommandInfo[] = [];
   for (let i = 2; i < args.count; i++) {
     const command = server.commands.byName(args.text(i));
     if (command !== null) commands.push(command);

@@ -1,7 +1,6 @@
 /** COMMAND and its subcommands COUNT, INFO, LIST, GETKEYS and GETKEYSANDFLAGS. */
 
 import { CATEGORIES } from '../../engine/acl/categories.ts';
-import { type Command, type CommandTable, unknownSubcommandError } from '../../engine/api/command.ts';
 import { keysWithSpecs } from '../../engine/api/command-keys.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import type { Session } from '../../engine/api/session.ts';
@@ -9,6 +8,8 @@ import { FLAG, type FlagName, type KeyFlag, type KeySpec } from '../../engine/ap
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { globMatch } from '../../storage/keyspace/glob.ts';
+import { unknownSubcommandError } from '../../engine/api/unknown-commands.ts';
+import type { CommandInfo, CommandDirectory } from '../../engine/api/command-info.ts';
 
 /** The flags that COMMAND INFO shows, in its order. */
 const SHOWN_FLAGS: readonly FlagName[] = [
@@ -122,7 +123,7 @@ function replyKeySpec(spec: KeySpec, reply: ReplyWriter): void {
 }
 
 /** Writes the ten elements of a command in COMMAND INFO. */
-function replyCommandInfo(command: Command, reply: ReplyWriter): void {
+function replyCommandInfo(command: CommandInfo, reply: ReplyWriter): void {
   const { spec } = command;
   reply.array(10);
   reply.bulkText(command.fullName);
@@ -176,7 +177,7 @@ export function commandInfo(session: Session, args: Args, reply: ReplyWriter): v
 }
 
 /** Returns the full names of all matching commands and subcommands. */
-function listNames({ topLevel: commands }: CommandTable, fits: (command: Command) => boolean): string[] {
+function listNames({ topLevel: commands }: CommandDirectory, fits: (command: CommandInfo) => boolean): string[] {
   const names: string[] = [];
   for (const command of commands) {
     if (fits(command)) names.push(command.fullName);
@@ -186,13 +187,13 @@ function listNames({ topLevel: commands }: CommandTable, fits: (command: Command
 }
 
 /** Returns the full names of the commands in an ACL category, or none if it does not exist. */
-export function namesInCategory(table: CommandTable, category: string): string[] {
+export function namesInCategory(table: CommandDirectory, category: string): string[] {
   const bit = CATEGORIES.indexOf(category.toLowerCase());
   return bit < 0 ? [] : listNames(table, (command) => (command.categoryBits & (1 << bit)) !== 0);
 }
 
 /** Returns the filter of COMMAND LIST FILTERBY, or null if there is no such kind of filter. */
-function listFilter(args: Args): ((command: Command) => boolean) | null {
+function listFilter(args: Args): ((command: CommandInfo) => boolean) | null {
   if (args.equalsIgnoreCase(3, 'module')) {
     const name = args.text(4).toLowerCase();
     return (command) => (command.parent ?? command).spec.module?.toLowerCase() === name;
@@ -209,7 +210,7 @@ function listFilter(args: Args): ((command: Command) => boolean) | null {
 }
 
 export function commandList(session: Session, args: Args, reply: ReplyWriter): void {
-  let fits: ((command: Command) => boolean) | null = () => true;
+  let fits: ((command: CommandInfo) => boolean) | null = () => true;
   if (args.count > 2) fits = args.count === 5 && args.equalsIgnoreCase(2, 'filterby') ? listFilter(args) : null;
   if (fits === null) return reply.error(ERR.SYNTAX);
   const names = listNames(session.server.commands, fits);
@@ -218,7 +219,7 @@ export function commandList(session: Session, args: Args, reply: ReplyWriter): v
 }
 
 /** Looks up the inner command and checks its arguments. Returns null after an error reply. */
-function innerCommand({ server }: Session, inner: Args, reply: ReplyWriter): Command | null {
+function innerCommand({ server }: Session, inner: Args, reply: ReplyWriter): CommandInfo | null {
   const command = server.commands.lookup(inner);
   if (command === null || command.isContainer) reply.error('ERR Invalid command specified');
   else if (command.spec.keys.length === 0 || command.namesNoKeys) reply.error('ERR The command has no key arguments');

@@ -1,6 +1,6 @@
 /** DEBUG. Its subcommands are commands of their own because some need latches; COMMAND does not show them. */
 
-import type { CommandSpec, DataHandler, FlagName, SessionHandler } from '../../engine/api/spec.ts';
+import type { FlagName } from '../../engine/api/spec.ts';
 import { keysFrom, oneKey } from '../../engine/api/spec-parts.ts';
 import {
   debug,
@@ -23,6 +23,7 @@ import {
 import { debugDigest, debugDigestValue } from './debug-digest.ts';
 import { debugPopulate } from './debug-populate.ts';
 import { debugProtocol } from './debug-protocol.ts';
+import type { CommandSpec, DataHandler, SessionHandler } from '../../engine/api/command-spec.ts';
 
 const FLAGS: FlagName[] = ['admin', 'noscript', 'loading', 'stale', 'protected'];
 

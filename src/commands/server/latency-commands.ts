@@ -1,6 +1,6 @@
 /** SLOWLOG, COMMANDLOG, HOTKEYS and LATENCY. */
 
-import type { CommandSpec, FlagName, SessionHandler } from '../../engine/api/spec.ts';
+import type { FlagName } from '../../engine/api/spec.ts';
 import {
   block,
   commandFamily,
@@ -35,6 +35,7 @@ import {
   slowlogLen,
   slowlogReset,
 } from './slowlog.ts';
+import type { CommandSpec, SessionHandler } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('server');
 

@@ -1,11 +1,11 @@
 /** LATENCY: slow events by kind, and histograms of the commands. */
 
-import type { Command } from '../../engine/api/command.ts';
 import type { Session } from '../../engine/api/session.ts';
 import type { LatencySeries } from '../../engine/stats/latency-events.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { latencyGraphText, latencyReport } from './latency-report.ts';
+import type { CommandInfo } from '../../engine/api/command-info.ts';
 
 export function latencyLatest(session: Session, _args: Args, reply: ReplyWriter): void {
   const events = session.server.latencyEvents.all();
@@ -48,9 +48,9 @@ export function latencyDoctor(session: Session, _args: Args, reply: ReplyWriter)
 }
 
 /** Maps each shown name to the ids of the commands that count for it. Hidden subcommands count for their container. */
-function idsByShownName(named: readonly Command[]): Map<string, number[]> {
+function idsByShownName(named: readonly CommandInfo[]): Map<string, number[]> {
   const shown = new Map<string, number[]>();
-  const add = (command: Command): void => {
+  const add = (command: CommandInfo): void => {
     shown.set(command.shownName, [...(shown.get(command.shownName) ?? []), command.id]);
   };
   for (const command of named) {
@@ -61,7 +61,7 @@ function idsByShownName(named: readonly Command[]): Map<string, number[]> {
 }
 
 export function latencyHistogram(session: Session, args: Args, reply: ReplyWriter): void {
-  const named: Command[] = [];
+  const named: CommandInfo[] = [];
   const table = session.server.commands;
   if (args.count === 2) named.push(...table.topLevel);
   for (let i = 2; i < args.count; i++) {

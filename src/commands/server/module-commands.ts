@@ -1,7 +1,7 @@
 /** MODULE. Skein cannot load native modules. */
 
 import type { Session } from '../../engine/api/session.ts';
-import type { CommandSpec, FlagName } from '../../engine/api/spec.ts';
+import type { FlagName } from '../../engine/api/spec.ts';
 import {
   block,
   container,
@@ -15,6 +15,7 @@ import { replyModules } from '../../engine/stats/modules.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { helpCommand } from './help-command.ts';
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 function moduleList(session: Session, _args: Args, reply: ReplyWriter): void {
   replyModules(session.server, reply);

@@ -1,6 +1,6 @@
 /** Commands about the server and whole databases. */
 
-import type { CommandDocArgument, CommandSpec, FlagName, SessionHandler } from '../../engine/api/spec.ts';
+import type { CommandDocArgument, FlagName } from '../../engine/api/spec.ts';
 import {
   block,
   commandFamily,
@@ -35,6 +35,7 @@ import { info } from './info-command.ts';
 import { MEMORY_HELP, memoryUsage } from './memory-command.ts';
 import { memoryDoctor, memoryMallocStats, memoryPurge, memoryStats } from './memory-report.ts';
 import { bgsave, lastsave, lolwut, shutdown, time } from './server-state.ts';
+import type { CommandSpec, SessionHandler } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('server');
 

@@ -1,7 +1,7 @@
 /** Set commands. */
 
 import { scanMembers } from '../../engine/api/member-scan.ts';
-import type { CommandDocArgument, CommandSpec, DataHandler, KeySpec } from '../../engine/api/spec.ts';
+import type { CommandDocArgument, KeySpec } from '../../engine/api/spec.ts';
 import {
   commandFamily,
   integer,
@@ -32,6 +32,7 @@ import { spop, srandmember } from './set-random.ts';
 import { scard, sismember, smembers, smismember } from './set-read.ts';
 import { SET_WALK } from './set-scan.ts';
 import { sadd, smove, srem } from './set-write.ts';
+import type { CommandSpec, DataHandler } from '../../engine/api/command-spec.ts';
 
 const KEY = keyArgument();
 const KEYS = several(KEY);

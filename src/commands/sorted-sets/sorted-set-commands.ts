@@ -1,7 +1,7 @@
 /** Sorted set commands. */
 
 import { scanMembers } from '../../engine/api/member-scan.ts';
-import type { CommandDocArgument, CommandSpec, DataHandler } from '../../engine/api/spec.ts';
+import type { CommandDocArgument } from '../../engine/api/spec.ts';
 import {
   block,
   COUNT_OPTION,
@@ -32,6 +32,7 @@ import { BY, DIRECTION, zrange, zrangestore } from './sorted-set-range.ts';
 import { zcard, zcount, zlexcount, zmscore, zrank, zscore } from './sorted-set-read.ts';
 import { zrem, zremrangebylex, zremrangebyrank, zremrangebyscore } from './sorted-set-remove.ts';
 import { SORTED_SET_WALK } from './sorted-set-scan.ts';
+import type { CommandSpec, DataHandler } from '../../engine/api/command-spec.ts';
 
 const KEY = keyArgument();
 const MEMBER = text('member');

@@ -1,5 +1,5 @@
 /** Stream commands. Those on consumer groups are in stream-group-commands.ts. */
-import type { CommandDocArgument, CommandSpec, KeySpec } from '../../engine/api/spec.ts';
+import type { CommandDocArgument, KeySpec } from '../../engine/api/spec.ts';
 import {
   block,
   COUNT_OPTION,
@@ -24,6 +24,7 @@ import { xdel, xlen, xrange, xsetid } from './stream-range.ts';
 import { isReadReady, xread } from './stream-read.ts';
 import { findStreamKeys, STREAM_KEYS } from './stream-read-request.ts';
 import { IDS, REFERENCES } from './stream-spec-parts.ts';
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('stream', 'stream');
 

@@ -1,5 +1,5 @@
 /** Consumer group commands and XINFO. */
-import type { CommandDocArgument, CommandSpec } from '../../engine/api/spec.ts';
+import type { CommandDocArgument } from '../../engine/api/spec.ts';
 import {
   block,
   COUNT_OPTION,
@@ -34,6 +34,7 @@ import { xnack } from './stream-nack.ts';
 import { xack, xpending } from './stream-pending-list.ts';
 import { findStreamKeys, STREAM_KEYS } from './stream-read-request.ts';
 import { IDS, REFERENCES } from './stream-spec-parts.ts';
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('stream', 'stream');
 

@@ -1,6 +1,6 @@
 /** String commands. */
 
-import type { CommandDocArgument, CommandSpec, KeyFlag, KeySpec } from '../../engine/api/spec.ts';
+import type { CommandDocArgument, KeyFlag, KeySpec } from '../../engine/api/spec.ts';
 import {
   block,
   commandFamily,
@@ -28,6 +28,7 @@ import { increx } from './string-increx.ts';
 import { mget, mset, msetnx } from './string-multi.ts';
 import { get, getdel, getex, getrange, strlen } from './string-read.ts';
 import { getset, set, setExpiring, setnx, setReplaces } from './string-set.ts';
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('string', 'string');
 

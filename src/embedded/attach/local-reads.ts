@@ -15,7 +15,7 @@ import { spinPause } from '../../../native-free-shm/spin-pause.ts';
 import { needsUsage, readKeyUsage } from '../../commands/server/key-usage-setting.ts';
 import { readSizeLimits } from '../../commands/server/size-limits-setting.ts';
 import { SettingsStore } from '../../config/settings-store.ts';
-import { type Command, REACH } from '../../engine/api/command.ts';
+import type { Command } from '../../engine/api/command.ts';
 import { FLAG } from '../../engine/api/spec.ts';
 import { SEVERAL_SHARDS, ShardRouter } from '../../engine/dispatch/shard-router.ts';
 import { TOLERANCE_MS } from '../../engine/dispatch/shard-time.ts';
@@ -42,6 +42,7 @@ import { SizeLimits } from '../../storage/types/size-limits.ts';
 import type { Admission } from './link-memory.ts';
 import { ReadOnlyContext, readOnlySpaces } from './read-only-shards.ts';
 import type { ReadReporter } from './read-reports.ts';
+import { REACH } from '../../engine/api/command-info.ts';
 
 /** These only read, but need what only the server has: the latest use of a key, versions, or the client. */
 const NEEDS_MORE_THAN_KEYS = /^(touch|dump|clusterscan|object\|(freq|idletime|version))$/;

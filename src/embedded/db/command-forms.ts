@@ -1,5 +1,5 @@
 /** Which commands a `Db` runs, and in which form. */
-import { type Command, usesData } from '../../engine/api/command.ts';
+import type { Command } from '../../engine/api/command.ts';
 import { FLAG } from '../../engine/api/spec.ts';
 import type { Args } from '../../resp/args.ts';
 import { skeinError } from '../errors.ts';
@@ -37,7 +37,7 @@ export function hasMethod(command: Command): boolean {
     needsConnection(command)
   )
     return false;
-  return usesData(command) || WITHOUT_KEYS.test(fullName);
+  return command.usesData || WITHOUT_KEYS.test(fullName);
 }
 
 /** Returns true if the command may change data. */

@@ -1,5 +1,5 @@
 /** Decides where the requests of a replica's `Db` run: reads on the copy, and writes on the master. */
-import { type Command, usesData } from '../../engine/api/command.ts';
+import type { Command } from '../../engine/api/command.ts';
 import { COMMANDS } from '../../features/list.ts';
 import { Args } from '../../resp/args.ts';
 import { RequestReader } from '../../resp/request-reader.ts';
@@ -87,7 +87,7 @@ export class ReplicaRunner implements CommandRunner {
   /** Throws instead of an answer from a copy that is still empty. `command` is null for a transaction. */
   private checkData(command: Command | null): void {
     const { link } = this;
-    if (link.hasData || link.master === '' || (command !== null && !usesData(command))) return;
+    if (link.hasData || link.master === '' || (command !== null && !command.usesData)) return;
     throw skeinError('SKEIN_NOT_SYNCED', `The replica has no copy of its master's data yet: ${link.describe()}`);
   }
 }

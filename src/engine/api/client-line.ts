@@ -1,6 +1,6 @@
 /** The lines of CLIENT LIST. */
 import { CLIENT_FLAG, type ClientInfo } from '../stats/client-records.ts';
-import type { CommandTable } from './command.ts';
+import type { CommandDirectory } from './command-info.ts';
 
 const FLAG_LETTERS: readonly [flag: number, letter: string][] = [
   [CLIENT_FLAG.replica, 'S'],
@@ -51,7 +51,7 @@ function wholeSeconds(fromMs: number, toMs: number): number {
 /**
  * Returns one line of CLIENT LIST, without its line end. Fields for parts that Skein does not have, such as a fixed reply buffer, are 0.
  */
-export function clientLine(info: ClientInfo, commands: CommandTable, nowMs: number): string {
+export function clientLine(info: ClientInfo, commands: CommandDirectory, nowMs: number): string {
   const capabilities = CAPABILITY_LETTERS.of(info);
   const command = info.commandId < 0 ? null : commands.byId[info.commandId];
   const isWriting = info.outputBytes > 0;

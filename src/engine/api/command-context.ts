@@ -11,31 +11,31 @@
 
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import type { KeyEvent } from '../../storage/keyspace/key-events.ts';
+import { type KeyEvent, LIFE_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import type { PayloadBuild } from '../../storage/keyspace/payload-build.ts';
 import { slotOf } from '../../storage/keyspace/slot.ts';
 import { ANY_RULES, DURABILITY_RULES, MEMORY_RULES, rulesTextOf } from '../../storage/shard/rules-text.ts';
-import { NOTIFY, PROCESS, SHARD } from '../../storage/shard/shared-memory.ts';
+import { NOTIFY, PROCESS, SHARD, STATE } from '../../storage/shard/shared-memory.ts';
 import type { ReadTracking } from '../pubsub/read-tracking.ts';
 import type { ScriptRuntime } from '../scripting/script-runtime.ts';
 import { COUNTER } from '../stats/server-counters.ts';
 import { Budget, type BudgetKind, NO_SHARD_LIMITS, type ShardLimits, WORK_PER_STEP } from './budget.ts';
-import type { Command } from './command.ts';
 import { DurabilityRules } from './durability-rules.ts';
 import { removeExpiredKey } from './expired-keys.ts';
 import { KeyChanges } from './key-changes.ts';
 import type { KeyVersions } from './key-versions.ts';
 import { LargeValues } from './large-values.ts';
 import { MemoryRules } from './memory-rules.ts';
-import { type ChangeListeners, ModifiedKeys, reportNewKeys } from './modified-keys.ts';
+import { ModifiedKeys } from './modified-keys.ts';
 import type { Past } from './past.ts';
 import type { Placement } from './placement.ts';
 import type { RecordSink, RecordWriter } from './record-sink.ts';
-import { Records } from './records.ts';
+import { Records, type RecordingOperation } from './records.ts';
 import type { Session } from './session.ts';
 import type { StreamSink } from './stream-sink.ts';
 import { recordValue } from './value-record.ts';
+import type { CommandInfo } from './command-info.ts';
 
 // The compiler turns constants of this module into immediates.
 const HITS = COUNTER.keyspaceHits;
@@ -62,8 +62,20 @@ export interface CommandContextParts {
   keyChanges?: KeyChanges;
 }
 
+/** Is notified of changes, under the latches of the operation. No method may wait (rule "nothing fails under a latch"). */
+export interface ChangeListeners {
+  /** Reports that a database of a held shard is about to be emptied. */
+  flushing(ctx: CommandContext, ks: Keyspace, db: number): void;
+  /** Reports that two databases of a held shard are about to be swapped. `b` may be a hidden one. */
+  swapping(ctx: CommandContext, ks: Keyspace, a: number, b: number): void;
+  /** Reports that a command wanted to read key argument `arg`, which does not exist. */
+  missed(ctx: CommandContext, ks: Keyspace, arg: number): void;
+  /** Reports that the records of the operation are published, and `ctx.modified` has keys. Keys that are added during the call are handled too. */
+  touched(ctx: CommandContext): void;
+}
+
 /** Gives a data handler its keys, its time and its effects. It is valid only during an operation, while the latches of `held` are taken. */
-export class CommandContext {
+export class CommandContext implements RecordingOperation {
   readonly spaces: readonly Keyspace[];
   /** The shard of each hash slot. */
   readonly shardOfSlot: Uint8Array;
@@ -265,7 +277,7 @@ export class CommandContext {
   }
 
   /** Stages the command itself as a record, if it changed something and named no effects. Call it after each command. */
-  stageEffects(command: Command | null): void {
+  stageEffects(command: CommandInfo | null): void {
     this.counters[COUNTER.changes] += this.dirty;
     if (this.dirty > 0 && !this.hasExplicitEffects && command !== null) this.records.takeCommand(this, command);
     if (this.rules !== null) this.records.endCommand(this);
@@ -497,7 +509,20 @@ export class CommandContext {
 
   /** Switches events for new keys on or off (letter n of notify-keyspace-events). */
   signalNewKeys(on: boolean): void {
-    reportNewKeys(this, on);
+    const onNewKey = (ks: Keyspace, db: number, h: number): void => this.signalNewKey(ks, db, h);
+    for (const ks of this.spaces) ks.onNewKey = on ? onNewKey : null;
+  }
+
+  private signalNewKey(ks: Keyspace, db: number, h: number): void {
+    // Keys that are loaded are not new.
+    if (db >= ks.databases) return;
+    if (this.process !== null && (this.process[PROCESS.state] & STATE.loading) !== 0) return;
+    const { kBuf, kStart, kEnd } = ks;
+    ks.key(h);
+    this.modified.add(ks, db, ks.kBuf, ks.kStart, ks.kEnd, LIFE_EVENT.new);
+    ks.kBuf = kBuf;
+    ks.kStart = kStart;
+    ks.kEnd = kEnd;
   }
 
   /** Reports that SWAPDB is about to swap two databases of a held shard. */

@@ -1,8 +1,8 @@
 /** Finds the key arguments of a command by its key specs. */
 import type { Args } from '../../resp/args.ts';
 import { parseInteger } from '../../resp/numbers.ts';
-import type { Command } from './command.ts';
 import type { KeySpec } from './spec.ts';
+import type { CommandInfo } from './command-info.ts';
 
 /** The arguments do not fit the key specs: the number of keys is invalid, or keys are missing. */
 export const INVALID_KEYS = -1;
@@ -11,7 +11,7 @@ export const INVALID_KEYS = -1;
  * Writes the indexes of all key arguments into `out` (at least args.count elements), in order of the specs. Returns their number, or
  * INVALID_KEYS.
  */
-export function keyPositions(command: Command, args: Args, out: Int32Array): number {
+export function keyPositions(command: CommandInfo, args: Args, out: Int32Array): number {
   const own = command.spec.findKeys;
   if (own !== undefined) return own(args, out);
   const specs = command.spec.keys;
@@ -68,7 +68,7 @@ export interface KeyPosition {
 }
 
 /** Returns the key arguments with their specs, sorted by spec, or null if the arguments are not valid or there are no keys. */
-export function keysWithSpecs(command: Command, args: Args): KeyPosition[] | null {
+export function keysWithSpecs(command: CommandInfo, args: Args): KeyPosition[] | null {
   const all = new Int32Array(args.count);
   const count = keyPositions(command, args, all);
   if (count <= 0) return null;

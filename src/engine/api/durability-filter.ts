@@ -8,11 +8,11 @@
 
 import { Args } from '../../resp/args.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
-import type { Command, CommandTable } from './command.ts';
-import type { CommandContext } from './command-context.ts';
 import { keyPositions } from './command-keys.ts';
 import type { RecordWriter } from './record-sink.ts';
 import { type RecordStart, recordValue } from './value-record.ts';
+import type { CommandInfo, CommandDirectory } from './command-info.ts';
+import type { Operation } from './operation.ts';
 
 const FIRST_BYTES = 4096;
 /** The record of a value has at most this many bytes besides key and value. */
@@ -28,17 +28,17 @@ interface LateRecord {
 }
 
 /** Returns true if entry `h` would be journalled in database `db`. Leaves its key in the registers of `ks`. */
-function isJournalled(ctx: CommandContext, ks: Keyspace, db: number, h: number): boolean {
+function isJournalled(ctx: Operation, ks: Keyspace, db: number, h: number): boolean {
   ks.key(h);
   return !ctx.rules!.isNone(db, ks.kBuf, ks.kStart, ks.kEnd);
 }
 
 /** A RecordWriter in front of the journals. It copies the arguments, and decides when a record has its last one. */
 export class DurabilityFilter implements RecordWriter {
-  private readonly commands: CommandTable;
+  private readonly commands: CommandDirectory;
   /** The journals. */
   private readonly to: RecordStart;
-  private ctx!: CommandContext;
+  private ctx!: Operation;
   /** The record that the handler is writing. */
   private readonly args = new Args();
   private bytes = 0;
@@ -48,13 +48,13 @@ export class DurabilityFilter implements RecordWriter {
   private keys = new Int32Array(64);
   private late: LateRecord[] = [];
 
-  constructor(commands: CommandTable, to: RecordStart) {
+  constructor(commands: CommandDirectory, to: RecordStart) {
     this.commands = commands;
     this.to = to;
     this.args.buf = Buffer.alloc(FIRST_BYTES);
   }
 
-  start(ctx: CommandContext, ks: Keyspace, db: number, argc: number): RecordWriter {
+  start(ctx: Operation, ks: Keyspace, db: number, argc: number): RecordWriter {
     if (this.missingArgs !== 0) throw new Error(`a record lacks ${this.missingArgs} arguments`);
     this.ctx = ctx;
     this.ks = ks;
@@ -123,7 +123,7 @@ export class DurabilityFilter implements RecordWriter {
   }
 
   /** Returns true if the running command must not be its own record. Its journalled keys are then recorded later. */
-  replaces(ctx: CommandContext, command: Command): boolean {
+  replaces(ctx: Operation, command: CommandInfo): boolean {
     this.ctx = ctx;
     const { args, db } = ctx;
     const ks = ctx.spaces[ctx.held[0]];
@@ -154,7 +154,7 @@ export class DurabilityFilter implements RecordWriter {
    * Records two databases anew after SWAPDB has exchanged them. Their rules differ, so the journal lacks some of their keys and has others that it
    * must not have.
    */
-  recordDatabases(ctx: CommandContext, ks: Keyspace, a: number, b: number): void {
+  recordDatabases(ctx: Operation, ks: Keyspace, a: number, b: number): void {
     for (const db of [a, b]) {
       this.to.start(ctx, ks, db, 1).argText('FLUSHDB');
       if (db === 0 && ks.shard === 0) this.recordDefinitions(ctx, ks);
@@ -167,7 +167,7 @@ export class DurabilityFilter implements RecordWriter {
   }
 
   /** The replay of FLUSHDB also removes the definitions, which SWAPDB has kept. */
-  private recordDefinitions(ctx: CommandContext, ks: Keyspace): void {
+  private recordDefinitions(ctx: Operation, ks: Keyspace): void {
     const store = ctx.scripting?.store;
     store?.sync();
     for (const { records } of store?.definitions.values() ?? []) {
@@ -179,7 +179,7 @@ export class DurabilityFilter implements RecordWriter {
   }
 
   /** Estimates the bytes that `recordDatabases` will write. Call it before the databases are exchanged. */
-  swapBytes(ctx: CommandContext, ks: Keyspace, a: number, b: number): number {
+  swapBytes(ctx: Operation, ks: Keyspace, a: number, b: number): number {
     // A word of a record has more bytes around it than one of a stored definition.
     let bytes = ks.shard === 0 ? 3 * (ctx.scripting?.store.definitionBytes ?? 0) : 0;
     for (const db of [a, b]) {
@@ -190,7 +190,7 @@ export class DurabilityFilter implements RecordWriter {
     return bytes;
   }
 
-  endCommand(ctx: CommandContext): void {
+  endCommand(ctx: Operation): void {
     if (this.late.length === 0) return;
     const { late } = this;
     this.late = [];
@@ -212,7 +212,7 @@ export class DurabilityFilter implements RecordWriter {
     if (!this.late.some((one) => one.db === db && one.key.equals(key))) this.late.push({ ks, db, key });
   }
 
-  private keysOf(command: Command, args: Args): number {
+  private keysOf(command: CommandInfo, args: Args): number {
     if (this.keys.length < args.count) this.keys = new Int32Array(2 * args.count);
     return Math.max(keyPositions(command, args, this.keys), 0);
   }

@@ -9,7 +9,7 @@ import { GENERIC_EVENT, HASH_EVENT, LIFE_EVENT } from '../../storage/keyspace/ke
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { PROCESS, STATE, WAIT_BITS } from '../../storage/shard/shared-memory.ts';
 import { COUNTER } from '../stats/server-counters.ts';
-import type { CommandContext } from './command-context.ts';
+import type { RecordingOperation } from './records.ts';
 
 /** The states in which keys do not expire, or in which their master removes them. */
 const KEEPING_BITS = WAIT_BITS | STATE.replica;
@@ -19,7 +19,7 @@ const expiredFields: number[] = [];
 const MAX_NAME_BYTES = 64 * 1024;
 
 /** Returns true if the running operation may remove entry `h`, or fields of it, because they have expired. */
-function mayRemove(ctx: CommandContext, ks: Keyspace, h: number): boolean {
+function mayRemove(ctx: RecordingOperation, ks: Keyspace, h: number): boolean {
   if (!ctx.leads(ks.shard)) return false;
   // Commands that write have waited for the journal at the gate, and need the key removed.
   if (ctx.writes) return true;
@@ -31,7 +31,7 @@ function mayRemove(ctx: CommandContext, ks: Keyspace, h: number): boolean {
  * Removes the expired entry `h`. Returns false if it stays for now, because a command that only reads may not wait for a full journal or for the end
  * of CLIENT PAUSE. The caller treats it as absent in both cases.
  */
-export function removeExpiredKey(ctx: CommandContext, ks: Keyspace, db: number, h: number): boolean {
+export function removeExpiredKey(ctx: RecordingOperation, ks: Keyspace, db: number, h: number): boolean {
   if (!mayRemove(ctx, ks, h)) return false;
   const { mutations } = ks.arena;
   ks.key(h);
@@ -52,7 +52,7 @@ export function removeExpiredKey(ctx: CommandContext, ks: Keyspace, db: number, 
  * Removes up to `max` expired fields from the hash of entry `h`, which must have some, and the key if no field is left. Returns the number of removed
  * fields, or 0 if they stay for now, as a key does in `removeExpiredKey`.
  */
-export function removeExpiredFields(ctx: CommandContext, ks: Keyspace, db: number, h: number, max: number): number {
+export function removeExpiredFields(ctx: RecordingOperation, ks: Keyspace, db: number, h: number, max: number): number {
   if (!mayRemove(ctx, ks, h)) return 0;
   const { hashes } = ks.values;
   const { mutations } = ks.arena;

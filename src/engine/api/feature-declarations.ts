@@ -9,9 +9,9 @@ import type { DataType } from '../../storage/keyspace/data-type.ts';
 import { CORE_HEALTH, type HealthCheck } from '../stats/health.ts';
 import { CORE_SECTIONS, type InfoSection, type InfoWriter } from '../stats/info.ts';
 import type { RedisModule } from '../stats/modules.ts';
-import type { MissingCommands } from './command.ts';
 import type { AddedHelp } from './help-reply.ts';
-import type { CommandSpec, SessionHandler } from './spec.ts';
+import type { CommandSpec, SessionHandler } from './command-spec.ts';
+import type { MissingCommands } from './unknown-commands.ts';
 
 export interface FeatureDeclarations extends SettingsRules {
   /** These are always registered, because command ids must agree in all threads. */

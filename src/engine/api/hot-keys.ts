@@ -15,8 +15,8 @@ import { integerBytes } from '../../resp/numbers.ts';
 import { slotOf } from '../../storage/keyspace/slot.ts';
 import { type HotKey, HotKeyTable, METRIC } from '../stats/hot-key-table.ts';
 import { CONTROL, type HotKeysMemory, TOTALS } from '../stats/hot-keys-memory.ts';
-import type { Command } from './command.ts';
 import { keyPositions } from './command-keys.ts';
+import type { CommandInfo } from './command-info.ts';
 
 /** The states of the tracking. */
 const NONE = 0;
@@ -184,13 +184,13 @@ export class HotKeys {
   }
 
   /** Counts the command that began last, which has now ended. */
-  end(command: Command | null, args: Args, replyBytes: number): void {
+  end(command: CommandInfo | null, args: Args, replyBytes: number): void {
     if (command !== null)
       this.add(command, args, (performance.now() - this.beganAt) * 1000, this.requestBytes + replyBytes, 1);
   }
 
   /** Counts a command that represents `calls` calls. */
-  add(command: Command, args: Args, micros: number, netBytes: number, calls: number): void {
+  add(command: CommandInfo, args: Args, micros: number, netBytes: number, calls: number): void {
     if (!this.isTracking) return;
     const { totals, own } = this;
     if (this.positions.length < args.count) this.positions = new Int32Array(args.count * 2);

@@ -5,11 +5,11 @@
  */
 import { type Journal, publishTransaction } from '../../storage/journal/journal.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
-import type { Command, CommandTable } from './command.ts';
-import type { CommandContext } from './command-context.ts';
 import { DurabilityFilter } from './durability-filter.ts';
 import { RecordSink, type RecordWriter, writeCommand } from './record-sink.ts';
 import { FanOut } from './records.ts';
+import type { CommandInfo, CommandDirectory } from './command-info.ts';
+import type { Operation } from './operation.ts';
 
 /** The sink that appends records to the journals, except those of keys whose durability rule is `none`. */
 export class JournalSink extends RecordSink {
@@ -20,7 +20,7 @@ export class JournalSink extends RecordSink {
   private readonly filter: DurabilityFilter;
   private readonly fanOut = new FanOut();
 
-  constructor(journals: readonly Journal[], commands: CommandTable) {
+  constructor(journals: readonly Journal[], commands: CommandDirectory) {
     super();
     this.journals = journals;
     this.filter = new DurabilityFilter(commands, { start: (ctx, ks, db, argc) => this.append(ctx, ks, db, argc) });
@@ -30,26 +30,26 @@ export class JournalSink extends RecordSink {
     return this.journals[shard].enabled;
   }
 
-  override start(ctx: CommandContext, ks: Keyspace, db: number, argc: number): RecordWriter {
+  override start(ctx: Operation, ks: Keyspace, db: number, argc: number): RecordWriter {
     return ctx.rules?.hasNone ? this.filter.start(ctx, ks, db, argc) : this.append(ctx, ks, db, argc);
   }
 
   /** Writes to the journal without checking durability rules. */
-  private append(ctx: CommandContext, ks: Keyspace, db: number, argc: number): RecordWriter {
+  private append(ctx: Operation, ks: Keyspace, db: number, argc: number): RecordWriter {
     const journal = this.journals[ks.shard];
     this.openJournal(ctx, journal);
     journal.command(db, argc);
     return journal;
   }
 
-  override startForAll(ctx: CommandContext, db: number, argc: number): RecordWriter {
+  override startForAll(ctx: Operation, db: number, argc: number): RecordWriter {
     this.fanOut.clear();
     for (const ks of ctx.spaces)
       if (this.wants(ks.shard) && ctx.mayUse(ks.shard)) this.fanOut.add(this.append(ctx, ks, db, argc));
     return this.fanOut.writer;
   }
 
-  override takeCommand(ctx: CommandContext, command: Command): void {
+  override takeCommand(ctx: Operation, command: CommandInfo): void {
     const { args, db } = ctx;
     if (ctx.rules?.hasNone && this.filter.replaces(ctx, command)) return;
     const journal = this.journals[ctx.held[0]];
@@ -62,26 +62,26 @@ export class JournalSink extends RecordSink {
     writeCommand(journal, command, args);
   }
 
-  override hasCapacityForSwap(ctx: CommandContext, ks: Keyspace, a: number, b: number): boolean {
+  override hasCapacityForSwap(ctx: Operation, ks: Keyspace, a: number, b: number): boolean {
     return !ctx.rules?.separates(a, b) || this.hasCapacity(ks.shard, this.filter.swapBytes(ctx, ks, a, b), true);
   }
 
-  override swapped(ctx: CommandContext, ks: Keyspace, a: number, b: number): void {
+  override swapped(ctx: Operation, ks: Keyspace, a: number, b: number): void {
     if (ctx.rules?.separates(a, b)) this.filter.recordDatabases(ctx, ks, a, b);
   }
 
-  override endCommand(ctx: CommandContext): void {
+  override endCommand(ctx: Operation): void {
     this.filter.endCommand(ctx);
   }
 
-  private openJournal(ctx: CommandContext, journal: Journal): void {
+  private openJournal(ctx: Operation, journal: Journal): void {
     for (let i = 0; i < this.openCount; i++) if (this.open[i] === journal) return;
     this.open[this.openCount++] = journal;
     journal.begin(ctx.monotonicMs);
     if ((ctx.heldCount > 1 || ctx.isBatch) && !journal.feedsKeeper) journal.transactionOpen();
   }
 
-  override publish(ctx: CommandContext): boolean {
+  override publish(ctx: Operation): boolean {
     const count = this.openCount;
     if (count === 0) return false;
     this.openCount = 0;

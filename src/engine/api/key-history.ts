@@ -22,7 +22,8 @@ import { SHARD_F64 } from '../../storage/shard/shared-memory.ts';
 import { RdbWriter } from '../../storage/types/rdb-writer.ts';
 import { StreamId } from '../../storage/types/stream-id.ts';
 import { STREAM_LAST_ID, TRIM } from '../../storage/types/stream-value.ts';
-import type { CommandContext } from './command-context.ts';
+import type { RecordingOperation } from './records.ts';
+import type { Operation } from './operation.ts';
 
 /** Each change copies the whole value under the latch. Larger values are not kept. */
 const MAX_BYTES = 1 << 20;
@@ -81,14 +82,14 @@ function payload(ks: Keyspace, writer: RdbValueWriter): Buffer | null {
 }
 
 /** Returns the fields of the entry, or null if the shard or the journal has no space for them. */
-function fieldsOf(ctx: CommandContext, { ks, name }: HistoryEntry, root: number, old: OldValue): Args | null {
+function fieldsOf(ctx: RecordingOperation, { ks, name }: HistoryEntry, root: number, old: OldValue): Args | null {
   const fields = Args.of('type', old.type, 'value', old.value, 'expires', String(old.expires));
   const bytes = ks.values.streams.growthBytes(root, FIELDS, fields.buf.length) + 2 * name.length + SLACK_BYTES;
   return ks.reserve(bytes) && ctx.records.hasCapacity(ks.shard, bytes, true) ? fields : null;
 }
 
 /** Adds an entry, and removes those that are too old. The stream expires with its last entry. */
-export function addToHistory(ctx: CommandContext, entry: HistoryEntry): void {
+export function addToHistory(ctx: RecordingOperation, entry: HistoryEntry): void {
   const { ks, db, name, keepMs } = entry;
   const { streams } = ks.values;
   const hash = ks.hasher.hash(name, 0, name.length);
@@ -114,7 +115,7 @@ export function addToHistory(ctx: CommandContext, entry: HistoryEntry): void {
 }
 
 /** Returns true if the history in entry `h` was written before the shard's time was set back, at a time that has not come again yet. */
-function isOutdated(ctx: CommandContext, ks: Keyspace, h: number): boolean {
+function isOutdated(ctx: Operation, ks: Keyspace, h: number): boolean {
   const f64 = ctx.headerTimes[ks.shard];
   if (f64[SHARD_F64.setBackToMs] === 0) return false;
   ks.values.streams.loadId(ks.structure(h), STREAM_LAST_ID, otherId);
@@ -122,7 +123,7 @@ function isOutdated(ctx: CommandContext, ks: Keyspace, h: number): boolean {
   return otherId.compare(id) > 0;
 }
 
-function removeHistory(ctx: CommandContext, { ks, db, name }: HistoryEntry, h: number): void {
+function removeHistory(ctx: RecordingOperation, { ks, db, name }: HistoryEntry, h: number): void {
   const removal = ctx.recordOnEntry(ks, db, h, 2);
   removal.argText('DEL');
   removal.arg(name, 0, name.length);
@@ -139,7 +140,7 @@ function chooseId(ks: Keyspace, root: number, nowMs: number): boolean {
   return id.increment();
 }
 
-function record(ctx: CommandContext, { ks, db, name }: HistoryEntry, h: number, fields: Args): void {
+function record(ctx: RecordingOperation, { ks, db, name }: HistoryEntry, h: number, fields: Args): void {
   const add = ctx.recordOnEntry(ks, db, h, 5 + fields.count);
   add.argText('XADD');
   add.arg(name, 0, name.length);
@@ -153,7 +154,7 @@ function record(ctx: CommandContext, { ks, db, name }: HistoryEntry, h: number, 
 
 /** Returns what a key was at the end of millisecond `atMs`, or null if it has not changed since. */
 export function valueInHistory(
-  ctx: CommandContext,
+  ctx: Operation,
   ks: Keyspace,
   db: number,
   key: Buffer,

@@ -7,21 +7,21 @@ import { historyKey, isHistoryKey } from '../../storage/keyspace/own-keys.ts';
 import { ANY_RULES, HISTORY_RULES, rulesText } from '../../storage/shard/rules-text.ts';
 import type { ShardVersions } from '../../storage/shard/shard-versions.ts';
 import { PROCESS } from '../../storage/shard/shared-memory.ts';
-import type { CommandContext } from './command-context.ts';
 import { HistoryRules } from './history-rules.ts';
 import { addToHistory, type HistoryEntry, oldValueOf } from './key-history.ts';
+import type { RecordingOperation } from './records.ts';
 
 /** Marks changed keys in the version tables of their shards, and collects their history entries until the command ends. */
 export class KeyVersions {
   readonly shards: readonly ShardVersions[];
-  private readonly ctx: CommandContext;
+  private readonly ctx: RecordingOperation;
   private readonly process: Int32Array;
   private knownRules: HistoryRules | null = null;
   private rulesVersion = 0;
   /** The entries that `storeHistory` will add, by database and name. */
   private readonly pending = new Map<string, HistoryEntry>();
 
-  constructor(ctx: CommandContext, shards: readonly ShardVersions[], process: Int32Array) {
+  constructor(ctx: RecordingOperation, shards: readonly ShardVersions[], process: Int32Array) {
     this.ctx = ctx;
     this.shards = shards;
     this.process = process;

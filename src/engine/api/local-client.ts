@@ -1,8 +1,8 @@
 /** Clients on this machine. Settings can restrict DEBUG and MODULE to them. */
 
 import { isLoopbackAddress } from '../../env/addresses.ts';
-import type { Command } from './command.ts';
 import type { Session } from './session.ts';
+import type { CommandInfo } from './command-info.ts';
 
 /** Returns true for the Unix socket and for connections from a loopback address. */
 export function isLocal(session: Pick<Session, 'isUnixSocket' | 'addr'>): boolean {
@@ -10,7 +10,7 @@ export function isLocal(session: Pick<Session, 'isUnixSocket' | 'addr'>): boolea
 }
 
 /** Returns the error if this client may not use a command with the flag `protected` (DEBUG, MODULE), or null. */
-export function protectedRefusal(session: Session, command: Command): string | null {
+export function protectedRefusal(session: Session, command: CommandInfo): string | null {
   const isModule = command.fullName.startsWith('module|');
   const setting = isModule ? 'enable-module-command' : 'enable-debug-command';
   const allowed = session.server.settings.text(setting);

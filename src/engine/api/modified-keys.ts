@@ -8,10 +8,8 @@
  * Invariant 1: no key is added while CommandContext.listening is 0.
  * Invariant 2: every key belongs to a shard that the operation holds.
  */
-import { type KeyEvent, LIFE_EVENT } from '../../storage/keyspace/key-events.ts';
+import type { KeyEvent } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
-import { PROCESS, STATE } from '../../storage/shard/shared-memory.ts';
-import type { CommandContext } from './command-context.ts';
 
 const FIRST_BYTES = 4096;
 /** A larger buffer is replaced after the operation. */
@@ -70,34 +68,4 @@ export class ModifiedKeys {
     this.bytes.copy(bytes, 0, 0, this.used);
     this.bytes = bytes;
   }
-}
-
-/** Is notified of changes, under the latches of the operation. No method may wait (rule "nothing fails under a latch"). */
-export interface ChangeListeners {
-  /** Reports that a database of a held shard is about to be emptied. */
-  flushing(ctx: CommandContext, ks: Keyspace, db: number): void;
-  /** Reports that two databases of a held shard are about to be swapped. `b` may be a hidden one. */
-  swapping(ctx: CommandContext, ks: Keyspace, a: number, b: number): void;
-  /** Reports that a command wanted to read key argument `arg`, which does not exist. */
-  missed(ctx: CommandContext, ks: Keyspace, arg: number): void;
-  /** Reports that the records of the operation are published, and `ctx.modified` has keys. Keys that are added during the call are handled too. */
-  touched(ctx: CommandContext): void;
-}
-
-/** Implements CommandContext.signalNewKeys. */
-export function reportNewKeys(ctx: CommandContext, on: boolean): void {
-  const onNewKey = (ks: Keyspace, db: number, h: number): void => addNewKey(ctx, ks, db, h);
-  for (const ks of ctx.spaces) ks.onNewKey = on ? onNewKey : null;
-}
-
-function addNewKey(ctx: CommandContext, ks: Keyspace, db: number, h: number): void {
-  // Keys that are loaded are not new.
-  if (db >= ks.databases) return;
-  if (ctx.process !== null && (ctx.process[PROCESS.state] & STATE.loading) !== 0) return;
-  const { kBuf, kStart, kEnd } = ks;
-  ks.key(h);
-  ctx.modified.add(ks, db, ks.kBuf, ks.kStart, ks.kEnd, LIFE_EVENT.new);
-  ks.kBuf = kBuf;
-  ks.kStart = kStart;
-  ks.kEnd = kEnd;
 }

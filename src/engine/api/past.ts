@@ -1,8 +1,8 @@
 /** The data of an earlier moment, which a connection reads after CLIENT SNAPSHOT (src/engine/dispatch/modes). */
 import type { TableWalk } from '../../../native-free-shm/table-walk.ts';
 import type { ViewedEntry } from '../../storage/keyspace/viewed-entry.ts';
-import type { CommandContext } from './command-context.ts';
 import type { Session } from './session.ts';
+import type { Operation } from './operation.ts';
 
 /** The past cannot be read. The message is the error reply. */
 export class PastError extends Error {}
@@ -18,10 +18,10 @@ export interface Past {
   /** The moment that it shows, in unix ms. */
   readonly atMs: number;
   /** Returns the entry that a key had, or 0. Sets `ctx.ks` to the keyspace of the entry: the shard's, or a private one with a copy. */
-  find(ctx: CommandContext, shard: number, db: number, hash: number, key: Buffer): number;
+  find(ctx: Operation, shard: number, db: number, hash: number, key: Buffer): number;
   table(shard: number, db: number): PastTable;
   /** Returns true if the key may differ now from what `find` returns. */
-  hasChanged(ctx: CommandContext, shard: number, db: number, hash: number, key: Buffer): boolean;
+  hasChanged(ctx: Operation, shard: number, db: number, hash: number, key: Buffer): boolean;
   /** Ends the past. It needs no latch. */
   close(): void;
 }
@@ -35,6 +35,6 @@ export interface PastOpener {
   readonly keptBytes: number;
   sweep(): void;
   /** Opens a snapshot of the present. Returns null if there is no memory. */
-  snapshot(ctx: CommandContext, session: Session): Past | null;
-  history(ctx: CommandContext, session: Session, atMs: number): Past;
+  snapshot(ctx: Operation, session: Session): Past | null;
+  history(ctx: Operation, session: Session, atMs: number): Past;
 }

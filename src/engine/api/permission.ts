@@ -8,10 +8,10 @@ import type { DatabaseSet } from '../acl/database-set.ts';
 import { KEY_USE, type Selector } from '../acl/selector.ts';
 import type { User } from '../acl/user.ts';
 import { TOPIC } from '../pubsub/subscription-registry.ts';
-import { type Command, type CommandTable, keyUseOf } from './command.ts';
 import { INVALID_KEYS, keysWithSpecs, specPositions } from './command-keys.ts';
 import type { Session } from './session.ts';
 import { FLAG, type KeySpec } from './spec.ts';
+import { keyUseOf, type CommandInfo, type CommandDirectory } from './command-info.ts';
 
 /** What is not allowed. `unnamedKeys` are those that a command reads although its arguments do not name them, as SORT BY does. */
 export const DENIED = { database: 1, command: 2, key: 3, channel: 4, unnamedKeys: 5 } as const;
@@ -33,10 +33,10 @@ export function deniedArgument(denial: number): number {
 }
 
 /** The catalogs, by the command list of a table, which its copies share. */
-const catalogs = new WeakMap<CommandTable['byId'], CommandCatalog>();
+const catalogs = new WeakMap<CommandDirectory['byId'], CommandCatalog>();
 
 /** Returns the names that ACL rules can use. */
-export function aclCatalog({ byId }: CommandTable): CommandCatalog {
+export function aclCatalog({ byId }: CommandDirectory): CommandCatalog {
   let catalog = catalogs.get(byId);
   if (catalog === undefined) {
     const shown = byId.filter((command) => command.aclId === command.id);
@@ -49,7 +49,7 @@ export function aclCatalog({ byId }: CommandTable): CommandCatalog {
  * Returns ALLOWED, or what is denied. If several selectors refuse the command, the result is that of the one which allows most of it, as in Redis.
  * `db` is the database that is selected when the command runs.
  */
-export function findDenial(user: User, command: Command, args: Args, db: number): number {
+export function findDenial(user: User, command: CommandInfo, args: Args, db: number): number {
   const { selectors } = user;
   let closest = ALLOWED;
   for (let i = 0; i < selectors.length; i++) {
@@ -61,14 +61,14 @@ export function findDenial(user: User, command: Command, args: Args, db: number)
 }
 
 /** Returns true if the user may run the command. Every path on which a command can run asks this function or `findDenial`. */
-export function mayRun(user: User, command: Command, args: Args, db: number): boolean {
+export function mayRun(user: User, command: CommandInfo, args: Args, db: number): boolean {
   return user.isUnrestricted || findDenial(user, command, args, db) === ALLOWED;
 }
 
 /** Returns true if one selector allows both the command and the bits `use` of KEY_USE for all keys that have one of the prefixes. */
 export function mayUsePrefixes(
   user: User,
-  command: Command,
+  command: CommandInfo,
   args: Args,
   db: number,
   { prefixes, use }: { readonly prefixes: readonly string[]; readonly use: number },
@@ -81,7 +81,7 @@ export function mayUsePrefixes(
 }
 
 /** Works like `findDenial` for ACL DRYRUN and redis.acl_check_cmd. As in Redis, they judge only the keys that the arguments name. */
-export function findDryRunDenial(user: User, command: Command, args: Args, db: number): number {
+export function findDryRunDenial(user: User, command: CommandInfo, args: Args, db: number): number {
   const denial = user.isUnrestricted ? ALLOWED : findDenial(user, command, args, db);
   return deniedPart(denial) === DENIED.unnamedKeys ? ALLOWED : denial;
 }
@@ -93,7 +93,7 @@ export function mayWriteSomeKey({ user, server }: Session): boolean {
   return user.isUnrestricted || user.selectors.some((one) => one.writesSomeKeys && hasWriteCommand(one));
 }
 
-function selectorDenial(user: User, selector: Selector, command: Command, args: Args, db: number): number {
+function selectorDenial(user: User, selector: Selector, command: CommandInfo, args: Args, db: number): number {
   const { databases } = selector;
   const database = databases.isComplete ? -1 : deniedDatabase(databases, command, args, db);
   if (database >= 0) return DENIED.database * PER_REASON + database;
@@ -113,7 +113,7 @@ function selectorDenial(user: User, selector: Selector, command: Command, args: 
 }
 
 /** Returns the index of the argument that names a database that is not allowed, 0 if no argument names it, or -1 if all are allowed. */
-function deniedDatabase(databases: DatabaseSet, { spec, categoryBits }: Command, args: Args, db: number): number {
+function deniedDatabase(databases: DatabaseSet, { spec, categoryBits }: CommandInfo, args: Args, db: number): number {
   if (spec.databases === 'all') return 0;
   if (spec.databases === 'arguments') {
     for (let at = 1; at < args.count; at++) if (databases.refuses(numberAt(args, at))) return at;
@@ -138,7 +138,7 @@ function isRealKey({ flags }: KeySpec): boolean {
 }
 
 /** Returns the database that a client has after this command, if it had `db` before. It tells where the later commands of a transaction will run. */
-export function databaseAfter({ server }: Session, command: Command, args: Args, db: number): number {
+export function databaseAfter({ server }: Session, command: CommandInfo, args: Args, db: number): number {
   if (command.fullName !== 'select' || server.placement?.splitsBySlot) return db;
   const chosen = numberAt(args, 1);
   return chosen >= 0 && chosen < server.databases ? chosen : db;
@@ -149,7 +149,7 @@ export function nextDatabase({ multi, db }: Session): number {
   return multi === null || multi.db < 0 ? db : multi.db;
 }
 
-function allowsCommand(selector: Selector, command: Command, args: Args): boolean {
+function allowsCommand(selector: Selector, command: CommandInfo, args: Args): boolean {
   if (selector.allowsCommand(command.aclId)) return true;
   // AUTH, HELLO, QUIT and RESET are always allowed.
   if ((command.flagBits & FLAG.no_auth) !== 0) return true;
@@ -159,7 +159,7 @@ function allowsCommand(selector: Selector, command: Command, args: Args): boolea
 }
 
 /** Returns the index of the first key that is not allowed, or 0. */
-function deniedKey(user: User, selector: Selector, command: Command, args: Args): number {
+function deniedKey(user: User, selector: Selector, command: CommandInfo, args: Args): number {
   const { spec, firstKey, onlyKeyUse } = command;
   if (onlyKeyUse >= 0) return isKeyAllowed(user, selector, args, firstKey, onlyKeyUse) ? 0 : firstKey;
   // The specs of MIGRATE also name arguments that are not keys.
@@ -182,7 +182,7 @@ function deniedKey(user: User, selector: Selector, command: Command, args: Args)
 }
 
 /** Checks the keys that the specs do not find. */
-function deniedUnspecified(user: User, selector: Selector, command: Command, args: Args): number {
+function deniedUnspecified(user: User, selector: Selector, command: CommandInfo, args: Args): number {
   const keys = keysWithSpecs(command, args) ?? [];
   return keys.find(({ at, spec }) => !isKeyAllowed(user, selector, args, at, keyUseOf(spec.flags)))?.at ?? 0;
 }
@@ -191,7 +191,7 @@ function isKeyAllowed(user: User, selector: Selector, args: Args, at: number, us
   return user.derivedKeys.allows(selector, args.buf, args.starts[at], args.ends[at], use);
 }
 
-function deniedChannel(selector: Selector, { spec }: Command, args: Args): number {
+function deniedChannel(selector: Selector, { spec }: CommandInfo, args: Args): number {
   const last = spec.channels === 'first' ? 1 : args.count - 1;
   for (let at = 1; at <= last; at++) {
     if (!selector.allowsChannel(args.buf, args.starts[at], args.ends[at], spec.channels === 'patterns')) return at;
@@ -200,7 +200,7 @@ function deniedChannel(selector: Selector, { spec }: Command, args: Args): numbe
 }
 
 /** Returns why the command is refused. With `args` the text also names the key, channel or database, as ACL DRYRUN does. */
-export function denialText(user: User, command: Command, denial: number, args: Args | null): string {
+export function denialText(user: User, command: CommandInfo, denial: number, args: Args | null): string {
   const part = deniedPart(denial);
   if (part === DENIED.command) return `User ${user.name} has no permissions to run the '${command.shownName}' command`;
   if (part === DENIED.database)

@@ -6,9 +6,9 @@
  */
 import type { Args } from '../../resp/args.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
-import type { Command } from './command.ts';
 import type { Session } from './session.ts';
 import { RUN, type Verdict } from './verdict.ts';
+import type { CommandInfo } from './command-info.ts';
 
 /** The slots whose keys were all on this node at one moment. */
 export interface LocalSlots {
@@ -37,21 +37,21 @@ export abstract class Placement {
    * Sees each command first, also one that MULTI will queue. `command` is null if it is unknown. Returns RUN, BUSY or CONFIRM (both make
    * it wait), REDIRECT, or, if it has taken the command over, ANSWERED, PARKED or LATER.
    */
-  abstract arrive(session: Session, command: Command | null, args: Args, bits: number): Verdict;
+  abstract arrive(session: Session, command: CommandInfo | null, args: Args, bits: number): Verdict;
 
   /** Notes that the client's command has been parked, and is about to arrive again. */
   repeat(_session: Session): void {}
 
   /** Sees a command of the right form just before it runs, if the state word has gate bits. Returns RUN, ANSWERED or PARKED. */
-  admit(_session: Session, _command: Command, _args: Args, _bits: number): Verdict {
+  admit(_session: Session, _command: CommandInfo, _args: Args, _bits: number): Verdict {
     return RUN;
   }
 
   /** Sees a waiting command before each attempt. Returns RUN, BUSY, CONFIRM, REDIRECT or RETRY. */
-  abstract resume(session: Session, command: Command, args: Args, bits: number): Verdict;
+  abstract resume(session: Session, command: CommandInfo, args: Args, bits: number): Verdict;
 
   /** Runs under the latches after the verdict CONFIRM. Returns RUN, BUSY or REDIRECT. */
-  confirm(_session: Session, _command: Command, _args: Args): Verdict {
+  confirm(_session: Session, _command: CommandInfo, _args: Args): Verdict {
     return RUN;
   }
 
@@ -59,7 +59,7 @@ export abstract class Placement {
   abstract beginBatch(session: Session, bits: number): boolean;
 
   /** Returns true if that batch may have this command, whose only key is in `slot`. */
-  admitsBatch(_session: Session, _command: Command, _slot: number): boolean {
+  admitsBatch(_session: Session, _command: CommandInfo, _slot: number): boolean {
     return true;
   }
 
@@ -70,7 +70,7 @@ export abstract class Placement {
   beginScript(_slot: number, _mayCross: boolean, _latch: (shard: number) => boolean): void {}
 
   /** Returns the error if the running script may not call this command, or null. */
-  checkScriptCall(_session: Session, _command: Command, _args: Args): string | null {
+  checkScriptCall(_session: Session, _command: CommandInfo, _args: Args): string | null {
     return null;
   }
 

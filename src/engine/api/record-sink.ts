@@ -13,8 +13,8 @@
 
 import type { Args } from '../../resp/args.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
-import type { Command } from './command.ts';
-import type { CommandContext } from './command-context.ts';
+import type { CommandInfo } from './command-info.ts';
+import type { Operation } from './operation.ts';
 
 /** Gets the arguments of one record, in order. It must copy the bytes. */
 export interface RecordWriter {
@@ -30,10 +30,10 @@ export const NO_WRITER: RecordWriter = { arg() {}, argText() {}, argNumber() {},
 /** Receives the records of each operation under its latches, and publishes or discards them together. */
 export abstract class RecordSink {
   /** Starts a record on keys of `ks` in database `db`. The caller writes exactly `argc` arguments. */
-  abstract start(ctx: CommandContext, ks: Keyspace, db: number, argc: number): RecordWriter;
+  abstract start(ctx: Operation, ks: Keyspace, db: number, argc: number): RecordWriter;
 
   /** Publishes the records as one transaction when the operation ends. Returns true if the reply must wait for the journals of its shards. */
-  abstract publish(ctx: CommandContext): boolean;
+  abstract publish(ctx: Operation): boolean;
 
   /** Drops the records of an operation that was undone, such as a script that starts again. */
   abstract discard(): void;
@@ -44,25 +44,25 @@ export abstract class RecordSink {
   }
 
   /** Works like `start` for one record that applies to every shard, such as FLUSHALL. The operation holds all latches. */
-  startForAll(ctx: CommandContext, db: number, argc: number): RecordWriter {
+  startForAll(ctx: Operation, db: number, argc: number): RecordWriter {
     return this.wants(0) ? this.start(ctx, ctx.spaces[0], db, argc) : NO_WRITER;
   }
 
   /** Takes the running command as its own record. It uses one shard, and does the same in every replay. */
-  takeCommand(ctx: CommandContext, command: Command): void {
+  takeCommand(ctx: Operation, command: CommandInfo): void {
     writeCommand(this.start(ctx, ctx.spaces[ctx.held[0]], ctx.db, ctx.args.count), command, ctx.args);
   }
 
   /** Returns true if what `swapped` will record for this shard fits. It is called before SWAPDB changes anything. */
-  hasCapacityForSwap(_ctx: CommandContext, _ks: Keyspace, _a: number, _b: number): boolean {
+  hasCapacityForSwap(_ctx: Operation, _ks: Keyspace, _a: number, _b: number): boolean {
     return true;
   }
 
   /** Runs when SWAPDB is recorded and has exchanged databases `a` and `b` of this shard. A sink that leaves out keys corrects its copy. */
-  swapped(_ctx: CommandContext, _ks: Keyspace, _a: number, _b: number): void {}
+  swapped(_ctx: Operation, _ks: Keyspace, _a: number, _b: number): void {}
 
   /** Runs when a command has ended, but only while durability rules exist. The operation may have more commands. */
-  endCommand(_ctx: CommandContext): void {}
+  endCommand(_ctx: Operation): void {}
 
   /** Returns true if the sink is too slow, so that writes to this shard must wait. It is also called without latches. The time is monotonic. */
   isBehind(_shard: number, _nowMs: number): boolean {
@@ -82,7 +82,7 @@ export abstract class RecordSink {
 }
 
 /** Writes a command with its original name, because clients may have used another (rename-command). */
-export function writeCommand(to: RecordWriter, command: Command, args: Args): void {
+export function writeCommand(to: RecordWriter, command: CommandInfo, args: Args): void {
   to.arg(command.ownName, 0, command.ownName.length);
   for (let i = 1; i < args.count; i++) to.arg(args.buf, args.starts[i], args.ends[i]);
 }

@@ -1,9 +1,10 @@
 /** Sends each record to all sinks that want it (record-sink.ts). Without sinks nothing is written. */
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
-import type { Command } from './command.ts';
-import type { CommandContext } from './command-context.ts';
 import { NO_WRITER, type RecordSink, type RecordWriter } from './record-sink.ts';
 import type { StreamSink } from './stream-sink.ts';
+import type { CommandInfo } from './command-info.ts';
+import type { Operation } from './operation.ts';
+import type { KeyEvent } from '../../storage/keyspace/key-events.ts';
 
 /** Writes the same record to several writers. */
 export class FanOut implements RecordWriter {
@@ -71,7 +72,7 @@ export class Records {
     return false;
   }
 
-  start(ctx: CommandContext, ks: Keyspace, db: number, argc: number): RecordWriter {
+  start(ctx: Operation, ks: Keyspace, db: number, argc: number): RecordWriter {
     const { sinks, fanOut } = this;
     if (sinks.length === 1) return sinks[0].wants(ks.shard) ? sinks[0].start(ctx, ks, db, argc) : NO_WRITER;
     fanOut.clear();
@@ -79,13 +80,13 @@ export class Records {
     return fanOut.writer;
   }
 
-  startForAll(ctx: CommandContext, db: number, argc: number): RecordWriter {
+  startForAll(ctx: Operation, db: number, argc: number): RecordWriter {
     this.fanOut.clear();
     for (const sink of this.sinks) this.fanOut.add(sink.startForAll(ctx, db, argc));
     return this.fanOut.writer;
   }
 
-  takeCommand(ctx: CommandContext, command: Command): void {
+  takeCommand(ctx: Operation, command: CommandInfo): void {
     const shard = ctx.held[0];
     for (const sink of this.sinks) {
       if (!sink.wants(shard)) continue;
@@ -95,19 +96,19 @@ export class Records {
     }
   }
 
-  hasCapacityForSwap(ctx: CommandContext, ks: Keyspace, a: number, b: number): boolean {
+  hasCapacityForSwap(ctx: Operation, ks: Keyspace, a: number, b: number): boolean {
     return this.sinks.every((sink) => !sink.wants(ks.shard) || sink.hasCapacityForSwap(ctx, ks, a, b));
   }
 
-  swapped(ctx: CommandContext, ks: Keyspace, a: number, b: number): void {
+  swapped(ctx: Operation, ks: Keyspace, a: number, b: number): void {
     for (const sink of this.sinks) if (sink.wants(ks.shard)) sink.swapped(ctx, ks, a, b);
   }
 
-  endCommand(ctx: CommandContext): void {
+  endCommand(ctx: Operation): void {
     for (const sink of this.sinks) sink.endCommand(ctx);
   }
 
-  publish(ctx: CommandContext): boolean {
+  publish(ctx: Operation): boolean {
     let isRecorded = false;
     for (const sink of this.sinks) isRecorded = sink.publish(ctx) || isRecorded;
     return isRecorded;
@@ -135,4 +136,11 @@ export class Records {
     for (const sink of this.sinks) if (!sink.hasCapacity(shard, bytes, isEstimate)) return false;
     return true;
   }
+}
+
+/** An operation in which the server changes keys by its own decision: expiry, histories. CommandContext implements it. */
+export interface RecordingOperation extends Operation {
+  readonly records: Records;
+  recordOnEntry(ks: Keyspace, db: number, h: number, argc: number): RecordWriter;
+  signalKeyEvent(ks: Keyspace, db: number, buf: Buffer, start: number, end: number, event: KeyEvent | null): void;
 }

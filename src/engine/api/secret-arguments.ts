@@ -1,12 +1,12 @@
 /** Arguments that logs must not show: passwords, and everything in a position where a password is possible. */
 import { isSecretSetting } from '../../config/settings-config.ts';
 import type { Args } from '../../resp/args.ts';
-import type { Command } from './command.ts';
+import type { CommandInfo } from './command-info.ts';
 
 const MAX_SETTING_NAME_BYTES = 128;
 
 /** Returns true if logs must hide argument `arg`. Argument 0, the name, is never secret. */
-export function isSecretArgument(command: Command, args: Args, arg: number): boolean {
+export function isSecretArgument(command: CommandInfo, args: Args, arg: number): boolean {
   switch (command.fullName) {
     case 'auth':
       return arg >= 1;

@@ -26,7 +26,6 @@ import type { SlotLoads } from '../stats/slot-loads.ts';
 import type { SlowLog } from '../stats/slow-log.ts';
 import type { ClientState, ClientStates } from './client-state.ts';
 import { ClientTraffic } from './client-traffic.ts';
-import type { Command, CommandTable } from './command.ts';
 import type { HotKeys } from './hot-keys.ts';
 import type { Past, PastOpener } from './past.ts';
 import type { Placement } from './placement.ts';
@@ -36,10 +35,11 @@ import type { SizeLogs } from './size-logs.ts';
 import { endTransaction, newTransaction, type Transaction } from './transaction.ts';
 import type { UserKeeper } from './user-keeper.ts';
 import type { BlockedCommand, SplicedReply, WaitingClients, WatchedKey, WatchedKeys } from './waiting.ts';
+import type { CommandInfo, CommandDirectory } from './command-info.ts';
 
 /** What commands can use of their thread and of the server. One object per thread. Everything that INFO shows is declared by InfoSource. */
 export interface ServerContext extends InfoSource {
-  readonly commands: CommandTable;
+  readonly commands: CommandDirectory;
   readonly control: ServerControl;
   readonly users: Users;
   /** A feature sets it if the server shares its users with others. */
@@ -220,7 +220,7 @@ export class Session implements Listener {
   }
 
   /** Uses up CLIENT ONCE when a command has its reply, unless the command only leads up to EXEC. */
-  useUpOnce(command: Command | null): void {
+  useUpOnce(command: CommandInfo | null): void {
     const duringMulti = command?.spec.duringMulti;
     if (this.multi === null && (duringMulti === undefined || duringMulti === 'ends')) this.onceNumber = 0;
   }

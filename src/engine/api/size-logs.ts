@@ -5,8 +5,8 @@
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Args } from '../../resp/args.ts';
 import { type SlowLog, type SlowLogClient, slowLogLimits } from '../stats/slow-log.ts';
-import type { Command } from './command.ts';
 import { isSecretArgument } from './secret-arguments.ts';
+import type { CommandInfo } from './command-info.ts';
 
 const SETTINGS = {
   request: { from: 'commandlog-request-larger-than', max: 'commandlog-large-request-max-len' },
@@ -28,18 +28,18 @@ export class SizeLogs {
   }
 
   /** Records a request of `bytes` bytes if it is large. Nothing is recorded for an unknown command (null). */
-  noteRequest(command: Command | null, args: Args, bytes: number, client: SlowLogClient): void {
+  noteRequest(command: CommandInfo | null, args: Args, bytes: number, client: SlowLogClient): void {
     this.note(this.requests, 'request', command, args, bytes, client);
   }
 
-  noteReply(command: Command | null, args: Args, bytes: number, client: SlowLogClient): void {
+  noteReply(command: CommandInfo | null, args: Args, bytes: number, client: SlowLogClient): void {
     this.note(this.replies, 'reply', command, args, bytes, client);
   }
 
   private note(
     log: SlowLog,
     what: 'request' | 'reply',
-    command: Command | null,
+    command: CommandInfo | null,
     args: Args,
     bytes: number,
     client: SlowLogClient,

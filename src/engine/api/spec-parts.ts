@@ -1,13 +1,6 @@
 /** Short forms for frequent parts of a CommandSpec. */
-import type {
-  CommandDocArgument,
-  CommandGroup,
-  CommandSpec,
-  FlagName,
-  KeyFlag,
-  KeySpec,
-  SessionHandler,
-} from './spec.ts';
+import type { CommandDocArgument, CommandGroup, FlagName, KeyFlag, KeySpec } from './spec.ts';
+import type { CommandSpec, SessionHandler } from './command-spec.ts';
 
 /** Describes one key at argument `begin`. */
 export function oneKey(begin: number, ...flags: KeyFlag[]): KeySpec {

@@ -1,15 +1,8 @@
-/**
- * CommandSpec describes a command: its data and its handler. Checks before it runs, routing, ACL categories, statistics and COMMAND DOCS
- * follow from it. To add a command, add its spec to the table of its family, such as src/commands/strings/string-commands.ts.
- */
+/** The facts of a command: checks before it runs, routing, ACL categories, statistics and COMMAND DOCS follow from them. */
 
 import type { Args } from '../../resp/args.ts';
-import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import type { ValueSource } from '../../storage/keyspace/payload-build.ts';
-import type { CommandContext } from './command-context.ts';
-import type { Steps } from './command-steps.ts';
-import type { Session } from './session.ts';
 
 /** Command flags, with Redis's names. Command.flagBits is a set of them. */
 export const FLAG = {
@@ -95,12 +88,6 @@ export type CommandGroup =
   | keyof FeatureCommandGroups;
 
 /**
- * Runs under the latches of the shards of all its keys. Checks everything before its first change (rule "half a change ends the process").
- */
-export type DataHandler = (ctx: CommandContext, args: Args, reply: ReplyWriter) => void;
-/** Runs without latches on the thread of the client: connection state, settings, introspection. */
-export type SessionHandler = (session: Session, args: Args, reply: ReplyWriter) => void;
-/**
  * Which shards a command latches: those of its keys (default), all (FLUSHALL, KEYS, DBSIZE …), or 'chosen': `shardChoice` decides by the
  * arguments.
  */
@@ -130,7 +117,8 @@ export interface CommandDocArgument {
  */
 export type ResultType = string | Readonly<Record<string, string>>;
 
-export interface CommandSpec {
+/** All that a CommandSpec says of a command, except the functions that run it. */
+export interface CommandFacts {
   name: string;
   /** The number of arguments, the name included. A negative value means at least -arity. */
   arity: number;
@@ -196,11 +184,6 @@ export interface CommandSpec {
   isWrapped?: true;
   /** It only removes and needs no memory: it runs even if the shard is full. */
   freesOnly?: true;
-  /**
-   * Returns true if the command of a blocked client would find something now (rule "serve before release"). It reads keys of held shards only, and
-   * changes nothing. Without it, a key of the expected type is enough.
-   */
-  isReady?: (ctx: CommandContext, args: Args) => boolean;
   /** To run again for a blocked client, the command needs the shards of all its keys, not only that of the changed key. */
   needsAllKeys?: true;
   /** It is never forwarded to another thread, because it reads or changes the client (CommandContext.session). */
@@ -229,17 +212,8 @@ export interface CommandSpec {
   argumentsPerKey?: 1 | 2 | 3;
   /** Key argument `key` is changed in another database (MOVE, COPY). `number` returns that database, or -1 for the client's own. */
   otherDatabase?: { key: number; number: (args: Args) => number };
-  /**
-   * Long work that is done before `run`, which gets its result with `resultOfSteps`. `args` stay valid. The command must have
-   * `runsOnClientThread`, and either the reach 'all' or one key. Its key is routed in each step (`ctx.hashes`, `ctx.shardOfArg`).
-   */
-  steps?: (ctx: CommandContext, args: Args) => Steps<unknown>;
-  run?: DataHandler;
-  /** Replaces `run` after CLIENT SNAPSHOT, for a read that does more than look up keys (CommandContext.past). */
-  runInPast?: DataHandler;
-  session?: SessionHandler;
   /** Subcommands, with their short names: 'get', not 'config|get'. */
-  subcommands?: CommandSpec[];
+  subcommands?: readonly CommandFacts[];
   /** COMMAND and the statistics show only the container (DEBUG). */
   hiddenSubcommands?: true;
 }

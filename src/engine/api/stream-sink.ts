@@ -4,11 +4,11 @@ import type { Args } from '../../resp/args.ts';
 import { isLasting } from '../../resp/lasting-buffers.ts';
 import type { StreamLog } from '../../storage/backlog/stream-log.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
-import type { Command } from './command.ts';
-import type { CommandContext } from './command-context.ts';
 import { isStockPayload, mayBeForeign, putInDialect } from './dialect-records.ts';
 import { RecordSink, type RecordWriter, writeCommand } from './record-sink.ts';
 import { StagedRecords } from './staged-records.ts';
+import type { CommandInfo } from './command-info.ts';
+import type { Operation } from './operation.ts';
 
 const MULTI = Buffer.from('*1\r\n$5\r\nMULTI\r\n');
 const EXEC = Buffer.from('*1\r\n$4\r\nEXEC\r\n');
@@ -40,7 +40,7 @@ export class StreamSink extends RecordSink implements RecordWriter {
     return !this.isMuted && !this.log.follows;
   }
 
-  override start(_ctx: CommandContext, ks: Keyspace, db: number, argc: number): RecordWriter {
+  override start(_ctx: Operation, ks: Keyspace, db: number, argc: number): RecordWriter {
     this.staged.start(db).array(argc);
     this.ks = ks;
     this.name = '';
@@ -50,7 +50,7 @@ export class StreamSink extends RecordSink implements RecordWriter {
     return this;
   }
 
-  override takeCommand(ctx: CommandContext, command: Command): void {
+  override takeCommand(ctx: Operation, command: CommandInfo): void {
     const { args, db } = ctx;
     const isForeign = command.fullName === 'xnack' || command.spec.isWrapped === true;
     if (isForeign || args.frameStart < 0) {
@@ -73,7 +73,7 @@ export class StreamSink extends RecordSink implements RecordWriter {
   }
 
   /** Appends the records to the stream. It always returns false, because replicas do not delay replies. */
-  override publish(ctx: CommandContext): false {
+  override publish(ctx: Operation): false {
     const { log, only } = this;
     if (only === null && this.staged.count === 0) {
       if (log.follows) log.putOwed();

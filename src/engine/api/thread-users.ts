@@ -3,13 +3,13 @@
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { Users, type UsersMemory } from '../acl/users.ts';
-import type { CommandTable } from './command.ts';
 import { aclCatalog } from './permission.ts';
+import type { CommandDirectory } from './command-info.ts';
 
 /** Creates one thread's view of the server's users, which are in shared memory. */
 export function threadUsers(
   memory: UsersMemory,
-  commands: CommandTable,
+  commands: CommandDirectory,
   settings: SettingsStore,
   access: Pick<ShardAccess, 'renewGeneration' | 'spaces'>,
 ): Users {

@@ -11,8 +11,8 @@
  */
 import { copyByView, LastView, MAX_VIEW_COPY } from '../../../native-free-shm/bytes.ts';
 import type { Args } from '../../resp/args.ts';
-import type { Command } from './command.ts';
 import { FLAG } from './spec.ts';
+import type { CommandInfo } from './command-info.ts';
 
 /** If a queued command has one of these flags, the gate checks EXEC for it too. */
 const SUMMED_FLAGS = FLAG.write | FLAG.denyoom | FLAG.may_replicate;
@@ -44,7 +44,7 @@ const targets = new LastView();
 
 /** The queue of one MULTI. Get one from `newTransaction`, and give it back with `endTransaction`. */
 export class Transaction {
-  readonly commands: Command[] = [];
+  readonly commands: CommandInfo[] = [];
   /** A flag for each shard: 1 if a queued command uses it. */
   readonly shards = new Uint8Array(MAX_SHARDS);
   /** A command was refused, so EXEC fails (EXECABORT). */
@@ -68,7 +68,7 @@ export class Transaction {
   runsScripts = false;
 
   /** Queues a copy of a command. `flags` are those of the command and of the script that it runs. */
-  queue(command: Command, args: Args, flags: number): void {
+  queue(command: CommandInfo, args: Args, flags: number): void {
     const { count, frameStart } = args;
     const base = frameStart >= 0 ? frameStart : args.starts[0];
     const length = (frameStart >= 0 ? args.frameEnd : args.ends[count - 1]) - base;
@@ -152,7 +152,7 @@ export class Transaction {
   }
 
   /** Returns the flags that the gate checks for EXEC: its own and those of the queued commands. */
-  gateFlags(exec: Command): number {
+  gateFlags(exec: CommandInfo): number {
     const flags = exec.flagBits | (this.flagBits & SUMMED_FLAGS);
     return flags & ~this.lackedFlags;
   }

@@ -5,19 +5,19 @@
 import { NO_EXPIRY, TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { payloadOf } from '../../storage/keyspace/rdb-payload.ts';
-import type { CommandContext } from './command-context.ts';
 import type { RecordWriter } from './record-sink.ts';
 import { NO_WRITER } from './record-sink.ts';
+import type { Operation } from './operation.ts';
 
 /** Starts the record: Records, or a journal. */
 export interface RecordStart {
-  start(ctx: CommandContext, ks: Keyspace, db: number, argc: number): RecordWriter;
+  start(ctx: Operation, ks: Keyspace, db: number, argc: number): RecordWriter;
 }
 
 /** Writes `SET`, `RESTORE … REPLACE` or `DEL` for the key buf[start, end), whose hash is `hash`. */
 export function recordValue(
   to: RecordStart,
-  ctx: CommandContext,
+  ctx: Operation,
   ks: Keyspace,
   db: number,
   hash: number,

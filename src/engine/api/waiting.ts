@@ -5,9 +5,9 @@
 
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import type { Command } from './command.ts';
-import type { CommandContext } from './command-context.ts';
 import type { Session } from './session.ts';
+import type { CommandInfo } from './command-info.ts';
+import type { Operation } from './operation.ts';
 
 /** Journal positions that WAITAOF waits for. */
 export interface AwaitedJournals {
@@ -25,7 +25,7 @@ export interface ShardRequest {
 /** A blocking command of a client of this thread. */
 export interface BlockedCommand {
   readonly session: Session;
-  readonly command: Command;
+  readonly command: CommandInfo;
   readonly args: Args;
   readonly ticket: number;
   requests: ShardRequest[];
@@ -44,12 +44,13 @@ export interface BlockedCommand {
 /** The blocked clients of this thread (rule "serve before release"). */
 export interface WaitingClients {
   /**
-   * Blocks the client of `ctx` until one of the keys first … first + keys - 1 of `args` is ready. The latches of all these keys must be held. `args`
+   * Blocks a client until one of the keys first … first + keys - 1 of `args` is ready. The latches of all these keys must be held. `args`
    * has the arguments of the running command, or others that replace them when it runs again. A `timeoutMs` of 0 means no timeout; with `runsAgain`
    * the command runs again after the timeout. Returns false if the memory is full.
    */
   block(
-    ctx: CommandContext,
+    ctx: Operation,
+    session: Session,
     args: Args,
     first: number,
     keys: number,
@@ -85,7 +86,7 @@ export interface WatchedKey {
 /** WATCH, for the clients of this thread. */
 export interface WatchedKeys {
   /** Watches key argument `arg`, under the latch of its shard. Returns false if the memory is full. */
-  add(ctx: CommandContext, session: Session, arg: number): boolean;
+  add(ctx: Operation, session: Session, arg: number): boolean;
   /** Ends all watches of a session. It is called without latches. */
   end(session: Session): void;
   /** Returns the number of keys that clients of any thread watch. */

@@ -16,7 +16,7 @@
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { INTEREST, SHARD, SHARD_F64 } from '../../storage/shard/shared-memory.ts';
-import { type Command, REACH } from '../api/command.ts';
+import type { Command } from '../api/command.ts';
 import type { CommandContext } from '../api/command-context.ts';
 import { ERR, exceptionError } from '../api/errors.ts';
 import { BUSY, DONE, GATE, NEEDS_LATCHES, type Verdict } from '../api/verdict.ts';
@@ -24,6 +24,7 @@ import type { TransactionMessages } from '../pubsub/transaction-messages.ts';
 import type { Executor } from './executor.ts';
 import { KEY_IS_MOVING } from './key-locks.ts';
 import { routeError, SEVERAL_SHARDS } from './shard-router.ts';
+import { REACH } from '../api/command-info.ts';
 
 const LOCKS = INTEREST.locks;
 const NEWEST_MS = SHARD_F64.newestMs;

@@ -3,9 +3,9 @@
  * these changes are as durable as the policies require (rule "durable before visible", rule "written before the reply").
  */
 
-import type { Command } from '../api/command.ts';
 import type { ReplyLedger } from './reply-ledger.ts';
 import { WrittenReplies } from './written-replies.ts';
+import type { CommandInfo } from '../api/command-info.ts';
 
 /** The position that stands for the head of the journal when the batch ends. */
 export const HEAD = Number.POSITIVE_INFINITY;
@@ -52,7 +52,7 @@ export class BatchEffects {
   }
 
   /** Notes that a command, whose reply begins at `start`, has published records. */
-  noteWrite(command: Command, start: number): void {
+  noteWrite(command: CommandInfo, start: number): void {
     // A command that reads can only have removed an expired key.
     if (!command.isWrite) return;
     this.wrote = true;

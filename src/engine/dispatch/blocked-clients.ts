@@ -18,8 +18,7 @@ import type { Latch } from '../../../native-free-shm/latch.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { REQUEST_OPTION, type WaiterQueues, type WaiterRequest } from '../../storage/shard/waiter-queues.ts';
-import type { Command } from '../api/command.ts';
-import type { CommandContext } from '../api/command-context.ts';
+import { type Command, withHandlers } from '../api/command.ts';
 import { areSynced } from '../api/journal-positions.ts';
 import type { Session } from '../api/session.ts';
 import type { AwaitedJournals, BlockedCommand, ShardRequest, WaitingClients } from '../api/waiting.ts';
@@ -30,6 +29,7 @@ import { DeadlineQueue } from './deadline-queue.ts';
 import type { Executor } from './executor.ts';
 import { refuseByRights } from './rights.ts';
 import { SERVED_KIND, type Served } from './ring-messages.ts';
+import type { Operation } from '../api/operation.ts';
 
 export const UNBLOCKED = 'UNBLOCKED client unblocked via CLIENT UNBLOCK';
 /** Requests that are removed per acquisition of a latch. */
@@ -125,7 +125,8 @@ export class BlockedClients implements WaitingClients {
    * 0 means no timeout; with `runsAgain` the command runs again after the timeout. Returns false if there is no memory.
    */
   block(
-    ctx: CommandContext,
+    ctx: Operation,
+    session: Session,
     args: Args,
     first: number,
     keys: number,
@@ -133,7 +134,6 @@ export class BlockedClients implements WaitingClients {
     timeoutMs: number,
     runsAgain: boolean,
   ): boolean {
-    const session = ctx.session!;
     const ticket = this.clients.newClaimTicket(session.record);
     const requests: ShardRequest[] = [];
     const who = this.requestOf(ctx, session, ticket);
@@ -147,7 +147,7 @@ export class BlockedClients implements WaitingClients {
     return true;
   }
 
-  private requestOf(ctx: CommandContext, session: Session, ticket: number): WaiterRequest {
+  private requestOf(ctx: Operation, session: Session, ticket: number): WaiterRequest {
     const { record, id, resp, noTouch, lastCommand: lastRow } = session;
     const options =
       (resp === 3 ? REQUEST_OPTION.resp3 : 0) |
@@ -167,7 +167,7 @@ export class BlockedClients implements WaitingClients {
   }
 
   private waitFor(
-    ctx: CommandContext,
+    ctx: Operation,
     args: Args,
     arg: number,
     kind: number,
@@ -183,7 +183,7 @@ export class BlockedClients implements WaitingClients {
       own = { shard, request };
       requests.push(own);
     }
-    return queues.wait(own.request, ctx.db, ctx.hashOf(arg), args.buf, args.starts[arg], args.ends[arg], kind);
+    return queues.wait(own.request, ctx.db, ctx.hashes[arg], args.buf, args.starts[arg], args.ends[arg], kind);
   }
 
   /** Blocks a command that waits for durable positions of journals, or only for its timeout (WAIT, WAITAOF). */
@@ -268,7 +268,7 @@ export class BlockedClients implements WaitingClients {
     session.blocked = null;
     if (session.peer === null) return;
     this.clients.setFlag(session.record, CLIENT_FLAG.blocked, false);
-    this.answers!.runAgain(session, command, args);
+    this.answers!.runAgain(session, withHandlers(command), args);
   }
 
   /** Ends waits for journal positions that are durable now. */

@@ -1,6 +1,6 @@
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import type { Command } from '../api/command.ts';
 import type { ServerContext } from '../api/session.ts';
+import type { CommandInfo } from '../api/command-info.ts';
 
 const MINUS = 45;
 
@@ -10,7 +10,7 @@ const MINUS = 45;
  */
 export function countCall(
   { commandStats, errorStats }: ServerContext,
-  command: Command,
+  command: CommandInfo,
   reply: ReplyWriter,
   start: number,
   isErrorCounted: boolean,

@@ -1,7 +1,6 @@
 /** The end of a command: it is counted, and CLIENT REPLY decides whether its reply is sent. */
 
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { type Command, usesData } from '../api/command.ts';
 import { REPLY_MODE } from '../api/reply-mode.ts';
 import { BAD_ONCE, type ServerContext, type Session } from '../api/session.ts';
 import { ANSWERED } from '../api/verdict.ts';
@@ -10,6 +9,7 @@ import type { BatchEffects } from './batch-effects.ts';
 import { countCall } from './call-statistics.ts';
 import type { Scripts } from './scripts.ts';
 import { execRefused } from './transactions.ts';
+import type { CommandInfo } from '../api/command-info.ts';
 
 const MINUS = 45;
 
@@ -35,28 +35,28 @@ export class CommandReplies {
   }
 
   /** Counts a command that has run, and applies CLIENT REPLY to its reply. */
-  finish(session: Session, command: Command, start: number): typeof ANSWERED {
+  finish(session: Session, command: CommandInfo, start: number): typeof ANSWERED {
     countCall(this.server, command, this.reply, start, command.isScript && this.scripts.isErrorCounted);
     if (session.onceNumber !== 0) session.useUpOnce(command);
     if (session.replyMode !== REPLY_MODE.on) this.applyReplyMode(session, start);
     const { replies } = this.batch;
-    if (replies !== null && (usesData(command) || command.spec.showsStream))
+    if (replies !== null && (command.usesData || command.spec.showsStream))
       replies.add(session, start, this.reply.pos);
     return ANSWERED;
   }
 
   /** Counts a command of a pipeline batch that replied with an error. */
-  countFailure(command: Command, start: number): void {
+  countFailure(command: CommandInfo, start: number): void {
     countCall(this.server, command, this.reply, start, false);
   }
 
   /** Replies with an error to a command that does not run. */
-  refuse(session: Session, command: Command | null, error: string, start: number): typeof ANSWERED {
+  refuse(session: Session, command: CommandInfo | null, error: string, start: number): typeof ANSWERED {
     return this.redirect(session, command, command?.runsTransaction ? execRefused(error) : error, start);
   }
 
   /** Works like `refuse`, but EXEC gets the error as it is, so that cluster clients can follow it. */
-  redirect(session: Session, command: Command | null, error: string, start: number): typeof ANSWERED {
+  redirect(session: Session, command: CommandInfo | null, error: string, start: number): typeof ANSWERED {
     this.reply.error(error);
     if (command?.runsTransaction) session.leave();
     else if (session.multi !== null) session.multi.aborted = true;

@@ -23,7 +23,6 @@
 
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import type { Command } from '../api/command.ts';
 import type { CommandContext } from '../api/command-context.ts';
 import { SAMPLE_EVERY } from '../api/hot-keys.ts';
 import { isSecretArgument } from '../api/secret-arguments.ts';
@@ -34,6 +33,7 @@ import type { LatencyHistograms } from '../stats/latency-histograms.ts';
 import type { ShardLoads } from '../stats/shard-loads.ts';
 import { type SlowLog, type SlowLogClient, slowLogLimits } from '../stats/slow-log.ts';
 import { LoadSamples, type LoadSamplesParts } from './load-samples.ts';
+import type { CommandInfo } from '../api/command-info.ts';
 
 const WARM_CALLS = 16;
 const ALL_BELOW_MICROS = 1000;
@@ -48,11 +48,11 @@ export interface TimingParts extends LoadSamplesParts {
   nowMs(): number;
 }
 
-function isQuick(command: Command): boolean {
+function isQuick(command: CommandInfo): boolean {
   return (command.flagBits & FLAG.fast) !== 0 || command.spec.isQuick === true;
 }
 
-function eventOf(command: Command): LatencyEvent {
+function eventOf(command: CommandInfo): LatencyEvent {
   return (command.flagBits & FLAG.fast) !== 0 ? 'fast-command' : 'command';
 }
 
@@ -63,7 +63,7 @@ export class CommandTiming {
   private readonly isSampled: Uint8Array;
   private readonly warm: Uint8Array;
   private readonly quick: Uint8Array;
-  private readonly commands: readonly Command[];
+  private readonly commands: readonly CommandInfo[];
   private readonly parts: TimingParts;
   private readonly uptimeMs: () => number;
   /** Its shards are those of the last command. */
@@ -89,7 +89,7 @@ export class CommandTiming {
   private segmentCalls = 0;
 
   constructor(
-    commands: readonly Command[],
+    commands: readonly CommandInfo[],
     parts: TimingParts,
     uptimeMs: () => number,
     ctx: Pick<CommandContext, 'held' | 'heldCount'>,
@@ -161,16 +161,16 @@ export class CommandTiming {
   }
 
   /** Ends a timed call. `began` is what `begin` returned. */
-  end(command: Command, args: Args, began: number, client: SlowLogClient): void {
+  end(command: CommandInfo, args: Args, began: number, client: SlowLogClient): void {
     this.ended(command, args, this.uptimeMs() - began, this.isExact(command.id), client, this.replyBytes(command));
   }
 
-  private replyBytes({ id }: Command): number {
+  private replyBytes({ id }: CommandInfo): number {
     return Math.max(this.reply.pos - this.replyAt[id], 0);
   }
 
   /** Ends a timed call that took `ms`. `exact` is what `isExact` returned at its start. */
-  ended(command: Command, args: Args, ms: number, exact: boolean, client: SlowLogClient, replyBytes: number): void {
+  ended(command: CommandInfo, args: Args, ms: number, exact: boolean, client: SlowLogClient, replyBytes: number): void {
     this.running[0] = 0;
     this.segmentTimedMs += ms;
     this.note(command, args, ms, exact, client, replyBytes);
@@ -182,7 +182,7 @@ export class CommandTiming {
   }
 
   /** Works like `end`, for a call of a script. SLOWLOG shows only the script. */
-  endNested(command: Command, began: number): void {
+  endNested(command: CommandInfo, began: number): void {
     const micros = (this.uptimeMs() - began) * 1000;
     const exact = this.countdown[command.id] === 0;
     this.parts.commandStats.timed(command.id, micros, exact);
@@ -190,7 +190,7 @@ export class CommandTiming {
   }
 
   /** Begins an attempt to run a command that waits. Returns the time for `endWaited`. */
-  beginWaited(command: Command): number {
+  beginWaited(command: CommandInfo): number {
     this.running[0] = command.id + 1;
     this.replyAt[command.id] = this.reply.pos;
     return this.uptimeMs();
@@ -202,18 +202,18 @@ export class CommandTiming {
   }
 
   /** Works like `end`, for a command that waited or that another worker forwarded. All of these are timed. */
-  endWaited(command: Command, args: Args, began: number, client: SlowLogClient): void {
+  endWaited(command: CommandInfo, args: Args, began: number, client: SlowLogClient): void {
     this.running[0] = 0;
     this.note(command, args, this.uptimeMs() - began, true, client, this.replyBytes(command));
   }
 
   /** Works like `end` for a blocking command. Serving it took `ms`. */
-  endUnblocked(command: Command, args: Args, ms: number, client: SlowLogClient, replyBytes: number): void {
+  endUnblocked(command: CommandInfo, args: Args, ms: number, client: SlowLogClient, replyBytes: number): void {
     this.note(command, args, ms, true, client, replyBytes, 'command-unblocking');
   }
 
   private note(
-    command: Command,
+    command: CommandInfo,
     args: Args,
     ms: number,
     exact: boolean,
@@ -225,7 +225,7 @@ export class CommandTiming {
     const micros = ms * 1000;
     parts.commandStats.timed(command.id, micros, exact);
     // A command that only concerns its session leaves the shards of an earlier command in `held`.
-    if (command.session === null || command.isScript || command.runsTransaction)
+    if (!command.hasSessionHandler || command.isScript || command.runsTransaction)
       parts.shardLoads.add(this.ctx.held, this.ctx.heldCount, exact ? micros : micros * SAMPLE_EVERY);
     if (this.samples.isOn) this.samples.note(command, args, micros, replyBytes, exact);
     // CONFIG SET slowlog-log-slower-than already applies to itself, as in Redis.
@@ -235,7 +235,7 @@ export class CommandTiming {
     this.noteSlow(command, args, ms, client, event);
   }
 
-  private noteSlow(command: Command, args: Args, ms: number, client: SlowLogClient, event = eventOf(command)): void {
+  private noteSlow(command: CommandInfo, args: Args, ms: number, client: SlowLogClient, event = eventOf(command)): void {
     const { parts } = this;
     const micros = ms * 1000;
     const noted = this.slowerThanMicros >= 0 && Math.floor(micros) >= this.slowerThanMicros;

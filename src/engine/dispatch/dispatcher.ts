@@ -59,6 +59,7 @@ import { routeError, SEVERAL_SHARDS } from './shard-router.ts';
 import { Transactions } from './transactions.ts';
 import { WaitingCommands } from './waiting-commands.ts';
 import type { Watches } from './watches.ts';
+import type { CommandInfo } from '../api/command-info.ts';
 
 const CHANGES = COUNTER.changes;
 const QUEUE_FULL = 'OOM there is no room for another queued command';
@@ -282,7 +283,7 @@ export class Dispatcher {
   }
 
   /** Answers a command that has not begun with an error. */
-  refuse(session: Session, command: Command, error: string): Verdict {
+  refuse(session: Session, command: CommandInfo, error: string): Verdict {
     return this.replies.refuse(session, command, error, this.reply.pos);
   }
 

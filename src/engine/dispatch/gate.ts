@@ -6,7 +6,6 @@
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
 import type { Args } from '../../resp/args.ts';
 import { BUSY_BITS, STATE, WAIT_BITS } from '../../storage/shard/shared-memory.ts';
-import { arityError, type Command, unknownCommandError, unknownSubcommandError } from '../api/command.ts';
 import { busyError, ERR } from '../api/errors.ts';
 import { isHttpRequest, turnAway } from '../api/http-request.ts';
 import { protectedRefusal } from '../api/local-client.ts';
@@ -14,9 +13,11 @@ import type { Session } from '../api/session.ts';
 import { FLAG } from '../api/spec.ts';
 import { RUNS } from '../scripting/script-store.ts';
 import { refuseByRights } from './rights.ts';
+import { arityError, unknownCommandError, unknownSubcommandError } from '../api/unknown-commands.ts';
+import type { CommandInfo } from '../api/command-info.ts';
 
 const NOAUTH = 'NOAUTH Authentication required.';
-const NOT_IN_MULTI = 'ERR Command not allowed inside a transaction';
+const NOT_IN_MULTI = 'ERR CommandInfo not allowed inside a transaction';
 export const LOADING = 'LOADING Redis is loading the dataset in memory';
 const MISCONF_DISK = 'MISCONF Errors writing to the AOF file: ';
 const UNSAVED_DISK = 'UNSAVED Errors writing to the AOF file: ';
@@ -55,7 +56,7 @@ export interface GateFacts extends ThreadFacts {
 }
 
 /** Runs the checks that depend only on the command and the connection. Returns the error or null. */
-export function refuseByForm(session: Session, command: Command | null, args: Args): string | null {
+export function refuseByForm(session: Session, command: CommandInfo | null, args: Args): string | null {
   if (command === null) {
     if (isHttpRequest(args)) turnAway(session);
     return unknownCommandError(args);
@@ -77,21 +78,21 @@ export function refuseByForm(session: Session, command: Command | null, args: Ar
  * Returns true if the arguments are too big for the heap. Commands about the connection or the server make strings of their arguments. Data commands
  * do not, and scripts count their own memory.
  */
-function exceedsHeap(command: Command, args: Args): boolean {
-  if (command.session === null || command.isScript) return false;
+function exceedsHeap(command: CommandInfo, args: Args): boolean {
+  if (!command.hasSessionHandler || command.isScript) return false;
   return args.ends[args.count - 1] - args.starts[0] + args.count * ARGUMENT_HEAP_BYTES > HEAP_SHARE.request;
 }
 
 /** Returns the error or null. With RESP2, a client with subscriptions can run few commands, because replies would look like messages. */
-export function refuseToSubscriber(session: Session, command: Command): string | null {
+export function refuseToSubscriber(session: Session, command: CommandInfo): string | null {
   if (session.resp === 3 || command.spec.forSubscribers === true) return null;
   return `ERR Can't execute '${command.fullName}': ${ONLY_SUBSCRIBERS}`;
 }
 
 /** Returns the error or null. The connection of a replica carries the stream, and only acknowledgements come back. */
-export function refuseToStreamReader(command: Command): string | null {
+export function refuseToStreamReader(command: CommandInfo): string | null {
   if (command.fullName === 'replconf') return null;
-  return command.run === null ? 'ERR Replica can only send REPLCONF' : "ERR Replica can't interact with the keyspace";
+  return !command.hasDataHandler ? 'ERR Replica can only send REPLCONF' : "ERR Replica can't interact with the keyspace";
 }
 
 /** Clears the role from the state bits while a request waits for its slot: a replica holds the slots that it has won until it is their master. */
@@ -100,9 +101,9 @@ export function whileSlotWaits(bits: number): number {
 }
 
 /** Runs the checks that depend on the state of the server (rule "decide under the latch"). Returns the error or null. */
-export function refuseByState(command: Command, facts: GateFacts, bits: number): string | null {
+export function refuseByState(command: CommandInfo, facts: GateFacts, bits: number): string | null {
   // This includes commands with the flag `loading` (WATCH): they would advance the time of a shard whose records are replayed.
-  if (refusesFor(STATE.loading, bits) && command.run !== null) return LOADING;
+  if (refusesFor(STATE.loading, bits) && command.hasDataHandler) return LOADING;
   if ((bits & DISK_BITS) !== 0 && command.spec.reportsDiskErrors === true) {
     const refusal = diskRefusal(facts, bits);
     if (refusal !== null) return refusal;

@@ -5,11 +5,11 @@
 
 import { Args } from '../../resp/args.ts';
 import type { InterestTable } from '../../storage/shard/interest-table.ts';
-import type { Command } from '../api/command.ts';
 import type { CommandContext } from '../api/command-context.ts';
 import { FLAG } from '../api/spec.ts';
 import type { Transaction } from '../api/transaction.ts';
 import type { ShardRouter } from './shard-router.ts';
+import type { CommandInfo } from '../api/command-info.ts';
 
 export const KEY_IS_MOVING = 'TRYAGAIN An earlier MIGRATE of this transaction has not moved the key yet';
 
@@ -27,7 +27,7 @@ export class KeyLocks {
   }
 
   /** Returns true if the command must wait. A write without keys, such as FLUSHALL, may change any key. */
-  stopCommand(command: Command, args: Args): boolean {
+  stopCommand(command: CommandInfo, args: Args): boolean {
     if (!command.isWrite || this.ctx.isRecord) return false;
     return command.spec.keys.length === 0 || this.isAnyKeyLocked(command, args);
   }
@@ -43,7 +43,7 @@ export class KeyLocks {
   }
 
   /** Looks only at keys of the held shards. */
-  isAnyKeyLocked(command: Command, args: Args): boolean {
+  isAnyKeyLocked(command: CommandInfo, args: Args): boolean {
     const { ctx, router } = this;
     const keys = router.keysOf(command, args);
     for (let i = 0; i < keys; i++) {

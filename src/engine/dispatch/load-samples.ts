@@ -7,10 +7,10 @@
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Args } from '../../resp/args.ts';
 import { slotOf } from '../../storage/keyspace/slot.ts';
-import type { Command } from '../api/command.ts';
 import { keyPositions } from '../api/command-keys.ts';
 import { type HotKeys, requestBytes, SAMPLE_EVERY } from '../api/hot-keys.ts';
 import type { SlotLoads } from '../stats/slot-loads.ts';
+import type { CommandInfo } from '../api/command-info.ts';
 
 /** A call that takes this long for each argument is always charged: that adds less than 1 % to it. */
 const LONG_MICROS = 15;
@@ -54,7 +54,7 @@ export class LoadSamples {
   }
 
   /** Takes a timed call as a sample. `exact` means that all calls of this kind are timed, so most of them are skipped here. */
-  note(command: Command, args: Args, micros: number, replyBytes: number, exact: boolean): void {
+  note(command: CommandInfo, args: Args, micros: number, replyBytes: number, exact: boolean): void {
     let calls = SAMPLE_EVERY;
     if (exact && (micros >= LONG_MICROS * args.count || this.firstCallsLeft > 0)) {
       if (this.firstCallsLeft > 0) this.firstCallsLeft--;
@@ -67,7 +67,7 @@ export class LoadSamples {
   }
 
   /** Charges a call to its slots and keys. The keys of a command share its cost equally. */
-  private charge(command: Command, args: Args, micros: number, bytesOut: number, calls: number): void {
+  private charge(command: CommandInfo, args: Args, micros: number, bytesOut: number, calls: number): void {
     const { slotLoads, hotKeys } = this.parts;
     const bytesIn = requestBytes(args);
     if (hotKeys.takesSamples) hotKeys.add(command, args, micros, bytesIn + bytesOut, calls);

@@ -2,8 +2,8 @@
  * Keeps track of which replies of the running batch show data, and which acknowledge a write. It exists only where a commit can fail after
  * the command has run. Its notes travel with the held output to CommitWait (src/server/net/commit-wait.ts).
  */
-import type { Command } from '../api/command.ts';
 import type { Session } from '../api/session.ts';
+import type { CommandInfo } from '../api/command-info.ts';
 
 export interface ReplyLedger {
   /** How often commits have failed on this worker. */
@@ -13,7 +13,7 @@ export interface ReplyLedger {
   /** Notes that the running command uses this shard. It is called under the shard's latch. */
   noteUse(shard: number): void;
   /** Notes that the running command has just published records. */
-  noteWrite(command: Command): void;
+  noteWrite(command: CommandInfo): void;
   /** Notes that another command has served a blocked client, which has written in one of these shards. */
   noteServed(session: Session, shards: readonly number[]): void;
   /** Notes that a command on data has ended. Its reply is [start, end) of the reply buffer. */

@@ -3,7 +3,6 @@
 import type { Args } from '../../resp/args.ts';
 import { MAX_OBJECT_BYTES } from '../acl/acl-log.ts';
 import type { User } from '../acl/user.ts';
-import type { Command } from '../api/command.ts';
 import {
   ALLOWED,
   DENIED,
@@ -15,6 +14,7 @@ import {
 } from '../api/permission.ts';
 import { noteRefusal } from '../api/refusals.ts';
 import type { Session } from '../api/session.ts';
+import type { CommandInfo } from '../api/command-info.ts';
 
 /** The reasons why EXEC refuses a queued command, by DENIED. */
 const CHANGED_REASONS = [
@@ -28,7 +28,7 @@ const CHANGED =
   'NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. ' +
   'This command is no longer allowed for the following reason: ';
 
-type Wording = (user: User, command: Command, denial: number) => string;
+type Wording = (user: User, command: CommandInfo, denial: number) => string;
 
 const NO_PERMISSION: Wording = (user, command, denial) => `NOPERM ${denialText(user, command, denial, null)}`;
 const IN_SCRIPT: Wording = (user, command, denial) =>
@@ -36,31 +36,31 @@ const IN_SCRIPT: Wording = (user, command, denial) =>
 const IN_EXEC: Wording = (_user, _command, denial) => CHANGED + CHANGED_REASONS[deniedPart(denial)];
 
 /** Returns the error for a command that the client's user may not run, or null. */
-export function refuseByRights(session: Session, command: Command, args: Args): string | null {
+export function refuseByRights(session: Session, command: CommandInfo, args: Args): string | null {
   return refuse(session, command, args, nextDatabase(session), NO_PERMISSION);
 }
 
 /** Works like refuseByRights for a command that a script calls. The node of a relayed client cannot see that call, so its rights are checked here. */
-export function refuseInScript(session: Session, command: Command, args: Args): string | null {
+export function refuseInScript(session: Session, command: CommandInfo, args: Args): string | null {
   const { user, scriptUser, db } = session;
   const error = user.isUnrestricted ? null : refuse(session, command, args, db, IN_SCRIPT);
   return error ?? (scriptUser === null ? null : refuse(session, command, args, db, IN_SCRIPT, scriptUser));
 }
 
 /** Works like refuseByRights for a command of EXEC that runs in database `db`: the rights may have changed since it was queued. */
-export function refuseInExec(session: Session, command: Command, args: Args, db: number): string | null {
+export function refuseInExec(session: Session, command: CommandInfo, args: Args, db: number): string | null {
   return refuse(session, command, args, db, IN_EXEC);
 }
 
 /** Works like refuseByRights for a client of another thread. That thread writes the entry of ACL LOG. */
-export function refuseRemotely(user: User, command: Command, args: Args, db: number): string | null {
+export function refuseRemotely(user: User, command: CommandInfo, args: Args, db: number): string | null {
   const denial = findDenial(user, command, args, db);
   return denial === ALLOWED ? null : (unnamedKeysError(command, args, denial) ?? NO_PERMISSION(user, command, denial));
 }
 
 function refuse(
   session: Session,
-  command: Command,
+  command: CommandInfo,
   args: Args,
   db: number,
   wording: Wording,
@@ -75,11 +75,11 @@ function refuse(
 }
 
 /** Returns the error for keys that the command does not name, or null. As in Redis, the command words it itself, and ACL LOG does not show it. */
-function unnamedKeysError(command: Command, args: Args, denial: number): string | null {
+function unnamedKeysError(command: CommandInfo, args: Args, denial: number): string | null {
   return deniedPart(denial) === DENIED.unnamedKeys ? command.spec.readsUnnamedKeys!(args) : null;
 }
 
-function note(session: Session, command: Command, args: Args, denial: number, inScript: boolean): void {
+function note(session: Session, command: CommandInfo, args: Args, denial: number, inScript: boolean): void {
   const part = deniedPart(denial);
   if (part === DENIED.command) return noteRefusal(session, 'command', command.shownName, inScript);
   const name = args.textPrefix(deniedArgument(denial), MAX_OBJECT_BYTES);

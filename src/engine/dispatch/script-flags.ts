@@ -1,11 +1,11 @@
 /** The flags of a script's shebang line, as the gate needs them. */
 
 import type { Args } from '../../resp/args.ts';
-import type { Command } from '../api/command.ts';
 import { FLAG } from '../api/spec.ts';
 import { scriptHeader } from '../scripting/script-header.ts';
 import type { ScriptRuntime } from '../scripting/script-runtime.ts';
 import { shaOfArgument } from '../scripting/script-sha.ts';
+import type { CommandInfo } from '../api/command-info.ts';
 
 const NO_WRITES = 'no-writes';
 
@@ -13,7 +13,7 @@ const NO_WRITES = 'no-writes';
  * Returns the flags of a command. A script with the flag `no-writes` replicates nothing, so CLIENT PAUSE WRITE does not delay it. One that declares
  * its flags without that one is a write, so EXEC is refused as a whole where writes are.
  */
-export function flagsWithScript(runtime: ScriptRuntime, command: Command, args: Args): number {
+export function flagsWithScript(runtime: ScriptRuntime, command: CommandInfo, args: Args): number {
   const { isScript, flagBits } = command;
   if (!isScript || (flagBits & FLAG.may_replicate) === 0) return flagBits;
   const isReadOnly = declaresNoWrites(runtime, command.spec.name, args);

@@ -5,11 +5,11 @@ import type { Args } from '../../resp/args.ts';
 import { MAX_KEY_BYTES } from '../../storage/keyspace/entry.ts';
 import { Prefetcher } from '../../storage/keyspace/prefetcher.ts';
 import { slotOf } from '../../storage/keyspace/slot.ts';
-import { type Command, REACH } from '../api/command.ts';
 import type { CommandContext } from '../api/command-context.ts';
 import { keyPositions } from '../api/command-keys.ts';
 import { ERR } from '../api/errors.ts';
 import { SHARD_CHOICE } from '../api/spec.ts';
+import { REACH, type CommandInfo } from '../api/command-info.ts';
 
 /** Outcomes of `route` that are not a shard. */
 export const SEVERAL_SHARDS = -1;
@@ -76,14 +76,14 @@ export class ShardRouter {
    * Returns the only shard, SEVERAL_SHARDS, or KEY_TOO_LONG. If the arguments are wrong it returns shard 0, where the handler replies with
    * the error.
    */
-  route(command: Command, args: Args, db: number): number {
+  route(command: CommandInfo, args: Args, db: number): number {
     if (!command.oneKey) return this.routeMany(command, args, db);
     const shard = this.locate(args, command.firstKey);
     return shard < 0 ? shard : this.hold(shard);
   }
 
   /** Works like `route` for a record of the journal of shard `own`: it applies to that shard only, even if the command uses others. */
-  routeReplay(command: Command, args: Args, db: number, own: number): number {
+  routeReplay(command: CommandInfo, args: Args, db: number, own: number): number {
     if (command.reach === REACH.keys) return this.route(command, args, db);
     if (command.reach === REACH.chosen) this.routeKeys(command, args, db);
     return this.hold(own);
@@ -96,7 +96,7 @@ export class ShardRouter {
     return shard;
   }
 
-  private routeMany(command: Command, args: Args, db: number): number {
+  private routeMany(command: CommandInfo, args: Args, db: number): number {
     if (command.reach === REACH.all) return this.holdAll();
     if (command.reach === REACH.chosen) {
       const shard = command.spec.shardChoice!(args, this.ctx.spaces, db, this.shardOfSlot);
@@ -106,7 +106,7 @@ export class ShardRouter {
     return this.routeKeys(command, args, db);
   }
 
-  private routeKeys(command: Command, args: Args, db: number): number {
+  private routeKeys(command: CommandInfo, args: Args, db: number): number {
     const { ctx, needed } = this;
     const keys = this.keysOf(command, args);
     // The handler replies with the error before it looks up a key.
@@ -127,7 +127,7 @@ export class ShardRouter {
   }
 
   /** Holds all shards, and also computes hash and shard of the keys. */
-  private holdAllWithKeys(command: Command, args: Args, db: number): number {
+  private holdAllWithKeys(command: CommandInfo, args: Args, db: number): number {
     const shard = this.routeKeys(command, args, db);
     // The patterns of SORT can name keys of any region.
     if (this.ctx.hasRegions && command.spec.keys.length > 0) return CROSS_REGION;
@@ -142,7 +142,7 @@ export class ShardRouter {
   }
 
   /** Returns the number of keys of a command, or -1 if the arguments are wrong. Writes their argument indexes to `keyArgs`. */
-  keysOf(command: Command, args: Args): number {
+  keysOf(command: CommandInfo, args: Args): number {
     this.ctx.reserveForArgs(args.count);
     if (this.keyArgs.length < args.count) this.keyArgs = new Int32Array(this.ctx.hashes.length);
     return keyPositions(command, args, this.keyArgs);

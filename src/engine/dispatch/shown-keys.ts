@@ -7,11 +7,12 @@
 
 import type { Args } from '../../resp/args.ts';
 import type { Journal } from '../../storage/journal/journal.ts';
-import { type Command, REACH } from '../api/command.ts';
+import type { Command } from '../api/command.ts';
 import type { CommandContext } from '../api/command-context.ts';
 import type { KeyChanges } from '../api/key-changes.ts';
 import { type BatchEffects, HEAD } from './batch-effects.ts';
 import type { ShardRouter } from './shard-router.ts';
+import { REACH } from '../api/command-info.ts';
 
 /** Marks the positions in the running batch. Call `atStart` for each latched shard, and `note` after each command. */
 export class ShownKeys {

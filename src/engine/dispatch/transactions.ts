@@ -12,7 +12,7 @@
 
 import { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import type { Command } from '../api/command.ts';
+import { type Command, withHandlers } from '../api/command.ts';
 import { databaseAfter } from '../api/permission.ts';
 import type { ServerContext, Session } from '../api/session.ts';
 import type { Transaction } from '../api/transaction.ts';
@@ -237,15 +237,16 @@ export class Transactions {
       session.parked = false;
       const start = reply.pos;
       at = transaction.load(at, args);
+      const command = withHandlers(commands[i]);
       const rejection = transaction.rejected?.get(i);
       if (rejection !== undefined) reply.error(rejection);
-      const hasRun = rejection === undefined && this.runCommand(session, commands[i], args);
+      const hasRun = rejection === undefined && this.runCommand(session, command, args);
       if (session.parked && reply.pos === start) {
         const position = start + executor.large.insertedBytes;
-        this.gaps.push({ position, isDeferred: commands[i].fullName === 'migrate', answer: null });
+        this.gaps.push({ position, isDeferred: command.fullName === 'migrate', answer: null });
       }
-      if (hasRun && this.hasChanged(commands[i])) this.changed.push(i);
-      isAccepted = guard === null || guard.accepts(commands[i], start);
+      if (hasRun && this.hasChanged(command)) this.changed.push(i);
+      isAccepted = guard === null || guard.accepts(command, start);
     }
     if (isAccepted) guard?.keep();
     else guard!.undo();

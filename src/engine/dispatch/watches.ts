@@ -6,10 +6,10 @@
 import { type CleanupSteps, type DeferredCleanup, latchFor } from '../../../native-free-shm/deferred-cleanup.ts';
 import type { Latch } from '../../../native-free-shm/latch.ts';
 import type { InterestTable } from '../../storage/shard/interest-table.ts';
-import type { CommandContext } from '../api/command-context.ts';
 import type { Session } from '../api/session.ts';
 import type { WatchedKey, WatchedKeys } from '../api/waiting.ts';
 import type { ClientRecords } from '../stats/client-records.ts';
+import type { Operation } from '../api/operation.ts';
 
 /** The max number of watches that EXEC removes under its latches. */
 const MAX_LATCHED = 64;
@@ -36,7 +36,7 @@ export class Watches implements WatchedKeys {
   }
 
   /** Watches key argument `arg` for a session. Needs the latch of its shard. Returns false if there is no memory. */
-  add(ctx: CommandContext, session: Session, arg: number): boolean {
+  add(ctx: Operation, session: Session, arg: number): boolean {
     const { clients } = this;
     const { args, db } = ctx;
     const bytes = WATCH_BYTES + args.length(arg);
@@ -46,7 +46,7 @@ export class Watches implements WatchedKeys {
     const index = clients.watchIndex(session.record);
     const watch = this.tables[shard].watch(
       db,
-      ctx.hashOf(arg),
+      ctx.hashes[arg],
       args.buf,
       args.starts[arg],
       args.ends[arg],

@@ -1,5 +1,5 @@
 /** The table of the BF commands. `since` is the version of RedisBloom, as in Redis. */
-import type { CommandDocArgument, CommandSpec, DataHandler } from '../../engine/api/spec.ts';
+import type { CommandDocArgument } from '../../engine/api/spec.ts';
 import {
   commandFamily,
   double,
@@ -15,6 +15,7 @@ import {
   token,
 } from '../../engine/api/spec-parts.ts';
 import { bfAdd, bfCard, bfExists, bfInfo, bfInsert, bfMadd, bfMexists, bfReserve } from './filter-handlers.ts';
+import type { CommandSpec, DataHandler } from '../../engine/api/command-spec.ts';
 
 declare module '../../engine/api/spec.ts' {
   interface FeatureCommandGroups {

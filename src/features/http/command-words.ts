@@ -1,6 +1,6 @@
 /** Commands as clients write them in JSON: arrays of strings and numbers. `{"base64":"…"}` stands for bytes that are no text. */
-import type { Command, CommandTable } from '../../engine/api/command.ts';
 import type { CommandArgument, CommandWords } from './command-frames.ts';
+import type { CommandInfo, CommandDirectory } from '../../engine/api/command-info.ts';
 
 const NO_COMMAND = 'ERR a command must be a JSON array of strings and numbers that begins with its name';
 const NO_COMMANDS = 'ERR the body must be a JSON array of commands';
@@ -31,7 +31,7 @@ function keepDigits(this: unknown, _name: string, value: unknown, context?: { so
 }
 
 /** Returns the commands of a batch, or an error. */
-export function readBatch(value: unknown, table: CommandTable): CommandWords[] | string {
+export function readBatch(value: unknown, table: CommandDirectory): CommandWords[] | string {
   if (!Array.isArray(value) || value.length === 0) return NO_COMMANDS;
   for (const command of value) {
     const errorText = checkWords(command) ?? findRefused(command, table);
@@ -58,10 +58,10 @@ function readBytes(word: unknown): Buffer | null {
   return typeof word.base64 === 'string' ? Buffer.from(word.base64, 'base64') : null;
 }
 
-const known = new Map<string, Command>();
+const known = new Map<string, CommandInfo>();
 
 /** Returns the error for a command that a request cannot run, or null. */
-export function findRefused(words: readonly CommandArgument[], table: CommandTable): string | null {
+export function findRefused(words: readonly CommandArgument[], table: CommandDirectory): string | null {
   const name = String(words[0]);
   let command = known.get(name) ?? null;
   if (command === null) {
@@ -71,5 +71,5 @@ export function findRefused(words: readonly CommandArgument[], table: CommandTab
     if (known.size < MAX_NAMES) known.set(name, command);
   }
   const fullName = command.subcommands === null ? command.fullName : `${command.fullName}|${words[1]}`.toLowerCase();
-  return REFUSED.has(fullName) ? `ERR Command is not available: '${fullName.replace('|', ' ')}'` : null;
+  return REFUSED.has(fullName) ? `ERR CommandInfo is not available: '${fullName.replace('|', ' ')}'` : null;
 }

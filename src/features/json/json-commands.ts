@@ -1,7 +1,6 @@
 /** The table of the JSON commands. `since` is the version of RedisJSON, as in Redis. */
 import { helpCommand } from '../../commands/server/help-command.ts';
-import { replyingErrors } from '../../engine/api/command-error.ts';
-import type { CommandDocArgument, CommandSpec, DataHandler, FlagName, KeySpec } from '../../engine/api/spec.ts';
+import type { CommandDocArgument, FlagName, KeySpec } from '../../engine/api/spec.ts';
 import {
   block,
   commandFamily,
@@ -43,6 +42,7 @@ import {
 import { jsonMerge } from './commands/merge-patch.ts';
 import { jsonSet, LongValue } from './commands/set-documents.ts';
 import { jsonMset } from './commands/set-many.ts';
+import { type CommandSpec, type DataHandler, replyingErrors } from '../../engine/api/command-spec.ts';
 
 declare module '../../engine/api/spec.ts' {
   interface FeatureCommandGroups {

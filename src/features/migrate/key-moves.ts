@@ -1,5 +1,4 @@
 /** The MIGRATE commands of one worker's clients: their locks and their replies. */
-import type { Command } from '../../engine/api/command.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Session } from '../../engine/api/session.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
@@ -7,10 +6,11 @@ import { INTEREST } from '../../storage/shard/shared-memory.ts';
 import type { KeyMoveOrder, SlotRules } from './key-move.ts';
 import { KeyTransfer } from './key-transfer.ts';
 import { LinkCache } from './link-cache.ts';
+import type { CommandInfo } from '../../engine/api/command-info.ts';
 
 interface Move {
   session: Session;
-  command: Command;
+  command: CommandInfo;
   transfer: KeyTransfer;
   /** The locks of the keys, by shard. */
   locks: Map<number, number[]>;
@@ -49,7 +49,7 @@ export class KeyMoves {
   }
 
   /** Locks the keys and parks the client of `ctx`, which gets its reply later. Returns false if there is no memory for the locks. */
-  begin(ctx: CommandContext, command: Command, order: KeyMoveOrder): boolean {
+  begin(ctx: CommandContext, command: CommandInfo, order: KeyMoveOrder): boolean {
     const { worker, last } = this;
     const locks = this.lock(ctx, order.keys);
     if (locks === null) return false;

@@ -1,6 +1,5 @@
 /** The declaration of MIGRATE. */
 
-import type { CommandSpec } from '../../engine/api/spec.ts';
 import {
   block,
   commandFamily,
@@ -18,6 +17,7 @@ import {
   token,
 } from '../../engine/api/spec-parts.ts';
 import { migrate, migratedKeys } from './migrate.ts';
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('generic', 'keyspace');
 

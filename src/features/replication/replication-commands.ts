@@ -1,6 +1,6 @@
 /** Commands of replication. */
 
-import type { CommandDocArgument, CommandSpec, FlagName } from '../../engine/api/spec.ts';
+import type { CommandDocArgument, FlagName } from '../../engine/api/spec.ts';
 import {
   block,
   commandFamily,
@@ -16,6 +16,7 @@ import {
 import { psync, replconf, sync } from './replica-link.ts';
 import { failover, replicaof, role } from './replication.ts';
 import { wait, waitaof } from './wait.ts';
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 const command = sessionCommandFamily('server');
 const waiter = commandFamily('generic', 'connection');

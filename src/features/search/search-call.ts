@@ -5,9 +5,8 @@
 
 import type { Budget } from '../../engine/api/budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
-import { CommandError, replyingErrors } from '../../engine/api/command-error.ts';
+import { CommandError } from '../../engine/api/command-error.ts';
 import { resultOfSteps, type Steps } from '../../engine/api/command-steps.ts';
-import type { CommandSpec } from '../../engine/api/spec.ts';
 import type { Args } from '../../resp/args.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import { catalogOf } from './definitions/catalog.ts';
@@ -15,6 +14,7 @@ import type { IndexDefinition } from './definitions/schema.ts';
 import { checkRights } from './index-rights.ts';
 import { SearchError, shown } from './search-error.ts';
 import { textsOf, Words } from './words.ts';
+import { type CommandSpec, replyingErrors } from '../../engine/api/command-spec.ts';
 
 export { NO_LATCH, type Steps } from '../../engine/api/command-steps.ts';
 

@@ -1,8 +1,7 @@
 /** The table of the search commands. `since` is the version of RediSearch, as in Redis. */
 import { helpCommand } from '../../commands/server/help-command.ts';
-import { replyingErrors } from '../../engine/api/command-error.ts';
 import type { Session } from '../../engine/api/session.ts';
-import type { CommandDocArgument, CommandSpec, DataHandler, FlagName, ResultType } from '../../engine/api/spec.ts';
+import type { CommandDocArgument, FlagName, ResultType } from '../../engine/api/spec.ts';
 import {
   COUNT_OPTION,
   commandFamily,
@@ -43,6 +42,7 @@ import {
   SEARCH_ARGUMENTS,
   SEARCH_RESULT,
 } from './search-syntax.ts';
+import { type CommandSpec, type DataHandler, replyingErrors } from '../../engine/api/command-spec.ts';
 
 declare module '../../engine/api/spec.ts' {
   interface FeatureCommandGroups {

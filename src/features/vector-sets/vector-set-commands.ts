@@ -1,7 +1,6 @@
 /** The table of the commands of vector sets. */
 
-import { replyingErrors } from '../../engine/api/command-error.ts';
-import type { CommandDocArgument, CommandSpec, DataHandler, FlagName } from '../../engine/api/spec.ts';
+import type { CommandDocArgument, FlagName } from '../../engine/api/spec.ts';
 import {
   block,
   COUNT_OPTION,
@@ -22,6 +21,7 @@ import {
 import { vadd, vrem, vsetattr } from './change-elements.ts';
 import { vcard, vdim, vemb, vgetattr, vinfo, vismember, vrandmember, vrange } from './read-elements.ts';
 import { vlinks, vlinksSteps, vsim, vsimSteps } from './search-elements.ts';
+import { type CommandSpec, type DataHandler, replyingErrors } from '../../engine/api/command-spec.ts';
 
 declare module '../../engine/api/spec.ts' {
   interface FeatureCommandGroups {

@@ -3,17 +3,17 @@ import type { CleanupSteps, DeferredCleanup } from '../../../../native-free-shm/
 import { snapshotMemoryBound } from '../../../config/snapshot-bound.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
-import type { CommandContext } from '../../api/command-context.ts';
 import type { Past, PastOpener } from '../../api/past.ts';
 import type { Session } from '../../api/session.ts';
 import type { Executor } from '../executor.ts';
 import { ClientSnapshot } from './client-snapshot.ts';
 import { HistoryMoment } from './history-moment.ts';
 import { type CopyOwner, OldCopies } from './old-copies.ts';
+import type { Operation } from '../../api/operation.ts';
 
 const BLOCKS_PER_STEP = 64;
 
-function servedShards(ctx: CommandContext): number[] {
+function servedShards(ctx: Operation): number[] {
   return Array.from(ctx.held.subarray(0, ctx.heldCount)).filter((shard) => ctx.mayUse(shard));
 }
 
@@ -49,17 +49,17 @@ export class ClientPasts implements PastOpener {
     return this.oldCopies!;
   }
 
-  snapshot(ctx: CommandContext, session: Session): Past | null {
+  snapshot(ctx: Operation, session: Session): Past | null {
     const shards = servedShards(ctx);
     if (!shards.every((shard) => this.access.versions[shard].blocks.hasCapacity())) return null;
-    this.prepare(ctx, session);
+    this.prepare(session);
     const past = new ClientSnapshot(this, shards, ctx.nowMs, this.limitBytes);
     this.open.add(past);
     return past;
   }
 
-  history(ctx: CommandContext, session: Session, atMs: number): Past {
-    this.prepare(ctx, session);
+  history(ctx: Operation, session: Session, atMs: number): Past {
+    this.prepare(session);
     // No later change may get this millisecond (rule "time per shard").
     if (ctx.nowMs <= atMs)
       for (const shard of servedShards(ctx)) this.access.headers[shard].f64[SHARD_F64.newestMs] = atMs + 1;
@@ -68,22 +68,22 @@ export class ClientPasts implements PastOpener {
     return past;
   }
 
-  private prepare(ctx: CommandContext, { server }: Session): void {
+  private prepare({ server }: Session): void {
     // If there is no address space for the copies, this command fails, and not a later read.
     this.oldCopies ??= new OldCopies(this.access.spaces);
-    ctx.versions!.switchOn();
+    this.executor.ctx.versions!.switchOn();
     this.limitBytes = snapshotMemoryBound(server.settings, this.access.liveBytes());
   }
 
   /** Finishes Past.find for a key that has not changed. */
-  findUnchanged(ctx: CommandContext, shard: number, db: number, hash: number, key: Buffer): number {
+  findUnchanged(ctx: Operation, shard: number, db: number, hash: number, key: Buffer): number {
     const ks = (ctx.ks = ctx.spaces[shard]);
     const h = ks.find(db, hash, key, 0, key.length);
     return h === 0 || ctx.isExpired(ks, h) ? 0 : h;
   }
 
   /** Finishes Past.find for a key that has changed. `entry` is the entry of its copy, or 0. */
-  showCopy(ctx: CommandContext, shard: number, entry: number): number {
+  showCopy(ctx: Operation, shard: number, entry: number): number {
     ctx.ks = entry === 0 ? ctx.spaces[shard] : this.copies.ks;
     ctx.ks.clock = ctx.spaces[shard].clock;
     return entry;

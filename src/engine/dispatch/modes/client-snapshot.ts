@@ -14,11 +14,11 @@ import { isRangeError } from '../../../env/thrown.ts';
 import { CopyTooLargeError, ValueCopy } from '../../../storage/keyspace/value-copy.ts';
 import { ViewedEntry } from '../../../storage/keyspace/viewed-entry.ts';
 import type { ShardVersions } from '../../../storage/shard/shard-versions.ts';
-import type { CommandContext } from '../../api/command-context.ts';
 import { type Past, PastError, type PastTable } from '../../api/past.ts';
 import type { LocalSlots } from '../../api/placement.ts';
 import type { ClientPasts } from './client-pasts.ts';
 import { CopyOwner } from './old-copies.ts';
+import type { Operation } from '../../api/operation.ts';
 
 export const ENDED =
   'SNAPSHOT The snapshot has ended: it needed more than snapshot-memory, or the data was loaded again';
@@ -80,14 +80,14 @@ export class ClientSnapshot implements Past {
     return { walk, keys: new ViewedEntry(this.view(shard)) };
   }
 
-  hasChanged(ctx: CommandContext, shard: number, db: number, hash: number, key: Buffer): boolean {
+  hasChanged(ctx: Operation, shard: number, db: number, hash: number, key: Buffer): boolean {
     if (this.isMarked(shard, hash)) return true;
     const ks = ctx.spaces[shard];
     const h = ks.find(db, hash, key, 0, key.length);
     return ks.unexpiredParts(h, this.atMs) !== ks.unexpiredParts(h, ctx.nowMs);
   }
 
-  find(ctx: CommandContext, shard: number, db: number, hash: number, key: Buffer): number {
+  find(ctx: Operation, shard: number, db: number, hash: number, key: Buffer): number {
     const { pasts } = this;
     if (!this.isMarked(shard, hash) || pasts.executor.versioned.writable.has(hash))
       return pasts.findUnchanged(ctx, shard, db, hash, key);

@@ -7,11 +7,11 @@ import { RdbValueReader, READ } from '../../../storage/keyspace/rdb-value-reader
 import type { LooseValue } from '../../../storage/keyspace/value-copy.ts';
 import { SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
 import { RdbReader } from '../../../storage/types/rdb-reader.ts';
-import type { CommandContext } from '../../api/command-context.ts';
 import { NO_KEY, type OldValue, valueInHistory } from '../../api/key-history.ts';
 import { type Past, PastError } from '../../api/past.ts';
 import type { ClientPasts } from './client-pasts.ts';
 import { CopyOwner } from './old-copies.ts';
+import type { Operation } from '../../api/operation.ts';
 
 const NO_RULE = 'NOHISTORY No history-rule matches the key';
 const TOO_EARLY = 'NOHISTORY The history of the key does not reach back to that time';
@@ -31,9 +31,9 @@ export class HistoryMoment implements Past {
     this.atMs = atMs;
   }
 
-  find(ctx: CommandContext, shard: number, db: number, hash: number, key: Buffer): number {
+  find(ctx: Operation, shard: number, db: number, hash: number, key: Buffer): number {
     const { pasts, owner } = this;
-    const { rules } = ctx.versions!;
+    const { rules } = pasts.executor.ctx.versions!;
     if (rules === null || rules.keepMs(db, key, 0, key.length) === 0) throw new PastError(NO_RULE);
     const { f64 } = pasts.access.headers[shard];
     const nowMs = f64[SHARD_F64.newestMs];

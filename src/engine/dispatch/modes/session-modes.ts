@@ -9,7 +9,7 @@
 import { Args } from '../../../resp/args.ts';
 import { parseInteger } from '../../../resp/numbers.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
-import type { Command } from '../../api/command.ts';
+import { type Command, withHandlers } from '../../api/command.ts';
 import type { CommandContext } from '../../api/command-context.ts';
 import { BAD_ONCE, type Session } from '../../api/session.ts';
 import { FLAG } from '../../api/spec.ts';
@@ -225,7 +225,7 @@ export class SessionModes {
     let at = 0;
     for (const command of transaction.commands) {
       at = transaction.load(at, args);
-      yield [command, args];
+      yield [withHandlers(command), args];
     }
   }
 

@@ -3,11 +3,11 @@
 import { ERR, wrongFormError } from '../../../engine/api/errors.ts';
 import { longAt } from '../../../engine/api/integer-arguments.ts';
 import type { Session } from '../../../engine/api/session.ts';
-import type { SessionHandler } from '../../../engine/api/spec.ts';
 import type { Args } from '../../../resp/args.ts';
 import { isSlot, SLOTS } from '../../../storage/keyspace/slot.ts';
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 import { BUS_PORT_DISTANCE, type BusOrder, MAX_EPOCH } from '../bus-orders.ts';
+import type { SessionHandler } from '../../../engine/api/command-spec.ts';
 
 /** Returns the order, or an error. */
 export type OrderParser = (args: Args, session: Session) => BusOrder | string;

@@ -2,7 +2,7 @@
 
 import { helpCommand } from '../../../commands/server/help-command.ts';
 import type { Session } from '../../../engine/api/session.ts';
-import type { CommandSpec, FlagName, SessionHandler } from '../../../engine/api/spec.ts';
+import type { FlagName } from '../../../engine/api/spec.ts';
 import {
   block,
   commandFamily,
@@ -48,6 +48,7 @@ import { FLUSHSLOT, SYNCSLOTS, TRIMSLOTS } from './foreign-slot-commands.ts';
 import { askNext, replicaReads } from './redirect-options.ts';
 import { countKeysInSlot, getKeysInSlot, keySlot, shardOfSlotArgument } from './slot-keys.ts';
 import { slotStats } from './slot-stats.ts';
+import type { CommandSpec, SessionHandler } from '../../../engine/api/command-spec.ts';
 
 declare module '../../../engine/api/spec.ts' {
   interface FeatureCommandGroups {

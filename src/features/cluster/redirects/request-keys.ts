@@ -1,15 +1,15 @@
 /** The keys of a request: those of a command, or of all commands of an EXEC, and the key in which CLIENT ONCE stores the reply. */
-import type { Command } from '../../../engine/api/command.ts';
 import type { Session } from '../../../engine/api/session.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
 import { Args } from '../../../resp/args.ts';
 import { sessionKey } from '../../../storage/keyspace/own-keys.ts';
 import { slotOf } from '../../../storage/keyspace/slot.ts';
+import type { CommandInfo } from '../../../engine/api/command-info.ts';
 
 export const NO_SLOT = -1;
 const NO_BYTES = Buffer.alloc(0);
 
-type Visitor = (buf: Buffer, start: number, end: number, command: Command) => void;
+type Visitor = (buf: Buffer, start: number, end: number, command: CommandInfo) => void;
 
 export interface Presence {
   hasPresent: boolean;
@@ -21,7 +21,7 @@ export interface Presence {
 }
 
 /** Returns true if the command's keys are shard channels, which have slots but no entries. */
-export function namesChannels(command: Command): boolean {
+export function namesChannels(command: CommandInfo): boolean {
   return command.spec.group === 'pubsub';
 }
 
@@ -40,7 +40,7 @@ export class RequestKeys {
     this.executor = executor;
   }
 
-  locate(session: Session, command: Command, args: Args): void {
+  locate(session: Session, command: CommandInfo, args: Args): void {
     this.slot = NO_SLOT;
     this.crossesSlots = false;
     this.hasOnlyChannels = true;
@@ -63,7 +63,7 @@ export class RequestKeys {
    * Finds out which keys exist. Call it after `locate`, under the latch of `shard`. It changes nothing: an expired key counts as missing, and
    * stays.
    */
-  presence(session: Session, request: Command, args: Args, nowMs: number): Presence {
+  presence(session: Session, request: CommandInfo, args: Args, nowMs: number): Presence {
     const ks = this.executor.ctx.spaces[this.shard];
     const presence = { hasPresent: false, hasMissing: false, hasLocked: false, hasSeveral: false };
     let first: Buffer | undefined;
@@ -79,7 +79,7 @@ export class RequestKeys {
     return presence;
   }
 
-  private visitRequest(session: Session, command: Command, args: Args, visit: Visitor): void {
+  private visitRequest(session: Session, command: CommandInfo, args: Args, visit: Visitor): void {
     const { multi } = session;
     if (command.runsTransaction && multi !== null) {
       let at = 0;
@@ -94,7 +94,7 @@ export class RequestKeys {
     visit(key, 0, key.length, command);
   }
 
-  private visitCommand(command: Command, args: Args, visit: Visitor): void {
+  private visitCommand(command: CommandInfo, args: Args, visit: Visitor): void {
     const { router } = this.executor;
     const keys = command.spec.keys.length === 0 ? 0 : router.keysOf(command, args);
     for (let i = 0; i < keys; i++) {
@@ -105,7 +105,7 @@ export class RequestKeys {
 }
 
 /** Returns true if this is the request that CLIENT ONCE has announced, and not a part of it. */
-export function storesReply({ onceNumber, isExecuting, multi }: Session, command: Command): boolean {
+export function storesReply({ onceNumber, isExecuting, multi }: Session, command: CommandInfo): boolean {
   if (onceNumber <= 0 || isExecuting) return false;
   return multi === null ? command.isWrite || command.isScript : command.runsTransaction;
 }

@@ -1,11 +1,11 @@
 /** The slot gate for the commands of a script. They get no redirection, because a client must not repeat a script that has partly run. */
-import type { Command } from '../../../engine/api/command.ts';
 import type { Session } from '../../../engine/api/session.ts';
 import { CONFIRM, REDIRECT, RUN } from '../../../engine/api/verdict.ts';
 import type { Args } from '../../../resp/args.ts';
 import { NO_SLOT } from './request-keys.ts';
 import { SLOT_ERROR } from './slot-errors.ts';
 import type { SlotGate } from './slot-gate.ts';
+import type { CommandInfo } from '../../../engine/api/command-info.ts';
 
 const NOT_LOCAL = 'ERR Script attempted to access a non local key in a cluster node';
 const OTHER_SLOT = 'ERR Script attempted to access keys that do not hash to the same slot';
@@ -33,7 +33,7 @@ export class ScriptSlots {
   }
 
   /** Returns the error if the script may not run this command, or null. */
-  refuse(session: Session, command: Command, args: Args, nowMs: number): string | null {
+  refuse(session: Session, command: CommandInfo, args: Args, nowMs: number): string | null {
     const { gate } = this;
     const verdict = gate.admit(session, command, args);
     if (verdict === REDIRECT) return WHILE_DOWN.get(gate.error) ?? NOT_LOCAL;

@@ -3,7 +3,6 @@
  * under the latch"). In an open slot it also depends on which keys are here (rule "open slots are decided under the latch").
  * The verdict BUSY means that the request waits until its slot is released, or its keys have moved.
  */
-import type { Command } from '../../../engine/api/command.ts';
 import type { Session } from '../../../engine/api/session.ts';
 import { FLAG } from '../../../engine/api/spec.ts';
 import { BUSY, CONFIRM, REDIRECT, RUN, type Verdict } from '../../../engine/api/verdict.ts';
@@ -18,19 +17,20 @@ import { ASKING, clusterClient, isAsking, readsReplica } from '../cluster-client
 import { NO_SLOT, namesChannels, RequestKeys, storesReply } from './request-keys.ts';
 import { redirection, SLOT_ERROR } from './slot-errors.ts';
 import { FREE, type SlotView } from './slot-view.ts';
+import type { CommandInfo } from '../../../engine/api/command-info.ts';
 
 const FREE_READS = FREE.reads;
 const FREE_ALL = FREE.all;
 const CHANGING_FLAGS = FLAG.write | FLAG.may_replicate;
 
-function flagsOf(session: Session, command: Command, args: Args): number {
+function flagsOf(session: Session, command: CommandInfo, args: Args): number {
   const flags = command.runsTransaction
     ? session.multi!.gateFlags(command)
     : flagsWithScript(session.server.scripting, command, args);
   return storesReply(session, command) ? flags | FLAG.write : flags;
 }
 
-function runsScripts({ multi }: Session, command: Command): boolean {
+function runsScripts({ multi }: Session, command: CommandInfo): boolean {
   return command.runsTransaction ? multi!.commands.some(({ isScript }) => isScript) : command.isScript;
 }
 
@@ -60,13 +60,13 @@ export class SlotGate {
   }
 
   /** Does the short check for a command with one key, of a client without a mode. If it returns false, `admit` decides. */
-  isFree(session: Session, command: Command, slot: number): boolean {
+  isFree(session: Session, command: CommandInfo, slot: number): boolean {
     const free = this.free[slot];
     return free === FREE_ALL || (free === FREE_READS && readsReplica(session) && !command.isWrite);
   }
 
   /** Returns the verdict for a command that has just arrived, also one that MULTI will queue. */
-  arrive(session: Session, command: Command | null, args: Args, bits: number): Verdict {
+  arrive(session: Session, command: CommandInfo | null, args: Args, bits: number): Verdict {
     this.follow(bits);
     if (isAsking(session) && session.multi === null && command?.fullName !== 'client|once') {
       const client = clusterClient(session);
@@ -84,7 +84,7 @@ export class SlotGate {
   }
 
   /** Returns the verdict according to the view. The command must have the right number of arguments. */
-  admit(session: Session, command: Command, args: Args): Verdict {
+  admit(session: Session, command: CommandInfo, args: Args): Verdict {
     if (command.runsTransaction && session.multi?.aborted !== false) return RUN;
     const { keys } = this;
     keys.locate(session, command, args);
@@ -101,7 +101,7 @@ export class SlotGate {
   }
 
   /** Makes a script that declares no key wait while any slot is held: it may use any slot, and cannot wait once it runs. */
-  private admitKeyless(session: Session, command: Command): Verdict {
+  private admitKeyless(session: Session, command: CommandInfo): Verdict {
     return this.view.held.size > 0 && runsScripts(session, command) ? BUSY : RUN;
   }
 
@@ -114,7 +114,7 @@ export class SlotGate {
     return isAsked || owners.isMine(slot) || owners.isReplicated(slot) ? RUN : this.refuseMoved(session, slot);
   }
 
-  private admitSlot(session: Session, command: Command, slot: number, flags: number): Verdict {
+  private admitSlot(session: Session, command: CommandInfo, slot: number, flags: number): Verdict {
     const { owners, held } = this.view;
     const writes = (flags & FLAG.write) !== 0;
     if (!owners.layout.isUp) {
@@ -135,7 +135,7 @@ export class SlotGate {
   }
 
   /** Looks at the keys if their latch is free. So MULTI refuses a command when it is queued, and most ASK replies need no waiting. */
-  private peek(session: Session, command: Command, args: Args): Verdict {
+  private peek(session: Session, command: CommandInfo, args: Args): Verdict {
     const { ctx, latching } = this.executor;
     const latch = latching.latches[this.keys.shard];
     if (!latch.acquireSpin(SPIN_MICROS)) return CONFIRM;
@@ -147,7 +147,7 @@ export class SlotGate {
   }
 
   /** Returns the final verdict by looking at the keys. Call it after the verdict CONFIRM, under the latch of the slot's shard. */
-  admitKeys(session: Session, command: Command, args: Args, nowMs: number): Verdict {
+  admitKeys(session: Session, command: CommandInfo, args: Args, nowMs: number): Verdict {
     const { slot, shard } = this.keys;
     const { hasPresent, hasMissing, hasLocked, hasSeveral } = this.keys.presence(session, command, args, nowMs);
     const target = this.view.owners.targets.get(slot);

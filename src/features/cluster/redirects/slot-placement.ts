@@ -1,6 +1,5 @@
 /** The placement of a cluster node: it serves its slots, and redirects clients for the others. */
 
-import type { Command } from '../../../engine/api/command.ts';
 import { type LocalSlots, Placement } from '../../../engine/api/placement.ts';
 import type { Session } from '../../../engine/api/session.ts';
 import { REDIRECT, RUN, type Verdict } from '../../../engine/api/verdict.ts';
@@ -14,6 +13,7 @@ import { ScriptSlots } from './script-slots.ts';
 import { SlotGate } from './slot-gate.ts';
 import type { SlotTable } from './slot-table.ts';
 import { SlotView } from './slot-view.ts';
+import type { CommandInfo } from '../../../engine/api/command-info.ts';
 
 /** Connects a worker's engine to the slot gate, which decides whether a command runs, waits or is redirected. */
 export class SlotPlacement extends Placement {
@@ -34,7 +34,7 @@ export class SlotPlacement extends Placement {
     engine.usePlacement(this);
   }
 
-  arrive(session: Session, command: Command | null, args: Args, bits: number): Verdict {
+  arrive(session: Session, command: CommandInfo | null, args: Args, bits: number): Verdict {
     return this.withError(this.gate.arrive(session, command, args, bits));
   }
 
@@ -43,12 +43,12 @@ export class SlotPlacement extends Placement {
     if (client?.asking === ASKING.now && session.multi === null) client.asking = ASKING.next;
   }
 
-  resume(session: Session, command: Command, args: Args, bits: number): Verdict {
+  resume(session: Session, command: CommandInfo, args: Args, bits: number): Verdict {
     this.gate.follow(bits);
     return this.withError(this.gate.admit(session, command, args));
   }
 
-  override confirm(session: Session, command: Command, args: Args): Verdict {
+  override confirm(session: Session, command: CommandInfo, args: Args): Verdict {
     const { gate, executor } = this;
     // A script that starts again has used the gate for its commands.
     gate.keys.locate(session, command, args);
@@ -67,7 +67,7 @@ export class SlotPlacement extends Placement {
     return !isAsking(session);
   }
 
-  override admitsBatch(session: Session, command: Command, slot: number): boolean {
+  override admitsBatch(session: Session, command: CommandInfo, slot: number): boolean {
     return this.gate.isFree(session, command, slot);
   }
 
@@ -75,7 +75,7 @@ export class SlotPlacement extends Placement {
     this.scripts.begin(slot, mayCross, latch);
   }
 
-  override checkScriptCall(session: Session, command: Command, args: Args): string | null {
+  override checkScriptCall(session: Session, command: CommandInfo, args: Args): string | null {
     return this.scripts.refuse(session, command, args, this.executor.ctx.nowMs);
   }
 

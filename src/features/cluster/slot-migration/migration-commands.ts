@@ -3,7 +3,7 @@
 import { ERR } from '../../../engine/api/errors.ts';
 import { longAt } from '../../../engine/api/integer-arguments.ts';
 import type { Session } from '../../../engine/api/session.ts';
-import type { CommandSpec, FlagName, SessionHandler } from '../../../engine/api/spec.ts';
+import type { FlagName } from '../../../engine/api/spec.ts';
 import { block, commandFamily, integer, optional, several, text } from '../../../engine/api/spec-parts.ts';
 import type { Args } from '../../../resp/args.ts';
 import { isSlot, SLOTS } from '../../../storage/keyspace/slot.ts';
@@ -11,6 +11,7 @@ import type { SlotRange } from '../../../storage/shard/topology.ts';
 import { MAX_EPOCH } from '../bus-orders.ts';
 import { inCluster } from '../commands/cluster-topology.ts';
 import type { MigrationOrder, MigrationPlan, MigrationRequest } from './migration-messages.ts';
+import type { CommandSpec, SessionHandler } from '../../../engine/api/command-spec.ts';
 
 /** Returns the request, or the error. */
 type Parser = (args: Args, session: Session) => MigrationRequest | string;

@@ -1,17 +1,17 @@
 /** Compares the keys of a record with the slots of a migration. */
 
-import type { Command } from '../../../engine/api/command.ts';
 import { keyPositions } from '../../../engine/api/command-keys.ts';
 import type { Args } from '../../../resp/args.ts';
 import { slotOf } from '../../../storage/keyspace/slot.ts';
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 import { hasSlot } from '../bus/slot-ranges.ts';
+import type { CommandInfo } from '../../../engine/api/command-info.ts';
 
 const fewKeys = new Int32Array(64);
 
 /** Returns whether none, some or all of a command's keys are in these slots. */
-export function keysInSlots(command: Command | null, args: Args, slots: readonly SlotRange[]): 'none' | 'some' | 'all' {
-  if (command === null || command.run === null || !command.arityFits(args.count)) return 'none';
+export function keysInSlots(command: CommandInfo | null, args: Args, slots: readonly SlotRange[]): 'none' | 'some' | 'all' {
+  if (command === null || !command.hasDataHandler || !command.arityFits(args.count)) return 'none';
   const keys = args.count <= fewKeys.length ? fewKeys : new Int32Array(args.count);
   const count = keyPositions(command, args, keys);
   let inside = 0;

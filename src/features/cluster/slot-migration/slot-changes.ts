@@ -3,7 +3,6 @@
  * changes of all other slots for a slow target. MULTI and EXEC are left out: no client sees the target's keys before the switch.
  */
 
-import type { CommandTable } from '../../../engine/api/command.ts';
 import { unwrapRecord } from '../../../engine/api/wrapped-records.ts';
 import { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
@@ -13,6 +12,7 @@ import { isMarkerKey } from '../../../storage/keyspace/own-keys.ts';
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 import { FLUSHED } from './migration-job.ts';
 import { keysInSlots } from './record-slots.ts';
+import type { CommandDirectory } from '../../../engine/api/command-info.ts';
 
 /** The event loop runs after this many bytes of the stream. */
 const TURN_BYTES = 512 * 1024;
@@ -24,14 +24,14 @@ export class SlotChanges {
   /** The length of the records that `take` would return. */
   bytes = 0;
   private readonly stream: StreamLog;
-  private readonly commands: CommandTable;
+  private readonly commands: CommandDirectory;
   private readonly slots: SlotRange[];
   private readonly unwrapped = new Args();
   private readonly out = new ReplyWriter();
   private pieces: Buffer[] = [];
 
   /** Call it under all latches, at the cut of the snapshot. */
-  constructor(stream: StreamLog, commands: CommandTable, slots: SlotRange[]) {
+  constructor(stream: StreamLog, commands: CommandDirectory, slots: SlotRange[]) {
     this.stream = stream;
     this.commands = commands;
     this.slots = slots;

@@ -1,9 +1,8 @@
 /** What clients ask a Sentinel. Each member of a Raft group answers, and the master is the leader of region 0. */
 
 import { helpCommand } from '../../../commands/server/help-command.ts';
-import { unknownCommandError } from '../../../engine/api/command.ts';
 import type { Session } from '../../../engine/api/session.ts';
-import type { CommandSpec, FlagName, SessionHandler } from '../../../engine/api/spec.ts';
+import type { FlagName } from '../../../engine/api/spec.ts';
 import { container, sessionCommandFamily, text } from '../../../engine/api/spec-parts.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
@@ -11,6 +10,8 @@ import type { Member } from '../core/raft-types.ts';
 import { isReachable, leaderOf, membersOf, nodeName, ownId } from '../group-view.ts';
 import { type RaftWords, STATUS } from '../raft-memory.ts';
 import { type RaftHandler, withRaft } from './group-admin.ts';
+import type { CommandSpec, SessionHandler } from '../../../engine/api/command-spec.ts';
+import { unknownCommandError } from '../../../engine/api/unknown-commands.ts';
 
 type Fields = Record<string, string | number>;
 

@@ -4,12 +4,12 @@
  *
  *   marks    start in the reply buffer, shard, position behind the write │ start, READ, 0 │ start, PUSHES, end │ …     ascending by start
  */
-import { type Command, REACH } from '../../../engine/api/command.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import type { Session } from '../../../engine/api/session.ts';
 import type { ReplyLedger } from '../../../engine/dispatch/reply-ledger.ts';
 import { raftClient } from '../raft-client.ts';
 import { MODE, type RaftWords, READ_MODE } from '../raft-memory.ts';
+import { REACH, type CommandInfo } from '../../../engine/api/command-info.ts';
 
 export const MARK_WORDS = 3;
 /** These stand in place of a shard. WIDE_WRITE marks a write for which no single position tells whether it is committed. */
@@ -60,7 +60,7 @@ export class DataReplies implements ReplyLedger {
   }
 
   /** Notes that the running command has just published records. One of their shards is enough, because no log entry cuts a transaction. */
-  noteWrite(command: Command): void {
+  noteWrite(command: CommandInfo): void {
     const isWide = this.raft.count > 1 && command.reach === REACH.all;
     const { lastShard, lastEnd } = this.ctx.keyChanges;
     this.noteWriteAt(isWide ? WIDE_WRITE : lastShard, lastEnd);

@@ -1,11 +1,11 @@
 /** Refuses the writes that an earlier program cannot apply, while the group may still have such a member (../group-version.ts). */
-import type { Command } from '../../../engine/api/command.ts';
 import type { Transaction } from '../../../engine/api/transaction.ts';
 import { Args } from '../../../resp/args.ts';
 import { hasPayloadForm, payloadType } from '../../../storage/keyspace/rdb-payload.ts';
 import { RDB_TYPE } from '../../../storage/keyspace/rdb-types.ts';
 import { groupVersion } from '../group-view.ts';
 import type { RaftWords } from '../raft-memory.ts';
+import type { CommandInfo } from '../../../engine/api/command-info.ts';
 
 /** This version adds JSON, Bloom filters, vector sets and search indexes. The commands of a further module need a further version. */
 const VERSION_WITH_MODULES = 3;
@@ -16,7 +16,7 @@ const NOT_YET =
 const queued = new Args();
 
 /** Returns false if no arguments can make the command a newer write. */
-export function mayBeNewer({ isWrite, parent, spec, payloadArg }: Command): boolean {
+export function mayBeNewer({ isWrite, parent, spec, payloadArg }: CommandInfo): boolean {
   return isWrite && (payloadArg !== 0 || (parent?.spec ?? spec).module !== undefined);
 }
 
@@ -26,7 +26,7 @@ export function takesNewerWrites(raft: RaftWords): boolean {
 }
 
 /** Returns the error for a command that must wait until the group takes newer writes, or null. Its arity must fit. */
-export function refuseNewerWrite(command: Command, args: Args): string | null {
+export function refuseNewerWrite(command: CommandInfo, args: Args): string | null {
   return mayBeNewer(command) && isNewer(command, args) ? NOT_YET : null;
 }
 
@@ -41,7 +41,7 @@ export function refuseNewerTransaction(multi: Transaction): string | null {
 }
 
 /** RESTORE is newer only with the value of a module. */
-function isNewer({ parent, spec, payloadArg }: Command, args: Args): boolean {
+function isNewer({ parent, spec, payloadArg }: CommandInfo, args: Args): boolean {
   if ((parent?.spec ?? spec).module !== undefined) return true;
   const [start, end] = [args.starts[payloadArg], args.ends[payloadArg]];
   return hasPayloadForm(args.buf, start, end) && payloadType(args.buf, start, end) === RDB_TYPE.moduleValue;

@@ -1,6 +1,5 @@
 /** The placement of a Raft member: it serves the regions that it leads, and passes other commands to the proxy. */
 
-import type { Command } from '../../../engine/api/command.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import { Placement, type StreamTunnel } from '../../../engine/api/placement.ts';
 import type { Session } from '../../../engine/api/session.ts';
@@ -14,6 +13,7 @@ import { LINK_STATE } from '../relayed.ts';
 import { DataReplies } from './data-replies.ts';
 import { mayBeNewer, refuseNewerTransaction, refuseNewerWrite, takesNewerWrites } from './newer-writes.ts';
 import { HERE, isWellFormed, RegionGate, SEVERAL_REGIONS } from './region-gate.ts';
+import type { CommandInfo } from '../../../engine/api/command-info.ts';
 
 const NOT_LEADER = 'CLUSTERDOWN This node does not lead the region';
 const NO_SPACE = 'NOSPACE The disks of the group are full. Delete keys, or free space on a majority of the members';
@@ -21,9 +21,9 @@ const NO_SPACE = 'NOSPACE The disks of the group are full. Delete keys, or free 
 /** Brings commands to the leader (src/features/raft/proxy). */
 export interface Relay {
   /** Sees each command first. Returns RUN, ANSWERED, PARKED or LATER; after ANSWERED the reply may come later. */
-  take(session: Session, command: Command | null, args: Args, bits: number): Verdict;
+  take(session: Session, command: CommandInfo | null, args: Args, bits: number): Verdict;
   /** Takes a command that the region gate has not admitted after the verdict RUN. */
-  retry(session: Session, command: Command, args: Args): Verdict;
+  retry(session: Session, command: CommandInfo, args: Args): Verdict;
   openTunnel: Placement['openTunnel'];
 }
 
@@ -47,14 +47,14 @@ export class RaftPlacement extends Placement {
     engine.useLedger(this.ledger);
   }
 
-  arrive(session: Session, command: Command | null, args: Args, bits: number): Verdict {
+  arrive(session: Session, command: CommandInfo | null, args: Args, bits: number): Verdict {
     const verdict = this.relay === null ? RUN : this.relay.take(session, command, args, bits);
     // While the bit is clear, this node leads all shards, and `admit` is not called.
     const isAdmitted = verdict === RUN && (bits & STATE.asksPlacement) === 0 && command !== null;
     return isAdmitted ? this.admitByVersion(session, command, args) : verdict;
   }
 
-  override admit(session: Session, command: Command, args: Args, bits: number): Verdict {
+  override admit(session: Session, command: CommandInfo, args: Args, bits: number): Verdict {
     const { ctx, dispatcher } = this.engine;
     // While the process starts, or a script of this thread runs, the usual gate refuses.
     if ((bits & (STATE.asksPlacement | STATE.loading)) !== STATE.asksPlacement || ctx.inScript) return RUN;
@@ -64,13 +64,13 @@ export class RaftPlacement extends Placement {
     return dispatcher.refuse(session, command, region === SEVERAL_REGIONS ? ERR.CROSS_REGION : NOT_LEADER);
   }
 
-  private admitByVersion(session: Session, command: Command, args: Args): Verdict {
+  private admitByVersion(session: Session, command: CommandInfo, args: Args): Verdict {
     if (takesNewerWrites(this.raft) || !isWellFormed(session, command, args)) return RUN;
     const refusal = command.runsTransaction ? refuseNewerTransaction(session.multi!) : refuseNewerWrite(command, args);
     return refusal === null ? RUN : this.engine.dispatcher.refuse(session, command, refusal);
   }
 
-  resume(session: Session, command: Command, args: Args, bits: number): Verdict {
+  resume(session: Session, command: CommandInfo, args: Args, bits: number): Verdict {
     return (bits & STATE.asksPlacement) === 0 || this.gate.admit(session, command, args) === HERE ? RUN : RETRY;
   }
 
@@ -78,11 +78,11 @@ export class RaftPlacement extends Placement {
     return raft === undefined || (raft.relayed === null && raft.linkState !== LINK_STATE.refused);
   }
 
-  override admitsBatch(_session: Session, command: Command): boolean {
+  override admitsBatch(_session: Session, command: CommandInfo): boolean {
     return takesNewerWrites(this.raft) || !mayBeNewer(command);
   }
 
-  override checkScriptCall(_session: Session, command: Command, args: Args): string | null {
+  override checkScriptCall(_session: Session, command: CommandInfo, args: Args): string | null {
     return takesNewerWrites(this.raft) ? null : refuseNewerWrite(command, args);
   }
 

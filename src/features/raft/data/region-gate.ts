@@ -6,7 +6,6 @@
  * commits its own part. Function libraries belong to region 0.
  */
 
-import { type Command, REACH, usesData } from '../../../engine/api/command.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { mayRun } from '../../../engine/api/permission.ts';
 import type { Session } from '../../../engine/api/session.ts';
@@ -20,6 +19,7 @@ import { sessionKey } from '../../../storage/keyspace/own-keys.ts';
 import { followerServes } from '../follower-reads.ts';
 import { raftClient } from '../raft-client.ts';
 import { MODE, type RaftWords, type RegionWords } from '../raft-memory.ts';
+import { REACH, type CommandInfo } from '../../../engine/api/command-info.ts';
 
 /** Outcomes of `admit` that are not a region. */
 export const HERE = -1;
@@ -30,11 +30,11 @@ const CHANGING_FLAGS = FLAG.write | FLAG.may_replicate;
 
 /** Returns false if the transaction has only commands such as INFO and CONFIG. */
 function needsData({ multi, watched, onceNumber }: Session): boolean {
-  return watched.length > 0 || onceNumber !== 0 || multi!.commands.some(usesData);
+  return watched.length > 0 || onceNumber !== 0 || multi!.commands.some((command) => command.usesData);
 }
 
 /** Returns false if the dispatcher of this node will refuse the command, or queue it. */
-export function isWellFormed(session: Session, command: Command, args: Args): boolean {
+export function isWellFormed(session: Session, command: CommandInfo, args: Args): boolean {
   const { multi, user } = session;
   if (command.isContainer || !command.arityFits(args.count)) return false;
   if (command.runsTransaction ? multi === null || multi.aborted : multi !== null) return false;
@@ -67,10 +67,10 @@ export class RegionGate {
    * Checks a well-formed command that is about to run, not to be queued. Returns HERE, SEVERAL_REGIONS, or the region that this node cannot serve
    * now. After HERE, `admitted` has the regions that the command may use.
    */
-  admit(session: Session, command: Command, args: Args): number {
+  admit(session: Session, command: CommandInfo, args: Args): number {
     const { multi } = session;
     const isExec = command.runsTransaction;
-    if (!usesData(command) || (isExec && (multi === null || multi.aborted))) return HERE;
+    if (!command.usesData || (isExec && (multi === null || multi.aborted))) return HERE;
     const { admitted } = this;
     const isOnce = session.onceNumber > 0;
     let flags = isExec ? multi!.gateFlags(command) : flagsWithScript(session.server.scripting, command, args);
@@ -125,13 +125,13 @@ export class RegionGate {
     let at = 0;
     for (const command of multi!.commands) {
       at = multi!.load(at, this.queued);
-      if (usesData(command)) region = this.addKeys(region, command, this.queued);
+      if (command.usesData) region = this.addKeys(region, command, this.queued);
     }
     return region;
   }
 
   /** Merges the regions of the command's keys into `region`, which is that of the keys so far, NO_KEYS or SEVERAL_REGIONS. */
-  private addKeys(region: number, command: Command, args: Args): number {
+  private addKeys(region: number, command: CommandInfo, args: Args): number {
     const { ctx } = this;
     const hasKeys = command.spec.keys.length > 0;
     // CLUSTER FLUSHSLOT names no key, but changes one shard, which only the leader of its region may do.
@@ -146,7 +146,7 @@ export class RegionGate {
   }
 
   /** Merges in the region of the session's key, because CLIENT ONCE stores the reply in the same log entry. */
-  private addSession(region: number, session: Session, command: Command): number {
+  private addSession(region: number, session: Session, command: CommandInfo): number {
     if (command.reach === REACH.all) return SEVERAL_REGIONS;
     const key = sessionKey(session.onceName, session.user.name);
     return this.addShard(region, this.ctx.shardOfKey(key, 0, key.length));

@@ -1,6 +1,5 @@
 /** Finds the region whose leader a command needs. */
 
-import { type Command, usesData } from '../../../engine/api/command.ts';
 import type { Session } from '../../../engine/api/session.ts';
 import { Args } from '../../../resp/args.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
@@ -12,6 +11,7 @@ import { MODE, type RaftWords, READ_MODE } from '../raft-memory.ts';
 import { redirectsByMoved } from '../raft-settings.ts';
 import { ROUTE } from './command-routes.ts';
 import type { LeaderRequests } from './leader-requests.ts';
+import type { CommandInfo } from '../../../engine/api/command-info.ts';
 
 /** Serves one worker. It also keeps `sharesKeyspace` of the gate equal to `redirects` when the settings change. */
 export class CommandRegions {
@@ -34,7 +34,7 @@ export class CommandRegions {
   find(
     session: Session,
     requests: LeaderRequests | undefined,
-    command: Command,
+    command: CommandInfo,
     route: number,
     args: Args,
     bits: number,
@@ -67,7 +67,7 @@ export class CommandRegions {
   }
 
   /** Returns the slot of the first key of a command or transaction, or -1 if it has none. */
-  slotOf({ multi }: Session, command: Command, args: Args): number {
+  slotOf({ multi }: Session, command: CommandInfo, args: Args): number {
     if (multi === null) return this.firstSlot(command, args);
     const queued = new Args();
     let at = 0;
@@ -79,9 +79,9 @@ export class CommandRegions {
     return -1;
   }
 
-  private firstSlot(command: Command, args: Args): number {
+  private firstSlot(command: CommandInfo, args: Args): number {
     const { router } = this.worker.executor;
-    if (!usesData(command) || router.keysOf(command, args) <= 0) return -1;
+    if (!command.usesData || router.keysOf(command, args) <= 0) return -1;
     return slotOf(args.buf, args.starts[router.keyArgs[0]], args.ends[router.keyArgs[0]]);
   }
 }

@@ -1,6 +1,5 @@
 /** Sees each command before the dispatcher does, and decides: it runs here, waits, goes to the leader, or gets MOVED. See README.md. */
 
-import type { Command } from '../../../engine/api/command.ts';
 import { areSynced, endPositions } from '../../../engine/api/journal-positions.ts';
 import type { StreamTunnel } from '../../../engine/api/placement.ts';
 import type { Session } from '../../../engine/api/session.ts';
@@ -25,6 +24,8 @@ import { LeaderTunnel } from './leader-tunnel.ts';
 import { notLeaderError, STEP } from './link-protocol.ts';
 import { runStep } from './link-steps.ts';
 import { CHANGES, RelayedClient } from './relayed-client.ts';
+import type { CommandInfo } from '../../../engine/api/command-info.ts';
+import { withHandlers } from '../../../engine/api/command.ts';
 
 const ONLY_AT_LEADER = 'ERR This command acts on the node that gets it, and needs the leader: connect to the leader';
 const NO_REDIRECT = 'ERR CLIENT TRACKING with REDIRECT needs BCAST, or a connection to the leader';
@@ -77,7 +78,7 @@ export class CommandRelay implements Relay {
     return this.clients.get(session) ?? new RelayedClient(this.worker, session, this.clients);
   }
 
-  take(session: Session, command: Command | null, args: Args, bits: number): Verdict {
+  take(session: Session, command: CommandInfo | null, args: Args, bits: number): Verdict {
     const { relayed, linkState } = raftClient(session);
     const isUsual = (bits & STATE.asksPlacement) === 0 && relayed === null && linkState !== LINK_STATE.refused;
     if (isUsual && command !== null && this.routes[command.id] < ROUTE.subscribe) return RUN;
@@ -93,7 +94,7 @@ export class CommandRelay implements Relay {
   }
 
   /** Takes a command that the gate has not admitted: the region has changed since `take`, or the command must not leave this node. */
-  retry(session: Session, command: Command, args: Args): Verdict {
+  retry(session: Session, command: CommandInfo, args: Args): Verdict {
     if (this.routes[command.id] === ROUTE.local) return this.refuse(session, command, ONLY_AT_LEADER);
     return this.clientOf(session).park(args, POLL_MS);
   }
@@ -109,7 +110,7 @@ export class CommandRelay implements Relay {
   private decide(
     session: Session,
     client: RelayedClient | undefined,
-    command: Command | null,
+    command: CommandInfo | null,
     args: Args,
     bits: number,
   ): Verdict {
@@ -157,7 +158,7 @@ export class CommandRelay implements Relay {
   private checkHeldState(
     session: Session,
     client: RelayedClient | undefined,
-    command: Command,
+    command: CommandInfo,
     args: Args,
     isHere: boolean,
   ): Verdict {
@@ -185,7 +186,7 @@ export class CommandRelay implements Relay {
 
   // ---- commands that run here
 
-  private runHere(session: Session, command: Command, route: number, args: Args): Verdict {
+  private runHere(session: Session, command: CommandInfo, route: number, args: Args): Verdict {
     if (route === ROUTE.subscribe && raftClient(session).linkState === LINK_STATE.none)
       return this.subscribe(session, command, args);
     if (route === ROUTE.token) {
@@ -201,7 +202,7 @@ export class CommandRelay implements Relay {
   }
 
   /** Returns true during an election. SYNC and PSYNC also wait while this node begins or stops to lead, because they need its data. */
-  private lacksLeader({ fullName }: Command): boolean {
+  private lacksLeader({ fullName }: CommandInfo): boolean {
     const { raft } = this;
     const isChanging = this.leaderId(0) === ownId(raft) && raft.regions[0].mode !== MODE.leading;
     return (isChanging && fullName.endsWith('sync')) || openRegions(raft).some(({ number }) => !this.hasLeader(number));
@@ -217,11 +218,11 @@ export class CommandRelay implements Relay {
   }
 
   /** Runs a subscribe command. After its reply the client must get every message, so the reply waits for the other members. */
-  private subscribe(session: Session, command: Command, args: Args): Verdict {
+  private subscribe(session: Session, command: CommandInfo, args: Args): Verdict {
     const { reply, dispatcher } = this.worker;
     const start = reply.pos;
     this.isSubscribing = true;
-    const outcome = dispatcher.dispatchCommand(session, command, args);
+    const outcome = dispatcher.dispatchCommand(session, withHandlers(command), args);
     this.isSubscribing = false;
     const client = this.clients.get(session);
     if (outcome !== ANSWERED || reply.isCut || client?.subscriptions?.isConfirmed(false) !== false) return outcome;
@@ -232,7 +233,7 @@ export class CommandRelay implements Relay {
 
   // ---- commands that cannot run here
 
-  private sendAway(session: Session, command: Command, args: Args, region: number): Verdict {
+  private sendAway(session: Session, command: CommandInfo, args: Args, region: number): Verdict {
     const leader = leaderOf(this.raft, region);
     const leadsSoon = leader?.id === ownId(this.raft);
     if (raftClient(session).linkState !== LINK_STATE.none && !leadsSoon) return this.refuseLink(session);
@@ -248,7 +249,7 @@ export class CommandRelay implements Relay {
     const route = this.routes[command.id];
     if (route === ROUTE.both) {
       const start = reply.pos;
-      command.session!(session, args, reply);
+      withHandlers(command).session!(session, args, reply);
       reply.rewind(start);
     }
     counters[COUNTER.relayedCommands]++;
@@ -259,7 +260,7 @@ export class CommandRelay implements Relay {
   }
 
   /** Returns true if a read AFTER a token should wait for this follower, because it is in touch with the leader. */
-  private catchesUp(session: Session, client: RelayedClient, command: Command, region: number): boolean {
+  private catchesUp(session: Session, client: RelayedClient, command: CommandInfo, region: number): boolean {
     if (raftClient(session).readMode !== READ_MODE.after || this.routes[command.id] !== ROUTE.data || !client.isNeutral)
       return false;
     if (((session.multi?.gateFlags(command) ?? command.flagBits) & CHANGES) !== 0) return false;
@@ -271,7 +272,7 @@ export class CommandRelay implements Relay {
     );
   }
 
-  private refusalToLeave({ multi, tracking }: Session, command: Command): string | null {
+  private refusalToLeave({ multi, tracking }: Session, command: CommandInfo): string | null {
     if (tracking !== null && tracking.redirect !== 0 && !tracking.broadcast && !command.isWrite) return NO_REDIRECT;
     const local = multi?.commands.find((one) => !mayLeaveInTransaction(one, this.routes[one.id]));
     return local === undefined
@@ -283,7 +284,7 @@ export class CommandRelay implements Relay {
     return this.leaderId(region) !== NOBODY && isReachable(this.raft, this.leaderId(region));
   }
 
-  private awaitLeader(session: Session, command: Command, args: Args): Verdict {
+  private awaitLeader(session: Session, command: CommandInfo, args: Args): Verdict {
     const client = this.clientOf(session);
     const nowMs = session.server.uptimeMs();
     if (client.isBusy) return client.park(args);
@@ -301,7 +302,7 @@ export class CommandRelay implements Relay {
     return nowMs - client.waitsSinceMs < this.worker.settings.number(limit);
   }
 
-  private refuse(session: Session, command: Command, error: string): Verdict {
+  private refuse(session: Session, command: CommandInfo, error: string): Verdict {
     const { dispatcher, reply } = this.worker;
     // Cluster clients must see these codes, not EXECABORT.
     const isBare = command.runsTransaction && /^(MOVED|CLUSTERDOWN|TRYAGAIN) /.test(error);

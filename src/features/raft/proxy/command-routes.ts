@@ -1,6 +1,6 @@
 /** Which member runs a command. Commands that are not named here and use no data run at the client's node: CONFIG, SHUTDOWN, ACL, INFO … */
-import { type Command, usesData } from '../../../engine/api/command.ts';
 import { FLAG } from '../../../engine/api/spec.ts';
+import type { CommandInfo } from '../../../engine/api/command-info.ts';
 
 /** From `subscribe` on, the relay has work even at a node that leads all regions. */
 export const ROUTE = {
@@ -33,15 +33,15 @@ const AT_LEADER = /^(s?publish|wait|waitaof)$|^(pubsub|script|function)\|/;
 const ANYWHERE = /^(ping|echo|time|select|unwatch|client\|once)$/;
 
 /** Returns one of ROUTE. It tests the name with regular expressions, so callers should keep the result. */
-export function routeOf(command: Command): number {
+export function routeOf(command: CommandInfo): number {
   const named = NAMED.find(([, names]) => names.test(command.fullName));
   if (named !== undefined) return named[0];
   if ((command.flagBits & FLAG.protected) !== 0) return ROUTE.local;
-  if (usesData(command)) return ROUTE.data;
+  if (command.usesData) return ROUTE.data;
   return command.spec.showsStream || AT_LEADER.test(command.fullName) ? ROUTE.leader : ROUTE.local;
 }
 
 /** Returns true if a transaction with this command may be passed on to the leader. `route` is that of `routeOf`. */
-export function mayLeaveInTransaction(command: Command, route: number): boolean {
+export function mayLeaveInTransaction(command: CommandInfo, route: number): boolean {
   return (route >= ROUTE.data && route <= ROUTE.both) || ANYWHERE.test(command.fullName);
 }

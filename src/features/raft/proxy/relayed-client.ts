@@ -1,6 +1,5 @@
 /** What a worker keeps for a client that waits for a leader, or has links to other members. */
 import type { Selector } from '../../../engine/acl/selector.ts';
-import type { Command } from '../../../engine/api/command.ts';
 import { databaseAfter } from '../../../engine/api/permission.ts';
 import { REPLY_MODE } from '../../../engine/api/reply-mode.ts';
 import type { Session } from '../../../engine/api/session.ts';
@@ -17,6 +16,7 @@ import { LeaderRequests } from './leader-requests.ts';
 import { STEP } from './link-protocol.ts';
 import { REQUEST } from './request-queue.ts';
 import { SubscriptionLinks } from './subscription-links.ts';
+import type { CommandInfo } from '../../../engine/api/command-info.ts';
 
 /** With more bytes of requests under way, the next command waits. */
 const WINDOW_BYTES = 1 << 20;
@@ -170,7 +170,7 @@ export class RelayedClient implements Relayed {
   }
 
   /** Passes a command on to the leader of a region. */
-  send(command: Command, route: number, args: Args, region: number): void {
+  send(command: CommandInfo, route: number, args: Args, region: number): void {
     const { session, requests } = this;
     const { queue } = requests;
     if (queue.count === 0) requests.region = region;
@@ -191,7 +191,7 @@ export class RelayedClient implements Relayed {
   }
 
   /** Writes the steps before a command. They are part of the request, so they reach each leader that gets the command. */
-  private writeSteps(command: Command): void {
+  private writeSteps(command: CommandInfo): void {
     const { session } = this;
     const { queue } = this.requests;
     const { tracking } = session;
@@ -248,7 +248,7 @@ export class RelayedClient implements Relayed {
 }
 
 /** Returns a command's REQUEST bits. A blocking read is not repeated either: XREAD would take `$` for a later entry, and skip those between. */
-function bitsOf({ flagBits, spec }: Command): number {
+function bitsOf({ flagBits, spec }: CommandInfo): number {
   if ((flagBits & FLAG.blocking) !== 0) return REQUEST.writes | REQUEST.blocks;
   return (flagBits & CHANGES) !== 0 || spec.name === 'kill' ? REQUEST.writes : 0;
 }

@@ -1,23 +1,23 @@
 /** Decides which records of the replication stream are changes for a reader of the feed, and writes them as it gets them. */
 
-import type { CommandTable } from '../../../engine/api/command.ts';
 import { keyPositions } from '../../../engine/api/command-keys.ts';
 import { unwrapRecord } from '../../../engine/api/wrapped-records.ts';
 import { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { GlobPattern } from '../../../storage/keyspace/glob-pattern.ts';
+import type { CommandDirectory } from '../../../engine/api/command-info.ts';
 
 /** Every other record counts as a change, also one that this server does not know: the feed must have no silent gap. */
 const NO_CHANGES: ReadonlySet<string> = new Set(['ping', 'replconf', 'publish', 'spublish']);
 
 /** Passes a record if any of its keys fits `pattern`. Scripts, and changes without keys, pass with every pattern. */
 export class FeedChanges {
-  private readonly commands: CommandTable;
+  private readonly commands: CommandDirectory;
   private readonly pattern: GlobPattern;
   private readonly unwrapped = new Args(16);
   private keys = new Int32Array(16);
 
-  constructor(commands: CommandTable, pattern: GlobPattern) {
+  constructor(commands: CommandDirectory, pattern: GlobPattern) {
     this.commands = commands;
     this.pattern = pattern;
   }

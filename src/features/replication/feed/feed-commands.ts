@@ -1,7 +1,6 @@
 /** The change feed. */
 
 import { helpCommand } from '../../../commands/server/help-command.ts';
-import type { CommandSpec } from '../../../engine/api/spec.ts';
 import {
   COUNT_OPTION,
   container,
@@ -12,6 +11,7 @@ import {
   text,
 } from '../../../engine/api/spec-parts.ts';
 import { feedInfo, feedRead } from './feed.ts';
+import type { CommandSpec } from '../../../engine/api/command-spec.ts';
 
 const command = sessionCommandFamily('server');
 const SINCE = 'skein 0.1.0';

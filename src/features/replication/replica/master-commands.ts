@@ -10,7 +10,7 @@
  * Invariant 2: after STOP.failed, data and stream end before the failed command, or before its transaction.
  */
 
-import { arityError, type Command } from '../../../engine/api/command.ts';
+import type { Command } from '../../../engine/api/command.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import type { Session } from '../../../engine/api/session.ts';
 import { newTransaction } from '../../../engine/api/transaction.ts';
@@ -45,6 +45,7 @@ import { PROCESS_BITS, STATE, WAIT_BITS } from '../../../storage/shard/shared-me
 import { MasterBatch } from './master-batch.ts';
 import { type MasterError, MasterErrors } from './master-errors.ts';
 import { MasterUndo } from './master-undo.ts';
+import { arityError } from '../../../engine/api/unknown-commands.ts';
 
 /**
  * Says why `run` has returned. `input` means that no whole command is left. After `time`, call again soon; after `waiting`, call again when this

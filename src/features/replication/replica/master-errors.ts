@@ -1,7 +1,7 @@
 /** Decides what it means when a command of the master fails on its replica (rule "a replica that differs says so"). */
-import type { Command } from '../../../engine/api/command.ts';
 import { replyEnd } from '../../../resp/reply-end.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import type { CommandInfo } from '../../../engine/api/command-info.ts';
 
 const MINUS = 45;
 /** These commands of a stream change no data. Any other one may, also one that this server does not know. */
@@ -30,12 +30,12 @@ export class MasterErrors {
   }
 
   /** Tells whether the reply that begins at `replyAt` is an error that stops the replica. */
-  isFatal(command: Command, replyAt: number): boolean {
+  isFatal(command: CommandInfo, replyAt: number): boolean {
     return this.isError(replyAt) && this.stopsAt(command.fullName);
   }
 
   /** Notes the reply that begins at `replyAt`, if it is an error. */
-  checkReply(command: Command, replyAt: number): void {
+  checkReply(command: CommandInfo, replyAt: number): void {
     const { buf } = this.reply;
     if (this.isError(replyAt))
       this.add(command.fullName, buf.toString('latin1', replyAt + 1, replyEnd(buf, replyAt) - 2));

@@ -3,15 +3,15 @@
  * replica must not keep the commands before it: that would be a state which the master never had.
  */
 
-import type { Command } from '../../../engine/api/command.ts';
 import type { Transaction } from '../../../engine/api/transaction.ts';
 import { BatchUndo } from '../../../engine/dispatch/batch-undo.ts';
 import type { TransactionGuard } from '../../../engine/dispatch/transactions.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import type { MasterCommandsParts } from './master-commands.ts';
 import type { MasterErrors } from './master-errors.ts';
+import type { CommandInfo } from '../../../engine/api/command-info.ts';
 
-const changesLibraries = (command: Command): boolean => command.isWrite && command.spec.group === 'scripting';
+const changesLibraries = (command: CommandInfo): boolean => command.isWrite && command.spec.group === 'scripting';
 
 /** Guards one transaction at a time, under its latches. `undo` restores the function libraries, too. */
 export class MasterUndo implements TransactionGuard {
@@ -35,7 +35,7 @@ export class MasterUndo implements TransactionGuard {
     this.libraries = commands.some(changesLibraries) ? scripting.store.libraryPayloads() : null;
   }
 
-  accepts(command: Command, replyAt: number): boolean {
+  accepts(command: CommandInfo, replyAt: number): boolean {
     if (!this.errors.isFatal(command, replyAt)) return true;
     this.errors.checkReply(command, replyAt);
     return false;

@@ -3,10 +3,9 @@
  * records of shard 0 only. A replay may meet what it is about to create (DEBUG RELOAD), so it replaces and never refuses.
  */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
-import { CommandError, replyingErrors } from '../../../engine/api/command-error.ts';
+import { CommandError } from '../../../engine/api/command-error.ts';
 import { resultOfSteps, type Steps } from '../../../engine/api/command-steps.ts';
 import { ERR } from '../../../engine/api/errors.ts';
-import type { DataHandler } from '../../../engine/api/spec.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { createEmpty, deleteDocuments, takeChangedKeys } from '../commands/index-changes.ts';
@@ -16,6 +15,7 @@ import { SearchError } from '../search-error.ts';
 import { textsOf, Words } from '../words.ts';
 import { type Catalog, type CatalogEntry, catalogOf } from './catalog.ts';
 import { IndexDefinition } from './schema.ts';
+import { type DataHandler, replyingErrors } from '../../../engine/api/command-spec.ts';
 
 /** Each thread keeps all definitions in its heap. */
 const MAX_INDEXES = 1000;

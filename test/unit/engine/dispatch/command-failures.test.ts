@@ -1,10 +1,11 @@
 /** Checks that exceptions that changed no data become error replies, and that long arguments produce clear errors. */
 import { afterEach, expect, test, vi } from 'vitest';
-import type { SessionHandler } from '../../../../src/engine/api/spec.ts';
 import { ServerEndedError } from '../../../../src/env/host.ts';
 import { Args, MAX_TEXT_BYTES } from '../../../../src/resp/args.ts';
 import { underAllLatches } from '../../../../src/server/threads/all-latches.ts';
 import { WorkerRig } from './worker-rig.ts';
+import type { SessionHandler } from '../../../../src/engine/api/command-spec.ts';
+import { withHandlers } from '../../../../src/engine/api/command.ts';
 
 const TOO_LONG = `-ERR argument is too long: only values can have more than ${MAX_TEXT_BYTES} bytes\r\n`;
 const LONG = Buffer.alloc(MAX_TEXT_BYTES + 1, 'x');
@@ -17,7 +18,7 @@ function connect() {
   /** Makes ECHO run `fail` after it has written half a reply. */
   const breakEcho = (fail: () => void) =>
     vi
-      .spyOn(worker.server.commands.byName('echo') as { session: SessionHandler }, 'session')
+      .spyOn(withHandlers(worker.server.commands.byName('echo')!) as { session: SessionHandler }, 'session')
       .mockImplementation((_session, _args, reply) => {
         reply.array(2);
         fail();

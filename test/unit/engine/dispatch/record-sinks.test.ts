@@ -1,10 +1,10 @@
 /** Tests a second record sink beside the journals. Running its records in order as client commands must rebuild the same data. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { CommandContext } from '../../../../src/engine/api/command-context.ts';
 import { RecordSink, type RecordWriter } from '../../../../src/engine/api/record-sink.ts';
 import type { Keyspace } from '../../../../src/storage/keyspace/keyspace.ts';
 import { InProcess, WITH_DEBUG } from '../../commands/in-process.ts';
+import type { Operation } from '../../../../src/engine/api/operation.ts';
 
 /** Keeps the records of each operation as one list. */
 class Collector extends RecordSink implements RecordWriter {
@@ -15,7 +15,7 @@ class Collector extends RecordSink implements RecordWriter {
     super();
     this.published = published;
   }
-  override start(_ctx: CommandContext, _ks: Keyspace, db: number): RecordWriter {
+  override start(_ctx: Operation, _ks: Keyspace, db: number): RecordWriter {
     this.staged.push({ db, words: [] });
     return this;
   }
