@@ -7,8 +7,7 @@
  *   of an arena      control: Int32 words, then Float64 words from byte CONTROL_F64_BYTE
  *   of a pool        control words; the page table, with PAGE_WORDS Int32 words per 4 KiB page; segments of at most 1 GiB
  *
- * Hot files repeat some of these numbers: V8 compiles a local constant into the code but loads an imported one from memory.
- * layout-doc.test.ts compares the copies.
+ * V8 loads an imported constant from memory, so the build writes the values into the code that uses them.
  */
 
 /** One row of a layout table; `at` counts in words. */
@@ -18,6 +17,12 @@ export interface LayoutField {
   text: string;
 }
 
+/** `handle >>> SEGMENT_SHIFT` is the segment of a handle. */
+export const SEGMENT_SHIFT = 26;
+/** `handle & OFFSET_MASK` is its granule in that segment: `<< 2` makes it an index of words, `<< 4` one of bytes. */
+export const OFFSET_MASK = 0x3ffffff;
+/** `handle >>> PAGE_SHIFT` is its page in the pool. */
+export const PAGE_SHIFT = 8;
 export const GRANULE_BYTES = 16;
 export const SEGMENT_BYTES = 2 ** 30;
 export const MAX_SEGMENTS = 64;

@@ -20,23 +20,7 @@
  * Invariant 5: an operation calls willChange(handle) before it changes a live block that it did not allocate itself.
  */
 
-import {
-  CONTROL_BYTES,
-  CONTROL_F64_BYTE,
-  CONTROL_WORDS,
-  CTL_ORPHANS,
-  CTL_OWNER,
-  CTL_USED_PAGES,
-  KIND_MASK,
-  KIND_SET_ASIDE,
-  PAGE_BYTES,
-  PAGE_IS_DIRTY,
-  PAGE_PINS,
-  PAGE_WORDS,
-  PAGE2_OWNER,
-  PAGES_PER_SEGMENT,
-  SLAB_PAGES,
-} from './arena-layout.ts';
+import { CONTROL_BYTES, CONTROL_F64_BYTE, CONTROL_WORDS, CTL_ORPHANS, CTL_OWNER, CTL_USED_PAGES, KIND_MASK, KIND_SET_ASIDE, PAGE_BYTES, PAGE_IS_DIRTY, PAGE_PINS, PAGE_WORDS, PAGE2_OWNER, PAGES_PER_SEGMENT, SLAB_PAGES, OFFSET_MASK, PAGE_SHIFT, SEGMENT_SHIFT, CTL_SURE_PAGES, CTL_CAPTURE, CTL_PARTIAL, F64_LIVE, F64_PEAK, F64_LIVE_BLOCKS, KIND_RUN, KIND_SLAB, RUN_PAGES_SHIFT, SLAB_CLASS_SHIFT, PAGE_NEXT, PAGE_PREV, PAGE_FREE_HEAD, PAGE2_LIVE, PAGE2_BUMP, FREE_MAGIC } from './arena-layout.ts';
 import type { CaptureSink } from './capture.ts';
 import { FreeRuns, pagesInOneRun } from './free-runs.ts';
 import { createPoolMemory, MIN_SET_ASIDE_PAGES, PagePool, type PoolMemory } from './page-pool.ts';
@@ -67,25 +51,6 @@ export class ArenaFullError extends Error {
   }
 }
 
-// These are copies of imported constants, see arena-layout.ts.
-const OFFSET_MASK = 0x3ffffff;
-const MAX_SMALL = 16384;
-const CTL_SURE_PAGES = 4;
-const CTL_CAPTURE = 5;
-const CTL_PARTIAL = 536;
-const LIVE = 0;
-const LIVE_BLOCKS = 1;
-const KIND = 7;
-const RUN = 2;
-const SLAB = 3;
-const LENGTH_SHIFT = 3;
-const CLASS_SHIFT = 7;
-const NEXT = 1;
-const PREV = 2;
-const FREE_HEAD = 3;
-const SLAB_LIVE = 5;
-const SLAB_BUMP = 6;
-const FREE_MAGIC = 0x5ca1ab1e;
 const SLAB_GRANULES = 4096;
 const ALL_ORPHANS = Number.POSITIVE_INFINITY;
 /** The number of orphans that one allocation checks. Maintenance checks all. */
@@ -186,26 +151,26 @@ export class Arena {
 
   /** Returns a block of at least `bytes` bytes with undefined contents. Throws ArenaFullError. */
   allocate(bytes: number): number {
-    if (bytes > MAX_SMALL) return this.allocateRun(bytes);
+    if (bytes > MAX_SMALL_BYTES) return this.allocateRun(bytes);
     const { ctl, table } = this;
     const sizeClass = CLASS_OF[(bytes + 15) >> 4];
     let slab = ctl[CTL_PARTIAL + sizeClass];
     if (slab === 0) slab = this.openSlab(sizeClass, bytes);
     const at = slab << 2;
-    const free = table[at + FREE_HEAD];
+    const free = table[at + PAGE_FREE_HEAD];
     let handle: number;
     if (free !== 0) {
-      handle = ((slab << 8) + free - 1) | 0;
-      const words = this.i32[handle >>> 26];
+      handle = ((slab << PAGE_SHIFT) + free - 1) | 0;
+      const words = this.i32[handle >>> SEGMENT_SHIFT];
       const word = (handle & OFFSET_MASK) << 2;
-      table[at + FREE_HEAD] = words[word];
+      table[at + PAGE_FREE_HEAD] = words[word];
       words[word + 1] = 0;
     } else {
-      const granule = table[at + SLAB_BUMP];
-      table[at + SLAB_BUMP] = granule + CLASS_GRANULES[sizeClass];
-      handle = ((slab << 8) + granule) | 0;
+      const granule = table[at + PAGE2_BUMP];
+      table[at + PAGE2_BUMP] = granule + CLASS_GRANULES[sizeClass];
+      handle = ((slab << PAGE_SHIFT) + granule) | 0;
     }
-    if (++table[at + SLAB_LIVE] === CLASS_BLOCKS[sizeClass]) this.unlinkSlab(slab, sizeClass);
+    if (++table[at + PAGE2_LIVE] === CLASS_BLOCKS[sizeClass]) this.unlinkSlab(slab, sizeClass);
     this.count(CLASS_BYTES[sizeClass], 1);
     if (this.accounts !== null) this.accounts[this.account] += CLASS_BYTES[sizeClass];
     if (ctl[CTL_CAPTURE] !== 0) this.sink().allocated(handle);
@@ -216,7 +181,7 @@ export class Arena {
   allocateZeroed(bytes: number): number {
     const handle = this.allocate(bytes);
     const start = (handle & OFFSET_MASK) << 4;
-    this.buf[handle >>> 26].fill(0, start, start + this.blockBytes(handle));
+    this.buf[handle >>> SEGMENT_SHIFT].fill(0, start, start + this.blockBytes(handle));
     return handle;
   }
 
@@ -226,7 +191,7 @@ export class Arena {
     if (this.ctl[CTL_CAPTURE] !== 0) {
       const start = (handle & OFFSET_MASK) << 4;
       this.mutations++;
-      if (this.sink().releasing(handle, this.buf[handle >>> 26], start, this.blockBytes(handle))) return;
+      if (this.sink().releasing(handle, this.buf[handle >>> SEGMENT_SHIFT], start, this.blockBytes(handle))) return;
     }
     this.releaseHeld(handle);
   }
@@ -234,24 +199,24 @@ export class Arena {
   /** Frees a block that the capture sink held. Unlike `release`, it bypasses the sink. */
   releaseHeld(handle: number): void {
     const table = this.table;
-    const page = handle >>> 8;
+    const page = handle >>> PAGE_SHIFT;
     const meta = table[page << 2];
-    if ((meta & KIND) !== SLAB) {
+    if ((meta & KIND_MASK) !== KIND_SLAB) {
       this.releaseRun(handle, meta);
       return;
     }
-    const slab = page - ((meta >>> LENGTH_SHIFT) & 15);
-    const sizeClass = meta >>> CLASS_SHIFT;
+    const slab = page - ((meta >>> RUN_PAGES_SHIFT) & 15);
+    const sizeClass = meta >>> SLAB_CLASS_SHIFT;
     const at = slab << 2;
-    const granule = (handle - (slab << 8)) | 0;
-    const words = this.i32[handle >>> 26];
+    const granule = (handle - (slab << PAGE_SHIFT)) | 0;
+    const words = this.i32[handle >>> SEGMENT_SHIFT];
     const word = (handle & OFFSET_MASK) << 2;
-    if (granule % CLASS_GRANULES[sizeClass] !== 0 || granule >= table[at + SLAB_BUMP]) throw notLive(handle);
+    if (granule % CLASS_GRANULES[sizeClass] !== 0 || granule >= table[at + PAGE2_BUMP]) throw notLive(handle);
     if (words[word + 1] === (FREE_MAGIC ^ handle) && this.inFreeList(slab, granule)) throw notLive(handle);
-    words[word] = table[at + FREE_HEAD];
+    words[word] = table[at + PAGE_FREE_HEAD];
     words[word + 1] = FREE_MAGIC ^ handle;
-    table[at + FREE_HEAD] = granule + 1;
-    const live = --table[at + SLAB_LIVE];
+    table[at + PAGE_FREE_HEAD] = granule + 1;
+    const live = --table[at + PAGE2_LIVE];
     if (live + 1 === CLASS_BLOCKS[sizeClass]) this.linkSlab(slab, sizeClass);
     if (live === 0) this.closeSlab(slab, sizeClass);
     this.count(-CLASS_BYTES[sizeClass], -1);
@@ -259,10 +224,10 @@ export class Arena {
 
   /** Returns the usable bytes of a live block. */
   blockBytes(handle: number): number {
-    const meta = this.table[(handle >>> 8) << 2];
-    if ((meta & KIND) === SLAB) return CLASS_BYTES[meta >>> CLASS_SHIFT];
-    if ((meta & KIND) !== RUN || (handle & 255) !== 0) throw notLive(handle);
-    return (meta >>> LENGTH_SHIFT) * PAGE_BYTES;
+    const meta = this.table[(handle >>> PAGE_SHIFT) << 2];
+    if ((meta & KIND_MASK) === KIND_SLAB) return CLASS_BYTES[meta >>> SLAB_CLASS_SHIFT];
+    if ((meta & KIND_MASK) !== KIND_RUN || (handle & 255) !== 0) throw notLive(handle);
+    return (meta >>> RUN_PAGES_SHIFT) * PAGE_BYTES;
   }
 
   /**
@@ -280,12 +245,12 @@ export class Arena {
    * of its class comes from another slab that exists already. Long blocks, which alone can be pinned, never move.
    */
   isInSparseSlab(handle: number): boolean {
-    const page = handle >>> 8;
+    const page = handle >>> PAGE_SHIFT;
     const meta = this.table[page << 2];
-    if ((meta & KIND) !== SLAB) return false;
-    const slab = page - ((meta >>> LENGTH_SHIFT) & 15);
-    const sizeClass = meta >>> CLASS_SHIFT;
-    const isSparse = this.table[(slab << 2) + SLAB_LIVE] * 5 <= CLASS_BLOCKS[sizeClass] * 4;
+    if ((meta & KIND_MASK) !== KIND_SLAB) return false;
+    const slab = page - ((meta >>> RUN_PAGES_SHIFT) & 15);
+    const sizeClass = meta >>> SLAB_CLASS_SHIFT;
+    const isSparse = this.table[(slab << 2) + PAGE2_LIVE] * 5 <= CLASS_BLOCKS[sizeClass] * 4;
     return isSparse && slab !== this.ctl[CTL_PARTIAL + sizeClass];
   }
 
@@ -296,7 +261,7 @@ export class Arena {
    * there is no space.
    */
   allocatePrivate(bytes: number): number {
-    if (bytes <= MAX_SMALL) throw new RangeError(`arena: a private block of ${bytes} bytes`);
+    if (bytes <= MAX_SMALL_BYTES) throw new RangeError(`arena: a private block of ${bytes} bytes`);
     const handle = this.findRun(bytes);
     if (handle === 0) return 0;
     this.pinned.pin(handle);
@@ -307,7 +272,7 @@ export class Arena {
   /** Returns a view of the first `bytes` bytes of a block, to fill a private one. */
   bytesOf(handle: number, bytes: number): Buffer {
     const start = (handle & OFFSET_MASK) << 4;
-    return this.buf[handle >>> 26].subarray(start, start + bytes);
+    return this.buf[handle >>> SEGMENT_SHIFT].subarray(start, start + bytes);
   }
 
   /** Turns a private block into an ordinary one; the caller adds it to the data. */
@@ -320,7 +285,7 @@ export class Arena {
 
   /** Keeps the block's bytes unchanged until `unpin`, so they can be copied without the latch. Does not count as a change. */
   pin(handle: number): void {
-    if ((this.table[(handle >>> 8) << 2] & KIND) !== RUN) throw new Error(`arena: handle ${handle} cannot be pinned`);
+    if ((this.table[(handle >>> PAGE_SHIFT) << 2] & KIND_MASK) !== KIND_RUN) throw new Error(`arena: handle ${handle} cannot be pinned`);
     this.pinned.pin(handle);
   }
 
@@ -331,7 +296,7 @@ export class Arena {
 
   /** Returns true if the block is pinned. The caller must then change a copy, not the block itself. */
   isPinned(handle: number): boolean {
-    return (this.table[(handle >>> 8) << 2] & KIND) === RUN && this.pinned.pins(handle) !== 0;
+    return (this.table[(handle >>> PAGE_SHIFT) << 2] & KIND_MASK) === KIND_RUN && this.pinned.pins(handle) !== 0;
   }
 
   /** Frees orphans without pins, checking at most `max`. Returns true if some were freed. Does not count as a change. */
@@ -341,7 +306,7 @@ export class Arena {
     let freed = false;
     for (let handle = this.pinned.firstUnpinned(max); handle !== 0; handle = this.pinned.firstUnpinned(max)) {
       this.pinned.removeOrphan(handle);
-      this.freeRun(handle, this.table[(handle >>> 8) << 2]);
+      this.freeRun(handle, this.table[(handle >>> PAGE_SHIFT) << 2]);
       freed = true;
     }
     this.mutations = mutations;
@@ -375,11 +340,11 @@ export class Arena {
   }
 
   liveBytes(): number {
-    return this.counts[LIVE];
+    return this.counts[F64_LIVE];
   }
 
   liveBlocks(): number {
-    return this.counts[LIVE_BLOCKS];
+    return this.counts[F64_LIVE_BLOCKS];
   }
 
   /** Returns the bytes of the pages that slabs and long blocks use, including free space inside them. */
@@ -389,8 +354,8 @@ export class Arena {
 
   private count(bytes: number, blocks: number): void {
     const counts = this.counts;
-    counts[LIVE] += bytes;
-    counts[LIVE_BLOCKS] += blocks;
+    counts[F64_LIVE] += bytes;
+    counts[F64_LIVE_BLOCKS] += blocks;
     this.mutations++;
   }
 
@@ -400,12 +365,12 @@ export class Arena {
   }
 
   private captureChange(handle: number): void {
-    this.sink().changing(handle, this.buf[handle >>> 26], (handle & OFFSET_MASK) << 4, this.blockBytes(handle));
+    this.sink().changing(handle, this.buf[handle >>> SEGMENT_SHIFT], (handle & OFFSET_MASK) << 4, this.blockBytes(handle));
   }
 
   private captureChangePart(handle: number, offset: number, bytes: number): void {
     const start = (handle & OFFSET_MASK) << 4;
-    this.sink().changingPart(handle, this.buf[handle >>> 26], start, this.blockBytes(handle), offset, bytes);
+    this.sink().changingPart(handle, this.buf[handle >>> SEGMENT_SHIFT], start, this.blockBytes(handle), offset, bytes);
   }
 
   private openSlab(sizeClass: number, bytes: number): number {
@@ -414,10 +379,10 @@ export class Arena {
     const table = this.table;
     const at = slab << 2;
     for (let i = 0; i < SLAB_PAGES; i++)
-      table[at + i * PAGE_WORDS] = SLAB | (i << LENGTH_SHIFT) | (sizeClass << CLASS_SHIFT);
-    table[at + FREE_HEAD] = 0;
-    table[at + SLAB_LIVE] = 0;
-    table[at + SLAB_BUMP] = 0;
+      table[at + i * PAGE_WORDS] = KIND_SLAB | (i << RUN_PAGES_SHIFT) | (sizeClass << SLAB_CLASS_SHIFT);
+    table[at + PAGE_FREE_HEAD] = 0;
+    table[at + PAGE2_LIVE] = 0;
+    table[at + PAGE2_BUMP] = 0;
     this.linkSlab(slab, sizeClass);
     return slab;
   }
@@ -450,27 +415,27 @@ export class Arena {
   private linkSlab(slab: number, sizeClass: number): void {
     const { ctl, table } = this;
     const head = ctl[CTL_PARTIAL + sizeClass];
-    table[(slab << 2) + NEXT] = head;
-    table[(slab << 2) + PREV] = 0;
-    if (head !== 0) table[(head << 2) + PREV] = slab;
+    table[(slab << 2) + PAGE_NEXT] = head;
+    table[(slab << 2) + PAGE_PREV] = 0;
+    if (head !== 0) table[(head << 2) + PAGE_PREV] = slab;
     ctl[CTL_PARTIAL + sizeClass] = slab;
   }
 
   private unlinkSlab(slab: number, sizeClass: number): void {
     const { ctl, table } = this;
-    const next = table[(slab << 2) + NEXT];
-    const previous = table[(slab << 2) + PREV];
-    if (next !== 0) table[(next << 2) + PREV] = previous;
-    if (previous !== 0) table[(previous << 2) + NEXT] = next;
+    const next = table[(slab << 2) + PAGE_NEXT];
+    const previous = table[(slab << 2) + PAGE_PREV];
+    if (next !== 0) table[(next << 2) + PAGE_PREV] = previous;
+    if (previous !== 0) table[(previous << 2) + PAGE_NEXT] = next;
     else ctl[CTL_PARTIAL + sizeClass] = next;
   }
 
   private inFreeList(slab: number, granule: number): boolean {
-    let free = this.table[(slab << 2) + FREE_HEAD];
+    let free = this.table[(slab << 2) + PAGE_FREE_HEAD];
     for (let i = 0; free !== 0 && i <= SLAB_GRANULES; i++) {
       if (free === granule + 1) return true;
-      const handle = ((slab << 8) + free - 1) | 0;
-      free = this.i32[handle >>> 26][(handle & OFFSET_MASK) << 2];
+      const handle = ((slab << PAGE_SHIFT) + free - 1) | 0;
+      free = this.i32[handle >>> SEGMENT_SHIFT][(handle & OFFSET_MASK) << 2];
     }
     return false;
   }
@@ -488,26 +453,26 @@ export class Arena {
     this.freeOrphans(ORPHANS_PER_ALLOCATION);
     const page = pages <= PAGES_PER_SEGMENT ? this.takePages(pages) : 0;
     if (page === 0) return 0;
-    this.table[page << 2] = RUN | (pages << LENGTH_SHIFT);
+    this.table[page << 2] = KIND_RUN | (pages << RUN_PAGES_SHIFT);
     this.table[(page << 2) + PAGE_PINS] = 0;
     this.count(pages * PAGE_BYTES, 1);
-    const handle = page << 8;
+    const handle = page << PAGE_SHIFT;
     if (this.ctl[CTL_CAPTURE] !== 0) this.sink().allocated(handle);
     return handle;
   }
 
   private releaseRun(handle: number, meta: number): void {
-    if ((meta & KIND_MASK) !== RUN || (handle & 255) !== 0) throw notLive(handle);
-    if (this.table[((handle >>> 8) << 2) + PAGE2_OWNER] !== this.ctl[CTL_OWNER]) throw notLive(handle);
+    if ((meta & KIND_MASK) !== KIND_RUN || (handle & 255) !== 0) throw notLive(handle);
+    if (this.table[((handle >>> PAGE_SHIFT) << 2) + PAGE2_OWNER] !== this.ctl[CTL_OWNER]) throw notLive(handle);
     if (this.pinned.pins(handle) === 0) return this.freeRun(handle, meta);
     this.mutations++;
     this.pinned.addOrphan(handle);
   }
 
   private freeRun(handle: number, meta: number): void {
-    const pages = meta >>> LENGTH_SHIFT;
+    const pages = meta >>> RUN_PAGES_SHIFT;
     this.ctl[CTL_USED_PAGES] -= pages;
-    this.pool.give(handle >>> 8, pages);
+    this.pool.give(handle >>> PAGE_SHIFT, pages);
     this.count(-pages * PAGE_BYTES, -1);
   }
 }
@@ -516,5 +481,5 @@ function notLive(handle: number): Error {
   return new Error(`arena: handle ${handle} is not a live block`);
 }
 
-if (MAX_SMALL !== MAX_SMALL_BYTES || CTL_PARTIAL + CLASS_COUNT > CONTROL_WORDS)
+if (MAX_SMALL_BYTES !== MAX_SMALL_BYTES || CTL_PARTIAL + CLASS_COUNT > CONTROL_WORDS)
   throw new Error('arena: constants disagree');

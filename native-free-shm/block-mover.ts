@@ -12,8 +12,8 @@
 import type { Arena } from './arena.ts';
 import type { HashTable } from './hash-table.ts';
 import type { OrderedTree } from './ordered-tree.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from './arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 /** Copying this many bytes takes about as long as visiting one block. */
 const BYTES_PER_COST = 512;
 /** A capture copies the whole block that changes, which for a longer one would make the step long. */
@@ -52,7 +52,7 @@ export class BlockMover {
     const bytes = arena.blockBytes(handle);
     const next = arena.allocate(bytes);
     const start = (handle & OFFSET_MASK) << 4;
-    arena.buf[handle >>> 26].copy(arena.buf[next >>> 26], (next & OFFSET_MASK) << 4, start, start + bytes);
+    arena.buf[handle >>> SEGMENT_SHIFT].copy(arena.buf[next >>> SEGMENT_SHIFT], (next & OFFSET_MASK) << 4, start, start + bytes);
     this.budget -= 1 + Math.floor(bytes / BYTES_PER_COST);
     this.hits++;
     return next;
@@ -67,7 +67,7 @@ export class BlockMover {
 
   /** Moves the block whose handle is in word `word` of `owner`, and updates that word. Returns the handle, which is 0 if there is no block. */
   moveAt(owner: number, word: number): number {
-    const words = this.arena.i32[owner >>> 26];
+    const words = this.arena.i32[owner >>> SEGMENT_SHIFT];
     const at = ((owner & OFFSET_MASK) << 2) + word;
     const handle = words[at];
     if (handle === 0 || !this.mayChange(owner)) return handle;
@@ -148,7 +148,7 @@ export class BlockMover {
     for (let i = first; i < entries.length; i++) {
       const old = entries[i];
       const entry = old === interrupted ? old : moveEntry(old);
-      if (entry !== old) table.replace(root, this.arena.i32[entry >>> 26][(entry & OFFSET_MASK) << 2], old, entry);
+      if (entry !== old) table.replace(root, this.arena.i32[entry >>> SEGMENT_SHIFT][(entry & OFFSET_MASK) << 2], old, entry);
       if (moveContents?.(entry)) {
         this.positions.push(entry);
         return true;

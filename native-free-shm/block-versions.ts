@@ -20,8 +20,8 @@ import type { CaptureSink } from './capture.ts';
 import { type CopyOnWriteStore, hashOfHandle } from './copy-on-write-store.ts';
 import { HashTable } from './hash-table.ts';
 import { MAX_SMALL_BYTES } from './size-classes.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from './arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 /**
  * The Float64 words of a shard. `oldestEpoch` is 0 without readers, `needed` counts the bytes that open readers keep, and `ended` heads the
  * list of ended readers.
@@ -67,24 +67,24 @@ export class BlockVersions implements CaptureSink {
   }
 
   private get(record: number, word: number): number {
-    return this.store.i32[record >>> 26][((record & OFFSET_MASK) << 2) + word];
+    return this.store.i32[record >>> SEGMENT_SHIFT][((record & OFFSET_MASK) << 2) + word];
   }
 
   private set(record: number, word: number, value: number): void {
-    this.store.i32[record >>> 26][((record & OFFSET_MASK) << 2) + word] = value;
+    this.store.i32[record >>> SEGMENT_SHIFT][((record & OFFSET_MASK) << 2) + word] = value;
   }
 
   /** Returns the epoch of a record, or 0 if `record` is 0. */
   private epochOf(record: number): number {
     return record === 0
       ? 0
-      : this.store.view[record >>> 26].getFloat64(((record & OFFSET_MASK) << 4) + EPOCH_BYTE, true);
+      : this.store.view[record >>> SEGMENT_SHIFT].getFloat64(((record & OFFSET_MASK) << 4) + EPOCH_BYTE, true);
   }
 
   private newRecord(epoch: number): number {
     const record = this.store.allocate(RECORD_BYTES);
     for (let word = 0; word < RECORD_BYTES / 4; word++) this.set(record, word, 0);
-    this.store.view[record >>> 26].setFloat64(((record & OFFSET_MASK) << 4) + EPOCH_BYTE, epoch, true);
+    this.store.view[record >>> SEGMENT_SHIFT].setFloat64(((record & OFFSET_MASK) << 4) + EPOCH_BYTE, epoch, true);
     return record;
   }
 
@@ -269,7 +269,7 @@ export class BlockVersions implements CaptureSink {
     const { file, live } = this;
     file.countHeldByOthers(-bytes);
     const isKept =
-      file.isCapturing && file.releasing(handle, live.buf[handle >>> 26], (handle & OFFSET_MASK) << 4, bytes);
+      file.isCapturing && file.releasing(handle, live.buf[handle >>> SEGMENT_SHIFT], (handle & OFFSET_MASK) << 4, bytes);
     if (!isKept) live.releaseHeld(handle);
   }
 
@@ -277,7 +277,7 @@ export class BlockVersions implements CaptureSink {
     const version = this.add(handle, BLOCK, bytes);
     if (version === 0) return;
     const copy = this.store.allocate(bytes);
-    buf.copy(this.store.buf[copy >>> 26], (copy & OFFSET_MASK) << 4, start, start + bytes);
+    buf.copy(this.store.buf[copy >>> SEGMENT_SHIFT], (copy & OFFSET_MASK) << 4, start, start + bytes);
     this.set(version, VERSION.copy, copy);
   }
 
@@ -331,9 +331,9 @@ export class VersionView extends BlockView {
     const copy = this.versions.copyOf(handle, this.epoch);
     const arena = copy === 0 ? this.versions.live : this.versions.store;
     const at = copy === 0 ? handle : copy;
-    this.buf = arena.buf[at >>> 26];
-    this.view = arena.view[at >>> 26];
-    this.i32 = arena.i32[at >>> 26];
+    this.buf = arena.buf[at >>> SEGMENT_SHIFT];
+    this.view = arena.view[at >>> SEGMENT_SHIFT];
+    this.i32 = arena.i32[at >>> SEGMENT_SHIFT];
     this.byte = (at & OFFSET_MASK) << 4;
     this.bytes = arena.blockBytes(at);
   }

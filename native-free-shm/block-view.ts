@@ -3,8 +3,8 @@
  * against BlockView works with both.
  */
 import type { Arena } from './arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from './arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 
 /** A view of one block at a time: `open` selects the block, and the fields give access to its bytes. */
 export abstract class BlockView {
@@ -36,7 +36,7 @@ export class LiveView extends BlockView {
   }
 
   open(handle: number): void {
-    const segment = handle >>> 26;
+    const segment = handle >>> SEGMENT_SHIFT;
     this.buf = this.arena.buf[segment];
     this.view = this.arena.view[segment];
     this.i32 = this.arena.i32[segment];

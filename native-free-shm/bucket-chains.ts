@@ -13,8 +13,8 @@
 
 import type { Arena } from './arena.ts';
 import type { BlockMover } from './block-mover.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from './arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 const SLOTS = 12;
 const HANDLES = 3;
 const NEXT = 15;
@@ -52,7 +52,7 @@ export class BucketChains {
   }
 
   clear(page: number, word: number): void {
-    const words = this.segments[page >>> 26];
+    const words = this.segments[page >>> SEGMENT_SHIFT];
     const at = ((page & OFFSET_MASK) << 2) + word;
     for (let i = 0; i < BUCKET_WORDS; i++) words[at + i] = 0;
   }
@@ -61,11 +61,11 @@ export class BucketChains {
   add(hash: number, entry: number): number {
     let block = this.home;
     let at = ((block & OFFSET_MASK) << 2) + this.homeWord;
-    let words = this.segments[block >>> 26];
+    let words = this.segments[block >>> SEGMENT_SHIFT];
     while (words[at + NEXT] !== 0) {
       block = words[at + NEXT];
       at = (block & OFFSET_MASK) << 2;
-      words = this.segments[block >>> 26];
+      words = this.segments[block >>> SEGMENT_SHIFT];
     }
     this.announceChange(block, at);
     const used = this.slotsUsed(words, at);
@@ -75,7 +75,7 @@ export class BucketChains {
     }
     const next = this.arena.allocate(BUCKET_BYTES);
     this.clear(next, 0);
-    this.put(this.segments[next >>> 26], (next & OFFSET_MASK) << 2, 0, tagOf(hash), entry);
+    this.put(this.segments[next >>> SEGMENT_SHIFT], (next & OFFSET_MASK) << 2, 0, tagOf(hash), entry);
     words[at + NEXT] = next;
     return 1;
   }
@@ -85,7 +85,7 @@ export class BucketChains {
     let block = this.home;
     let at = ((block & OFFSET_MASK) << 2) + this.homeWord;
     for (;;) {
-      const words = this.segments[block >>> 26];
+      const words = this.segments[block >>> SEGMENT_SHIFT];
       const slot = this.slotOf(words, at, oldEntry);
       if (slot >= 0) {
         this.announceChange(block, at);
@@ -102,13 +102,13 @@ export class BucketChains {
   remove(hash: number, entry: number): number {
     let block = this.home;
     let at = ((block & OFFSET_MASK) << 2) + this.homeWord;
-    let words = this.segments[block >>> 26];
+    let words = this.segments[block >>> SEGMENT_SHIFT];
     let slot = this.slotOf(words, at, entry);
     while (slot < 0) {
       block = words[at + NEXT];
       if (block === 0) throw notInTable(hash, entry);
       at = (block & OFFSET_MASK) << 2;
-      words = this.segments[block >>> 26];
+      words = this.segments[block >>> SEGMENT_SHIFT];
       slot = this.slotOf(words, at, entry);
     }
     let last = block;
@@ -121,7 +121,7 @@ export class BucketChains {
       beforeAt = lastAt;
       last = lastWords[lastAt + NEXT];
       lastAt = (last & OFFSET_MASK) << 2;
-      lastWords = this.segments[last >>> 26];
+      lastWords = this.segments[last >>> SEGMENT_SHIFT];
     }
     const lastSlot = this.slotsUsed(lastWords, lastAt) - 1;
     this.announceChange(block, at);
@@ -138,24 +138,24 @@ export class BucketChains {
     if (before === 0) {
       before = this.home;
       beforeAt = ((before & OFFSET_MASK) << 2) + this.homeWord;
-      while (this.segments[before >>> 26][beforeAt + NEXT] !== last) {
-        before = this.segments[before >>> 26][beforeAt + NEXT];
+      while (this.segments[before >>> SEGMENT_SHIFT][beforeAt + NEXT] !== last) {
+        before = this.segments[before >>> SEGMENT_SHIFT][beforeAt + NEXT];
         beforeAt = (before & OFFSET_MASK) << 2;
       }
     }
     this.announceChange(before, beforeAt);
-    this.segments[before >>> 26][beforeAt + NEXT] = 0;
+    this.segments[before >>> SEGMENT_SHIFT][beforeAt + NEXT] = 0;
     this.arena.release(last);
   }
 
   /** Returns the number of entries in the chain. */
   length(): number {
-    let words = this.segments[this.home >>> 26];
+    let words = this.segments[this.home >>> SEGMENT_SHIFT];
     let at = ((this.home & OFFSET_MASK) << 2) + this.homeWord;
     let length = 0;
     for (let next = words[at + NEXT]; next !== 0; next = words[at + NEXT]) {
       length += SLOTS;
-      words = this.segments[next >>> 26];
+      words = this.segments[next >>> SEGMENT_SHIFT];
       at = (next & OFFSET_MASK) << 2;
     }
     return length + this.slotsUsed(words, at);
@@ -163,11 +163,11 @@ export class BucketChains {
 
   /** Returns the entry at `index`, which must exist. */
   entryAt(index: number): number {
-    let words = this.segments[this.home >>> 26];
+    let words = this.segments[this.home >>> SEGMENT_SHIFT];
     let at = ((this.home & OFFSET_MASK) << 2) + this.homeWord;
     for (; index >= SLOTS; index -= SLOTS) {
       const next = words[at + NEXT];
-      words = this.segments[next >>> 26];
+      words = this.segments[next >>> SEGMENT_SHIFT];
       at = (next & OFFSET_MASK) << 2;
     }
     return words[at + HANDLES + index];
@@ -177,7 +177,7 @@ export class BucketChains {
     let block = this.home;
     let at = ((block & OFFSET_MASK) << 2) + this.homeWord;
     while (block !== 0) {
-      const words = this.segments[block >>> 26];
+      const words = this.segments[block >>> SEGMENT_SHIFT];
       for (let slot = 0; slot < SLOTS && words[at + HANDLES + slot] !== 0; slot++) visit(words[at + HANDLES + slot]);
       block = words[at + NEXT];
       at = (block & OFFSET_MASK) << 2;
@@ -192,10 +192,10 @@ export class BucketChains {
 
   /** Frees the chain's overflow buckets, but not their entries. */
   releaseOverflows(): void {
-    let next = this.segments[this.home >>> 26][((this.home & OFFSET_MASK) << 2) + this.homeWord + NEXT];
+    let next = this.segments[this.home >>> SEGMENT_SHIFT][((this.home & OFFSET_MASK) << 2) + this.homeWord + NEXT];
     while (next !== 0) {
       const block = next;
-      next = this.segments[block >>> 26][((block & OFFSET_MASK) << 2) + NEXT];
+      next = this.segments[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + NEXT];
       this.arena.release(block);
     }
   }
@@ -218,7 +218,7 @@ export class BucketChains {
     let block = this.home;
     let at = ((block & OFFSET_MASK) << 2) + this.homeWord;
     for (;;) {
-      const words = this.segments[block >>> 26];
+      const words = this.segments[block >>> SEGMENT_SHIFT];
       if (this.entryCount + SLOTS > this.entries.length) this.entries = longer(this.entries);
       for (let slot = 0; slot < SLOTS && words[at + HANDLES + slot] !== 0; slot++) {
         this.entries[this.entryCount++] = words[at + HANDLES + slot];
@@ -242,7 +242,7 @@ export class BucketChains {
     let end = this.entryCount;
     while (stay < end) {
       const entry = entries[stay];
-      if ((segments[entry >>> 26][(entry & OFFSET_MASK) << 2] & bit) === 0) {
+      if ((segments[entry >>> SEGMENT_SHIFT][(entry & OFFSET_MASK) << 2] & bit) === 0) {
         stay++;
       } else {
         entries[stay] = entries[--end];
@@ -263,14 +263,14 @@ export class BucketChains {
   private fill(page: number, word: number, from: number, to: number): void {
     let block = page;
     for (;;) {
-      const words = this.segments[block >>> 26];
+      const words = this.segments[block >>> SEGMENT_SHIFT];
       const at = ((block & OFFSET_MASK) << 2) + word;
       const until = Math.min(from + SLOTS, to);
       this.announceChange(block, at);
       this.clear(block, word);
       for (let slot = 0; from < until; slot++, from++) {
         const entry = this.entries[from];
-        const hash = this.segments[entry >>> 26][(entry & OFFSET_MASK) << 2];
+        const hash = this.segments[entry >>> SEGMENT_SHIFT][(entry & OFFSET_MASK) << 2];
         this.put(words, at, slot, tagOf(hash), entry);
       }
       if (from === to) return;
@@ -291,7 +291,7 @@ export class BucketChains {
     let at = ((block & OFFSET_MASK) << 2) + this.homeWord;
     let count = 0;
     for (;;) {
-      const words = this.segments[block >>> 26];
+      const words = this.segments[block >>> SEGMENT_SHIFT];
       const used = this.slotsUsed(words, at);
       for (let slot = 0; slot < SLOTS; slot++) {
         const entry = words[at + HANDLES + slot];
@@ -301,7 +301,7 @@ export class BucketChains {
           continue;
         }
         if (this.arena.blockBytes(entry) < 16) throw new Error(`entry ${entry} is not a block`);
-        const hash = this.segments[entry >>> 26][(entry & OFFSET_MASK) << 2];
+        const hash = this.segments[entry >>> SEGMENT_SHIFT][(entry & OFFSET_MASK) << 2];
         if (tag !== tagOf(hash) || !isHome(hash))
           throw new Error(`bucket in ${block}: entry ${entry} is in the wrong place`);
       }

@@ -19,8 +19,8 @@ import type { CaptureSink } from './capture.ts';
 import { HashTable } from './hash-table.ts';
 import type { PoolMemory } from './page-pool.ts';
 import { granulesOf, type SnapshotMemoryGauge } from './snapshot-memory-gauge.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from './arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 const NOTE_BYTES = 16;
 const KEY_AT = 12;
 const KEY_BYTES = 4;
@@ -134,7 +134,7 @@ export class CopyOnWriteStore implements CaptureSink {
   }
 
   private readonly releaseNote = (note: number): void => {
-    const i32 = this.store.i32[note >>> 26];
+    const i32 = this.store.i32[note >>> SEGMENT_SHIFT];
     const w = (note & OFFSET_MASK) << 2;
     if ((i32[w + 1] & HELD) !== 0) {
       this.counts[0] -= this.live.blockBytes(i32[w + 3]);
@@ -167,12 +167,12 @@ export class CopyOnWriteStore implements CaptureSink {
   /** Returns the handle of the block's copy in the store, or 0 if the arena itself has the old bytes. */
   copyOf(handle: number): number {
     const note = this.noteOf(handle);
-    return note === 0 ? 0 : this.store.i32[note >>> 26][((note & OFFSET_MASK) << 2) + 2];
+    return note === 0 ? 0 : this.store.i32[note >>> SEGMENT_SHIFT][((note & OFFSET_MASK) << 2) + 2];
   }
 
   private addNote(handle: number, flags: number, copy: number): void {
     const note = this.store.allocate(NOTE_BYTES);
-    const i32 = this.store.i32[note >>> 26];
+    const i32 = this.store.i32[note >>> SEGMENT_SHIFT];
     const w = (note & OFFSET_MASK) << 2;
     const hash = hashOfHandle(handle);
     i32[w] = hash;
@@ -195,7 +195,7 @@ export class CopyOnWriteStore implements CaptureSink {
     if (this.noteOf(handle) !== 0) return;
     this.requireCapacity(bytes);
     const copy = this.store.allocate(bytes);
-    buf.copy(this.store.buf[copy >>> 26], (copy & OFFSET_MASK) << 4, start, start + bytes);
+    buf.copy(this.store.buf[copy >>> SEGMENT_SHIFT], (copy & OFFSET_MASK) << 4, start, start + bytes);
     this.addNote(handle, 0, copy);
     this.updateGauge();
   }
@@ -213,7 +213,7 @@ export class CopyOnWriteStore implements CaptureSink {
       this.updateGauge();
       return true;
     }
-    const i32 = this.store.i32[note >>> 26];
+    const i32 = this.store.i32[note >>> SEGMENT_SHIFT];
     const w = (note & OFFSET_MASK) << 2;
     if ((i32[w + 1] & HELD) !== 0) throw new Error(`snapshot: block ${handle} is released twice`);
     if (i32[w + 2] === 0) {
@@ -250,7 +250,7 @@ export class SnapshotView extends BlockView {
     const copy = this.snapshot.copyOf(handle);
     const arena = copy === 0 ? this.live : this.snapshot.store;
     const at = copy === 0 ? handle : copy;
-    const segment = at >>> 26;
+    const segment = at >>> SEGMENT_SHIFT;
     this.buf = arena.buf[segment];
     this.view = arena.view[segment];
     this.i32 = arena.i32[segment];

@@ -15,11 +15,10 @@
  */
 
 import type { Arena } from './arena.ts';
-import type { LayoutField } from './arena-layout.ts';
+import { type LayoutField, OFFSET_MASK, PAGE_SHIFT, SEGMENT_SHIFT } from './arena-layout.ts';
 import type { BlockMover } from './block-mover.ts';
 import { blockBytesFor } from './size-classes.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 const COUNT = 0;
 const DIRECTORY = 1;
 const DIRECTORY_PAGES = 2;
@@ -64,7 +63,7 @@ export class ExpiryHeap {
   /** Creates an empty heap; returns its root. */
   create(): number {
     const root = this.arena.allocate(ROOT_BYTES);
-    const r = this.arena.i32[root >>> 26];
+    const r = this.arena.i32[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
     for (let i = 0; i < ROOT_BYTES / 4; i++) r[at + i] = 0;
     return root;
@@ -72,13 +71,13 @@ export class ExpiryHeap {
 
   /** Returns an upper bound of the bytes that `pushes` pushes allocate. `root` 0 means a new heap. */
   growthBytes(root: number, pushes: number): number {
-    const pages = root === 0 ? 0 : this.arena.i32[root >>> 26][((root & OFFSET_MASK) << 2) + DIRECTORY_PAGES];
+    const pages = root === 0 ? 0 : this.arena.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + DIRECTORY_PAGES];
     return pushes * NODE_BYTES + PAGE_BYTES * 4 + pages * 16 + FIRST_DIRECTORY_PAGES * 8 + ROOT_BYTES;
   }
 
   /** Adds an entry with an expiry time in unix ms and writes its position into the entry. */
   push(root: number, expiry: number, entry: number): void {
-    const r = this.arena.i32[root >>> 26];
+    const r = this.arena.i32[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
     this.arena.willChange(root);
     const position = r[at + COUNT];
@@ -89,7 +88,7 @@ export class ExpiryHeap {
 
   /** Changes the expiry time of the entry at `position`. */
   update(root: number, position: number, expiry: number): void {
-    const r = this.arena.i32[root >>> 26];
+    const r = this.arena.i32[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
     this.goTo(r, at, position);
     this.replaceNode(r, at, position, this.expiries[this.expiryAt], expiry, this.handles[this.handleAt]);
@@ -97,7 +96,7 @@ export class ExpiryHeap {
 
   /** Removes the entry at `position`. */
   remove(root: number, position: number): void {
-    const r = this.arena.i32[root >>> 26];
+    const r = this.arena.i32[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
     const last = r[at + COUNT] - 1;
     if (position < 0 || position > last) throw new Error(`heap ${root}: no position ${position} of ${last + 1}`);
@@ -114,7 +113,7 @@ export class ExpiryHeap {
 
   /** Records that the entry at `position` has moved to another block. It keeps its expiry time. */
   moved(root: number, position: number, newEntry: number): void {
-    this.goTo(this.arena.i32[root >>> 26], (root & OFFSET_MASK) << 2, position);
+    this.goTo(this.arena.i32[root >>> SEGMENT_SHIFT], (root & OFFSET_MASK) << 2, position);
     this.put(position, this.expiries[this.expiryAt], newEntry);
   }
 
@@ -125,12 +124,12 @@ export class ExpiryHeap {
 
   /** Returns the position of an entry that is in a heap. */
   positionOf(entry: number): number {
-    return this.arena.i32[entry >>> 26][((entry & OFFSET_MASK) << 2) + this.backWord];
+    return this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + this.backWord];
   }
 
   /** Returns the earliest expiry time, or Infinity if the heap is empty. */
   firstExpiry(root: number): number {
-    const r = this.arena.i32[root >>> 26];
+    const r = this.arena.i32[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
     if (r[at + COUNT] === 0) return Number.POSITIVE_INFINITY;
     this.goTo(r, at, 0);
@@ -139,7 +138,7 @@ export class ExpiryHeap {
 
   /** Returns the entry with the earliest expiry time, or 0 if the heap is empty. */
   firstEntry(root: number): number {
-    const r = this.arena.i32[root >>> 26];
+    const r = this.arena.i32[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
     if (r[at + COUNT] === 0) return 0;
     this.goTo(r, at, 0);
@@ -148,23 +147,23 @@ export class ExpiryHeap {
 
   /** Returns the expiry time at a position below count, for sampling. Positions are ordered only by invariant 1. */
   expiryAtPosition(root: number, position: number): number {
-    this.goTo(this.arena.i32[root >>> 26], (root & OFFSET_MASK) << 2, position);
+    this.goTo(this.arena.i32[root >>> SEGMENT_SHIFT], (root & OFFSET_MASK) << 2, position);
     return this.expiries[this.expiryAt];
   }
 
   /** Returns the entry at a position below count. */
   entryAtPosition(root: number, position: number): number {
-    this.goTo(this.arena.i32[root >>> 26], (root & OFFSET_MASK) << 2, position);
+    this.goTo(this.arena.i32[root >>> SEGMENT_SHIFT], (root & OFFSET_MASK) << 2, position);
     return this.handles[this.handleAt];
   }
 
   count(root: number): number {
-    return this.arena.i32[root >>> 26][((root & OFFSET_MASK) << 2) + COUNT];
+    return this.arena.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + COUNT];
   }
 
   /** Returns the bytes of root, directory and pages. It reads only the root and follows no handle, so it is safe without the latch. */
   bytes(root: number): number {
-    const r = this.arena.i32[root >>> 26];
+    const r = this.arena.i32[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
     const pages = r[at + PAGES];
     if (pages === 0) return ROOT_BYTES;
@@ -175,7 +174,7 @@ export class ExpiryHeap {
   /** Frees the heap and its root, but not the entries. Takes about 100 ns per 4096 entries. */
   releaseAll(root: number): void {
     const arena = this.arena;
-    const r = arena.i32[root >>> 26];
+    const r = arena.i32[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
     for (let page = 0; page < r[at + PAGES]; page++) arena.release(this.pageOf(r, at, page));
     if (r[at + DIRECTORY_PAGES] !== 0) arena.release(r[at + DIRECTORY]);
@@ -184,14 +183,14 @@ export class ExpiryHeap {
 
   /** Throws on a broken invariant. For tests and DEBUG. */
   check(root: number): void {
-    const r = this.arena.i32[root >>> 26];
+    const r = this.arena.i32[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
     const count = r[at + COUNT];
     for (let position = 0; position < count; position++) {
       this.goTo(r, at, position);
       const expiry = this.expiries[this.expiryAt];
       const entry = this.handles[this.handleAt];
-      const back = this.arena.i32[entry >>> 26][((entry & OFFSET_MASK) << 2) + this.backWord];
+      const back = this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + this.backWord];
       if (back !== position) throw new Error(`heap ${root}: entry ${entry} at ${position} has back word ${back}`);
       if (position === 0) continue;
       this.goTo(r, at, (position - 1) >> 2);
@@ -264,7 +263,7 @@ export class ExpiryHeap {
     this.expiries[this.expiryAt] = expiry;
     this.handles[this.handleAt] = entry;
     arena.willChange(entry);
-    arena.i32[entry >>> 26][((entry & OFFSET_MASK) << 2) + this.backWord] = position;
+    arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + this.backWord] = position;
   }
 
   private goTo(r: Int32Array, at: number, position: number): void {
@@ -273,16 +272,16 @@ export class ExpiryHeap {
     const index = position & (PAGE_NODES - 1);
     const start = (page & OFFSET_MASK) << 2;
     this.page = page;
-    this.expiries = this.arena.f64[page >>> 26];
+    this.expiries = this.arena.f64[page >>> SEGMENT_SHIFT];
     this.expiryAt = (start >> 1) + index;
-    this.handles = this.arena.i32[page >>> 26];
+    this.handles = this.arena.i32[page >>> SEGMENT_SHIFT];
     this.handleAt = start + (number === 0 ? r[at + FIRST_CAPACITY] : PAGE_NODES) * 2 + index;
   }
 
   private pageOf(r: Int32Array, at: number, number: number): number {
     const directory = r[at + DIRECTORY];
     if (r[at + DIRECTORY_PAGES] === 0) return directory;
-    return this.arena.i32[directory >>> 26][((directory & OFFSET_MASK) << 2) + number];
+    return this.arena.i32[directory >>> SEGMENT_SHIFT][((directory & OFFSET_MASK) << 2) + number];
   }
 
   /** Ensures that there is memory for `position`, one past the last. */
@@ -321,8 +320,8 @@ export class ExpiryHeap {
   private resizeFirstPage(r: Int32Array, at: number, used: number, capacity: number): void {
     const arena = this.arena;
     const page = arena.allocate(capacity * NODE_BYTES);
-    const toExpiries = arena.f64[page >>> 26];
-    const toHandles = arena.i32[page >>> 26];
+    const toExpiries = arena.f64[page >>> SEGMENT_SHIFT];
+    const toHandles = arena.i32[page >>> SEGMENT_SHIFT];
     const start = (page & OFFSET_MASK) << 2;
     for (let position = 0; position < used; position++) {
       this.goTo(r, at, position);
@@ -342,14 +341,14 @@ export class ExpiryHeap {
     if (pages >= capacity) this.growDirectory(r, at, capacity === 0 ? FIRST_DIRECTORY_PAGES : capacity * 2);
     const directory = r[at + DIRECTORY];
     arena.willChange(directory);
-    arena.i32[directory >>> 26][((directory & OFFSET_MASK) << 2) + pages] = arena.allocate(PAGE_BYTES);
+    arena.i32[directory >>> SEGMENT_SHIFT][((directory & OFFSET_MASK) << 2) + pages] = arena.allocate(PAGE_BYTES);
     r[at + PAGES] = pages + 1;
   }
 
   private growDirectory(r: Int32Array, at: number, capacity: number): void {
     const arena = this.arena;
     const next = arena.allocate(capacity * 4);
-    const to = arena.i32[next >>> 26];
+    const to = arena.i32[next >>> SEGMENT_SHIFT];
     const toAt = (next & OFFSET_MASK) << 2;
     for (let page = 0; page < r[at + PAGES]; page++) to[toAt + page] = this.pageOf(r, at, page);
     if (r[at + DIRECTORY_PAGES] !== 0) arena.release(r[at + DIRECTORY]);

@@ -25,13 +25,12 @@
  */
 
 import type { Arena } from './arena.ts';
-import type { LayoutField } from './arena-layout.ts';
+import { type LayoutField, OFFSET_MASK, SEGMENT_SHIFT } from './arena-layout.ts';
 import type { BlockMover } from './block-mover.ts';
 import { BucketChains } from './bucket-chains.ts';
 import { LastView } from './bytes.ts';
 import { blockBytesFor } from './size-classes.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 const COUNT = 0;
 const MASK = 1;
 const SPLIT = 2;
@@ -110,7 +109,7 @@ export class HashTable {
 
   /** Returns an upper bound of the bytes that `inserts` inserts allocate, not counting entries. `root` 0 means a new table. */
   growthBytes(root: number, inserts: number): number {
-    const pages = root === 0 ? 0 : this.segments[root >>> 26][((root & OFFSET_MASK) << 2) + DIRECTORY_PAGES];
+    const pages = root === 0 ? 0 : this.segments[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + DIRECTORY_PAGES];
     // Each insert counts one overflow bucket and a quarter of a bucket. The growth of the first page (3 pages in total), the next page and the
     // next directories count once.
     return (
@@ -121,7 +120,7 @@ export class HashTable {
   /** Creates an empty table; returns its root. */
   create(): number {
     const root = this.arena.allocate(ROOT_BYTES);
-    const r = this.segments[root >>> 26];
+    const r = this.segments[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
     for (let i = 0; i < ROOT_BYTES / 4; i++) r[at + i] = 0;
     return root;
@@ -130,7 +129,7 @@ export class HashTable {
   /** Returns the entry with the key bytes[start … end), or 0. `hash` is the hash of these bytes. */
   find(root: number, hash: number, bytes: Uint8Array, start: number, end: number): number {
     const segments = this.segments;
-    const r = segments[root >>> 26];
+    const r = segments[root >>> SEGMENT_SHIFT];
     const rootAt = (root & OFFSET_MASK) << 2;
     let page = r[rootAt + DIRECTORY];
     if (page === 0) return 0;
@@ -138,8 +137,8 @@ export class HashTable {
     let home = hash & mask;
     if (home < r[rootAt + SPLIT]) home = hash & ((mask << 1) | 1);
     if (r[rootAt + DIRECTORY_PAGES] !== 0)
-      page = segments[page >>> 26][((page & OFFSET_MASK) << 2) + (home >>> PAGE_BUCKETS_SHIFT)];
-    let words = segments[page >>> 26];
+      page = segments[page >>> SEGMENT_SHIFT][((page & OFFSET_MASK) << 2) + (home >>> PAGE_BUCKETS_SHIFT)];
+    let words = segments[page >>> SEGMENT_SHIFT];
     let at = ((page & OFFSET_MASK) << 2) + ((home & (PAGE_BUCKETS - 1)) << 4);
     const top = hash >>> 24;
     const tags = Math.imul(top === 0 ? 1 : top, LOW_BITS);
@@ -151,7 +150,7 @@ export class HashTable {
         while (hits !== 0) {
           const slot = (31 - Math.clz32(hits & -hits)) >> 3;
           const entry = words[at + HANDLES + (group << 2) + slot];
-          const e = segments[entry >>> 26];
+          const e = segments[entry >>> SEGMENT_SHIFT];
           const entryAt = (entry & OFFSET_MASK) << 2;
           if (e[entryAt] === hash && entry !== 0 && this.hasKey(e, entryAt, entry, bytes, start, end)) return entry;
           hits &= hits - 1;
@@ -159,21 +158,21 @@ export class HashTable {
       }
       const next = words[at + OVERFLOW];
       if (next === 0) return 0;
-      words = segments[next >>> 26];
+      words = segments[next >>> SEGMENT_SHIFT];
       at = (next & OFFSET_MASK) << 2;
     }
   }
 
   /** Returns the handle of the home bucket of a hash. Reads no bucket. Without the latch the result is only a guess. */
   bucketOf(root: number, hash: number): number {
-    const r = this.segments[root >>> 26];
+    const r = this.segments[root >>> SEGMENT_SHIFT];
     const rootAt = (root & OFFSET_MASK) << 2;
     const mask = r[rootAt + MASK];
     let home = hash & mask;
     if (home < r[rootAt + SPLIT]) home = hash & ((mask << 1) | 1);
     let page = r[rootAt + DIRECTORY];
     if (r[rootAt + DIRECTORY_PAGES] !== 0) {
-      const directory = this.segments[page >>> 26];
+      const directory = this.segments[page >>> SEGMENT_SHIFT];
       if (directory === undefined) return 0;
       page = directory[((page & OFFSET_MASK) << 2) + (home >>> PAGE_BUCKETS_SHIFT)];
     }
@@ -182,7 +181,7 @@ export class HashTable {
 
   /** Returns the first entry of a bucket with the tag of the hash, or 0. Without the latch the result is only a guess. */
   likelyIn(bucket: number, hash: number): number {
-    const words = this.segments[bucket >>> 26];
+    const words = this.segments[bucket >>> SEGMENT_SHIFT];
     if (words === undefined) return 0;
     const at = (bucket & OFFSET_MASK) << 2;
     const top = hash >>> 24;
@@ -216,7 +215,7 @@ export class HashTable {
     }
     if (length > COMPARE_LOOP_LIMIT) {
       const keyStart = word << 2;
-      return this.arena.buf[entry >>> 26].compare(bytes, start, end, keyStart, keyStart + length) === 0;
+      return this.arena.buf[entry >>> SEGMENT_SHIFT].compare(bytes, start, end, keyStart, keyStart + length) === 0;
     }
     const whole = end - (length & 3);
     let i = start;
@@ -238,7 +237,7 @@ export class HashTable {
 
   /** Adds an entry whose words and key are written. The key must be absent. */
   insert(root: number, hash: number, entry: number): void {
-    const r = this.segments[root >>> 26];
+    const r = this.segments[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
     this.arena.willChange(root);
     if (r[at + DIRECTORY] === 0) this.openFirstPage(r, at);
@@ -252,13 +251,13 @@ export class HashTable {
   /** Replaces `oldEntry` by `newEntry`, which has the same key. */
   replace(root: number, hash: number, oldEntry: number, newEntry: number): void {
     const at = (root & OFFSET_MASK) << 2;
-    this.goHome(this.segments[root >>> 26], at, hash);
+    this.goHome(this.segments[root >>> SEGMENT_SHIFT], at, hash);
     this.chains.exchange(hash, oldEntry, newEntry);
   }
 
   /** Removes an entry, but does not free its block. Throws if it is absent. */
   remove(root: number, hash: number, entry: number): void {
-    const r = this.segments[root >>> 26];
+    const r = this.segments[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
     this.arena.willChange(root);
     this.goHome(r, at, hash);
@@ -268,24 +267,24 @@ export class HashTable {
   }
 
   count(root: number): number {
-    return this.segments[root >>> 26][((root & OFFSET_MASK) << 2) + COUNT];
+    return this.segments[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + COUNT];
   }
 
   /** Returns the number of buckets, not counting overflow buckets. */
   bucketCount(root: number): number {
-    return this.buckets(this.segments[root >>> 26], (root & OFFSET_MASK) << 2);
+    return this.buckets(this.segments[root >>> SEGMENT_SHIFT], (root & OFFSET_MASK) << 2);
   }
 
   /** Returns true if rehashStep has something to do. */
   rehashing(root: number): boolean {
-    const r = this.segments[root >>> 26];
+    const r = this.segments[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
     return this.isCrowded(r, at) || this.isSparse(r, at, r[at + COUNT]) || this.hasSpareCapacity(r, at);
   }
 
   /** Divides or merges up to `steps` buckets if necessary, as maintenance. Returns true if there is more to do. */
   rehashStep(root: number, steps: number): boolean {
-    const r = this.segments[root >>> 26];
+    const r = this.segments[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
     this.arena.willChange(root);
     for (let i = 0; i < steps; i++) {
@@ -309,7 +308,7 @@ export class HashTable {
    * without moving entries.
    */
   prepareStep(root: number, entries: number, steps: number): boolean {
-    const r = this.segments[root >>> 26];
+    const r = this.segments[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
     this.arena.willChange(root);
     for (let i = 0; i < steps; i++) {
@@ -326,7 +325,7 @@ export class HashTable {
    * in reversed binary. `visit` must not change the table.
    */
   scan(root: number, cursor: number, visit: (entry: number) => void): number {
-    const r = this.segments[root >>> 26];
+    const r = this.segments[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
     if (r[at + DIRECTORY] === 0) return 0;
     const mask = r[at + MASK];
@@ -338,7 +337,7 @@ export class HashTable {
 
   /** Moves the overflow buckets that `scan` visits with this cursor out of sparse slabs. */
   moveOverflows(root: number, cursor: number, mover: BlockMover): void {
-    const r = this.segments[root >>> 26];
+    const r = this.segments[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
     if (r[at + OVERFLOWS] === 0) return;
     const mask = r[at + MASK];
@@ -355,7 +354,7 @@ export class HashTable {
 
   /** Returns a random entry, or 0 if the table is empty. All entries have the same chance, except in chains of more than 28. */
   randomEntry(root: number, random32: () => number): number {
-    const r = this.segments[root >>> 26];
+    const r = this.segments[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
     if (r[at + COUNT] === 0) return 0;
     const buckets = this.buckets(r, at);
@@ -380,7 +379,7 @@ export class HashTable {
    * table is empty. Much cheaper than `randomEntry` for each, because every bucket is a cache miss.
    */
   sampleEntries(root: number, random: number, into: Int32Array, max: number): number {
-    const r = this.segments[root >>> 26];
+    const r = this.segments[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
     const { chains } = this;
     const buckets = this.buckets(r, at);
@@ -406,7 +405,7 @@ export class HashTable {
    * everything is freed, including the root.
    */
   releaseStep(root: number, budget: number, visit: (entry: number) => void): boolean {
-    const r = this.segments[root >>> 26];
+    const r = this.segments[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
     const arena = this.arena;
     arena.willChange(root);
@@ -431,7 +430,7 @@ export class HashTable {
    * safe without the latch.
    */
   bytes(root: number): number {
-    const r = this.segments[root >>> 26];
+    const r = this.segments[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
     let bytes = ROOT_BYTES + r[at + OVERFLOWS] * BUCKET_BYTES;
     if (r[at + DIRECTORY] === 0) return bytes;
@@ -442,7 +441,7 @@ export class HashTable {
 
   /** Throws on a broken invariant. For tests and DEBUG. */
   check(root: number): void {
-    const r = this.segments[root >>> 26];
+    const r = this.segments[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
     const mask = r[at + MASK];
     const split = r[at + SPLIT];
@@ -494,7 +493,7 @@ export class HashTable {
   private pageOf(r: Int32Array, at: number, bucket: number): number {
     const directory = r[at + DIRECTORY];
     if (r[at + DIRECTORY_PAGES] === 0) return directory;
-    return this.segments[directory >>> 26][((directory & OFFSET_MASK) << 2) + (bucket >>> PAGE_BUCKETS_SHIFT)];
+    return this.segments[directory >>> SEGMENT_SHIFT][((directory & OFFSET_MASK) << 2) + (bucket >>> PAGE_BUCKETS_SHIFT)];
   }
 
   private visitBucket(r: Int32Array, at: number, bucket: number, visit: (entry: number) => void): void {
@@ -581,7 +580,7 @@ export class HashTable {
     buckets = Math.min(Math.max(buckets, used), PAGE_BUCKETS);
     const to = arena.allocate(buckets * BUCKET_BYTES);
     const start = (from & OFFSET_MASK) << 4;
-    arena.buf[from >>> 26].copy(arena.buf[to >>> 26], (to & OFFSET_MASK) << 4, start, start + used * BUCKET_BYTES);
+    arena.buf[from >>> SEGMENT_SHIFT].copy(arena.buf[to >>> SEGMENT_SHIFT], (to & OFFSET_MASK) << 4, start, start + used * BUCKET_BYTES);
     r[at + DIRECTORY] = to;
     r[at + FIRST_PAGE_BUCKETS] = Math.min(arena.blockBytes(to) / BUCKET_BYTES, PAGE_BUCKETS) | 0;
     arena.release(from);
@@ -593,7 +592,7 @@ export class HashTable {
     if (pageNumber >= capacity) this.growDirectory(r, at, capacity === 0 ? FIRST_DIRECTORY_PAGES : capacity * 2);
     const directory = r[at + DIRECTORY];
     arena.willChange(directory);
-    this.segments[directory >>> 26][((directory & OFFSET_MASK) << 2) + pageNumber] = arena.allocate(PAGE_BYTES);
+    this.segments[directory >>> SEGMENT_SHIFT][((directory & OFFSET_MASK) << 2) + pageNumber] = arena.allocate(PAGE_BYTES);
   }
 
   private growDirectory(r: Int32Array, at: number, pages: number): void {
@@ -601,12 +600,12 @@ export class HashTable {
     const old = r[at + DIRECTORY];
     const capacity = r[at + DIRECTORY_PAGES];
     const next = arena.allocate(pages * 4);
-    const to = this.segments[next >>> 26];
+    const to = this.segments[next >>> SEGMENT_SHIFT];
     const toAt = (next & OFFSET_MASK) << 2;
     if (capacity === 0) {
       to[toAt] = old;
     } else {
-      const from = this.segments[old >>> 26];
+      const from = this.segments[old >>> SEGMENT_SHIFT];
       const fromAt = (old & OFFSET_MASK) << 2;
       for (let i = 0; i < capacity; i++) to[toAt + i] = from[fromAt + i];
       arena.release(old);

@@ -4,49 +4,7 @@
  */
 
 import type { ArenaMemory } from './arena.ts';
-import {
-  BINS,
-  CONTROL_F64_BYTE,
-  CONTROL_WORDS,
-  CTL_BIN_HEAD,
-  CTL_BIN_PAGES,
-  CTL_BIN_RUNS,
-  CTL_BITMAP,
-  CTL_FREE_PAGES,
-  CTL_FREE_SLOTS,
-  CTL_ORPHANS,
-  CTL_OWNER,
-  CTL_PARTIAL,
-  CTL_USED_PAGES,
-  F64_LIVE,
-  F64_LIVE_BLOCKS,
-  FREE_MAGIC,
-  FREE_MARK,
-  FREE_NEXT,
-  GRANULES_PER_PAGE,
-  KIND_CLEAN,
-  KIND_DIRTY,
-  KIND_MASK,
-  KIND_RESERVED,
-  KIND_RUN,
-  KIND_SET_ASIDE,
-  KIND_SLAB,
-  KIND_TAKEN,
-  PAGE_BYTES,
-  PAGE_FREE_HEAD,
-  PAGE_NEXT,
-  PAGE_PREV,
-  PAGE_WORDS,
-  PAGE2_BUMP,
-  PAGE2_LIVE,
-  PAGE2_OWNER,
-  PAGES_PER_SEGMENT,
-  RUN_PAGES_SHIFT,
-  SLAB_CLASS_SHIFT,
-  SLAB_PAGE_MASK,
-  SLAB_PAGE_SHIFT,
-  SLAB_PAGES,
-} from './arena-layout.ts';
+import { BINS, CONTROL_F64_BYTE, CONTROL_WORDS, CTL_BIN_HEAD, CTL_BIN_PAGES, CTL_BIN_RUNS, CTL_BITMAP, CTL_FREE_PAGES, CTL_FREE_SLOTS, CTL_ORPHANS, CTL_OWNER, CTL_PARTIAL, CTL_USED_PAGES, F64_LIVE, F64_LIVE_BLOCKS, FREE_MAGIC, FREE_MARK, FREE_NEXT, GRANULES_PER_PAGE, KIND_CLEAN, KIND_DIRTY, KIND_MASK, KIND_RESERVED, KIND_RUN, KIND_SET_ASIDE, KIND_SLAB, KIND_TAKEN, PAGE_BYTES, PAGE_FREE_HEAD, PAGE_NEXT, PAGE_PREV, PAGE_WORDS, PAGE2_BUMP, PAGE2_LIVE, PAGE2_OWNER, PAGES_PER_SEGMENT, RUN_PAGES_SHIFT, SLAB_CLASS_SHIFT, SLAB_PAGE_MASK, SLAB_PAGE_SHIFT, SLAB_PAGES, OFFSET_MASK, SEGMENT_SHIFT } from './arena-layout.ts';
 import { BIN_LOWEST, binOf } from './free-runs.ts';
 import { PagePool, POOL_LISTS } from './page-pool.ts';
 import { CLASS_BLOCKS, CLASS_BYTES, CLASS_COUNT, CLASS_GRANULES } from './size-classes.ts';
@@ -183,8 +141,8 @@ class Walk {
       if (granule % step !== 0 || granule >= bump || free.has(granule)) fail(page, `free block at granule ${granule}`);
       free.add(granule);
       const handle = (page * GRANULES_PER_PAGE + granule) | 0;
-      const words = this.segments[handle >>> 26];
-      const at = (handle & 0x3ffffff) << 2;
+      const words = this.segments[handle >>> SEGMENT_SHIFT];
+      const at = (handle & OFFSET_MASK) << 2;
       if (words[at + FREE_MARK] !== (FREE_MAGIC ^ handle)) fail(page, `free block at granule ${granule} was written`);
       link = words[at + FREE_NEXT];
     }

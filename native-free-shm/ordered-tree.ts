@@ -55,10 +55,10 @@ import {
   TOP,
   TreeNodes,
 } from './tree-nodes.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from './arena-layout.ts';
 
 export type { TieBreak } from './tree-nodes.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 
 /** Operates on the counted B+ trees of one arena. Each tree is identified by its root handle; all share this object's cursor. */
 export class OrderedTree extends TreeNodes {
@@ -75,14 +75,14 @@ export class OrderedTree extends TreeNodes {
   /** Creates an empty tree; returns its root. */
   create(): number {
     const root = this.arena.allocate(ROOT_BYTES);
-    const r = this.i32[root >>> 26];
+    const r = this.i32[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
     for (let i = 0; i < ROOT_BYTES / 4; i++) r[at + i] = 0;
     return root;
   }
 
   count(root: number): number {
-    return this.i32[root >>> 26][((root & OFFSET_MASK) << 2) + COUNT];
+    return this.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + COUNT];
   }
 
   /** Adds (key, entry); the owner's probe is the entry. Throws if the element exists, or if the key is NaN. */
@@ -101,22 +101,22 @@ export class OrderedTree extends TreeNodes {
     if (count === 0) return this.insert(root, key, entry);
     const leaf = this.descendToRank(root, count - 1);
     const at = (leaf & OFFSET_MASK) << 2;
-    const index = this.i32[leaf >>> 26][at + FILLED];
-    if (!(key >= this.f64[leaf >>> 26][(at >> 1) + HEADER_F64 + index - 1])) throw new Error('tree: not the last key');
+    const index = this.i32[leaf >>> SEGMENT_SHIFT][at + FILLED];
+    if (!(key >= this.f64[leaf >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64 + index - 1])) throw new Error('tree: not the last key');
     this.insertAt(root, leaf, index, key, entry);
   }
 
   /** Adds an element at `index` of the leaf at the end of the path. `leaf` is 0 if the tree is empty. */
   private insertAt(root: number, leaf: number, index: number, key: number, entry: number): void {
     const { arena, i32 } = this;
-    const r = i32[root >>> 26];
+    const r = i32[root >>> SEGMENT_SHIFT];
     const rootAt = (root & OFFSET_MASK) << 2;
     arena.willChange(root);
     r[rootAt + COUNT]++;
     if (leaf === 0) leaf = this.openFirstLeaf(r, rootAt);
     this.addToCounts(1);
     const at = (leaf & OFFSET_MASK) << 2;
-    const words = i32[leaf >>> 26];
+    const words = i32[leaf >>> SEGMENT_SHIFT];
     if (words[at + FILLED] === words[at + CAPACITY]) {
       if (words[at + CAPACITY] === LEAF_CAPACITY) {
         this.splitLeaf(root, leaf, index, key, entry);
@@ -145,13 +145,13 @@ export class OrderedTree extends TreeNodes {
   /** Removes the element at `index` of the leaf at the end of the path; returns its entry. */
   private removeAt(root: number, leaf: number, index: number): number {
     const { arena, i32 } = this;
-    const r = i32[root >>> 26];
+    const r = i32[root >>> SEGMENT_SHIFT];
     const rootAt = (root & OFFSET_MASK) << 2;
     arena.willChange(root);
     r[rootAt + COUNT]--;
     this.addToCounts(-1);
     const entry = this.removeElement(leaf, index);
-    const words = i32[leaf >>> 26];
+    const words = i32[leaf >>> SEGMENT_SHIFT];
     const at = (leaf & OFFSET_MASK) << 2;
     if (words[at + FILLED] === 0) {
       this.dropLeaf(r, rootAt, leaf);
@@ -160,7 +160,7 @@ export class OrderedTree extends TreeNodes {
     }
     if (index === 0) {
       const first = words[at + HEADER_WORDS + words[at + CAPACITY] * 2];
-      this.setFirsts(this.depth - 1, this.f64[leaf >>> 26][(at >> 1) + HEADER_F64], first);
+      this.setFirsts(this.depth - 1, this.f64[leaf >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64], first);
     }
     if (words[at + FILLED] <= LEAF_HALF) this.mergeUpwards(r, rootAt, this.depth);
     return entry;
@@ -171,11 +171,11 @@ export class OrderedTree extends TreeNodes {
     const leaf = this.count(root) === 0 ? 0 : this.descend(root, key);
     const index = leaf === 0 ? 0 : this.indexIn(leaf, key, false);
     if (leaf === 0 || !this.isProbe(leaf, index, key)) throw new Error('tree: no such element');
-    const words = this.i32[leaf >>> 26];
+    const words = this.i32[leaf >>> SEGMENT_SHIFT];
     const at = (leaf & OFFSET_MASK) << 2;
     this.arena.willChange(leaf);
     words[at + HEADER_WORDS + words[at + CAPACITY] * 2 + index] = entry;
-    if (index === 0) this.setFirsts(this.depth - 1, this.f64[leaf >>> 26][(at >> 1) + HEADER_F64], entry);
+    if (index === 0) this.setFirsts(this.depth - 1, this.f64[leaf >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64], entry);
   }
 
   // ---- cursor: a move returns false, and the cursor stays, if there is no such element
@@ -185,7 +185,7 @@ export class OrderedTree extends TreeNodes {
     if (this.count(root) === 0) return false;
     const leaf = this.descend(root, key);
     const index = this.indexIn(leaf, key, after);
-    const words = this.i32[leaf >>> 26];
+    const words = this.i32[leaf >>> SEGMENT_SHIFT];
     const at = (leaf & OFFSET_MASK) << 2;
     if (index < words[at + FILLED]) this.setCursor(leaf, index, this.before + index);
     else if (words[at + NEXT] !== 0) this.setCursor(words[at + NEXT], 0, this.before + index);
@@ -195,13 +195,13 @@ export class OrderedTree extends TreeNodes {
 
   /** Moves to the element with this rank, 0 … count - 1. */
   seekRank(root: number, rank: number): boolean {
-    const r = this.i32[root >>> 26];
+    const r = this.i32[root >>> SEGMENT_SHIFT];
     const rootAt = (root & OFFSET_MASK) << 2;
     if (!(rank >= 0 && rank < r[rootAt + COUNT])) return false;
     let node = r[rootAt + TOP];
     let left = rank;
     for (let level = r[rootAt + HEIGHT]; level > 0; level--) {
-      const words = this.i32[node >>> 26];
+      const words = this.i32[node >>> SEGMENT_SHIFT];
       const at = (node & OFFSET_MASK) << 2;
       let child = 0;
       while (left >= words[at + COUNTS + child]) left -= words[at + COUNTS + child++];
@@ -216,18 +216,18 @@ export class OrderedTree extends TreeNodes {
   }
 
   first(root: number): boolean {
-    const leaf = this.i32[root >>> 26][((root & OFFSET_MASK) << 2) + FIRST_LEAF];
+    const leaf = this.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + FIRST_LEAF];
     if (leaf === 0) return false;
     this.setCursor(leaf, 0, 0);
     return true;
   }
 
   last(root: number): boolean {
-    const r = this.i32[root >>> 26];
+    const r = this.i32[root >>> SEGMENT_SHIFT];
     const rootAt = (root & OFFSET_MASK) << 2;
     const leaf = r[rootAt + LAST_LEAF];
     if (leaf === 0) return false;
-    this.setCursor(leaf, this.i32[leaf >>> 26][((leaf & OFFSET_MASK) << 2) + FILLED] - 1, r[rootAt + COUNT] - 1);
+    this.setCursor(leaf, this.i32[leaf >>> SEGMENT_SHIFT][((leaf & OFFSET_MASK) << 2) + FILLED] - 1, r[rootAt + COUNT] - 1);
     return true;
   }
 
@@ -238,7 +238,7 @@ export class OrderedTree extends TreeNodes {
       this.position++;
       return true;
     }
-    const next = this.i32[this.leaf >>> 26][((this.leaf & OFFSET_MASK) << 2) + NEXT];
+    const next = this.i32[this.leaf >>> SEGMENT_SHIFT][((this.leaf & OFFSET_MASK) << 2) + NEXT];
     if (next === 0) return false;
     this.setCursor(next, 0, this.position + 1);
     return true;
@@ -251,9 +251,9 @@ export class OrderedTree extends TreeNodes {
       this.position--;
       return true;
     }
-    const previous = this.i32[this.leaf >>> 26][((this.leaf & OFFSET_MASK) << 2) + PREVIOUS];
+    const previous = this.i32[this.leaf >>> SEGMENT_SHIFT][((this.leaf & OFFSET_MASK) << 2) + PREVIOUS];
     if (previous === 0) return false;
-    const filled = this.i32[previous >>> 26][((previous & OFFSET_MASK) << 2) + FILLED];
+    const filled = this.i32[previous >>> SEGMENT_SHIFT][((previous & OFFSET_MASK) << 2) + FILLED];
     this.setCursor(previous, filled - 1, this.position - 1);
     return true;
   }
@@ -274,7 +274,7 @@ export class OrderedTree extends TreeNodes {
    */
   releaseStep(root: number, budget: number): boolean {
     const { arena, i32, pathNode } = this;
-    const r = i32[root >>> 26];
+    const r = i32[root >>> SEGMENT_SHIFT];
     const rootAt = (root & OFFSET_MASK) << 2;
     for (; budget > 0 && r[rootAt + TOP] !== 0; budget--) {
       let node = r[rootAt + TOP];
@@ -282,14 +282,14 @@ export class OrderedTree extends TreeNodes {
       for (; depth < r[rootAt + HEIGHT]; depth++) {
         const at = (node & OFFSET_MASK) << 2;
         pathNode[depth] = node;
-        node = i32[node >>> 26][at + CHILDREN + i32[node >>> 26][at + FILLED] - 1];
+        node = i32[node >>> SEGMENT_SHIFT][at + CHILDREN + i32[node >>> SEGMENT_SHIFT][at + FILLED] - 1];
       }
       for (;;) {
         arena.release(node);
         if (--depth < 0) break;
         node = pathNode[depth];
         arena.willChange(node);
-        if (--i32[node >>> 26][((node & OFFSET_MASK) << 2) + FILLED] > 0) break;
+        if (--i32[node >>> SEGMENT_SHIFT][((node & OFFSET_MASK) << 2) + FILLED] > 0) break;
       }
       if (depth >= 0) continue;
       arena.willChange(root);
@@ -302,7 +302,7 @@ export class OrderedTree extends TreeNodes {
 
   /** Returns the bytes of root and nodes. */
   bytes(root: number): number {
-    const r = this.i32[root >>> 26];
+    const r = this.i32[root >>> SEGMENT_SHIFT];
     const rootAt = (root & OFFSET_MASK) << 2;
     if (r[rootAt + TOP] === 0) return ROOT_BYTES;
     if (r[rootAt + HEIGHT] === 0) return ROOT_BYTES + this.arena.blockBytes(r[rootAt + TOP]);
@@ -318,7 +318,7 @@ export class OrderedTree extends TreeNodes {
     if (root === 0) {
       fullNodes = 0;
     } else if (root !== undefined) {
-      const r = this.i32[root >>> 26];
+      const r = this.i32[root >>> SEGMENT_SHIFT];
       const rootAt = (root & OFFSET_MASK) << 2;
       fullNodes = Math.min(inserts, r[rootAt + LEAVES] + r[rootAt + INNERS]);
     }
@@ -335,13 +335,13 @@ export class OrderedTree extends TreeNodes {
   }
 
   private setCursor(leaf: number, index: number, position: number): void {
-    const words = this.i32[leaf >>> 26];
+    const words = this.i32[leaf >>> SEGMENT_SHIFT];
     const at = (leaf & OFFSET_MASK) << 2;
     this.leaf = leaf;
     this.index = index;
     this.position = position;
     this.filled = words[at + FILLED];
-    this.keys = this.f64[leaf >>> 26];
+    this.keys = this.f64[leaf >>> SEGMENT_SHIFT];
     this.keysAt = (at >> 1) + HEADER_F64;
     this.entries = words;
     this.entriesAt = at + HEADER_WORDS + words[at + CAPACITY] * 2;
@@ -372,7 +372,7 @@ export class OrderedTree extends TreeNodes {
 
   /** Makes its neighbours, or the root at an end of the tree, refer to a leaf that has moved. */
   private relinkLeaf(root: number, leaf: number): void {
-    const words = this.i32[leaf >>> 26];
+    const words = this.i32[leaf >>> SEGMENT_SHIFT];
     const at = (leaf & OFFSET_MASK) << 2;
     if (words[at + PREVIOUS] === 0) this.setWord(root, FIRST_LEAF, leaf);
     else this.setWord(words[at + PREVIOUS], NEXT, leaf);
@@ -382,7 +382,7 @@ export class OrderedTree extends TreeNodes {
 
   /** Moves the entries of the leaf at the end of the path, from index `last` down, and at least one. Returns how many are left. */
   private moveEntries(leaf: number, last: number, mover: BlockMover, moveEntry: EntryMove): number {
-    const words = this.i32[leaf >>> 26];
+    const words = this.i32[leaf >>> SEGMENT_SHIFT];
     const at = (leaf & OFFSET_MASK) << 2;
     const first = HEADER_WORDS + words[at + CAPACITY] * 2;
     for (let index = last; index >= 0; index--) {
@@ -390,14 +390,14 @@ export class OrderedTree extends TreeNodes {
       const entry = moveEntry(words[at + first + index]);
       if (entry === words[at + first + index]) continue;
       this.setWord(leaf, first + index, entry);
-      if (index === 0) this.setFirsts(this.depth - 1, this.f64[leaf >>> 26][(at >> 1) + HEADER_F64], entry);
+      if (index === 0) this.setFirsts(this.depth - 1, this.f64[leaf >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64], entry);
     }
     return 0;
   }
 
   private setWord(block: number, word: number, value: number): void {
     this.arena.willChange(block);
-    this.i32[block >>> 26][((block & OFFSET_MASK) << 2) + word] = value;
+    this.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + word] = value;
   }
 
   // ---- growth
@@ -413,12 +413,12 @@ export class OrderedTree extends TreeNodes {
   }
 
   private growOnlyLeaf(r: Int32Array, rootAt: number, leaf: number): number {
-    const capacity = this.i32[leaf >>> 26][((leaf & OFFSET_MASK) << 2) + CAPACITY];
+    const capacity = this.i32[leaf >>> SEGMENT_SHIFT][((leaf & OFFSET_MASK) << 2) + CAPACITY];
     const wide = this.newLeaf(
       capacity < SECOND_CAPACITY ? SECOND_CAPACITY : capacity < THIRD_CAPACITY ? THIRD_CAPACITY : LEAF_CAPACITY,
     );
     this.copyElements(leaf, 0, capacity, wide, 0);
-    this.i32[wide >>> 26][((wide & OFFSET_MASK) << 2) + FILLED] = capacity;
+    this.i32[wide >>> SEGMENT_SHIFT][((wide & OFFSET_MASK) << 2) + FILLED] = capacity;
     this.arena.release(leaf);
     r[rootAt + TOP] = wide;
     r[rootAt + FIRST_LEAF] = wide;
@@ -430,9 +430,9 @@ export class OrderedTree extends TreeNodes {
   private splitLeaf(root: number, leaf: number, index: number, key: number, entry: number): void {
     const { arena, i32 } = this;
     const right = this.newLeaf(LEAF_CAPACITY);
-    const words = i32[leaf >>> 26];
+    const words = i32[leaf >>> SEGMENT_SHIFT];
     const at = (leaf & OFFSET_MASK) << 2;
-    const rightWords = i32[right >>> 26];
+    const rightWords = i32[right >>> SEGMENT_SHIFT];
     const rightAt = (right & OFFSET_MASK) << 2;
     const next = words[at + NEXT];
     const isAscending = next === 0 && index === LEAF_CAPACITY;
@@ -445,13 +445,13 @@ export class OrderedTree extends TreeNodes {
     words[at + NEXT] = right;
     rightWords[rightAt + PREVIOUS] = leaf;
     rightWords[rightAt + NEXT] = next;
-    const r = i32[root >>> 26];
+    const r = i32[root >>> SEGMENT_SHIFT];
     const rootAt = (root & OFFSET_MASK) << 2;
     if (next === 0) {
       r[rootAt + LAST_LEAF] = right;
     } else {
       arena.willChange(next);
-      i32[next >>> 26][((next & OFFSET_MASK) << 2) + PREVIOUS] = right;
+      i32[next >>> SEGMENT_SHIFT][((next & OFFSET_MASK) << 2) + PREVIOUS] = right;
     }
     r[rootAt + LEAVES]++;
     if (index > keep || index === LEAF_CAPACITY) this.putElement(right, index - keep, key, entry);
@@ -473,7 +473,7 @@ export class OrderedTree extends TreeNodes {
     let height = 0;
     for (let depth = this.depth - 1; depth >= 0; depth--, height++) {
       const node = pathNode[depth];
-      const words = i32[node >>> 26];
+      const words = i32[node >>> SEGMENT_SHIFT];
       const at = (node & OFFSET_MASK) << 2;
       const slot = pathAt[depth] + 1;
       arena.willChange(node);
@@ -493,7 +493,7 @@ export class OrderedTree extends TreeNodes {
     }
     if (height >= MAX_HEIGHT) throw new Error('tree: too high');
     const top = arena.allocate(INNER_BYTES);
-    i32[top >>> 26][((top & OFFSET_MASK) << 2) + FILLED] = 0;
+    i32[top >>> SEGMENT_SHIFT][((top & OFFSET_MASK) << 2) + FILLED] = 0;
     this.putChild(top, 0, left, height);
     this.putChild(top, 1, right, height);
     r[rootAt + INNERS]++;
@@ -507,19 +507,19 @@ export class OrderedTree extends TreeNodes {
   private dropLeaf(r: Int32Array, rootAt: number, leaf: number): void {
     const { arena, i32 } = this;
     const at = (leaf & OFFSET_MASK) << 2;
-    const previous = i32[leaf >>> 26][at + PREVIOUS];
-    const next = i32[leaf >>> 26][at + NEXT];
+    const previous = i32[leaf >>> SEGMENT_SHIFT][at + PREVIOUS];
+    const next = i32[leaf >>> SEGMENT_SHIFT][at + NEXT];
     if (previous === 0) {
       r[rootAt + FIRST_LEAF] = next;
     } else {
       arena.willChange(previous);
-      i32[previous >>> 26][((previous & OFFSET_MASK) << 2) + NEXT] = next;
+      i32[previous >>> SEGMENT_SHIFT][((previous & OFFSET_MASK) << 2) + NEXT] = next;
     }
     if (next === 0) {
       r[rootAt + LAST_LEAF] = previous;
     } else {
       arena.willChange(next);
-      i32[next >>> 26][((next & OFFSET_MASK) << 2) + PREVIOUS] = previous;
+      i32[next >>> SEGMENT_SHIFT][((next & OFFSET_MASK) << 2) + PREVIOUS] = previous;
     }
     r[rootAt + LEAVES]--;
     arena.release(leaf);
@@ -533,12 +533,12 @@ export class OrderedTree extends TreeNodes {
     const { arena, i32, f64, pathNode, pathAt } = this;
     for (; depth >= 0; depth--) {
       const node = pathNode[depth];
-      const words = i32[node >>> 26];
+      const words = i32[node >>> SEGMENT_SHIFT];
       const at = (node & OFFSET_MASK) << 2;
       this.closeSlot(node, pathAt[depth]);
       if (words[at + FILLED] > 0) {
         if (pathAt[depth] === 0)
-          this.setFirsts(depth - 1, f64[node >>> 26][(at >> 1) + HEADER_F64], words[at + FIRSTS]);
+          this.setFirsts(depth - 1, f64[node >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64], words[at + FIRSTS]);
         return depth;
       }
       arena.release(node);
@@ -564,8 +564,8 @@ export class OrderedTree extends TreeNodes {
     while (r[rootAt + HEIGHT] > 0) {
       const top = r[rootAt + TOP];
       const at = (top & OFFSET_MASK) << 2;
-      if (i32[top >>> 26][at + FILLED] > 1) return;
-      r[rootAt + TOP] = i32[top >>> 26][at + CHILDREN];
+      if (i32[top >>> SEGMENT_SHIFT][at + FILLED] > 1) return;
+      r[rootAt + TOP] = i32[top >>> SEGMENT_SHIFT][at + CHILDREN];
       r[rootAt + HEIGHT]--;
       r[rootAt + INNERS]--;
       arena.release(top);
@@ -575,7 +575,7 @@ export class OrderedTree extends TreeNodes {
   /** Merges child `slot` + 1 into child `slot`. */
   private merge(r: Int32Array, rootAt: number, parent: number, slot: number, isLeaf: boolean): void {
     const { arena, i32 } = this;
-    const words = i32[parent >>> 26];
+    const words = i32[parent >>> SEGMENT_SHIFT];
     const at = (parent & OFFSET_MASK) << 2;
     const left = words[at + CHILDREN + slot];
     const right = words[at + CHILDREN + slot + 1];
@@ -584,10 +584,10 @@ export class OrderedTree extends TreeNodes {
     arena.willChange(parent);
     words[at + COUNTS + slot] += words[at + COUNTS + slot + 1];
     if (isLeaf) {
-      const filled = i32[left >>> 26][leftAt + FILLED];
-      const moving = i32[right >>> 26][((right & OFFSET_MASK) << 2) + FILLED];
+      const filled = i32[left >>> SEGMENT_SHIFT][leftAt + FILLED];
+      const moving = i32[right >>> SEGMENT_SHIFT][((right & OFFSET_MASK) << 2) + FILLED];
       this.copyElements(right, 0, moving, left, filled);
-      i32[left >>> 26][leftAt + FILLED] = filled + moving;
+      i32[left >>> SEGMENT_SHIFT][leftAt + FILLED] = filled + moving;
       this.dropLeaf(r, rootAt, right);
     } else {
       this.appendChildren(right, 0, left);

@@ -15,7 +15,7 @@
  * Invariant 3: a pinned block in the data is not changed in place; its release makes it an orphan instead of freeing it.
  * Invariant 4: a thread that gives up needs no cleanup: only its pin keeps a private block.
  */
-import { CTL_ORPHANS, PAGE_NEXT, PAGE_PINS, PAGE_PREV } from './arena-layout.ts';
+import { CTL_ORPHANS, PAGE_NEXT, PAGE_PINS, PAGE_PREV, PAGE_SHIFT } from './arena-layout.ts';
 
 /** The pins and orphans of one arena. Methods take block handles; `unpin` throws if the block has no pin. */
 export class PinnedBlocks {
@@ -28,22 +28,22 @@ export class PinnedBlocks {
   }
 
   pin(handle: number): void {
-    Atomics.add(this.table, ((handle >>> 8) << 2) + PAGE_PINS, 1);
+    Atomics.add(this.table, ((handle >>> PAGE_SHIFT) << 2) + PAGE_PINS, 1);
   }
 
   unpin(handle: number): void {
-    const before = Atomics.sub(this.table, ((handle >>> 8) << 2) + PAGE_PINS, 1);
+    const before = Atomics.sub(this.table, ((handle >>> PAGE_SHIFT) << 2) + PAGE_PINS, 1);
     if (before <= 0) throw new Error(`arena: block ${handle} was not pinned`);
   }
 
   pins(handle: number): number {
-    return Atomics.load(this.table, ((handle >>> 8) << 2) + PAGE_PINS);
+    return Atomics.load(this.table, ((handle >>> PAGE_SHIFT) << 2) + PAGE_PINS);
   }
 
   /** Adds a live run that is not in the data to the orphans. */
   addOrphan(handle: number): void {
     const { ctl, table } = this;
-    const page = handle >>> 8;
+    const page = handle >>> PAGE_SHIFT;
     const head = ctl[CTL_ORPHANS];
     table[(page << 2) + PAGE_NEXT] = head;
     table[(page << 2) + PAGE_PREV] = 0;
@@ -53,7 +53,7 @@ export class PinnedBlocks {
 
   removeOrphan(handle: number): void {
     const { ctl, table } = this;
-    const page = handle >>> 8;
+    const page = handle >>> PAGE_SHIFT;
     const next = table[(page << 2) + PAGE_NEXT];
     const previous = table[(page << 2) + PAGE_PREV];
     if (next !== 0) table[(next << 2) + PAGE_PREV] = previous;
@@ -67,7 +67,7 @@ export class PinnedBlocks {
     const { ctl, table } = this;
     let checked = 0;
     for (let page = ctl[CTL_ORPHANS]; page !== 0 && checked < max; page = table[(page << 2) + PAGE_NEXT]) {
-      if (this.pins(page << 8) === 0) return page << 8;
+      if (this.pins(page << PAGE_SHIFT) === 0) return page << PAGE_SHIFT;
       checked++;
     }
     return 0;

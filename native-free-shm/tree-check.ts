@@ -19,8 +19,8 @@ import {
   PREVIOUS,
   TOP,
 } from './tree-nodes.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from './arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 
 /** Checks the tree at `root`, and calls `visit` with each of its elements. Throws at the first broken invariant. */
 export function checkTree(arena: Arena, root: number, visit: (key: number, entry: number) => void): void {
@@ -57,11 +57,11 @@ class TreeCheck {
   }
 
   private word(block: number, at: number): number {
-    return this.arena.i32[block >>> 26][((block & OFFSET_MASK) << 2) + at];
+    return this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + at];
   }
 
   private key(node: number, slot: number): number {
-    return this.arena.f64[node >>> 26][((node & OFFSET_MASK) << 1) + HEADER_F64 + slot];
+    return this.arena.f64[node >>> SEGMENT_SHIFT][((node & OFFSET_MASK) << 1) + HEADER_F64 + slot];
   }
 
   private entry(leaf: number, slot: number): number {

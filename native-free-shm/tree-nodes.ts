@@ -1,8 +1,7 @@
 /** Operations on single nodes of an OrderedTree (ordered-tree.ts): searching them and moving slots. */
 import type { Arena } from './arena.ts';
-import type { LayoutField } from './arena-layout.ts';
+import { type LayoutField, OFFSET_MASK, SEGMENT_SHIFT } from './arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 
 export const COUNT = 0;
 export const TOP = 1;
@@ -81,15 +80,15 @@ export class TreeNodes {
   /** Descends to the leaf where (key, probe) is or would be, and sets the path. The tree is not empty. */
   protected descend(root: number, key: number): number {
     const { i32, f64, tie, pathNode, pathAt } = this;
-    const r = i32[root >>> 26];
+    const r = i32[root >>> SEGMENT_SHIFT];
     const rootAt = (root & OFFSET_MASK) << 2;
     const height = r[rootAt + HEIGHT];
     let node = r[rootAt + TOP];
     let before = 0;
     for (let depth = 0; depth < height; depth++) {
-      const words = i32[node >>> 26];
+      const words = i32[node >>> SEGMENT_SHIFT];
       const at = (node & OFFSET_MASK) << 2;
-      const keys = f64[node >>> 26];
+      const keys = f64[node >>> SEGMENT_SHIFT];
       const keysAt = (at >> 1) + HEADER_F64;
       // Find the last child whose first element is not after the probe, or else the first child.
       let low = 1;
@@ -114,13 +113,13 @@ export class TreeNodes {
   /** Descends to the leaf with the element of this rank, 0 … count - 1, and sets the path. */
   protected descendToRank(root: number, rank: number): number {
     const { i32, pathNode, pathAt } = this;
-    const r = i32[root >>> 26];
+    const r = i32[root >>> SEGMENT_SHIFT];
     const rootAt = (root & OFFSET_MASK) << 2;
     const height = r[rootAt + HEIGHT];
     let node = r[rootAt + TOP];
     let left = rank;
     for (let depth = 0; depth < height; depth++) {
-      const words = i32[node >>> 26];
+      const words = i32[node >>> SEGMENT_SHIFT];
       const at = (node & OFFSET_MASK) << 2;
       let child = 0;
       while (left >= words[at + COUNTS + child]) left -= words[at + COUNTS + child++];
@@ -135,9 +134,9 @@ export class TreeNodes {
 
   /** Returns the number of elements of the leaf before (key, probe). If `after` is true, an equal element counts, too. */
   protected indexIn(leaf: number, key: number, after: boolean): number {
-    const words = this.i32[leaf >>> 26];
+    const words = this.i32[leaf >>> SEGMENT_SHIFT];
     const at = (leaf & OFFSET_MASK) << 2;
-    const keys = this.f64[leaf >>> 26];
+    const keys = this.f64[leaf >>> SEGMENT_SHIFT];
     const keysAt = (at >> 1) + HEADER_F64;
     const entriesAt = at + HEADER_WORDS + words[at + CAPACITY] * 2;
     let low = 0;
@@ -157,9 +156,9 @@ export class TreeNodes {
   }
 
   protected isProbe(leaf: number, index: number, key: number): boolean {
-    const words = this.i32[leaf >>> 26];
+    const words = this.i32[leaf >>> SEGMENT_SHIFT];
     const at = (leaf & OFFSET_MASK) << 2;
-    if (index >= words[at + FILLED] || this.f64[leaf >>> 26][(at >> 1) + HEADER_F64 + index] !== key) return false;
+    if (index >= words[at + FILLED] || this.f64[leaf >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64 + index] !== key) return false;
     return this.tie.compare(words[at + HEADER_WORDS + words[at + CAPACITY] * 2 + index]) === 0;
   }
 
@@ -169,7 +168,7 @@ export class TreeNodes {
     for (let depth = 0; depth < this.depth; depth++) {
       const node = pathNode[depth];
       arena.willChange(node);
-      i32[node >>> 26][((node & OFFSET_MASK) << 2) + COUNTS + pathAt[depth]] += change;
+      i32[node >>> SEGMENT_SHIFT][((node & OFFSET_MASK) << 2) + COUNTS + pathAt[depth]] += change;
     }
   }
 
@@ -180,22 +179,22 @@ export class TreeNodes {
       const node = pathNode[depth];
       const at = (node & OFFSET_MASK) << 2;
       arena.willChange(node);
-      f64[node >>> 26][(at >> 1) + HEADER_F64 + pathAt[depth]] = key;
-      i32[node >>> 26][at + FIRSTS + pathAt[depth]] = entry;
+      f64[node >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64 + pathAt[depth]] = key;
+      i32[node >>> SEGMENT_SHIFT][at + FIRSTS + pathAt[depth]] = entry;
       if (pathAt[depth] !== 0) return;
     }
   }
 
   protected readFirst(node: number, height: number): void {
-    const words = this.i32[node >>> 26];
+    const words = this.i32[node >>> SEGMENT_SHIFT];
     const at = (node & OFFSET_MASK) << 2;
-    this.firstKey = this.f64[node >>> 26][(at >> 1) + HEADER_F64];
+    this.firstKey = this.f64[node >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64];
     this.firstEntry = words[height === 0 ? at + HEADER_WORDS + words[at + CAPACITY] * 2 : at + FIRSTS];
   }
 
   protected newLeaf(capacity: number): number {
     const leaf = this.arena.allocate((HEADER_WORDS + capacity * 3) * 4);
-    const words = this.i32[leaf >>> 26];
+    const words = this.i32[leaf >>> SEGMENT_SHIFT];
     const at = (leaf & OFFSET_MASK) << 2;
     words[at + FILLED] = 0;
     words[at + CAPACITY] = capacity;
@@ -205,7 +204,7 @@ export class TreeNodes {
   }
 
   protected elementsOf(node: number, height: number): number {
-    const words = this.i32[node >>> 26];
+    const words = this.i32[node >>> SEGMENT_SHIFT];
     const at = (node & OFFSET_MASK) << 2;
     const filled = words[at + FILLED];
     if (height === 0) return filled;
@@ -216,20 +215,20 @@ export class TreeNodes {
 
   /** Moves the children from slot `keep` on to the new node `sibling`. */
   protected moveChildren(node: number, keep: number, sibling: number): void {
-    const words = this.i32[node >>> 26];
+    const words = this.i32[node >>> SEGMENT_SHIFT];
     const at = (node & OFFSET_MASK) << 2;
-    this.i32[sibling >>> 26][((sibling & OFFSET_MASK) << 2) + FILLED] = 0;
+    this.i32[sibling >>> SEGMENT_SHIFT][((sibling & OFFSET_MASK) << 2) + FILLED] = 0;
     this.appendChildren(node, keep, sibling);
     words[at + FILLED] = keep;
   }
 
   protected appendChildren(node: number, from: number, to: number): void {
-    const words = this.i32[node >>> 26];
+    const words = this.i32[node >>> SEGMENT_SHIFT];
     const at = (node & OFFSET_MASK) << 2;
-    const keys = this.f64[node >>> 26];
-    const toWords = this.i32[to >>> 26];
+    const keys = this.f64[node >>> SEGMENT_SHIFT];
+    const toWords = this.i32[to >>> SEGMENT_SHIFT];
     const toAt = (to & OFFSET_MASK) << 2;
-    const toKeys = this.f64[to >>> 26];
+    const toKeys = this.f64[to >>> SEGMENT_SHIFT];
     let slot = toWords[toAt + FILLED];
     for (let i = from; i < words[at + FILLED]; i++, slot++) {
       toKeys[(toAt >> 1) + HEADER_F64 + slot] = keys[(at >> 1) + HEADER_F64 + i];
@@ -242,9 +241,9 @@ export class TreeNodes {
 
   /** Inserts `child`, `height` levels above the leaves, into a node with a free slot. The caller has announced the change. */
   protected putChild(node: number, slot: number, child: number, height: number): void {
-    const words = this.i32[node >>> 26];
+    const words = this.i32[node >>> SEGMENT_SHIFT];
     const at = (node & OFFSET_MASK) << 2;
-    const keys = this.f64[node >>> 26];
+    const keys = this.f64[node >>> SEGMENT_SHIFT];
     const keysAt = (at >> 1) + HEADER_F64;
     for (let i = words[at + FILLED]; i > slot; i--) {
       keys[keysAt + i] = keys[keysAt + i - 1];
@@ -261,14 +260,14 @@ export class TreeNodes {
   }
 
   protected copyElements(from: number, start: number, end: number, to: number, toStart: number): void {
-    const words = this.i32[from >>> 26];
+    const words = this.i32[from >>> SEGMENT_SHIFT];
     const at = (from & OFFSET_MASK) << 2;
-    const keys = this.f64[from >>> 26];
+    const keys = this.f64[from >>> SEGMENT_SHIFT];
     const keysAt = (at >> 1) + HEADER_F64;
     const entriesAt = at + HEADER_WORDS + words[at + CAPACITY] * 2;
-    const toWords = this.i32[to >>> 26];
+    const toWords = this.i32[to >>> SEGMENT_SHIFT];
     const toAt = (to & OFFSET_MASK) << 2;
-    const toKeys = this.f64[to >>> 26];
+    const toKeys = this.f64[to >>> SEGMENT_SHIFT];
     const toKeysAt = (toAt >> 1) + HEADER_F64 + toStart - start;
     const toEntriesAt = toAt + HEADER_WORDS + toWords[toAt + CAPACITY] * 2 + toStart - start;
     for (let i = start; i < end; i++) {
@@ -278,9 +277,9 @@ export class TreeNodes {
   }
 
   protected putElement(leaf: number, index: number, key: number, entry: number): void {
-    const words = this.i32[leaf >>> 26];
+    const words = this.i32[leaf >>> SEGMENT_SHIFT];
     const at = (leaf & OFFSET_MASK) << 2;
-    const keys = this.f64[leaf >>> 26];
+    const keys = this.f64[leaf >>> SEGMENT_SHIFT];
     const keysAt = (at >> 1) + HEADER_F64;
     const entriesAt = at + HEADER_WORDS + words[at + CAPACITY] * 2;
     this.arena.willChange(leaf);
@@ -294,9 +293,9 @@ export class TreeNodes {
   }
 
   protected removeElement(leaf: number, index: number): number {
-    const words = this.i32[leaf >>> 26];
+    const words = this.i32[leaf >>> SEGMENT_SHIFT];
     const at = (leaf & OFFSET_MASK) << 2;
-    const keys = this.f64[leaf >>> 26];
+    const keys = this.f64[leaf >>> SEGMENT_SHIFT];
     const keysAt = (at >> 1) + HEADER_F64;
     const entriesAt = at + HEADER_WORDS + words[at + CAPACITY] * 2;
     const entry = words[entriesAt + index];
@@ -310,9 +309,9 @@ export class TreeNodes {
   }
 
   protected closeSlot(node: number, slot: number): void {
-    const words = this.i32[node >>> 26];
+    const words = this.i32[node >>> SEGMENT_SHIFT];
     const at = (node & OFFSET_MASK) << 2;
-    const keys = this.f64[node >>> 26];
+    const keys = this.f64[node >>> SEGMENT_SHIFT];
     const keysAt = (at >> 1) + HEADER_F64;
     this.arena.willChange(node);
     const last = --words[at + FILLED];
@@ -326,14 +325,14 @@ export class TreeNodes {
 
   /** Returns the filled slots of the children `slot` and `slot` + 1 together, or Infinity if the second does not exist. */
   protected filledBoth(parent: number, slot: number): number {
-    const words = this.i32[parent >>> 26];
+    const words = this.i32[parent >>> SEGMENT_SHIFT];
     const at = (parent & OFFSET_MASK) << 2;
     if (slot + 1 >= words[at + FILLED]) return Number.POSITIVE_INFINITY;
     const left = words[at + CHILDREN + slot];
     const right = words[at + CHILDREN + slot + 1];
     return (
-      this.i32[left >>> 26][((left & OFFSET_MASK) << 2) + FILLED] +
-      this.i32[right >>> 26][((right & OFFSET_MASK) << 2) + FILLED]
+      this.i32[left >>> SEGMENT_SHIFT][((left & OFFSET_MASK) << 2) + FILLED] +
+      this.i32[right >>> SEGMENT_SHIFT][((right & OFFSET_MASK) << 2) + FILLED]
     );
   }
 }

@@ -20,8 +20,8 @@
  */
 import type { Arena } from './arena.ts';
 import type { CaptureSink } from './capture.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from './arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 const FRESH = 1;
 const OLD = 2;
 const HELD = 4;
@@ -97,13 +97,13 @@ export class UndoLog implements CaptureSink {
   private restore(note: number): void {
     const handle = this.handles[note];
     const long = this.longCopies.get(handle);
-    if (long !== undefined) long.copy(this.arena.buf[handle >>> 26], (handle & OFFSET_MASK) << 4);
+    if (long !== undefined) long.copy(this.arena.buf[handle >>> SEGMENT_SHIFT], (handle & OFFSET_MASK) << 4);
     else this.putBack(note, this.offsets[note], this.lengths[note]);
   }
 
   private putBack(note: number, offset: number, bytes: number): void {
     const handle = this.handles[note];
-    this.copies.copy(this.arena.buf[handle >>> 26], (handle & OFFSET_MASK) << 4, offset, offset + bytes);
+    this.copies.copy(this.arena.buf[handle >>> SEGMENT_SHIFT], (handle & OFFSET_MASK) << 4, offset, offset + bytes);
   }
 
   /** Releases the blocks with this state without charging an account: the accounts have the releases already, or the caller restores them. */
@@ -203,7 +203,7 @@ export class UndoLog implements CaptureSink {
     }
     // Buffer.copy creates views, which cost more than copying a few words.
     const { copyWords } = this;
-    const words = this.arena.i32[handle >>> 26];
+    const words = this.arena.i32[handle >>> SEGMENT_SHIFT];
     const from = (handle & OFFSET_MASK) << 2;
     const to = offset >>> 2;
     for (let i = (bytes >>> 2) - 1; i >= 0; i--) copyWords[to + i] = words[from + i];

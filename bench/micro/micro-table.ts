@@ -12,6 +12,7 @@ import { copyInto, equalBytes } from '../../native-free-shm/bytes.ts';
 import { ExpiryHeap } from '../../native-free-shm/expiry-heap.ts';
 import { HalfSipHash } from '../../native-free-shm/half-siphash.ts';
 import { HashTable } from '../../native-free-shm/hash-table.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../native-free-shm/arena-layout.ts';
 
 const KEY_BYTES = 16;
 const ROUNDS = 5;
@@ -51,13 +52,13 @@ function best(name: string, operations: number, run: () => number, note = ''): v
 
 function newEntry(i: number): number {
   const handle = arena.allocate(16 + KEY_BYTES + valueBytes);
-  const words = arena.i32[handle >>> 26];
-  const at = (handle & 0x3ffffff) << 2;
+  const words = arena.i32[handle >>> SEGMENT_SHIFT];
+  const at = (handle & OFFSET_MASK) << 2;
   words[at] = hashes[i];
   words[at + 1] = KEY_BYTES;
   words[at + 2] = valueBytes;
   words[at + 3] = 0;
-  copyInto(arena.buf[handle >>> 26], (at << 2) + 16, text, keyStart(i), KEY_BYTES);
+  copyInto(arena.buf[handle >>> SEGMENT_SHIFT], (at << 2) + 16, text, keyStart(i), KEY_BYTES);
   return handle;
 }
 

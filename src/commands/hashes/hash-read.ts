@@ -6,6 +6,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { CompactList } from '../../storage/types/compact-list.ts';
 import type { Hashes } from '../../storage/types/hash-value.ts';
 import { readHash, replyValueAt } from './hash-access.ts';
+import { SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
 const LIST = 0;
 /** What a reply contains of each field. */
@@ -72,7 +73,7 @@ export function replyAll(ctx: CommandContext, parts: number, reply: ReplyWriter)
 function replyList(hashes: Hashes, parts: number, reply: ReplyWriter): void {
   const { list, root } = hashes;
   const { arena } = list;
-  const segment = root >>> 26;
+  const segment = root >>> SEGMENT_SHIFT;
   const u8 = arena.u8[segment];
   const buf = arena.buf[segment];
   const view = arena.view[segment];

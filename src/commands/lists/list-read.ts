@@ -11,6 +11,7 @@ import { TYPE_LIST } from '../../storage/keyspace/entry.ts';
 import type { ElementReader } from '../../storage/types/element-reader.ts';
 import type { Lists } from '../../storage/types/list-value.ts';
 import { atLeastArgument } from '../sorted-sets/sorted-set-arguments.ts';
+import { SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
 const RANK_ZERO =
   "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list";
@@ -63,7 +64,7 @@ export function lrange(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
 function replyElements(lists: Lists, left: number, reply: ReplyWriter): void {
   const { reader } = lists;
   for (;;) {
-    reader.open(lists.node >>> 26, lists.list.base(lists.node) + lists.at);
+    reader.open(lists.node >>> SEGMENT_SHIFT, lists.list.base(lists.node) + lists.at);
     for (; left > 0 && !reader.atEnd(); left--) replyNext(reader, reply);
     if (left === 0) return;
     if (!lists.nextNode()) throw new Error('a list ends before its last element');

@@ -19,6 +19,7 @@ import { HashTable } from '../../../native-free-shm/hash-table.ts';
 import { lockWord, underWordLock, unlockWord } from '../../../native-free-shm/word-lock.ts';
 import { globMatch } from '../../storage/keyspace/glob.ts';
 import { EVENT, type EventLog, RECORD_HEADER_BYTES } from './event-log.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
 /** Kinds of subscriptions. */
 export const TOPIC = { channel: 0, pattern: 1, shardChannel: 2 } as const;
@@ -47,7 +48,6 @@ const LOW_RANGE = 2 ** 30;
 const COUNT_WORDS_AT = 6;
 /** The same limit as for keys. */
 export const MAX_NAME_BYTES = (1 << 24) - 2;
-const OFFSET_MASK = 0x3ffffff;
 /** The default address space for names. */
 export const REGISTRY_BYTES = 2 ** 30;
 
@@ -147,7 +147,7 @@ export class SubscriptionRegistry {
     }
     if (by > 0) this.setWord(entry, IS_OVERRUN, 0);
     const counts = this.countsOf(entry);
-    arena.i32[entry >>> 26][counts + this.worker] += by;
+    arena.i32[entry >>> SEGMENT_SHIFT][counts + this.worker] += by;
     if (by > 0 || this.receivers(entry) > 0) return true;
     table.remove(root, hash, entry);
     arena.release(entry);
@@ -166,10 +166,10 @@ export class SubscriptionRegistry {
     const { arena } = this;
     const entry = arena.allocateZeroed(this.nameAt + name.length);
     const at = (entry & OFFSET_MASK) << 2;
-    const i32 = arena.i32[entry >>> 26];
+    const i32 = arena.i32[entry >>> SEGMENT_SHIFT];
     i32[at] = hash;
     i32[at + 1] = name.length;
-    name.copy(arena.buf[entry >>> 26], (at << 2) + this.nameAt);
+    name.copy(arena.buf[entry >>> SEGMENT_SHIFT], (at << 2) + this.nameAt);
     this.table.insert(root, hash, entry);
     return entry;
   }
@@ -180,7 +180,7 @@ export class SubscriptionRegistry {
   }
 
   private receivers(entry: number): number {
-    const i32 = this.arena.i32[entry >>> 26];
+    const i32 = this.arena.i32[entry >>> SEGMENT_SHIFT];
     const at = this.countsOf(entry);
     let sum = 0;
     for (let worker = 0; worker < this.workers; worker++) sum += i32[at + worker];
@@ -308,7 +308,7 @@ export class SubscriptionRegistry {
     if (this.words[COUNTS + table] === 0) return;
     this.forEach(table, (entry) => {
       const at = this.nameStart(entry);
-      const bytes = this.arena.buf[entry >>> 26];
+      const bytes = this.arena.buf[entry >>> SEGMENT_SHIFT];
       if (globMatch(bytes, at, at + this.nameBytes(entry), buf, start, end, false))
         this.matches[this.matchCount++] = entry;
     });
@@ -333,7 +333,7 @@ export class SubscriptionRegistry {
 
   private overrun(log: EventLog, entry: number): void {
     const at = this.nameStart(entry);
-    const name = this.arena.buf[entry >>> 26];
+    const name = this.arena.buf[entry >>> SEGMENT_SHIFT];
     const topic = this.word(entry, ENTRY_TOPIC);
     this.setWord(entry, IS_OVERRUN, 1);
     this.setLastRecord(entry, log.append(EVENT.overrun, -1, topic, 0, name, at, at + this.nameBytes(entry)));
@@ -356,11 +356,11 @@ export class SubscriptionRegistry {
   }
 
   private word(entry: number, index: number): number {
-    return this.arena.i32[entry >>> 26][((entry & OFFSET_MASK) << 2) + index];
+    return this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + index];
   }
 
   private setWord(entry: number, index: number, value: number): void {
-    this.arena.i32[entry >>> 26][((entry & OFFSET_MASK) << 2) + index] = value;
+    this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + index] = value;
   }
 
   private nameStart(entry: number): number {
@@ -368,7 +368,7 @@ export class SubscriptionRegistry {
   }
 
   private nameBytes(entry: number): number {
-    return this.arena.i32[entry >>> 26][((entry & OFFSET_MASK) << 2) + 1] & 0xffffff;
+    return this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + 1] & 0xffffff;
   }
 
   private forEach(topic: number, visit: (entry: number) => void): void {
@@ -381,7 +381,7 @@ export class SubscriptionRegistry {
   forEachName(topic: number, visit: (bytes: Buffer, start: number, end: number) => void): void {
     const visitEntry = (entry: number): void => {
       const at = this.nameStart(entry);
-      visit(this.arena.buf[entry >>> 26], at, at + this.nameBytes(entry));
+      visit(this.arena.buf[entry >>> SEGMENT_SHIFT], at, at + this.nameBytes(entry));
     };
     underWordLock(this.words, LOCK, () => {
       this.forEach(topic, visitEntry);

@@ -13,6 +13,7 @@ import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { MurmurHash64 } from '../../storage/types/murmur-hash.ts';
 import type { ValueKind } from '../../storage/types/value-kind.ts';
 import { type Extent, extentFor, layerBytes, MAX_HASHES, MAX_LAYERS, type Shape } from './filter-shape.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
 /** The number of the type in the entry of a key. */
 export const TYPE_BLOOM = 9;
@@ -24,7 +25,6 @@ export const ROOT = {
   ...{ layers: 4, totalCapacity: 5, bytes: 6, pageBytes: 7, directory: 8 },
 } as const;
 const ROOT_BYTES = 48;
-const OFFSET_MASK = 0x3ffffff;
 
 /** The results of `add`. */
 export const ADD = { known: 0, added: 1, full: 2 } as const;
@@ -80,12 +80,12 @@ export class Filters implements ValueKind {
   }
 
   private handle(block: number, index: number): number {
-    return this.arena.i32[block >>> 26][((block & OFFSET_MASK) << 2) + index];
+    return this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + index];
   }
 
   private setWord(block: number, index: number, value: number): void {
     this.arena.willChangePart(block, index << 2, 4);
-    this.arena.i32[block >>> 26][((block & OFFSET_MASK) << 2) + index] = value;
+    this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + index] = value;
   }
 
   shape(root: number): Shape {
@@ -148,7 +148,7 @@ export class Filters implements ValueKind {
   private isSet(directory: number, bit: number): boolean {
     const block = this.handle(directory, ((bit >>> 3) / PAGE_BYTES) >>> 0);
     if (block === 0) return false;
-    const byte = this.arena.buf[block >>> 26][((block & OFFSET_MASK) << 4) + ((bit >>> 3) % PAGE_BYTES)];
+    const byte = this.arena.buf[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 4) + ((bit >>> 3) % PAGE_BYTES)];
     return (byte & (1 << (bit & 7))) !== 0;
   }
 
@@ -173,7 +173,7 @@ export class Filters implements ValueKind {
     const block = this.page(root, page) || this.addPage(root, page);
     const offset = (bit >>> 3) % PAGE_BYTES;
     this.arena.willChangePart(block, offset, 1);
-    this.arena.buf[block >>> 26][((block & OFFSET_MASK) << 4) + offset] |= 1 << (bit & 7);
+    this.arena.buf[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 4) + offset] |= 1 << (bit & 7);
   }
 
   /** Adds a layer to a full filter. Returns false if it cannot have one more. */

@@ -21,6 +21,7 @@ import { compareBytes } from '../../storage/types/score-range.ts';
 import type { ValueKind } from '../../storage/types/value-kind.ts';
 import { VectorRows } from '../vectors/vector-rows.ts';
 import { decode, QUANTIZATIONS, type Shape, scratchVector, storedBytes } from './stored-vector.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
 export const TYPE_VECTOR_SET = 10;
 /** The longest name and the longest attributes, in bytes. Both become strings in a search. */
@@ -54,7 +55,6 @@ const ROOT_BYTES = 64;
 const MIN_OWNERS_BYTES = 16;
 /** The tree's key holds this many bytes of a name, which spares most comparisons a look at the element. */
 const KEY_BYTES = 6;
-const OFFSET_MASK = 0x3ffffff;
 
 /** The number of sets that this thread has created. */
 let serial = 0;
@@ -149,11 +149,11 @@ export class VectorSets implements ValueKind, TieBreak {
   replyName(root: number, element: number, reply: ReplyWriter): void {
     const start = ((element & OFFSET_MASK) << 4) + ELEMENT_HEADER_BYTES + this.word(root, ROOT.storedBytes);
     const end = start + this.word(element, ELEMENT.nameBytes);
-    reply.bulkView(this.arena.view[element >>> 26], this.arena.buf[element >>> 26], start, end);
+    reply.bulkView(this.arena.view[element >>> SEGMENT_SHIFT], this.arena.buf[element >>> SEGMENT_SHIFT], start, end);
   }
 
   word(block: number, index: number): number {
-    return this.arena.i32[block >>> 26][((block & OFFSET_MASK) << 2) + index];
+    return this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + index];
   }
 
   // ---- changing
@@ -243,7 +243,7 @@ export class VectorSets implements ValueKind, TieBreak {
   }
 
   memoryBytes(root: number): number {
-    const elements = this.arena.f64[root >>> 26][((root & OFFSET_MASK) << 1) + ROOT_ELEMENT_BYTES];
+    const elements = this.arena.f64[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 1) + ROOT_ELEMENT_BYTES];
     const tables = this.tree.bytes(this.word(root, ROOT.names)) + this.rows.bytes(this.word(root, ROOT.rows));
     return ROOT_BYTES + elements + tables + this.ownerSlots(root) * 4;
   }
@@ -284,7 +284,7 @@ export class VectorSets implements ValueKind, TieBreak {
     const probe = this.probe as Buffer;
     const start = ((element & OFFSET_MASK) << 4) + this.nameAt;
     const end = start + this.word(element, ELEMENT.nameBytes);
-    return compareBytes(this.arena.buf[element >>> 26], start, end, probe, 0, probe.length);
+    return compareBytes(this.arena.buf[element >>> SEGMENT_SHIFT], start, end, probe, 0, probe.length);
   }
 
   private seek(root: number, name: Buffer, isAfter: boolean): boolean {
@@ -341,17 +341,17 @@ export class VectorSets implements ValueKind, TieBreak {
 
   private countBytes(root: number, change: number): void {
     this.arena.willChange(root);
-    this.arena.f64[root >>> 26][((root & OFFSET_MASK) << 1) + ROOT_ELEMENT_BYTES] += change;
+    this.arena.f64[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 1) + ROOT_ELEMENT_BYTES] += change;
   }
 
   private bytes(block: number, offset: number, length: number): Buffer {
     const start = ((block & OFFSET_MASK) << 4) + offset;
-    return this.arena.buf[block >>> 26].subarray(start, start + length);
+    return this.arena.buf[block >>> SEGMENT_SHIFT].subarray(start, start + length);
   }
 
   private setWord(block: number, index: number, value: number): void {
     this.arena.willChangePart(block, index << 2, 4);
-    this.arena.i32[block >>> 26][((block & OFFSET_MASK) << 2) + index] = value;
+    this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + index] = value;
   }
 }
 

@@ -16,8 +16,8 @@ import {
   rowBytesFor,
   rowsPerBlockFor,
 } from './row-layout.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 const MIN_DIRECTORY_BYTES = 16;
 
 /** Room for two vectors, which all objects of a thread share. */
@@ -82,7 +82,7 @@ export class VectorRows {
   /** Returns a view of the centre. */
   centre(root: number): Float32Array {
     const start = ((root & OFFSET_MASK) << 4) + ROOT_HEADER_BYTES;
-    const segment = this.arena.u8[root >>> 26];
+    const segment = this.arena.u8[root >>> SEGMENT_SHIFT];
     return new Float32Array(segment.buffer, segment.byteOffset + start, this.dimensions(root));
   }
 
@@ -104,7 +104,7 @@ export class VectorRows {
     if (scratch.length < 2 * dimensions) scratch = new Float64Array(2 * dimensions);
     const factor = this.metric(root) === 'COSINE' ? normalizingFactor(vector) : 1;
     const point = factor === null ? normalize(vector, scratch.subarray(0, dimensions)) : vector;
-    this.writeRow(root, this.arena.view[block >>> 26], ((block & OFFSET_MASK) << 4) + offset, point, factor ?? 1);
+    this.writeRow(root, this.arena.view[block >>> SEGMENT_SHIFT], ((block & OFFSET_MASK) << 4) + offset, point, factor ?? 1);
   }
 
   /** Removes the vector of a row, and returns false if it has none. Allocates nothing. */
@@ -121,7 +121,7 @@ export class VectorRows {
   /** Returns the bytes of all blocks of the table. */
   bytes(root: number): number {
     const { arena } = this;
-    const blockBytes = arena.f64[root >>> 26][((root & OFFSET_MASK) << 1) + ROOT_BLOCK_BYTES];
+    const blockBytes = arena.f64[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 1) + ROOT_BLOCK_BYTES];
     return arena.blockBytes(root) + this.directorySlots(root) * 4 + blockBytes;
   }
 
@@ -220,7 +220,7 @@ export class VectorRows {
     const old = this.block(root, index);
     const growth = (block === 0 ? 0 : arena.blockBytes(block)) - (old === 0 ? 0 : arena.blockBytes(old));
     arena.willChangePart(root, ROOT_BLOCK_BYTES << 3, 8);
-    arena.f64[root >>> 26][((root & OFFSET_MASK) << 1) + ROOT_BLOCK_BYTES] += growth;
+    arena.f64[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 1) + ROOT_BLOCK_BYTES] += growth;
     this.setWord(this.word(root, ROOT.directory), index, block);
     if (old !== 0) arena.release(old);
   }
@@ -243,16 +243,16 @@ export class VectorRows {
 
   private copy(from: number, to: number, bytes: number): void {
     const start = (from & OFFSET_MASK) << 4;
-    this.arena.buf[from >>> 26].copy(this.arena.buf[to >>> 26], (to & OFFSET_MASK) << 4, start, start + bytes);
+    this.arena.buf[from >>> SEGMENT_SHIFT].copy(this.arena.buf[to >>> SEGMENT_SHIFT], (to & OFFSET_MASK) << 4, start, start + bytes);
   }
 
   private word(block: number, index: number): number {
-    return this.arena.i32[block >>> 26][((block & OFFSET_MASK) << 2) + index];
+    return this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + index];
   }
 
   private setWord(block: number, index: number, value: number): void {
     this.arena.willChangePart(block, index << 2, 4);
-    this.arena.i32[block >>> 26][((block & OFFSET_MASK) << 2) + index] = value;
+    this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + index] = value;
   }
 }
 

@@ -14,8 +14,8 @@ import { type Kernel, maxQueryCodeFor, queryCodesFor, threadKernel } from './ker
 import { MAX_ROUNDED_SQUARES, round, subtract } from './rounding.ts';
 import { BLOCK_HEADER_BYTES, KIND, ROW, rowBytesFor, rowsPerBlockFor } from './row-layout.ts';
 import type { VectorRows } from './vector-rows.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 /** The share of a distance's terms that is allowed for floating-point errors. It also covers callers that round distances to float32. */
 const SLACK = 2 ** -21;
 /** Distances below this may have underflowed. */
@@ -96,7 +96,7 @@ export class VectorScan {
       const start = ((block & OFFSET_MASK) << 4) + BLOCK_HEADER_BYTES;
       while (row < end) {
         this.nanosLeft -= NANOS.row;
-        row = this.scanRun(rows, block >>> 26, start + (row - first) * this.rowBytes, row, end, visitor);
+        row = this.scanRun(rows, block >>> SEGMENT_SHIFT, start + (row - first) * this.rowBytes, row, end, visitor);
         if (this.nanosLeft <= 0) return row;
       }
       row = first + rowsPerBlock;

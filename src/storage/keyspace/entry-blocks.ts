@@ -38,8 +38,8 @@ import {
 } from './entry.ts';
 import { sizeClass } from './key-sizes.ts';
 import { type KeyUsage, USAGE } from './key-usage.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 /** The max number of spare bytes that a growing string gets. */
 const MAX_SPARE_BYTES = 1 << 20;
 
@@ -70,7 +70,7 @@ export class EntryBlocks {
   }
 
   protected meta(h: number): number {
-    return this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + WORD_META];
+    return this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + WORD_META];
   }
 
   typeOf(h: number): number {
@@ -82,12 +82,12 @@ export class EntryBlocks {
   }
 
   hashOf(h: number): number {
-    return this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + WORD_HASH];
+    return this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + WORD_HASH];
   }
 
   /** Fills the k registers with the key of the entry. */
   key(h: number): void {
-    const segment = h >>> 26;
+    const segment = h >>> SEGMENT_SHIFT;
     const base = (h & OFFSET_MASK) << 4;
     const i32 = this.arena.i32[segment];
     const meta = i32[(base >> 2) + WORD_META];
@@ -98,7 +98,7 @@ export class EntryBlocks {
 
   /** Returns the expiry time in unix ms, or NO_EXPIRY. */
   expiryOf(h: number): number {
-    const i32 = this.arena.i32[h >>> 26];
+    const i32 = this.arena.i32[h >>> SEGMENT_SHIFT];
     const w = (h & OFFSET_MASK) << 2;
     return expiryOf(i32, w, i32[w + WORD_META]);
   }
@@ -107,7 +107,7 @@ export class EntryBlocks {
 
   /** Records that a command reads the value. */
   touch(h: number): void {
-    const i32 = this.arena.i32[h >>> 26];
+    const i32 = this.arena.i32[h >>> SEGMENT_SHIFT];
     const w = ((h & OFFSET_MASK) << 2) + WORD_CLOCK;
     // Usually the key was already used in the same second.
     if ((i32[w] & CLOCK_MASK) !== this.clock && this.usage.mode !== USAGE.modification) this.updateUsage(i32, w);
@@ -115,7 +115,7 @@ export class EntryBlocks {
 
   /** Records that a command may change the value. */
   touchWritten(h: number): void {
-    const i32 = this.arena.i32[h >>> 26];
+    const i32 = this.arena.i32[h >>> SEGMENT_SHIFT];
     const w = ((h & OFFSET_MASK) << 2) + WORD_CLOCK;
     if ((i32[w] & CLOCK_MASK) !== this.clock) this.updateUsage(i32, w);
   }
@@ -132,13 +132,13 @@ export class EntryBlocks {
   }
 
   setClock(h: number, clock: number): void {
-    const i32 = this.arena.i32[h >>> 26];
+    const i32 = this.arena.i32[h >>> SEGMENT_SHIFT];
     const w = ((h & OFFSET_MASK) << 2) + WORD_CLOCK;
     i32[w] = (i32[w] & ~CLOCK_MASK) | (clock & CLOCK_MASK);
   }
 
   clockOf(h: number): number {
-    return this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + WORD_CLOCK] & CLOCK_MASK;
+    return this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + WORD_CLOCK] & CLOCK_MASK;
   }
 
   /** Returns the whole seconds since the last use or change. It is not valid under an LFU policy. */
@@ -150,7 +150,7 @@ export class EntryBlocks {
 
   /** Returns the length of a string value in bytes. */
   valueBytes(h: number): number {
-    const i32 = this.arena.i32[h >>> 26];
+    const i32 = this.arena.i32[h >>> SEGMENT_SHIFT];
     const w = (h & OFFSET_MASK) << 2;
     return valueWordOf(i32, w, i32[w + WORD_META]);
   }
@@ -158,7 +158,7 @@ export class EntryBlocks {
   /** Fills the v registers with the string value of the entry. */
   value(h: number): void {
     const arena = this.arena;
-    const segment = h >>> 26;
+    const segment = h >>> SEGMENT_SHIFT;
     const base = (h & OFFSET_MASK) << 4;
     const i32 = arena.i32[segment];
     const meta = i32[(base >> 2) + WORD_META];
@@ -171,8 +171,8 @@ export class EntryBlocks {
       return;
     }
     const block = i32[(at + 3) >> 2];
-    this.vBuf = arena.buf[block >>> 26];
-    this.vView = arena.view[block >>> 26];
+    this.vBuf = arena.buf[block >>> SEGMENT_SHIFT];
+    this.vView = arena.view[block >>> SEGMENT_SHIFT];
     this.vStart = (block & OFFSET_MASK) << 4;
     this.vEnd = this.vStart + i32[(base >> 2) + WORD_VALUE];
   }
@@ -181,12 +181,12 @@ export class EntryBlocks {
   largeBlock(h: number): number {
     const meta = this.meta(h);
     if ((meta & LARGE) === 0) return 0;
-    return this.arena.i32[h >>> 26][this.largeWord(h, meta)];
+    return this.arena.i32[h >>> SEGMENT_SHIFT][this.largeWord(h, meta)];
   }
 
   private largeWord(h: number, meta: number): number {
     const w = (h & OFFSET_MASK) << 2;
-    return w + ((headerBytesOf(meta) + keyBytesOf(this.arena.i32[h >>> 26], w, meta) + 3) >> 2);
+    return w + ((headerBytesOf(meta) + keyBytesOf(this.arena.i32[h >>> SEGMENT_SHIFT], w, meta) + 3) >> 2);
   }
 
   /**
@@ -210,7 +210,7 @@ export class EntryBlocks {
     const large = (meta & LARGE) !== 0;
     const block = given !== 0 ? given : large ? arena.allocate(length) : 0;
     const h = arena.allocate(large ? ((header + keyBytes + 3) & ~3) + 4 : header + keyBytes + length);
-    const segment = h >>> 26;
+    const segment = h >>> SEGMENT_SHIFT;
     const base = (h & OFFSET_MASK) << 4;
     const i32 = arena.i32[segment];
     const w = base >> 2;
@@ -221,8 +221,8 @@ export class EntryBlocks {
     const at = base + header + keyBytes;
     if (large) {
       i32[(at + 3) >> 2] = block;
-      this.vBuf = arena.buf[block >>> 26];
-      this.vView = arena.view[block >>> 26];
+      this.vBuf = arena.buf[block >>> SEGMENT_SHIFT];
+      this.vView = arena.view[block >>> SEGMENT_SHIFT];
       this.vStart = (block & OFFSET_MASK) << 4;
     } else {
       this.vBuf = arena.buf[segment];
@@ -239,7 +239,7 @@ export class EntryBlocks {
    */
   protected overwrite(old: number, expiry: number, length: number, raw: boolean): number {
     const arena = this.arena;
-    const segment = old >>> 26;
+    const segment = old >>> SEGMENT_SHIFT;
     const base = (old & OFFSET_MASK) << 4;
     const i32 = arena.i32[segment];
     const w = base >> 2;
@@ -262,7 +262,7 @@ export class EntryBlocks {
   /** Gives a LARGE value another length, which is still LARGE. Bytes beyond the old length are undefined. */
   protected resizeLarge(h: number, block: number, oldBytes: number, newBytes: number): void {
     const arena = this.arena;
-    const i32 = arena.i32[h >>> 26];
+    const i32 = arena.i32[h >>> SEGMENT_SHIFT];
     const w = (h & OFFSET_MASK) << 2;
     arena.willChange(h);
     if (arena.fits(block, newBytes) && !arena.isPinned(block)) {
@@ -271,8 +271,8 @@ export class EntryBlocks {
       // A growing string gets spare bytes, so that n APPENDs copy O(n) bytes in all.
       const capacity = newBytes > oldBytes ? Math.min(newBytes * 2, newBytes + MAX_SPARE_BYTES) : newBytes;
       const next = arena.allocate(capacity);
-      arena.buf[block >>> 26].copy(
-        arena.buf[next >>> 26],
+      arena.buf[block >>> SEGMENT_SHIFT].copy(
+        arena.buf[next >>> SEGMENT_SHIFT],
         (next & OFFSET_MASK) << 4,
         (block & OFFSET_MASK) << 4,
         ((block & OFFSET_MASK) << 4) + Math.min(oldBytes, newBytes),
@@ -287,23 +287,23 @@ export class EntryBlocks {
 
   /** Returns the root handle of a structure. */
   structure(h: number): number {
-    return this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + WORD_VALUE];
+    return this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + WORD_VALUE];
   }
 
   /** Returns the encoding number of a structure, 0 … 7. */
   encodingOf(h: number): number {
-    return (this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + WORD_CLOCK] >>> ENCODING_SHIFT) & ENCODING_MASK;
+    return (this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + WORD_CLOCK] >>> ENCODING_SHIFT) & ENCODING_MASK;
   }
 
   /** Returns the class in which an entry of any type is counted (key-sizes.ts). */
   sizeClassOf(h: number): number {
     if (this.typeOf(h) === TYPE_STRING) return sizeClass(this.valueBytes(h));
-    return this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + WORD_CLOCK] >>> SIZE_CLASS_SHIFT;
+    return this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + WORD_CLOCK] >>> SIZE_CLASS_SHIFT;
   }
 
   /** Stores the root, encoding and size class of a structure in its entry. Returns the size class that it had. */
   protected writeStructure(h: number, root: number, encoding: number, sizeClass: number): number {
-    const i32 = this.arena.i32[h >>> 26];
+    const i32 = this.arena.i32[h >>> SEGMENT_SHIFT];
     const w = (h & OFFSET_MASK) << 2;
     const old = i32[w + WORD_CLOCK];
     const word = (old & CLOCK_MASK) | (encoding << ENCODING_SHIFT) | (sizeClass << SIZE_CLASS_SHIFT);
@@ -330,13 +330,13 @@ export class EntryBlocks {
     const meta = (type << TYPE_SHIFT) | (expiry >= 0 ? HAS_EXPIRY : 0);
     const header = headerBytesOf(meta);
     const h = this.arena.allocate(header + keyBytes);
-    const i32 = this.arena.i32[h >>> 26];
+    const i32 = this.arena.i32[h >>> SEGMENT_SHIFT];
     const w = (h & OFFSET_MASK) << 2;
     i32[w + WORD_HASH] = hash;
     const word = (this.clock & CLOCK_MASK) | (encoding << ENCODING_SHIFT) | (sizeClass << SIZE_CLASS_SHIFT);
     writeHeader(i32, w, meta, word, keyBytes, root);
     if (expiry >= 0) writeExpiry(i32, w, expiry);
-    this.copyTo(kBuf, kStart, h >>> 26, (w << 2) + header, keyBytes);
+    this.copyTo(kBuf, kStart, h >>> SEGMENT_SHIFT, (w << 2) + header, keyBytes);
     return h;
   }
 

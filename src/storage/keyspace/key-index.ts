@@ -18,8 +18,8 @@ import { HashTable } from '../../../native-free-shm/hash-table.ts';
 import type { PoolMemory } from '../../../native-free-shm/page-pool.ts';
 import { compareBytes } from '../types/score-range.ts';
 import { MAX_RULES } from './key-accounts.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 const TYPES = 0;
 const PREFIXES = 1;
 const TABLE = 2;
@@ -167,16 +167,16 @@ export class KeyIndex {
     if (this.pending > 2 * keys + SPARE_NAMES || !arena.reserve(bytes + table.growthBytes(words[TABLE], 1)))
       return this.reset();
     const entry = arena.allocate(bytes);
-    const i32 = arena.i32[entry >>> 26];
+    const i32 = arena.i32[entry >>> SEGMENT_SHIFT];
     const at = (entry & OFFSET_MASK) << 2;
     i32[at + ENTRY.hash] = hash;
     i32[at + ENTRY.keyBytes] = end - start;
     i32[at + ENTRY.next] = 0;
-    copyInto(arena.buf[entry >>> 26], (at << 2) + KEY_AT, buf, start, end - start);
+    copyInto(arena.buf[entry >>> SEGMENT_SHIFT], (at << 2) + KEY_AT, buf, start, end - start);
     table.insert((words[TABLE] ||= table.create()), hash, entry);
     const last = words[LAST];
     if (last === 0) words[FIRST] = entry;
-    else arena.i32[last >>> 26][((last & OFFSET_MASK) << 2) + ENTRY.next] = entry;
+    else arena.i32[last >>> SEGMENT_SHIFT][((last & OFFSET_MASK) << 2) + ENTRY.next] = entry;
     words[LAST] = entry;
     words[ADDED]++;
   }
@@ -198,10 +198,10 @@ export class KeyIndex {
   private first(): NotedKey {
     const { arena } = this;
     const entry = this.words[FIRST];
-    const i32 = arena.i32[entry >>> 26];
+    const i32 = arena.i32[entry >>> SEGMENT_SHIFT];
     const at = (entry & OFFSET_MASK) << 2;
     const start = (at << 2) + KEY_AT;
-    return { hash: i32[at + ENTRY.hash], buf: arena.buf[entry >>> 26], start, end: start + i32[at + ENTRY.keyBytes] };
+    return { hash: i32[at + ENTRY.hash], buf: arena.buf[entry >>> SEGMENT_SHIFT], start, end: start + i32[at + ENTRY.keyBytes] };
   }
 
   /**
@@ -217,7 +217,7 @@ export class KeyIndex {
     const progress = visit(key, words[PROGRESS] - 1);
     words[PROGRESS] = progress === null ? 0 : progress + 1;
     if (progress !== null) return;
-    words[FIRST] = arena.i32[entry >>> 26][((entry & OFFSET_MASK) << 2) + ENTRY.next];
+    words[FIRST] = arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + ENTRY.next];
     if (words[FIRST] === 0) words[LAST] = 0;
     words[TAKEN]++;
     arena.release(entry);
@@ -233,8 +233,8 @@ export class KeyIndex {
 
   private hasPrefix(buf: Buffer, start: number, end: number): boolean {
     const block = this.words[PREFIXES];
-    const i32 = this.arena.i32[block >>> 26];
-    const bytes = this.arena.buf[block >>> 26];
+    const i32 = this.arena.i32[block >>> SEGMENT_SHIFT];
+    const bytes = this.arena.buf[block >>> SEGMENT_SHIFT];
     const at = (block & OFFSET_MASK) << 2;
     for (let low = 0, high = i32[at]; low < high; ) {
       const middle = (low + high) >> 1;

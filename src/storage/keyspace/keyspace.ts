@@ -51,8 +51,8 @@ import { createKeySizes, KeySizes, SIZE_CLASSES, SIZED_TYPES, sizeClass } from '
 import type { KeyUsage } from './key-usage.ts';
 import { SLOT_INDEX_WORDS, SlotIndex } from './slot-index.ts';
 import { DROPPED_WORDS, Values } from './values.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 
 /** Returns the size of a shard's root words in bytes. */
 export function rootsBytes(rootCount: number, hasSlotIndex = false): number {
@@ -182,7 +182,7 @@ export class Keyspace extends EntryBlocks {
   }
 
   private forgetExpiry(db: number, h: number): void {
-    const i32 = this.arena.i32[h >>> 26];
+    const i32 = this.arena.i32[h >>> SEGMENT_SHIFT];
     const w = (h & OFFSET_MASK) << 2;
     const meta = i32[w + WORD_META];
     if ((meta & HAS_EXPIRY) !== 0) this.expiries.remove(db, i32[w + WORD_HEAP_POSITION]);
@@ -381,7 +381,7 @@ export class Keyspace extends EntryBlocks {
   /** Sets (unix ms) or removes (NO_EXPIRY) the expiry time. Returns the entry, which moves when its header grows or shrinks. */
   setExpiry(db: number, h: number, expiry: number): number {
     if (this.index?.isFollowing === true) this.noteChange(db, h);
-    const i32 = this.arena.i32[h >>> 26];
+    const i32 = this.arena.i32[h >>> SEGMENT_SHIFT];
     const w = (h & OFFSET_MASK) << 2;
     const meta = i32[w + WORD_META];
     if (expiry < 0) return (meta & HAS_EXPIRY) === 0 ? h : this.reshape(db, h, expiry);

@@ -17,8 +17,8 @@ import {
   WORD_VALUE,
 } from './entry.ts';
 import type { Keyspace } from './keyspace.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 const NOT_STRING = TYPE_MASK << TYPE_SHIFT;
 /** The number of words in a cache line. */
 const LINE_WORDS = 16;
@@ -68,20 +68,20 @@ export class Prefetcher {
     let structures = 0;
     for (let i = 0; i < count; i++) {
       const bucket = buckets[i];
-      const words = spaces[i].arena.i32[bucket >>> 26];
+      const words = spaces[i].arena.i32[bucket >>> SEGMENT_SHIFT];
       if (words !== undefined) seen += words[(bucket & OFFSET_MASK) << 2];
     }
     for (let i = 0; i < count; i++) buckets[i] = spaces[i].table.likelyIn(buckets[i], hashes[i]);
     // This loop has only loads, so they run in parallel. It reads the second half of the line, as an entry may reach into the next one.
     for (let i = 0; i < count; i++) {
       const entry = buckets[i];
-      const words = spaces[i].arena.i32[entry >>> 26];
+      const words = spaces[i].arena.i32[entry >>> SEGMENT_SHIFT];
       if (words !== undefined) seen += words[((entry & OFFSET_MASK) << 2) + LINE_WORDS / 2];
     }
     for (let i = 0; i < count; i++) {
       const entry = buckets[i];
       buckets[i] = 0;
-      const words = spaces[i].arena.i32[entry >>> 26];
+      const words = spaces[i].arena.i32[entry >>> SEGMENT_SHIFT];
       if (entry === 0 || words === undefined) continue;
       const at = (entry & OFFSET_MASK) << 2;
       const meta = words[at + WORD_META];
@@ -100,7 +100,7 @@ export class Prefetcher {
     let seen = 0;
     for (let i = 0; i < count; i++) {
       const root = buckets[i];
-      const words = spaces[i].arena.i32[root >>> 26];
+      const words = spaces[i].arena.i32[root >>> SEGMENT_SHIFT];
       if (root === 0 || words === undefined) continue;
       const at = (root & OFFSET_MASK) << 2;
       seen += words[at] + words[at + LINE_WORDS];

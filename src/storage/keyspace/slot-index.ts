@@ -15,8 +15,8 @@ import type { BlockMover } from '../../../native-free-shm/block-mover.ts';
 import type { HashTable } from '../../../native-free-shm/hash-table.ts';
 import { headerBytesOf, keyBytesOf, WORD_META } from './entry.ts';
 import { SLOTS, slotOf } from './slot.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 const NEXT_DROPPED = SLOTS;
 const FREED_SLOTS = SLOTS + 1;
 const DIRECTORY_BYTES = (SLOTS + 2) * 4;
@@ -190,16 +190,16 @@ export class SlotIndex {
     const meta = this.word(h, WORD_META);
     const w = (h & OFFSET_MASK) << 2;
     const start = (w << 2) + headerBytesOf(meta);
-    return slotOf(this.arena.buf[h >>> 26], start, start + keyBytesOf(this.arena.i32[h >>> 26], w, meta));
+    return slotOf(this.arena.buf[h >>> SEGMENT_SHIFT], start, start + keyBytesOf(this.arena.i32[h >>> SEGMENT_SHIFT], w, meta));
   }
 
   private word(block: number, at: number): number {
-    return this.arena.i32[block >>> 26][((block & OFFSET_MASK) << 2) + at];
+    return this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + at];
   }
 
   private setWord(directory: number, at: number, value: number): void {
     this.arena.willChangePart(directory, at * 4, 4);
-    this.arena.i32[directory >>> 26][((directory & OFFSET_MASK) << 2) + at] = value;
+    this.arena.i32[directory >>> SEGMENT_SHIFT][((directory & OFFSET_MASK) << 2) + at] = value;
   }
 
   /** Makes the arena charge the index's own account (`bytes`), and no key, until `endCharging`. */

@@ -13,8 +13,8 @@ import type { Keyspace } from './keyspace.ts';
 import { RdbValueReader, READ } from './rdb-value-reader.ts';
 import { RdbValueWriter } from './rdb-value-writer.ts';
 import { ViewedEntry } from './viewed-entry.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 const ELEMENTS_PER_STEP = 64;
 const BYTES_PER_STEP = 32 * 1024;
 /** The space reserved besides the bytes of a piece, for headers and the growth of tables. */
@@ -89,7 +89,7 @@ export class ValueCopy {
     view.open(this.source.word);
     requireCapacity(to, view.bytes);
     const root = (this.value.root = to.arena.allocate(view.bytes));
-    view.buf.copy(to.arena.buf[root >>> 26], (root & OFFSET_MASK) << 4, view.byte, view.byte + view.bytes);
+    view.buf.copy(to.arena.buf[root >>> SEGMENT_SHIFT], (root & OFFSET_MASK) << 4, view.byte, view.byte + view.bytes);
     this.isRead = true;
   }
 

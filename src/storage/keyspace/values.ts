@@ -18,8 +18,8 @@ import type { ValueKind } from '../types/value-kind.ts';
 import { DATA_TYPES } from './data-type-table.ts';
 import { TYPE_HASH, TYPE_LIST, TYPE_MASK, TYPE_SET, TYPE_SORTED_SET, TYPE_STREAM } from './entry.ts';
 import { NO_KEY } from './key-accounts.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 /** Values with more blocks are freed in steps, smaller ones at once. */
 const MAX_BLOCKS_AT_ONCE = 64;
 const NODE_BYTES = 16;
@@ -97,7 +97,7 @@ export class Values {
     this.arena.account = NO_KEY;
     const node = this.arena.allocate(NODE_BYTES);
     this.arena.account = account;
-    const i32 = this.arena.i32[node >>> 26];
+    const i32 = this.arena.i32[node >>> SEGMENT_SHIFT];
     const w = (node & OFFSET_MASK) << 2;
     i32[w] = this.roots[this.firstDropped];
     i32[w + 1] = root;
@@ -111,7 +111,7 @@ export class Values {
   freeStep(budget: number): boolean {
     const node = this.roots[this.firstDropped];
     if (node === 0) return false;
-    const i32 = this.arena.i32[node >>> 26];
+    const i32 = this.arena.i32[node >>> SEGMENT_SHIFT];
     const w = (node & OFFSET_MASK) << 2;
     const type = i32[w + 2] & TYPE_BITS;
     this.arena.account = i32[w + 2] >>> ACCOUNT_SHIFT;
@@ -127,7 +127,7 @@ export class Values {
   /** Takes the dropped values off their accounts (key-accounts.ts), after the memory rules have changed. */
   leaveAccounts(): void {
     for (let node = this.roots[this.firstDropped]; node !== 0; ) {
-      const i32 = this.arena.i32[node >>> 26];
+      const i32 = this.arena.i32[node >>> SEGMENT_SHIFT];
       const w = (node & OFFSET_MASK) << 2;
       i32[w + 2] &= TYPE_BITS;
       node = i32[w];

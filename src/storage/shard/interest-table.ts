@@ -22,8 +22,8 @@ import { HashTable } from '../../../native-free-shm/hash-table.ts';
 import type { Keyspace } from '../keyspace/keyspace.ts';
 import type { InterestMemory } from './interest-memory.ts';
 import { INTEREST, SHARD } from './shared-memory.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 const KEY_BYTES_MASK = 0xffffff;
 const ENTRY_BYTES = 32;
 const WATCH_BYTES = 32;
@@ -74,11 +74,11 @@ export class InterestTable {
   }
 
   word(h: number, word: number): number {
-    return this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + word];
+    return this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + word];
   }
 
   setWord(h: number, word: number, value: number): void {
-    this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + word] = value;
+    this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + word] = value;
   }
 
   // ---- entries
@@ -103,7 +103,7 @@ export class InterestTable {
     this.setWord(h, 0, hash);
     this.setWord(h, KEY_BYTES, end - start);
     this.setWord(h, DB, db);
-    buf.copy(arena.buf[h >>> 26], ((h & OFFSET_MASK) << 4) + ENTRY_BYTES, start, end);
+    buf.copy(arena.buf[h >>> SEGMENT_SHIFT], ((h & OFFSET_MASK) << 4) + ENTRY_BYTES, start, end);
     table.insert(roots[db], hash, h);
     return h;
   }
@@ -120,7 +120,7 @@ export class InterestTable {
   keyOf(h: number, db: number): number {
     const start = ((h & OFFSET_MASK) << 4) + ENTRY_BYTES;
     const end = start + (this.word(h, KEY_BYTES) & KEY_BYTES_MASK);
-    return this.ks.find(db, this.word(h, 0), this.arena.buf[h >>> 26], start, end);
+    return this.ks.find(db, this.word(h, 0), this.arena.buf[h >>> SEGMENT_SHIFT], start, end);
   }
 
   private isExpired(key: number, nowMs: number): boolean {

@@ -28,12 +28,12 @@ import {
   LAST_WAITER,
 } from './interest-table.ts';
 import { INTEREST, SHARD } from './shared-memory.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
 /** The type of value that the client waits for. `group` is a stream; the client gets an error if the key is removed or has another type. */
 export const WAITER_KIND = { list: 1, sortedSet: 2, stream: 3, group: 4 } as const;
 export const REQUEST_OPTION = { resp3: 1, noTouch: 2, tracks: 4 } as const;
 
-const OFFSET_MASK = 0x3ffffff;
 const HEADER_WORDS = 11;
 const WAITER_BYTES = 32;
 const READY = 1;
@@ -125,7 +125,7 @@ export class WaiterQueues {
     table.setWord(h, ID_LOW, (details.sessionId % TWO_32) | 0);
     table.setWord(h, ID_HIGH, Math.floor(details.sessionId / TWO_32));
     table.setWord(h, ARGC, args.count);
-    const to = arena.buf[h >>> 26];
+    const to = arena.buf[h >>> SEGMENT_SHIFT];
     let at = ((h & OFFSET_MASK) << 4) + (HEADER_WORDS + args.count) * 4;
     for (let i = 0; i < args.count; i++) {
       table.setWord(h, HEADER_WORDS + i, args.length(i));
@@ -284,7 +284,7 @@ export class WaiterQueues {
     const { table } = this;
     const count = table.word(request, ARGC);
     args.grow(count);
-    args.buf = this.arena.buf[request >>> 26];
+    args.buf = this.arena.buf[request >>> SEGMENT_SHIFT];
     args.count = count;
     args.frameStart = args.frameEnd = -1;
     args.located = 0;

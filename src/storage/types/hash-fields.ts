@@ -17,8 +17,8 @@ import { copyInto } from '../../../native-free-shm/bytes.ts';
 import { ExpiryHeap } from '../../../native-free-shm/expiry-heap.ts';
 import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
 import { HashTable } from '../../../native-free-shm/hash-table.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 const TWO_32 = 4294967296;
 const WORD_META = 1;
 const WORD_VALUE = 2;
@@ -79,7 +79,7 @@ export class HashFields {
 
   /** Returns the expiry time in unix ms, or NO_FIELD_EXPIRY. */
   expiryOf(entry: number): number {
-    const i32 = this.arena.i32[entry >>> 26];
+    const i32 = this.arena.i32[entry >>> SEGMENT_SHIFT];
     const w = (entry & OFFSET_MASK) << 2;
     if ((i32[w + WORD_META] & HAS_EXPIRY) === 0) return NO_FIELD_EXPIRY;
     return i32[w + WORD_EXPIRY_HIGH] * TWO_32 + (i32[w + WORD_EXPIRY_LOW] >>> 0);
@@ -87,11 +87,11 @@ export class HashFields {
 
   /** Returns the position in the heap of an entry that has an expiry time. */
   heapPosition(entry: number): number {
-    return this.arena.i32[entry >>> 26][((entry & OFFSET_MASK) << 2) + WORD_POSITION];
+    return this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + WORD_POSITION];
   }
 
   loadField(entry: number): void {
-    const segment = entry >>> 26;
+    const segment = entry >>> SEGMENT_SHIFT;
     const base = (entry & OFFSET_MASK) << 4;
     const meta = this.arena.i32[segment][(base >> 2) + WORD_META];
     this.fBuf = this.arena.buf[segment];
@@ -101,7 +101,7 @@ export class HashFields {
   }
 
   loadValue(entry: number): void {
-    let segment = entry >>> 26;
+    let segment = entry >>> SEGMENT_SHIFT;
     const base = (entry & OFFSET_MASK) << 4;
     const i32 = this.arena.i32[segment];
     const meta = i32[(base >> 2) + WORD_META];
@@ -109,7 +109,7 @@ export class HashFields {
     this.block = 0;
     if ((meta & LARGE) !== 0) {
       const block = (this.block = i32[(at + 3) >> 2]);
-      segment = block >>> 26;
+      segment = block >>> SEGMENT_SHIFT;
       at = (block & OFFSET_MASK) << 4;
     }
     this.vBuf = this.arena.buf[segment];
@@ -150,7 +150,7 @@ export class HashFields {
     given: number,
     keeps: boolean,
   ): number {
-    const i32 = this.arena.i32[entry >>> 26];
+    const i32 = this.arena.i32[entry >>> SEGMENT_SHIFT];
     const w = (entry & OFFSET_MASK) << 2;
     const has = (i32[w + WORD_META] & HAS_EXPIRY) !== 0;
     if ((keeps || !has) && this.overwrite(entry, vBuf, vStart, vEnd, given)) return entry;
@@ -167,7 +167,7 @@ export class HashFields {
   /** Changes the value without moving the entry, if possible. Returns false otherwise. */
   private overwrite(entry: number, vBuf: Buffer, vStart: number, vEnd: number, given: number): boolean {
     const { arena } = this;
-    const segment = entry >>> 26;
+    const segment = entry >>> SEGMENT_SHIFT;
     const base = (entry & OFFSET_MASK) << 4;
     const i32 = arena.i32[segment];
     const w = base >> 2;
@@ -192,7 +192,7 @@ export class HashFields {
 
   /** Sets the expiry time in unix ms; returns the entry. */
   setExpiry(table: number, heap: number, entry: number, expiry: number): number {
-    const i32 = this.arena.i32[entry >>> 26];
+    const i32 = this.arena.i32[entry >>> SEGMENT_SHIFT];
     const w = (entry & OFFSET_MASK) << 2;
     if ((i32[w + WORD_META] & HAS_EXPIRY) !== 0) {
       this.arena.willChange(entry);
@@ -207,13 +207,13 @@ export class HashFields {
 
   /** Removes the expiry time, which the field must have; returns the entry. */
   clearExpiry(table: number, heap: number, entry: number): number {
-    this.heap.remove(heap, this.arena.i32[entry >>> 26][((entry & OFFSET_MASK) << 2) + WORD_POSITION]);
+    this.heap.remove(heap, this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + WORD_POSITION]);
     return this.reshape(table, entry, NO_FIELD_EXPIRY);
   }
 
   /** Moves an entry to a block whose header has or lacks the words for an expiry time. Does not change the heap. */
   private reshape(table: number, entry: number, expiry: number): number {
-    const i32 = this.arena.i32[entry >>> 26];
+    const i32 = this.arena.i32[entry >>> SEGMENT_SHIFT];
     const hash = i32[(entry & OFFSET_MASK) << 2];
     this.loadField(entry);
     this.loadValue(entry);
@@ -227,7 +227,7 @@ export class HashFields {
 
   /** Removes a field and frees it. */
   remove(table: number, heap: number, entry: number): void {
-    const i32 = this.arena.i32[entry >>> 26];
+    const i32 = this.arena.i32[entry >>> SEGMENT_SHIFT];
     const w = (entry & OFFSET_MASK) << 2;
     if ((i32[w + WORD_META] & HAS_EXPIRY) !== 0) this.heap.remove(heap, i32[w + WORD_POSITION]);
     this.table.remove(table, i32[w], entry);
@@ -259,7 +259,7 @@ export class HashFields {
       return given;
     }
     const block = this.arena.allocate(vEnd - vStart);
-    vBuf.copy(this.arena.buf[block >>> 26], (block & OFFSET_MASK) << 4, vStart, vEnd);
+    vBuf.copy(this.arena.buf[block >>> SEGMENT_SHIFT], (block & OFFSET_MASK) << 4, vStart, vEnd);
     return block;
   }
 
@@ -277,7 +277,7 @@ export class HashFields {
     const fieldBytes = fEnd - fStart;
     const header = expiry >= 0 ? TIMED_FIELD_AT : FIELD_AT;
     const entry = arena.allocate(block !== 0 ? ((header + fieldBytes + 3) & ~3) + 4 : header + fieldBytes + length);
-    const segment = entry >>> 26;
+    const segment = entry >>> SEGMENT_SHIFT;
     const base = (entry & OFFSET_MASK) << 4;
     const i32 = arena.i32[segment];
     const w = base >> 2;
@@ -299,7 +299,7 @@ export class HashFields {
   /** Moves an entry and the block of its value out of sparse slabs. Returns the entry, which the caller stores in the table. */
   moveEntry(heap: number, old: number, mover: BlockMover): number {
     const entry = mover.move(old);
-    const i32 = this.arena.i32[entry >>> 26];
+    const i32 = this.arena.i32[entry >>> SEGMENT_SHIFT];
     const w = (entry & OFFSET_MASK) << 2;
     if (entry !== old && (i32[w + WORD_META] & HAS_EXPIRY) !== 0) this.heap.moved(heap, i32[w + WORD_POSITION], entry);
     if ((i32[w + WORD_META] & LARGE) !== 0) mover.moveAt(entry, largeWord(i32, w) - w);
@@ -308,7 +308,7 @@ export class HashFields {
 
   /** Frees the blocks of an entry that is no longer in the table. */
   readonly releaseEntry = (entry: number): void => {
-    const i32 = this.arena.i32[entry >>> 26];
+    const i32 = this.arena.i32[entry >>> SEGMENT_SHIFT];
     const w = (entry & OFFSET_MASK) << 2;
     if ((i32[w + WORD_META] & LARGE) !== 0) this.arena.release(i32[largeWord(i32, w)]);
     this.arena.release(entry);
@@ -316,7 +316,7 @@ export class HashFields {
 
   /** Returns the bytes of the entry's blocks. */
   entryBytes(entry: number): number {
-    const i32 = this.arena.i32[entry >>> 26];
+    const i32 = this.arena.i32[entry >>> SEGMENT_SHIFT];
     const w = (entry & OFFSET_MASK) << 2;
     const own = this.arena.blockBytes(entry);
     return (i32[w + WORD_META] & LARGE) === 0 ? own : own + this.arena.blockBytes(i32[largeWord(i32, w)]);

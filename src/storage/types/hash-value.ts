@@ -21,10 +21,10 @@ import { CompactList } from './compact-list.ts';
 import { HashFields, MAX_EMBEDDED_BYTES, NO_FIELD_EXPIRY } from './hash-fields.ts';
 import type { SizeLimits } from './size-limits.ts';
 import type { ValueKind } from './value-kind.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
 export const HASH_ENCODING = { list: 0, table: 1, timed: 2 } as const;
 
-const OFFSET_MASK = 0x3ffffff;
 const LIST = 0;
 const TABLE = 1;
 const TIMED = 2;
@@ -168,7 +168,7 @@ export class Hashes implements ValueKind {
   }
 
   private word(root: number, word: number): number {
-    return this.arena.i32[root >>> 26][((root & OFFSET_MASK) << 2) + word];
+    return this.arena.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + word];
   }
 
   private tableOf(root: number, encoding: number): number {
@@ -301,7 +301,7 @@ export class Hashes implements ValueKind {
     const { list } = this;
     list.read(this.root, location);
     this.fBuf = list.vBuf;
-    this.fView = list.isInteger ? list.vView : this.arena.view[this.root >>> 26];
+    this.fView = list.isInteger ? list.vView : this.arena.view[this.root >>> SEGMENT_SHIFT];
     this.fStart = list.vStart;
     this.fEnd = list.vEnd;
   }
@@ -320,7 +320,7 @@ export class Hashes implements ValueKind {
     const { list } = this;
     list.read(this.root, list.next(this.root, location));
     this.vBuf = list.vBuf;
-    this.vView = list.isInteger ? list.vView : this.arena.view[this.root >>> 26];
+    this.vView = list.isInteger ? list.vView : this.arena.view[this.root >>> SEGMENT_SHIFT];
     this.vStart = list.vStart;
     this.vEnd = list.vEnd;
     this.block = 0;
@@ -445,7 +445,7 @@ export class Hashes implements ValueKind {
     if (this.encoding === TIMED) return;
     if (this.encoding === LIST) this.toTable();
     const root = this.arena.allocate(ROOT_BYTES);
-    const i32 = this.arena.i32[root >>> 26];
+    const i32 = this.arena.i32[root >>> SEGMENT_SHIFT];
     const w = (root & OFFSET_MASK) << 2;
     i32[w] = this.root;
     i32[w + WORD_HEAP] = this.fields.heap.create();

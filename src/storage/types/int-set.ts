@@ -12,8 +12,8 @@
 import type { Arena } from '../../../native-free-shm/arena.ts';
 import { moveWithin } from '../../../native-free-shm/bytes.ts';
 import { parseInt64, parseInteger, writeInteger } from '../../resp/numbers.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 const HEADER_BYTES = 8;
 const TWO_32 = 4294967296;
 /** The longest text of a 64-bit integer. */
@@ -54,7 +54,7 @@ export class IntSet {
   create(): number {
     const h = this.arena.allocate(HEADER_BYTES);
     const at = (h & OFFSET_MASK) << 2;
-    const i32 = this.arena.i32[h >>> 26];
+    const i32 = this.arena.i32[h >>> SEGMENT_SHIFT];
     i32[at] = 2;
     i32[at + 1] = 0;
     return h;
@@ -63,17 +63,17 @@ export class IntSet {
   /** Creates a set from the bytes of one, which must be valid (`isSoundIntSet`). */
   createFrom(bytes: Buffer, start: number, end: number): number {
     const h = this.arena.allocate(end - start);
-    bytes.copy(this.arena.buf[h >>> 26], (h & OFFSET_MASK) << 4, start, end);
+    bytes.copy(this.arena.buf[h >>> SEGMENT_SHIFT], (h & OFFSET_MASK) << 4, start, end);
     return h;
   }
 
   /** Returns the bytes per integer. */
   width(h: number): number {
-    return this.arena.i32[h >>> 26][(h & OFFSET_MASK) << 2];
+    return this.arena.i32[h >>> SEGMENT_SHIFT][(h & OFFSET_MASK) << 2];
   }
 
   count(h: number): number {
-    return this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + 1];
+    return this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + 1];
   }
 
   /** Returns the bytes of the whole set. */
@@ -138,7 +138,7 @@ export class IntSet {
   /** Compares integer `index` with the probe, which fits into `width`: < 0, 0 or > 0. */
   private compare(h: number, width: number, index: number): number {
     const at = ((h & OFFSET_MASK) << 4) + HEADER_BYTES + index * width;
-    const view = this.arena.view[h >>> 26];
+    const view = this.arena.view[h >>> SEGMENT_SHIFT];
     if (width === 2) return view.getInt16(at, true) - this.probe;
     if (width === 4) return view.getInt32(at, true) - this.probe;
     const high = view.getInt32(at + 4, true) - this.probeHigh;
@@ -153,7 +153,7 @@ export class IntSet {
     if (needed > width) h = this.widen(h, needed);
     else h = this.open(h, width, count);
     this.writeProbe(h, this.probeIndex);
-    this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + 1] = count + 1;
+    this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + 1] = count + 1;
     return h;
   }
 
@@ -165,12 +165,12 @@ export class IntSet {
     const gap = base + HEADER_BYTES + this.probeIndex * width;
     if (end + width - base <= arena.blockBytes(h)) {
       arena.willChange(h);
-      if (gap < end) moveWithin(arena.buf[h >>> 26], gap + width, gap, end);
+      if (gap < end) moveWithin(arena.buf[h >>> SEGMENT_SHIFT], gap + width, gap, end);
       return h;
     }
     const next = arena.allocate(end + width - base);
-    const from = arena.buf[h >>> 26];
-    const to = arena.buf[next >>> 26];
+    const from = arena.buf[h >>> SEGMENT_SHIFT];
+    const to = arena.buf[next >>> SEGMENT_SHIFT];
     const nextBase = (next & OFFSET_MASK) << 4;
     from.copy(to, nextBase, base, gap);
     from.copy(to, nextBase + gap - base + width, gap, end);
@@ -184,7 +184,7 @@ export class IntSet {
     const count = this.count(h);
     const next = arena.allocate(HEADER_BYTES + (count + 1) * width);
     const at = (next & OFFSET_MASK) << 2;
-    const i32 = arena.i32[next >>> 26];
+    const i32 = arena.i32[next >>> SEGMENT_SHIFT];
     i32[at] = width;
     i32[at + 1] = count;
     const shift = this.probeIndex === 0 ? 1 : 0;
@@ -203,7 +203,7 @@ export class IntSet {
   private write(h: number, index: number, high: number, low: number): void {
     const width = this.width(h);
     const at = ((h & OFFSET_MASK) << 4) + HEADER_BYTES + index * width;
-    const view = this.arena.view[h >>> 26];
+    const view = this.arena.view[h >>> SEGMENT_SHIFT];
     if (width === 2) return view.setInt16(at, low, true);
     view.setInt32(at, low, true);
     if (width === 8) view.setInt32(at + 4, high, true);
@@ -223,8 +223,8 @@ export class IntSet {
     const end = base + HEADER_BYTES + count * width;
     const gap = base + HEADER_BYTES + index * width;
     arena.willChange(h);
-    if (gap + width < end) moveWithin(arena.buf[h >>> 26], gap, gap + width, end);
-    arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + 1] = count - 1;
+    if (gap + width < end) moveWithin(arena.buf[h >>> SEGMENT_SHIFT], gap, gap + width, end);
+    arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + 1] = count - 1;
     return this.shrunk(h);
   }
 
@@ -234,7 +234,7 @@ export class IntSet {
     const bytes = this.bytes(h);
     if (bytes * 2 + 64 > arena.blockBytes(h) || !arena.reserve(bytes)) return h;
     const base = (h & OFFSET_MASK) << 4;
-    const next = this.createFrom(arena.buf[h >>> 26], base, base + bytes);
+    const next = this.createFrom(arena.buf[h >>> SEGMENT_SHIFT], base, base + bytes);
     arena.release(h);
     return next;
   }
@@ -245,7 +245,7 @@ export class IntSet {
   load(h: number, index: number): void {
     const width = this.width(h);
     const at = ((h & OFFSET_MASK) << 4) + HEADER_BYTES + index * width;
-    const view = this.arena.view[h >>> 26];
+    const view = this.arena.view[h >>> SEGMENT_SHIFT];
     if (width === 8) {
       this.high = view.getInt32(at + 4, true);
       this.low = view.getUint32(at, true);
@@ -284,7 +284,7 @@ export class IntSet {
     const bytes = this.bytes(h);
     if (bytes > this.arena.blockBytes(h)) throw new Error('int set: longer than its block');
     const base = (h & OFFSET_MASK) << 4;
-    const buf = this.arena.buf[h >>> 26];
+    const buf = this.arena.buf[h >>> SEGMENT_SHIFT];
     if (this.count(h) > 0 && !isSoundIntSet(buf, base, base + bytes)) throw new Error('int set: damaged');
   }
 }

@@ -10,8 +10,8 @@ import type { Arena } from '../../../native-free-shm/arena.ts';
 import { moveWithin } from '../../../native-free-shm/bytes.ts';
 import { elementBytes, isShortText, writeShortText } from './compact-element.ts';
 import { CompactList } from './compact-list.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 const GAP = 2;
 /** Words of a node before its gap, and their bytes. */
 export const LIST_NODE = { prev: 0, next: 1, gap: GAP } as const;
@@ -35,7 +35,7 @@ export class ListNodes extends CompactList {
     const node = this.gap(h) >= size ? h : this.widenGap(h, size);
     const { arena } = this;
     arena.willChange(node);
-    const view = arena.view[node >>> 26];
+    const view = arena.view[node >>> SEGMENT_SHIFT];
     const base = this.base(node);
     this.moveStart(node, -size, view.getUint32(base, true) + size, view.getUint16(base + 4, true));
     this.writeOffset = FIRST_OFFSET;
@@ -47,11 +47,11 @@ export class ListNodes extends CompactList {
 
   override remove(h: number, at: number, count = 1): number {
     const { arena } = this;
-    const view = arena.view[h >>> 26];
+    const view = arena.view[h >>> SEGMENT_SHIFT];
     const base = this.base(h);
     const elements = view.getUint16(base + 4, true);
     if (elements === MANY || count >= elements) return super.remove(h, at, count);
-    const u8 = arena.u8[h >>> 26];
+    const u8 = arena.u8[h >>> SEGMENT_SHIFT];
     let p = base + at;
     let removed = 0;
     for (; removed < count && u8[p] !== END; removed++) p += elementBytes(u8, p);
@@ -71,7 +71,7 @@ export class ListNodes extends CompactList {
 
   /** Moves the start of the list by `by` bytes and writes its header there; the caller has called willChange. */
   private moveStart(h: number, by: number, bytes: number, elements: number): void {
-    const segment = h >>> 26;
+    const segment = h >>> SEGMENT_SHIFT;
     const { arena } = this;
     arena.i32[segment][((h & OFFSET_MASK) << 2) + GAP] += by;
     const view = arena.view[segment];
@@ -81,7 +81,7 @@ export class ListNodes extends CompactList {
   }
 
   private gap(h: number): number {
-    return this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + GAP];
+    return this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + GAP];
   }
 
   /** Makes a gap of at least `size` bytes: moves the list to the middle of its block, or to the end of a longer one. Returns the node. */
@@ -94,14 +94,14 @@ export class ListNodes extends CompactList {
       return h;
     }
     const next = arena.allocate(LEAD_BYTES + total + size);
-    const from = arena.i32[h >>> 26];
-    const to = arena.i32[next >>> 26];
+    const from = arena.i32[h >>> SEGMENT_SHIFT];
+    const to = arena.i32[next >>> SEGMENT_SHIFT];
     const fromAt = (h & OFFSET_MASK) << 2;
     const toAt = (next & OFFSET_MASK) << 2;
     for (let i = 0; i < GAP; i++) to[toAt + i] = from[fromAt + i];
     to[toAt + GAP] = arena.blockBytes(next) - LEAD_BYTES - total;
     const base = this.base(h);
-    arena.buf[h >>> 26].copy(arena.buf[next >>> 26], this.base(next), base, base + total);
+    arena.buf[h >>> SEGMENT_SHIFT].copy(arena.buf[next >>> SEGMENT_SHIFT], this.base(next), base, base + total);
     arena.release(h);
     return next;
   }
@@ -112,8 +112,8 @@ export class ListNodes extends CompactList {
     const base = this.base(h);
     const total = this.bytes(h);
     arena.willChange(h);
-    arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + GAP] = gap;
-    moveWithin(arena.buf[h >>> 26], this.base(h), base, base + total);
+    arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + GAP] = gap;
+    moveWithin(arena.buf[h >>> SEGMENT_SHIFT], this.base(h), base, base + total);
   }
 
   protected override open(h: number, at: number, size: number): number {

@@ -18,6 +18,7 @@ import { ElementReader } from './element-reader.ts';
 import { QuickList } from './quick-list.ts';
 import type { SizeLimits } from './size-limits.ts';
 import type { ValueKind } from './value-kind.ts';
+import { SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
 export const LIST_ENCODING = { compact: 0, quick: 1 } as const;
 
@@ -130,7 +131,7 @@ export class Lists implements ValueKind {
     const chain = this.quick.create();
     const start = compact.base(root);
     if (compact.first(root) !== 0)
-      this.quick.appendNode(chain, this.arena.buf[root >>> 26], start, start + compact.bytes(root));
+      this.quick.appendNode(chain, this.arena.buf[root >>> SEGMENT_SHIFT], start, start + compact.bytes(root));
     this.arena.release(root);
     this.open(chain, QUICK);
   }
@@ -161,7 +162,7 @@ export class Lists implements ValueKind {
     // Normally there is space, as the node is freed below.
     if (!arena.reserve(bytes)) return;
     const start = quick.nodes.base(node);
-    const list = this.compact.createFrom(arena.buf[node >>> 26], start, start + bytes);
+    const list = this.compact.createFrom(arena.buf[node >>> SEGMENT_SHIFT], start, start + bytes);
     quick.releaseStep(root, 1);
     this.open(list, COMPACT);
   }

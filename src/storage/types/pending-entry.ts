@@ -9,8 +9,8 @@
  */
 import type { Arena } from '../../../native-free-shm/arena.ts';
 import type { StreamId } from './stream-id.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 export const PENDING_BYTES = 32;
 export const PENDING_CONSUMER = 4;
 export const PENDING_MS_LOW = 5;
@@ -31,21 +31,21 @@ export class PendingEntries {
   }
 
   loadId(entry: number, id: StreamId): void {
-    id.load(this.arena.i32[entry >>> 26], (entry & OFFSET_MASK) << 2);
+    id.load(this.arena.i32[entry >>> SEGMENT_SHIFT], (entry & OFFSET_MASK) << 2);
   }
 
   /** Returns the consumer of the entry, or 0 if it is nacked. */
   consumerOf(entry: number): number {
-    return this.arena.i32[entry >>> 26][((entry & OFFSET_MASK) << 2) + PENDING_CONSUMER];
+    return this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + PENDING_CONSUMER];
   }
 
   /** Sets the consumer. The caller has called willChange, or the block is new. */
   setConsumer(entry: number, consumer: number): void {
-    this.arena.i32[entry >>> 26][((entry & OFFSET_MASK) << 2) + PENDING_CONSUMER] = consumer;
+    this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + PENDING_CONSUMER] = consumer;
   }
 
   private timeOrNumber(entry: number): number {
-    const words = this.arena.i32[entry >>> 26];
+    const words = this.arena.i32[entry >>> SEGMENT_SHIFT];
     const at = (entry & OFFSET_MASK) << 2;
     return (words[at + PENDING_HIGHS] & 0xffff) * TWO_32 + (words[at + PENDING_MS_LOW] >>> 0);
   }
@@ -67,14 +67,14 @@ export class PendingEntries {
   }
 
   times(entry: number): number {
-    const words = this.arena.i32[entry >>> 26];
+    const words = this.arena.i32[entry >>> SEGMENT_SHIFT];
     const at = (entry & OFFSET_MASK) << 2;
     return (words[at + PENDING_HIGHS] >>> 16) * TWO_32 + (words[at + PENDING_TIMES_LOW] >>> 0);
   }
 
   /** Stores `time` (unix ms, or the number of the XNACK) and `times`. The caller has called willChange, or the block is new. */
   write(entry: number, time: number, times: number): void {
-    const words = this.arena.i32[entry >>> 26];
+    const words = this.arena.i32[entry >>> SEGMENT_SHIFT];
     const at = (entry & OFFSET_MASK) << 2;
     const ms = Math.min(time, MAX_48);
     const count = Math.min(times, MAX_48);

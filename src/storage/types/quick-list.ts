@@ -17,8 +17,8 @@ import type { Arena } from '../../../native-free-shm/arena.ts';
 import type { BlockMover } from '../../../native-free-shm/block-mover.ts';
 import { LIST_NODE, LIST_NODE_LEAD_BYTES, ListNodes } from './list-nodes.ts';
 import type { SizeLimits } from './size-limits.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 const ROOT_BYTES = 32;
 const FIRST = 0;
 const LAST = 1;
@@ -102,12 +102,12 @@ export class QuickList {
   }
 
   private word(h: number, i: number): number {
-    return this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + i];
+    return this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + i];
   }
 
   private setWord(h: number, i: number, value: number): void {
     this.arena.willChange(h);
-    this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + i] = value;
+    this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + i] = value;
   }
 
   // ---- limits
@@ -158,7 +158,7 @@ export class QuickList {
   /** Links a new node after `prev`, or as the first if that is 0. Does not count its elements. */
   private link(root: number, prev: number, node: number): void {
     const next = prev === 0 ? this.first(root) : this.next(prev);
-    const i32 = this.arena.i32[node >>> 26];
+    const i32 = this.arena.i32[node >>> SEGMENT_SHIFT];
     const w = (node & OFFSET_MASK) << 2;
     i32[w + PREV] = prev;
     i32[w + NEXT] = next;

@@ -21,8 +21,8 @@ import { CompactList } from './compact-list.ts';
 import { IntSet, MAX_INT_SET_ENTRIES } from './int-set.ts';
 import type { SizeLimits } from './size-limits.ts';
 import type { ValueKind } from './value-kind.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 const MEMBER_BYTES_MASK = 0xffffff;
 const MEMBER_AT = 8;
 /** The longest member, in bytes. */
@@ -185,7 +185,7 @@ export class Sets implements ValueKind {
   private insertEntry(root: number, hash: number, bytes: Buffer, start: number, end: number): void {
     const length = end - start;
     const entry = this.arena.allocate(MEMBER_AT + length);
-    const segment = entry >>> 26;
+    const segment = entry >>> SEGMENT_SHIFT;
     const granule = entry & OFFSET_MASK;
     const words = this.arena.i32[segment];
     words[granule << 2] = hash;
@@ -315,7 +315,7 @@ export class Sets implements ValueKind {
   }
 
   private removeEntry(entry: number): void {
-    this.table.remove(this.root, this.arena.i32[entry >>> 26][(entry & OFFSET_MASK) << 2], entry);
+    this.table.remove(this.root, this.arena.i32[entry >>> SEGMENT_SHIFT][(entry & OFFSET_MASK) << 2], entry);
     this.arena.release(entry);
   }
 
@@ -366,7 +366,7 @@ export class Sets implements ValueKind {
 
   /** Loads the member of an entry of encoding 2. */
   loadEntry(entry: number): void {
-    const segment = entry >>> 26;
+    const segment = entry >>> SEGMENT_SHIFT;
     const granule = entry & OFFSET_MASK;
     this.mBuf = this.arena.buf[segment];
     this.mView = this.arena.view[segment];
@@ -496,7 +496,7 @@ export class SetCursor {
       this.scanned = this.scanAt === 0;
     }
     const entry = this.bucket[--this.bucketCount];
-    const segment = entry >>> 26;
+    const segment = entry >>> SEGMENT_SHIFT;
     const granule = entry & OFFSET_MASK;
     const { arena } = sets;
     const words = arena.i32[segment];

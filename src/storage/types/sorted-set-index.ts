@@ -17,8 +17,8 @@ import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
 import { HashTable } from '../../../native-free-shm/hash-table.ts';
 import { OrderedTree, type TieBreak } from '../../../native-free-shm/ordered-tree.ts';
 import { compareViews, LEX_END, type LexRange, type ScoreRange } from './score-range.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 const MEMBER_BYTES_MASK = 0xffffff;
 const MEMBER_AT = 16;
 const ROOT_BYTES = 16;
@@ -54,7 +54,7 @@ export class SortedSetIndex implements TieBreak {
 
   create(): number {
     const root = this.arena.allocate(ROOT_BYTES);
-    const words = this.arena.i32[root >>> 26];
+    const words = this.arena.i32[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
     words[at] = this.table.create();
     words[at + 1] = this.tree.create();
@@ -64,11 +64,11 @@ export class SortedSetIndex implements TieBreak {
   }
 
   tableOf(root: number): number {
-    return this.arena.i32[root >>> 26][(root & OFFSET_MASK) << 2];
+    return this.arena.i32[root >>> SEGMENT_SHIFT][(root & OFFSET_MASK) << 2];
   }
 
   treeOf(root: number): number {
-    return this.arena.i32[root >>> 26][((root & OFFSET_MASK) << 2) + 1];
+    return this.arena.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + 1];
   }
 
   count(root: number): number {
@@ -109,7 +109,7 @@ export class SortedSetIndex implements TieBreak {
   private newEntry(hash: number, buf: Buffer, start: number, end: number, score: number): number {
     const length = end - start;
     const entry = this.arena.allocate(MEMBER_AT + length);
-    const segment = entry >>> 26;
+    const segment = entry >>> SEGMENT_SHIFT;
     const granule = entry & OFFSET_MASK;
     const words = this.arena.i32[segment];
     words[granule << 2] = hash;
@@ -126,7 +126,7 @@ export class SortedSetIndex implements TieBreak {
     if (this.tree.remove(tree, this.scoreOf(entry)) !== entry)
       throw new Error('sorted set: a member is not in the tree');
     this.arena.willChange(entry);
-    this.arena.f64[entry >>> 26][((entry & OFFSET_MASK) << 1) + 1] = score;
+    this.arena.f64[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 1) + 1] = score;
     this.tree.insert(tree, score, entry);
   }
 
@@ -145,13 +145,13 @@ export class SortedSetIndex implements TieBreak {
 
   /** Removes an entry that is no longer in the tree from the table, and frees it. */
   private drop(root: number, entry: number): void {
-    const hash = this.arena.i32[entry >>> 26][(entry & OFFSET_MASK) << 2];
+    const hash = this.arena.i32[entry >>> SEGMENT_SHIFT][(entry & OFFSET_MASK) << 2];
     this.table.remove(this.tableOf(root), hash, entry);
     this.arena.release(entry);
   }
 
   scoreOf(entry: number): number {
-    return this.arena.f64[entry >>> 26][((entry & OFFSET_MASK) << 1) + 1];
+    return this.arena.f64[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 1) + 1];
   }
 
   /** Returns the offset of the member in the buffer of the entry's segment. */
@@ -160,7 +160,7 @@ export class SortedSetIndex implements TieBreak {
   }
 
   memberBytes(entry: number): number {
-    return this.arena.i32[entry >>> 26][((entry & OFFSET_MASK) << 2) + 1] & MEMBER_BYTES_MASK;
+    return this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + 1] & MEMBER_BYTES_MASK;
   }
 
   // ---- ranks
@@ -224,7 +224,7 @@ export class SortedSetIndex implements TieBreak {
 
   private probeEntry(entry: number): void {
     const start = this.memberStart(entry);
-    this.probeBytes(this.arena.view[entry >>> 26], start, start + this.memberBytes(entry));
+    this.probeBytes(this.arena.view[entry >>> SEGMENT_SHIFT], start, start + this.memberBytes(entry));
   }
 
   /** Orders an entry against the probe. The tree calls it for entries of the same score. */
@@ -232,7 +232,7 @@ export class SortedSetIndex implements TieBreak {
     if (this.probe !== PROBE_BYTES) return this.probe;
     const start = ((entry & OFFSET_MASK) << 4) + MEMBER_AT;
     const end = start + this.memberBytes(entry);
-    return compareViews(this.arena.view[entry >>> 26], start, end, this.probeView, this.probeStart, this.probeEnd);
+    return compareViews(this.arena.view[entry >>> SEGMENT_SHIFT], start, end, this.probeView, this.probeStart, this.probeEnd);
   }
 
   // ---- the whole set
@@ -250,7 +250,7 @@ export class SortedSetIndex implements TieBreak {
 
   /** Frees up to about `budget` blocks. Returns false when all are freed. */
   releaseStep(root: number, budget: number): boolean {
-    const words = this.arena.i32[root >>> 26];
+    const words = this.arena.i32[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
     if (words[at + 2] === 0) {
       // A bucket has about nine entries.
@@ -272,7 +272,7 @@ export class SortedSetIndex implements TieBreak {
     const moveEntry = (old: number): number => {
       const entry = mover.move(old);
       if (entry !== old)
-        this.table.replace(table, this.arena.i32[entry >>> 26][(entry & OFFSET_MASK) << 2], old, entry);
+        this.table.replace(table, this.arena.i32[entry >>> SEGMENT_SHIFT][(entry & OFFSET_MASK) << 2], old, entry);
       return entry;
     };
     return mover.inTurn(
@@ -302,7 +302,7 @@ export class SortedSetIndex implements TieBreak {
     let elements = 0;
     this.tree.check(this.treeOf(root), (key, entry) => {
       const start = this.memberStart(entry);
-      const buf = this.arena.buf[entry >>> 26];
+      const buf = this.arena.buf[entry >>> SEGMENT_SHIFT];
       if (this.scoreOf(entry) !== key)
         throw new Error(`sorted set: an entry of score ${this.scoreOf(entry)} at ${key}`);
       if (this.find(root, buf, start, start + this.memberBytes(entry)) !== entry)

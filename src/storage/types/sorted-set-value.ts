@@ -17,6 +17,7 @@ import type { SizeLimits } from './size-limits.ts';
 import { SortedSetIndex } from './sorted-set-index.ts';
 import { SortedSetList } from './sorted-set-list.ts';
 import type { ValueKind } from './value-kind.ts';
+import { SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
 const LIST = 0;
 /** The maximum size of a compact list in bytes. */
@@ -416,8 +417,8 @@ export class SortedSets implements ValueKind {
 
   /** Fills the member registers with the member of an entry of encoding 1. */
   loadEntry(entry: number): void {
-    this.mBuf = this.arena.buf[entry >>> 26];
-    this.mView = this.arena.view[entry >>> 26];
+    this.mBuf = this.arena.buf[entry >>> SEGMENT_SHIFT];
+    this.mView = this.arena.view[entry >>> SEGMENT_SHIFT];
     this.mStart = this.index.memberStart(entry);
     this.mEnd = this.mStart + this.index.memberBytes(entry);
   }

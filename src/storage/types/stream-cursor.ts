@@ -7,8 +7,8 @@ import type { OrderedTree } from '../../../native-free-shm/ordered-tree.ts';
 import { ElementReader } from './element-reader.ts';
 import { type IdOrder, StreamId } from './stream-id.ts';
 import { DELETED, SAME_FIELDS, type StreamNodes } from './stream-node.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 const TWO_32 = 4294967296;
 
 /** A cursor over a range of stream entries. Call `begin`, then `next` for each entry. Deleted entries are skipped by default. */
@@ -79,7 +79,7 @@ export class StreamCursor {
   private openNode(): void {
     const { nodes, names, values } = this;
     const node = (this.node = this.tree.entry());
-    const segment = node >>> 26;
+    const segment = node >>> SEGMENT_SHIFT;
     nodes.openEntries(node);
     this.first.load(this.arena.i32[segment], (node & OFFSET_MASK) << 2);
     this.masterFields = nodes.masterFields;

@@ -22,8 +22,8 @@ import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
 import { HashTable } from '../../../native-free-shm/hash-table.ts';
 import type { StreamId } from './stream-id.ts';
 import { GROUP_BY_TIME, GROUP_NACKED, GROUP_PENDING, StreamPending } from './stream-pending.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 const NAME_BYTES_MASK = 0xffffff;
 /** The longest name of a group or consumer, in bytes. */
 export const MAX_GROUP_NAME_BYTES = 0xfffffe;
@@ -70,7 +70,7 @@ export class StreamGroups {
   }
 
   private word(h: number, word: number): number {
-    return this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + word];
+    return this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + word];
   }
 
   private readonly collect = (entry: number): void => {
@@ -93,7 +93,7 @@ export class StreamGroups {
       const bStart = ((b & OFFSET_MASK) << 4) + nameAt;
       const aEnd = aStart + (this.word(a, 1) & NAME_BYTES_MASK);
       const bEnd = bStart + (this.word(b, 1) & NAME_BYTES_MASK);
-      return this.arena.buf[a >>> 26].compare(this.arena.buf[b >>> 26], bStart, bEnd, aStart, aEnd);
+      return this.arena.buf[a >>> SEGMENT_SHIFT].compare(this.arena.buf[b >>> SEGMENT_SHIFT], bStart, bEnd, aStart, aEnd);
     });
   }
 
@@ -101,17 +101,17 @@ export class StreamGroups {
   private named(nameAt: number, hash: number, buf: Buffer, start: number, end: number): number {
     const length = end - start;
     const h = this.arena.allocate(nameAt + length);
-    const words = this.arena.i32[h >>> 26];
+    const words = this.arena.i32[h >>> SEGMENT_SHIFT];
     const at = (h & OFFSET_MASK) << 2;
     words[at] = hash;
     words[at + 1] = length;
     for (let i = 2; i < nameAt >> 2; i++) words[at + i] = 0;
-    copyInto(this.arena.buf[h >>> 26], (at << 2) + nameAt, buf, start, length);
+    copyInto(this.arena.buf[h >>> SEGMENT_SHIFT], (at << 2) + nameAt, buf, start, length);
     return h;
   }
 
   private loadName(h: number, nameAt: number): void {
-    this.nBuf = this.arena.buf[h >>> 26];
+    this.nBuf = this.arena.buf[h >>> SEGMENT_SHIFT];
     this.nStart = ((h & OFFSET_MASK) << 4) + nameAt;
     this.nEnd = this.nStart + (this.word(h, 1) & NAME_BYTES_MASK);
   }
@@ -131,7 +131,7 @@ export class StreamGroups {
   createGroup(table: number, buf: Buffer, start: number, end: number, lastId: StreamId, entriesRead: bigint): number {
     const hash = this.hasher.hash(buf, start, end);
     const group = this.named(GROUP_NAME_AT, hash, buf, start, end);
-    const words = this.arena.i32[group >>> 26];
+    const words = this.arena.i32[group >>> SEGMENT_SHIFT];
     const at = (group & OFFSET_MASK) << 2;
     lastId.store(words, at + GROUP_LAST_ID);
     this.writeRead(group, entriesRead);
@@ -161,12 +161,12 @@ export class StreamGroups {
   }
 
   loadLastId(group: number, id: StreamId): void {
-    id.load(this.arena.i32[group >>> 26], ((group & OFFSET_MASK) << 2) + GROUP_LAST_ID);
+    id.load(this.arena.i32[group >>> SEGMENT_SHIFT], ((group & OFFSET_MASK) << 2) + GROUP_LAST_ID);
   }
 
   setLastId(group: number, id: StreamId): void {
     this.arena.willChange(group);
-    id.store(this.arena.i32[group >>> 26], ((group & OFFSET_MASK) << 2) + GROUP_LAST_ID);
+    id.store(this.arena.i32[group >>> SEGMENT_SHIFT], ((group & OFFSET_MASK) << 2) + GROUP_LAST_ID);
   }
 
   /** Returns how many of all entries ever added the group has read, or -1n if that is unknown. */
@@ -182,7 +182,7 @@ export class StreamGroups {
   /** Adds one to the entries read. Beyond int64 their number becomes unknown. */
   countRead(group: number): void {
     this.arena.willChange(group);
-    const words = this.arena.i32[group >>> 26];
+    const words = this.arena.i32[group >>> SEGMENT_SHIFT];
     const at = ((group & OFFSET_MASK) << 2) + GROUP_ENTRIES_READ;
     if (words[at] !== -1) words[at]++;
     else if (words[at + 1] === MAX_HIGH) words[at + 1] = -1;
@@ -198,7 +198,7 @@ export class StreamGroups {
   }
 
   private writeRead(group: number, count: bigint): void {
-    const words = this.arena.i32[group >>> 26];
+    const words = this.arena.i32[group >>> SEGMENT_SHIFT];
     const at = ((group & OFFSET_MASK) << 2) + GROUP_ENTRIES_READ;
     words[at] = Number(count & BigInt(MAX_WORD));
     words[at + 1] = Number(count >> 32n);
@@ -258,11 +258,11 @@ export class StreamGroups {
   createConsumer(group: number, buf: Buffer, start: number, end: number, nowMs: number): number {
     const hash = this.hasher.hash(buf, start, end);
     const consumer = this.named(CONSUMER_NAME_AT, hash, buf, start, end);
-    const f64 = this.arena.f64[consumer >>> 26];
+    const f64 = this.arena.f64[consumer >>> SEGMENT_SHIFT];
     const at = (consumer & OFFSET_MASK) << 1;
     f64[at + CONSUMER_SEEN_F64] = nowMs;
     f64[at + CONSUMER_ACTIVE_F64] = NEVER;
-    this.arena.i32[consumer >>> 26][(at << 1) + CONSUMER_OWN] = this.pending.own.create();
+    this.arena.i32[consumer >>> SEGMENT_SHIFT][(at << 1) + CONSUMER_OWN] = this.pending.own.create();
     this.consumerTable.insert(this.word(group, GROUP_CONSUMERS), hash, consumer);
     return consumer;
   }
@@ -295,22 +295,22 @@ export class StreamGroups {
 
   /** Returns when the consumer last asked for entries, in unix ms. */
   seenMs(consumer: number): number {
-    return this.arena.f64[consumer >>> 26][((consumer & OFFSET_MASK) << 1) + CONSUMER_SEEN_F64];
+    return this.arena.f64[consumer >>> SEGMENT_SHIFT][((consumer & OFFSET_MASK) << 1) + CONSUMER_SEEN_F64];
   }
 
   setSeenMs(consumer: number, ms: number): void {
     this.arena.willChange(consumer);
-    this.arena.f64[consumer >>> 26][((consumer & OFFSET_MASK) << 1) + CONSUMER_SEEN_F64] = ms;
+    this.arena.f64[consumer >>> SEGMENT_SHIFT][((consumer & OFFSET_MASK) << 1) + CONSUMER_SEEN_F64] = ms;
   }
 
   /** Returns when the consumer last got an entry, in unix ms, or -1 if it never did. */
   activeMs(consumer: number): number {
-    return this.arena.f64[consumer >>> 26][((consumer & OFFSET_MASK) << 1) + CONSUMER_ACTIVE_F64];
+    return this.arena.f64[consumer >>> SEGMENT_SHIFT][((consumer & OFFSET_MASK) << 1) + CONSUMER_ACTIVE_F64];
   }
 
   setActiveMs(consumer: number, ms: number): void {
     this.arena.willChange(consumer);
-    this.arena.f64[consumer >>> 26][((consumer & OFFSET_MASK) << 1) + CONSUMER_ACTIVE_F64] = ms;
+    this.arena.f64[consumer >>> SEGMENT_SHIFT][((consumer & OFFSET_MASK) << 1) + CONSUMER_ACTIVE_F64] = ms;
   }
 
   // ---- freeing
@@ -344,7 +344,7 @@ export class StreamGroups {
 
   private contentsStep(group: number, budget: number): boolean {
     const { arena, pending } = this;
-    const words = arena.i32[group >>> 26];
+    const words = arena.i32[group >>> SEGMENT_SHIFT];
     const at = (group & OFFSET_MASK) << 2;
     const consumers = words[at + GROUP_CONSUMERS];
     if (consumers !== 0) {

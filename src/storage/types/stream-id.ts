@@ -8,8 +8,8 @@
 import type { Arena } from '../../../native-free-shm/arena.ts';
 import type { TieBreak } from '../../../native-free-shm/ordered-tree.ts';
 import { digitsValue, writeInteger } from '../../resp/numbers.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 const TWO_32 = 4294967296;
 const MAX_WORD = 0xffffffff;
 /** A number whose high word is below this is within 2^53. */
@@ -274,7 +274,7 @@ export class IdOrder implements TieBreak {
   }
 
   compare(entry: number): number {
-    return -this.probe.compareWith(this.i32[entry >>> 26], (entry & OFFSET_MASK) << 2);
+    return -this.probe.compareWith(this.i32[entry >>> SEGMENT_SHIFT], (entry & OFFSET_MASK) << 2);
   }
 }
 

@@ -20,8 +20,8 @@ import { elementBytes, isShortText, writeShortText } from './compact-element.ts'
 import { CompactList } from './compact-list.ts';
 import { ElementReader } from './element-reader.ts';
 import type { StreamId } from './stream-id.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 export const NODE_LEAD_BYTES = 16;
 const LIST_HEADER_BYTES = 6;
 const END = 0xff;
@@ -66,14 +66,14 @@ export class StreamNodes extends CompactList {
   }
 
   firstId(node: number, id: StreamId): void {
-    id.load(this.arena.i32[node >>> 26], (node & OFFSET_MASK) << 2);
+    id.load(this.arena.i32[node >>> SEGMENT_SHIFT], (node & OFFSET_MASK) << 2);
   }
 
   /** Creates a node with one entry. `bytes` counts its names and values, and `expectedBytes` is the expected length of the list. */
   begin(id: StreamId, from: EntrySource, first: number, pairs: number, bytes: number, expectedBytes: number): number {
     const capacity = Math.max(expectedBytes, LIST_HEADER_BYTES + 1 + StreamNodes.entryBytes(pairs, bytes));
     const node = this.create(capacity + SLACK_BYTES);
-    id.store(this.arena.i32[node >>> 26], (node & OFFSET_MASK) << 2);
+    id.store(this.arena.i32[node >>> SEGMENT_SHIFT], (node & OFFSET_MASK) << 2);
     this.writeOffset = LIST_HEADER_BYTES;
     this.putInteger(node, 1);
     this.putInteger(node, 0);
@@ -107,7 +107,7 @@ export class StreamNodes extends CompactList {
     this.changeCounts(node, 1, 0);
     this.writeOffset = this.bytes(node) - 1;
     this.putInteger(node, same ? SAME_FIELDS : 0);
-    const words = this.arena.i32[node >>> 26];
+    const words = this.arena.i32[node >>> SEGMENT_SHIFT];
     const at = (node & OFFSET_MASK) << 2;
     this.putDifference(node, id.msHigh, id.msLow, words[at] >>> 0, words[at + 1] >>> 0);
     this.putDifference(node, id.seqHigh, id.seqLow, words[at + 2] >>> 0, words[at + 3] >>> 0);
@@ -152,7 +152,7 @@ export class StreamNodes extends CompactList {
     const next = arena.allocate(blockBytes);
     const start = (node & OFFSET_MASK) << 4;
     const to = (next & OFFSET_MASK) << 4;
-    arena.buf[node >>> 26].copy(arena.buf[next >>> 26], to, start, start + NODE_LEAD_BYTES + total);
+    arena.buf[node >>> SEGMENT_SHIFT].copy(arena.buf[next >>> SEGMENT_SHIFT], to, start, start + NODE_LEAD_BYTES + total);
     return next;
   }
 
@@ -170,8 +170,8 @@ export class StreamNodes extends CompactList {
    */
   adopt(id: StreamId, bytes: Buffer, start: number, end: number, live: number, deleted: number): number {
     const node = this.create(end - start + SLACK_BYTES);
-    bytes.copy(this.arena.buf[node >>> 26], this.base(node), start, end);
-    id.store(this.arena.i32[node >>> 26], (node & OFFSET_MASK) << 2);
+    bytes.copy(this.arena.buf[node >>> SEGMENT_SHIFT], this.base(node), start, end);
+    id.store(this.arena.i32[node >>> SEGMENT_SHIFT], (node & OFFSET_MASK) << 2);
     this.openMaster(node);
     this.setCounts(node, live, deleted);
     return node;
@@ -182,7 +182,7 @@ export class StreamNodes extends CompactList {
   /** Reads the master entry into `live`, `deleted`, `masterFields` and `namesAt`. Moves the reader to the first name. */
   openMaster(node: number): void {
     const reader = this.reader;
-    reader.open(node >>> 26, this.base(node) + LIST_HEADER_BYTES);
+    reader.open(node >>> SEGMENT_SHIFT, this.base(node) + LIST_HEADER_BYTES);
     this.live = reader.nextInteger();
     this.deleted = reader.nextInteger();
     this.masterFields = reader.nextInteger();
@@ -197,7 +197,7 @@ export class StreamNodes extends CompactList {
 
   /** Adds to the counts of the node. The caller has called willChange. */
   changeCounts(node: number, count: number, deleted: number): void {
-    const u8 = this.arena.u8[node >>> 26];
+    const u8 = this.arena.u8[node >>> SEGMENT_SHIFT];
     const at = this.base(node) + LIST_HEADER_BYTES;
     if (
       u8[at] < SMALL_COUNT &&
@@ -215,7 +215,7 @@ export class StreamNodes extends CompactList {
 
   /** Writes both counts of a node whose master entry is open. The caller has called willChange. */
   private setCounts(node: number, live: number, deleted: number): void {
-    const deletedAt = LIST_HEADER_BYTES + elementBytes(this.arena.u8[node >>> 26], this.base(node) + LIST_HEADER_BYTES);
+    const deletedAt = LIST_HEADER_BYTES + elementBytes(this.arena.u8[node >>> SEGMENT_SHIFT], this.base(node) + LIST_HEADER_BYTES);
     // Write `deleted` first, because writing the first count can move it. Neither needs another block (invariant 3).
     if (deleted !== this.deleted) this.replaceInteger(node, deletedAt, deleted);
     if (live !== this.live) this.replaceInteger(node, LIST_HEADER_BYTES, live);
@@ -226,7 +226,7 @@ export class StreamNodes extends CompactList {
   private putInteger(node: number, value: number): void {
     if (value >= 0 && value < 128) {
       // Write both bytes at once: the value, then the length of its element.
-      this.arena.view[node >>> 26].setUint16(this.base(node) + this.writeOffset, value | 0x100, true);
+      this.arena.view[node >>> SEGMENT_SHIFT].setUint16(this.base(node) + this.writeOffset, value | 0x100, true);
       this.writeOffset += 2;
       return;
     }
@@ -240,7 +240,7 @@ export class StreamNodes extends CompactList {
     const end = from.ends[argument];
     if (isShortText(from.buf, start, end)) {
       this.writeOffset += writeShortText(
-        this.arena.view[node >>> 26],
+        this.arena.view[node >>> SEGMENT_SHIFT],
         this.base(node) + this.writeOffset,
         from.buf,
         start,
@@ -268,7 +268,7 @@ export class StreamNodes extends CompactList {
 
   /** Ends the list at `writeOffset`, and adds `elements` to its number of elements. */
   private finish(node: number, elements: number): void {
-    const view = this.arena.view[node >>> 26];
+    const view = this.arena.view[node >>> SEGMENT_SHIFT];
     const base = this.base(node);
     view.setUint8(base + this.writeOffset, END);
     view.setUint32(base, this.writeOffset + 1, true);

@@ -21,8 +21,8 @@ import { copyInto } from '../../../native-free-shm/bytes.ts';
 import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
 import { HashTable } from '../../../native-free-shm/hash-table.ts';
 import type { StreamId } from './stream-id.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 /** The longest name of a producer and the longest id, in bytes. */
 export const MAX_PRODUCER_ID_BYTES = 0xfffffe;
 /** What RDB files hold for a stream that never had producers: default settings, no producers, no ids added, no repetitions. */
@@ -67,7 +67,7 @@ export class StreamProducers {
   create(duration: number, maxIds: number): number {
     const root = this.arena.allocate(ROOT_BYTES);
     const at = (root & OFFSET_MASK) << 2;
-    this.arena.i32[root >>> 26].fill(0, at, at + ROOT_BYTES / 4);
+    this.arena.i32[root >>> SEGMENT_SHIFT].fill(0, at, at + ROOT_BYTES / 4);
     this.setWord(root, PRODUCERS_TABLE, this.table.create());
     this.setWord(root, PRODUCERS_DURATION, duration);
     this.setWord(root, PRODUCERS_MAX_IDS, maxIds);
@@ -75,12 +75,12 @@ export class StreamProducers {
   }
 
   private word(h: number, word: number): number {
-    return this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + word];
+    return this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + word];
   }
 
   /** Writes a word. The caller has called willChange, or the block is new. */
   private setWord(h: number, word: number, value: number): void {
-    this.arena.i32[h >>> 26][((h & OFFSET_MASK) << 2) + word] = value;
+    this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + word] = value;
   }
 
   private change(h: number, word: number, value: number): void {
@@ -101,12 +101,12 @@ export class StreamProducers {
 
   /** Returns how many ids were ever added, or found again. `which` is IDS_ADDED_F64 or DUPLICATES_F64. */
   total(root: number, which: number): number {
-    return this.arena.f64[root >>> 26][((root & OFFSET_MASK) << 1) + which];
+    return this.arena.f64[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 1) + which];
   }
 
   addToTotal(root: number, which: number, by: number): void {
     this.arena.willChange(root);
-    this.arena.f64[root >>> 26][((root & OFFSET_MASK) << 1) + which] += by;
+    this.arena.f64[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 1) + which] += by;
   }
 
   /** Counts the producers and their ids that are not older than `sinceMs`, into `out`. */
@@ -149,7 +149,7 @@ export class StreamProducers {
     if (producer === 0) return false;
     const found = this.findId(producer, id);
     if (found === 0 || this.msOf(found) < sinceMs) return false;
-    entryId.load(this.arena.i32[found >>> 26], ((found & OFFSET_MASK) << 2) + ID_OF_ENTRY);
+    entryId.load(this.arena.i32[found >>> SEGMENT_SHIFT], ((found & OFFSET_MASK) << 2) + ID_OF_ENTRY);
     return true;
   }
 
@@ -196,7 +196,7 @@ export class StreamProducers {
 
   private addId(root: number, producer: number, id: Buffer, entryId: StreamId): void {
     const block = this.named(id);
-    entryId.store(this.arena.i32[block >>> 26], ((block & OFFSET_MASK) << 2) + ID_OF_ENTRY);
+    entryId.store(this.arena.i32[block >>> SEGMENT_SHIFT], ((block & OFFSET_MASK) << 2) + ID_OF_ENTRY);
     const last = this.word(producer, PRODUCER_LAST_ID);
     this.setWord(block, PREVIOUS_ID, last);
     this.arena.willChange(producer);
@@ -267,10 +267,10 @@ export class StreamProducers {
     const { arena } = this;
     const h = arena.allocate(PRODUCER_NAME_AT + name.length);
     const at = (h & OFFSET_MASK) << 2;
-    arena.i32[h >>> 26].fill(0, at, at + PRODUCER_NAME_AT / 4);
+    arena.i32[h >>> SEGMENT_SHIFT].fill(0, at, at + PRODUCER_NAME_AT / 4);
     this.setWord(h, 0, this.hasher.hash(name, 0, name.length));
     this.setWord(h, 1, name.length);
-    copyInto(arena.buf[h >>> 26], (at << 2) + PRODUCER_NAME_AT, name, 0, name.length);
+    copyInto(arena.buf[h >>> SEGMENT_SHIFT], (at << 2) + PRODUCER_NAME_AT, name, 0, name.length);
     return h;
   }
 

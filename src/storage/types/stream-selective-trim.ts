@@ -7,6 +7,7 @@ import { StreamId } from './stream-id.ts';
 import { StreamIdList } from './stream-id-list.ts';
 import { DELETED } from './stream-node.ts';
 import { type Streams, TRIM } from './stream-value.ts';
+import { SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
 const ZERO_ID = new StreamId();
 const MAX_ID = new StreamId();
@@ -106,7 +107,7 @@ export class SelectiveTrim {
       this.nodes.push(node);
       this.marks.push(1);
     }
-    arena.u8[node >>> 26][flagsAt] |= DELETED;
+    arena.u8[node >>> SEGMENT_SHIFT][flagsAt] |= DELETED;
   }
 
   private lastHole(): StreamId {

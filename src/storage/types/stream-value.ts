@@ -26,8 +26,8 @@ import { DELETED, type EntrySource, SAME_FIELDS, StreamNodes } from './stream-no
 import type { NodeEntries } from './stream-node-check.ts';
 import { StreamProducers } from './stream-producers.ts';
 import type { ValueKind } from './value-kind.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 const ROOT_BYTES = 80;
 export const STREAM_LAST_ID = 0;
 export const STREAM_FIRST_ID = 4;
@@ -84,7 +84,7 @@ export class Streams implements ValueKind {
   /** Creates an empty stream; returns its root. */
   create(): number {
     const root = this.arena.allocate(ROOT_BYTES);
-    const words = this.arena.i32[root >>> 26];
+    const words = this.arena.i32[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
     for (let i = 0; i < ROOT_BYTES / 4; i++) words[at + i] = 0;
     words[at + STREAM_NODES] = this.tree.create();
@@ -94,26 +94,26 @@ export class Streams implements ValueKind {
   // ---- the root's words
 
   private word(root: number, word: number): number {
-    return this.arena.i32[root >>> 26][((root & OFFSET_MASK) << 2) + word];
+    return this.arena.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + word];
   }
 
   length(root: number): number {
-    return this.arena.f64[root >>> 26][((root & OFFSET_MASK) << 1) + STREAM_LENGTH_F64];
+    return this.arena.f64[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 1) + STREAM_LENGTH_F64];
   }
 
   private setLength(root: number, length: number): void {
-    this.arena.f64[root >>> 26][((root & OFFSET_MASK) << 1) + STREAM_LENGTH_F64] = length;
+    this.arena.f64[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 1) + STREAM_LENGTH_F64] = length;
   }
 
   /** Loads one of STREAM_LAST_ID, STREAM_FIRST_ID, STREAM_MAX_DELETED_ID. */
   loadId(root: number, which: number, id: StreamId): void {
-    id.load(this.arena.i32[root >>> 26], ((root & OFFSET_MASK) << 2) + which);
+    id.load(this.arena.i32[root >>> SEGMENT_SHIFT], ((root & OFFSET_MASK) << 2) + which);
   }
 
   /** Sets one of the ids that `loadId` loads. */
   setId(root: number, which: number, id: StreamId): void {
     this.arena.willChange(root);
-    id.store(this.arena.i32[root >>> 26], ((root & OFFSET_MASK) << 2) + which);
+    id.store(this.arena.i32[root >>> SEGMENT_SHIFT], ((root & OFFSET_MASK) << 2) + which);
   }
 
   /** Returns the number of entries ever added. */
@@ -124,7 +124,7 @@ export class Streams implements ValueKind {
 
   setEntriesAdded(root: number, added: bigint): void {
     this.arena.willChange(root);
-    const words = this.arena.i32[root >>> 26];
+    const words = this.arena.i32[root >>> SEGMENT_SHIFT];
     const at = ((root & OFFSET_MASK) << 2) + STREAM_ENTRIES_ADDED;
     words[at] = Number(added & 0xffffffffn);
     words[at + 1] = Number(added >> 32n);
@@ -144,7 +144,7 @@ export class Streams implements ValueKind {
     const groups = this.groupsOf(root);
     if (groups !== 0) return groups;
     this.arena.willChange(root);
-    const words = this.arena.i32[root >>> 26];
+    const words = this.arena.i32[root >>> SEGMENT_SHIFT];
     return (words[((root & OFFSET_MASK) << 2) + STREAM_GROUPS] = this.groups.groupTable.create());
   }
 
@@ -157,7 +157,7 @@ export class Streams implements ValueKind {
   setProducers(root: number, producers: number): number {
     const old = this.producersOf(root);
     this.arena.willChange(root);
-    this.arena.i32[root >>> 26][((root & OFFSET_MASK) << 2) + STREAM_PRODUCERS] = producers;
+    this.arena.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + STREAM_PRODUCERS] = producers;
     return old;
   }
 
@@ -175,7 +175,7 @@ export class Streams implements ValueKind {
   /** Adds an entry; its id must be greater than the last one. `bytes` counts its names and values, and is at most MAX_NODE_BYTES. */
   add(root: number, id: StreamId, from: EntrySource, first: number, pairs: number, bytes: number): void {
     const { arena, tree, nodes, limits } = this;
-    const words = arena.i32[root >>> 26];
+    const words = arena.i32[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
     const nodesRoot = words[at + STREAM_NODES];
     const limit = limits.streamNodeMaxBytes;
@@ -201,7 +201,7 @@ export class Streams implements ValueKind {
     if ((words[at + STREAM_ENTRIES_ADDED] = words[at + STREAM_ENTRIES_ADDED] + 1) === 0) {
       words[at + STREAM_ENTRIES_ADDED + 1]++;
     }
-    const f64 = arena.f64[root >>> 26];
+    const f64 = arena.f64[root >>> SEGMENT_SHIFT];
     const length = ++f64[(at >> 1) + STREAM_LENGTH_F64];
     if (length === 1) id.store(words, at + STREAM_FIRST_ID);
   }
@@ -300,7 +300,7 @@ export class Streams implements ValueKind {
       this.dropNode(root, node);
     } else {
       arena.willChange(node);
-      arena.u8[node >>> 26][cursor.flagsAt] |= DELETED;
+      arena.u8[node >>> SEGMENT_SHIFT][cursor.flagsAt] |= DELETED;
       nodes.changeCounts(node, -1, 1);
     }
     arena.willChange(root);
@@ -392,7 +392,7 @@ export class Streams implements ValueKind {
   private trimNode(node: number, max: number, minId: StreamId | null): number {
     const { arena, nodes, id } = this;
     const reader = nodes.reader;
-    const u8 = arena.u8[node >>> 26];
+    const u8 = arena.u8[node >>> SEGMENT_SHIFT];
     let marked = 0;
     arena.willChange(node);
     nodes.openEntries(node);
@@ -469,7 +469,7 @@ export class Streams implements ValueKind {
     if (encoding === LONE_GROUP) return this.groups.releaseStep(root, budget);
     if (encoding === LONE_PRODUCERS) return this.producers.releaseStep(root, budget);
     const { arena, tree } = this;
-    const words = arena.i32[root >>> 26];
+    const words = arena.i32[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
     if (words[at + STREAM_GROUPS] !== 0) {
       if (this.groups.releaseAllStep(words[at + STREAM_GROUPS], budget)) return true;

@@ -1,6 +1,7 @@
 /** Makes an existing key look like one of another type, for the type checks of commands. */
 import { TYPE_LIST, TYPE_SHIFT, WORD_META } from '../../../src/storage/keyspace/entry.ts';
 import type { InProcess } from './in-process.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
 /** Marks the string `key` (database 0) as a list. Its value must not be accessed afterwards. */
 export function makeForeign(server: InProcess, key: string): void {
@@ -8,7 +9,7 @@ export function makeForeign(server: InProcess, key: string): void {
     ks.forEach(0, (h) => {
       ks.key(h);
       if (ks.kBuf.toString('latin1', ks.kStart, ks.kEnd) !== key) return;
-      ks.arena.i32[h >>> 26][((h & 0x3ffffff) << 2) + WORD_META] |= TYPE_LIST << TYPE_SHIFT;
+      ks.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + WORD_META] |= TYPE_LIST << TYPE_SHIFT;
     });
   }
 }

@@ -4,6 +4,7 @@ import type { ExpiryHeap } from '../../../native-free-shm/expiry-heap.ts';
 import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
 import type { HashTable } from '../../../native-free-shm/hash-table.ts';
 import { BACK_WORD, newEntry } from './entry-fixture.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
 export const TURNS = 400;
 const KEYS_PER_TURN = 50;
@@ -39,7 +40,7 @@ export function takeTurns(player: Player): void {
         if (entry === 0) throw new Error(`${key} of the other thread is not there`);
         if (now % 4 === 0) continue;
         table.remove(player.root, hash, entry);
-        heap.remove(player.heapRoot, arena.i32[entry >>> 26][((entry & 0x3ffffff) << 2) + BACK_WORD]);
+        heap.remove(player.heapRoot, arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + BACK_WORD]);
         arena.release(entry);
       }
     }

@@ -7,6 +7,7 @@ import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
 import { HashTable } from '../../../native-free-shm/hash-table.ts';
 import { checkMemory } from '../../../native-free-shm/memory-checker.ts';
 import { BACK_WORD, newEntry, seeded } from './entry-fixture.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
 const MIB = 2 ** 20;
 
@@ -42,7 +43,7 @@ class Undo implements CaptureSink {
   }
 
   rollBack(arena: Arena): void {
-    for (const [handle, bytes] of this.old) bytes.copy(arena.buf[handle >>> 26], (handle & 0x3ffffff) << 4);
+    for (const [handle, bytes] of this.old) bytes.copy(arena.buf[handle >>> SEGMENT_SHIFT], (handle & OFFSET_MASK) << 4);
     for (const { buf, at, bytes } of this.parts.reverse()) bytes.copy(buf, at);
     for (const handle of this.fresh) arena.releaseHeld(handle);
   }
@@ -56,8 +57,8 @@ class Undo implements CaptureSink {
 function picture(memory: ArenaMemory, arena: Arena): Map<number, string> {
   const blocks = new Map<number, string>();
   checkMemory(memory, (handle) => {
-    const start = (handle & 0x3ffffff) << 4;
-    blocks.set(handle, arena.buf[handle >>> 26].toString('latin1', start, start + arena.blockBytes(handle)));
+    const start = (handle & OFFSET_MASK) << 4;
+    blocks.set(handle, arena.buf[handle >>> SEGMENT_SHIFT].toString('latin1', start, start + arena.blockBytes(handle)));
   });
   return blocks;
 }
@@ -130,7 +131,7 @@ class Store {
   }
 
   private positionOf(entry: number): number {
-    return this.arena.i32[entry >>> 26][((entry & 0x3ffffff) << 2) + BACK_WORD];
+    return this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + BACK_WORD];
   }
 }
 

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { Arena, ArenaFullError, createArenaMemory } from '../../../native-free-shm/arena.ts';
 import { checkMemory } from '../../../native-free-shm/memory-checker.ts';
 import { CLASS_BYTES, MAX_SMALL_BYTES } from '../../../native-free-shm/size-classes.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
 const MIB = 2 ** 20;
 const GIB = 2 ** 30;
@@ -15,14 +16,14 @@ interface Block {
 
 /** Writes a pattern over the whole block and remembers it. */
 function fill(arena: Arena, handle: number, bytes: number, value: number): Block {
-  const start = (handle & 0x3ffffff) << 4;
-  arena.buf[handle >>> 26].fill(value, start, start + bytes);
+  const start = (handle & OFFSET_MASK) << 4;
+  arena.buf[handle >>> SEGMENT_SHIFT].fill(value, start, start + bytes);
   return { handle, bytes, fill: value };
 }
 
 function expectUntouched(arena: Arena, block: Block): void {
-  const start = (block.handle & 0x3ffffff) << 4;
-  const bytes = arena.buf[block.handle >>> 26].subarray(start, start + block.bytes);
+  const start = (block.handle & OFFSET_MASK) << 4;
+  const bytes = arena.buf[block.handle >>> SEGMENT_SHIFT].subarray(start, start + block.bytes);
   expect(bytes.every((byte) => byte === block.fill)).toBe(true);
 }
 
@@ -94,7 +95,7 @@ describe('arena', () => {
     expect(memory.pool.segments.length).toBe(3);
     // the reserved page 0 takes one of the two halves of the first segment
     const handles = [1, 2, 3, 4, 5].map(() => arena.allocate(512 * MIB));
-    expect(new Set(handles.map((handle) => handle >>> 26))).toEqual(new Set([0, 1, 2]));
+    expect(new Set(handles.map((handle) => handle >>> SEGMENT_SHIFT))).toEqual(new Set([0, 1, 2]));
     expect(() => arena.allocate(512 * MIB)).toThrow(ArenaFullError);
     expect(() => arena.allocate(2 * GIB)).toThrow(ArenaFullError);
     for (const handle of handles) arena.release(handle);
@@ -121,7 +122,7 @@ describe('arena', () => {
     expect(handles.filter((handle) => handle < 0).length).toBe(32);
     const small: number[] = [];
     for (let i = 0; i < 200; i++) small.push(arena.allocate(16000));
-    for (const handle of small) arena.u8[handle >>> 26][(handle & 0x3ffffff) << 4] = 1;
+    for (const handle of small) arena.u8[handle >>> SEGMENT_SHIFT][(handle & OFFSET_MASK) << 4] = 1;
     expect(small.some((handle) => handle < 0)).toBe(true);
     expect(checkMemory(memory).liveBlocks).toBe(264);
     for (const handle of [...handles, ...small]) arena.release(handle);
@@ -154,10 +155,10 @@ describe('arena', () => {
     const kept = arena.allocate(32);
     const handle = arena.allocate(32);
     arena.release(handle);
-    const words = arena.i32[handle >>> 26];
-    const mark = words[((handle & 0x3ffffff) << 2) + 1];
+    const words = arena.i32[handle >>> SEGMENT_SHIFT];
+    const mark = words[((handle & OFFSET_MASK) << 2) + 1];
     expect(arena.allocate(32)).toBe(handle);
-    words[((handle & 0x3ffffff) << 2) + 1] = mark;
+    words[((handle & OFFSET_MASK) << 2) + 1] = mark;
     arena.release(handle);
     arena.release(kept);
     expect(checkMemory(memory).liveBlocks).toBe(0);
@@ -195,7 +196,7 @@ describe('arena', () => {
     const before = arena.mutations;
     const zeroed = arena.allocateZeroed(5000);
     expect(zeroed).toBe(first);
-    const start = (zeroed & 0x3ffffff) << 4;
+    const start = (zeroed & OFFSET_MASK) << 4;
     expect(arena.u8[0].subarray(start, start + 5000).every((byte) => byte === 0)).toBe(true);
     arena.willChange(zeroed);
     arena.release(zeroed);

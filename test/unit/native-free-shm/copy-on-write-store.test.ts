@@ -9,8 +9,8 @@ import {
 import { HashTable } from '../../../native-free-shm/hash-table.ts';
 import { checkMemory } from '../../../native-free-shm/memory-checker.ts';
 import { TableWalk } from '../../../native-free-shm/table-walk.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 const ENTRY_BYTES = 32;
 
 /** A table of numbers with values, in an arena with a CopyOnWriteStore. */
@@ -34,11 +34,11 @@ class NumberTable {
     this.model.set(key, value);
     if (entry !== 0) {
       this.arena.willChange(entry);
-      this.arena.i32[entry >>> 26][((entry & OFFSET_MASK) << 2) + 5] = value;
+      this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + 5] = value;
       return;
     }
     entry = this.arena.allocate(ENTRY_BYTES);
-    const i32 = this.arena.i32[entry >>> 26];
+    const i32 = this.arena.i32[entry >>> SEGMENT_SHIFT];
     const w = (entry & OFFSET_MASK) << 2;
     const hash = Math.imul(key, 0x9e3779b1);
     i32.set([hash, 4, 0, 0, key, value], w);

@@ -4,12 +4,13 @@ import { Arena, createArenaMemory } from '../../../native-free-shm/arena.ts';
 import { ExpiryHeap } from '../../../native-free-shm/expiry-heap.ts';
 import { checkMemory } from '../../../native-free-shm/memory-checker.ts';
 import { BACK_WORD, newEntry, seeded } from './entry-fixture.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
 const MIB = 2 ** 20;
 const KEY = Buffer.from('key');
 
 function positionOf(arena: Arena, entry: number): number {
-  return arena.i32[entry >>> 26][((entry & 0x3ffffff) << 2) + BACK_WORD];
+  return arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + BACK_WORD];
 }
 
 describe('expiry heap', () => {

@@ -7,22 +7,8 @@ import {
   CTL_BIN_HEAD,
   CTL_BIN_PAGES,
   CTL_BIN_RUNS,
-  CTL_CAPTURE,
   CTL_PARTIAL,
-  CTL_SURE_PAGES,
-  F64_LIVE,
-  F64_LIVE_BLOCKS,
-  FREE_MAGIC,
-  KIND_MASK,
-  KIND_RUN,
-  KIND_SLAB,
-  PAGE_FREE_HEAD,
-  PAGE_NEXT,
-  PAGE_PREV,
-  PAGE2_BUMP,
-  PAGE2_LIVE,
   RUN_PAGES_SHIFT,
-  SLAB_CLASS_SHIFT,
   SLAB_PAGE_SHIFT,
 } from '../../../native-free-shm/arena-layout.ts';
 import { layoutDocument } from '../../../native-free-shm/layout-doc.ts';
@@ -41,31 +27,7 @@ describe('layout', () => {
     for (let i = 0; i < 3; i++) expect(Number(rows[i][4])).toBeLessThanOrEqual([57, 105, 297][i]);
   });
 
-  it('the constants in arena.ts match arena-layout.ts', () => {
-    const source = read('../../../native-free-shm/arena.ts');
-    const numbers: Record<string, number> = {
-      CTL_SURE_PAGES,
-      CTL_CAPTURE,
-      CTL_PARTIAL,
-      LIVE: F64_LIVE,
-      LIVE_BLOCKS: F64_LIVE_BLOCKS,
-      KIND: KIND_MASK,
-      RUN: KIND_RUN,
-      SLAB: KIND_SLAB,
-      LENGTH_SHIFT: RUN_PAGES_SHIFT,
-      CLASS_SHIFT: SLAB_CLASS_SHIFT,
-      NEXT: PAGE_NEXT,
-      PREV: PAGE_PREV,
-      FREE_HEAD: PAGE_FREE_HEAD,
-      SLAB_LIVE: PAGE2_LIVE,
-      SLAB_BUMP: PAGE2_BUMP,
-      FREE_MAGIC,
-      MAX_SMALL: MAX_SMALL_BYTES,
-    };
-    for (const [name, value] of Object.entries(numbers)) {
-      const found = new RegExp(`^const ${name} = (\\w+);`, 'm').exec(source);
-      expect([name, Number(found?.[1])]).toEqual([name, value]);
-    }
+  it('the first page of a run and the pages of a slab have their numbers at the same bit', () => {
     expect(SLAB_PAGE_SHIFT).toBe(RUN_PAGES_SHIFT);
   });
 

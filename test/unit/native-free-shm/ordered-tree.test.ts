@@ -4,6 +4,7 @@ import { Arena, type ArenaMemory, createArenaMemory } from '../../../native-free
 import { checkMemory } from '../../../native-free-shm/memory-checker.ts';
 import { OrderedTree, type TieBreak } from '../../../native-free-shm/ordered-tree.ts';
 import { seeded } from './entry-fixture.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
 const MIB = 2 ** 20;
 
@@ -247,8 +248,8 @@ describe('ordered tree', () => {
     };
     f.arena.beginCapture();
     const image = (handle: number): Buffer => {
-      const start = (handle & 0x3ffffff) << 4;
-      return Buffer.from(f.arena.buf[handle >>> 26].subarray(start, start + f.arena.blockBytes(handle)));
+      const start = (handle & OFFSET_MASK) << 4;
+      return Buffer.from(f.arena.buf[handle >>> SEGMENT_SHIFT].subarray(start, start + f.arena.blockBytes(handle)));
     };
     const live: [number, number][] = [];
     for (let step = 0; step < 3000; step++) {

@@ -3,9 +3,9 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../native-free-shm/arena.ts';
 import { checkMemory } from '../../../native-free-shm/memory-checker.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
 const ARENA_BYTES = 8 << 20;
-const OFFSET_MASK = 0x3ffffff;
 
 /** A block of the test: in the data, or only pinned. */
 interface Block {
@@ -18,7 +18,7 @@ interface Block {
 
 function bytesOf(arena: Arena, { handle, bytes }: Block): Buffer {
   const start = (handle & OFFSET_MASK) << 4;
-  return arena.buf[handle >>> 26].subarray(start, start + bytes);
+  return arena.buf[handle >>> SEGMENT_SHIFT].subarray(start, start + bytes);
 }
 
 type Step = { what: 'allocate' | 'private' | 'pin' | 'unpin' | 'release' | 'adopt' | 'free'; pick: number };

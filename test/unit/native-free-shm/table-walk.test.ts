@@ -3,6 +3,7 @@ import { Arena, createArenaMemory } from '../../../native-free-shm/arena.ts';
 import { LiveView } from '../../../native-free-shm/block-view.ts';
 import { HashTable } from '../../../native-free-shm/hash-table.ts';
 import { TableWalk } from '../../../native-free-shm/table-walk.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
 test('a walk returns every entry of a table of any size once', () => {
   const arena = new Arena(createArenaMemory(1 << 26));
@@ -23,12 +24,12 @@ test('a walk returns every entry of a table of any size once', () => {
       expect(met.every((entry) => entries.has(entry))).toBe(true);
     }
     const entry = arena.allocate(16);
-    const at = (entry & 0x3ffffff) << 2;
+    const at = (entry & OFFSET_MASK) << 2;
     seed = Math.imul(seed, 1664525) + 1013904223;
     // some hashes share their low bits, so that buckets overflow
     const hash = size % 5 === 0 ? seed & ~0xfff : seed;
-    arena.i32[entry >>> 26][at] = hash;
-    arena.i32[entry >>> 26][at + 1] = 0;
+    arena.i32[entry >>> SEGMENT_SHIFT][at] = hash;
+    arena.i32[entry >>> SEGMENT_SHIFT][at + 1] = 0;
     table.insert(root, hash, entry);
     entries.add(entry);
   }

@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { Arena, type ArenaMemory, createArenaMemory } from '../../../native-free-shm/arena.ts';
 import { checkMemory } from '../../../native-free-shm/memory-checker.ts';
 import { UndoLog } from '../../../native-free-shm/undo-log.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
 
 const MIB = 2 ** 20;
 // The sizes cover several size classes, a long block, and a block whose old bytes get their own buffer.
@@ -13,8 +14,8 @@ const SIZES = [16, 48, 200, 3000, 9000, 100_000];
 function picture(memory: ArenaMemory, arena: Arena): Map<number, string> {
   const blocks = new Map<number, string>();
   checkMemory(memory, (handle) => {
-    const start = (handle & 0x3ffffff) << 4;
-    blocks.set(handle, arena.buf[handle >>> 26].toString('latin1', start, start + arena.blockBytes(handle)));
+    const start = (handle & OFFSET_MASK) << 4;
+    blocks.set(handle, arena.buf[handle >>> SEGMENT_SHIFT].toString('latin1', start, start + arena.blockBytes(handle)));
   });
   return blocks;
 }
@@ -32,8 +33,8 @@ class Blocks {
   }
 
   private fill(handle: number, content: number): void {
-    const start = (handle & 0x3ffffff) << 4;
-    this.arena.buf[handle >>> 26].fill(content, start, start + this.arena.blockBytes(handle));
+    const start = (handle & OFFSET_MASK) << 4;
+    this.arena.buf[handle >>> SEGMENT_SHIFT].fill(content, start, start + this.arena.blockBytes(handle));
   }
 
   /** Changes some bytes of a block, possibly across line boundaries. */
@@ -42,8 +43,8 @@ class Blocks {
     const offset = (where * 7919) % bytes;
     const length = Math.min(1 + (content % 150), bytes - offset);
     this.arena.willChangePart(handle, offset, length);
-    const start = ((handle & 0x3ffffff) << 4) + offset;
-    this.arena.buf[handle >>> 26].fill(content, start, start + length);
+    const start = ((handle & OFFSET_MASK) << 4) + offset;
+    this.arena.buf[handle >>> SEGMENT_SHIFT].fill(content, start, start + length);
   }
 
   run([what, where, content]: readonly number[]): void {

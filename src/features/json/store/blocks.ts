@@ -15,8 +15,8 @@
 import type { Arena } from '../../../../native-free-shm/arena.ts';
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import type { Text } from '../text/compact-text.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 
 export const TEXT = { bytes: 0, references: 1, documentBytes: 2 } as const;
 export const TEXT_HEADER_BYTES = 12;
@@ -68,24 +68,24 @@ export class Blocks {
   }
 
   word(block: number, index: number): number {
-    return this.arena.i32[block >>> 26][((block & OFFSET_MASK) << 2) + index];
+    return this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + index];
   }
 
   setWord(block: number, index: number, value: number): void {
     this.arena.willChangePart(block, index << 2, 4);
-    this.arena.i32[block >>> 26][((block & OFFSET_MASK) << 2) + index] = value;
+    this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + index] = value;
   }
 
   /** Returns a view of words [first, end) of a block, and announces that they will change. */
   changeWords(block: number, first: number, end: number): Int32Array {
     const at = (block & OFFSET_MASK) << 2;
     if (end > first) this.arena.willChangePart(block, first << 2, (end - first) << 2);
-    return this.arena.i32[block >>> 26].subarray(at + first, at + end);
+    return this.arena.i32[block >>> SEGMENT_SHIFT].subarray(at + first, at + end);
   }
 
   text(block: number): Text {
     const start = textStart(block);
-    return { buf: this.arena.buf[block >>> 26], start, end: start + this.word(block, TEXT.bytes) };
+    return { buf: this.arena.buf[block >>> SEGMENT_SHIFT], start, end: start + this.word(block, TEXT.bytes) };
   }
 
   /** Stores a text that lies outside the arena in `block` if that has the right size, otherwise in a new one. Block 0 means none. Returns the block. */
@@ -97,11 +97,11 @@ export class Blocks {
       if (block !== 0) arena.release(block);
       block = arena.allocate(TEXT_HEADER_BYTES + bytes);
     }
-    const words = arena.i32[block >>> 26];
+    const words = arena.i32[block >>> SEGMENT_SHIFT];
     const at = (block & OFFSET_MASK) << 2;
     words[at + TEXT.bytes] = words[at + TEXT.documentBytes] = bytes;
     words[at + TEXT.references] = references;
-    copyInto(arena.buf[block >>> 26], textStart(block), buf, start, bytes);
+    copyInto(arena.buf[block >>> SEGMENT_SHIFT], textStart(block), buf, start, bytes);
     return block;
   }
 

@@ -6,6 +6,7 @@ import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import type { ValueKind } from '../../../storage/types/value-kind.ts';
 import { Blocks, ENTRY, ENTRY_WORDS, NODE, NODE_BYTES, referenceAt, TEXT, writeReference } from './blocks.ts';
 import { NameTables } from './name-table.ts';
+import { SEGMENT_SHIFT } from '../../../../native-free-shm/arena-layout.ts';
 
 /** The number of the type in the entry of a key. */
 export const TYPE_JSON = 7;
@@ -162,7 +163,7 @@ export class Documents extends Blocks implements ValueKind {
 
   /** Returns the nodes that a text block refers to. */
   nodesIn(block: number): number[] {
-    const buf = this.arena.buf[block >>> 26];
+    const buf = this.arena.buf[block >>> SEGMENT_SHIFT];
     return this.referencesIn(block).map((at) => referenceAt(buf, at));
   }
 
@@ -237,7 +238,7 @@ export class Documents extends Blocks implements ValueKind {
   defragment(block: number, mover: BlockMover): boolean {
     if (this.word(block, TEXT.references) === 0) return false;
     const offsets = this.referencesIn(block);
-    const buf = this.arena.buf[block >>> 26];
+    const buf = this.arena.buf[block >>> SEGMENT_SHIFT];
     return mover.repeat((i) => {
       if (i >= offsets.length) return 0;
       const old = referenceAt(buf, offsets[i]);

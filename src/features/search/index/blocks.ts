@@ -1,7 +1,7 @@
 /** Words and doubles in the blocks of an index's arena. Nothing captures that arena, so changes need no announcement. */
 import type { Arena } from '../../../../native-free-shm/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/arena-layout.ts';
 
-const OFFSET_MASK = 0x3ffffff;
 
 /** Accessors by block handle and index. None checks the bounds of a block, and `resized` does not reserve memory. */
 export class Blocks {
@@ -12,29 +12,29 @@ export class Blocks {
   }
 
   word(block: number, index: number): number {
-    return this.arena.i32[block >>> 26][((block & OFFSET_MASK) << 2) + index];
+    return this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + index];
   }
 
   setWord(block: number, index: number, value: number): void {
-    this.arena.i32[block >>> 26][((block & OFFSET_MASK) << 2) + index] = value;
+    this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + index] = value;
   }
 
   /** `index` counts doubles. */
   double(block: number, index: number): number {
-    return this.arena.f64[block >>> 26][((block & OFFSET_MASK) << 1) + index];
+    return this.arena.f64[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 1) + index];
   }
 
   setDouble(block: number, index: number, value: number): void {
-    this.arena.f64[block >>> 26][((block & OFFSET_MASK) << 1) + index] = value;
+    this.arena.f64[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 1) + index] = value;
   }
 
   /** Returns the buffer that has the block, from byte `startOf(block)` on. */
   bufferOf(block: number): Buffer {
-    return this.arena.buf[block >>> 26];
+    return this.arena.buf[block >>> SEGMENT_SHIFT];
   }
 
   viewOf(block: number): DataView {
-    return this.arena.view[block >>> 26];
+    return this.arena.view[block >>> SEGMENT_SHIFT];
   }
 
   startOf(block: number): number {

@@ -7,6 +7,7 @@ import { Args as OwnArgs } from '../../../../src/resp/args.ts';
 import { NEED_MORE, PROTOCOL_ERROR, RequestReader } from '../../../../src/resp/request-reader.ts';
 import { Prefetcher } from '../../../../src/storage/keyspace/prefetcher.ts';
 import { InProcess } from '../../commands/in-process.ts';
+import { SEGMENT_SHIFT } from '../../../../native-free-shm/arena-layout.ts';
 
 const wordsOf = (args: Args): string[] => Array.from({ length: args.count }, (_, i) => args.text(i));
 const frame = (words: string[]): string =>
@@ -179,7 +180,7 @@ test('prefetching is safe even if other threads have overwritten the memory', ()
       fc.array(fc.integer(), { minLength: 64 }),
       (hashes, noise) => {
         // The pool cuts pages from the end of a segment.
-        const words = arena.i32[ks.root(0) >>> 26].subarray(-(1 << 17));
+        const words = arena.i32[ks.root(0) >>> SEGMENT_SHIFT].subarray(-(1 << 17));
         const kept = words.slice();
         const roots = ks.roots.slice();
         // This corrupts the table: its root, directory, buckets and entries.

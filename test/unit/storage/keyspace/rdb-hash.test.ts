@@ -5,6 +5,7 @@ import { RDB_TYPE } from '../../../../src/storage/keyspace/rdb-types.ts';
 import { DamagedRdbError, RdbReader } from '../../../../src/storage/types/rdb-reader.ts';
 import { RdbWriter } from '../../../../src/storage/types/rdb-writer.ts';
 import { InProcess } from '../../commands/in-process.ts';
+import { SEGMENT_SHIFT } from '../../../../native-free-shm/arena-layout.ts';
 
 const ignore = (): void => {};
 
@@ -37,7 +38,7 @@ function listpack(server: InProcess, ...elements: string[]): Buffer {
   let h = list.create();
   for (const text of elements) h = list.append(h, Buffer.from(text), 0, text.length);
   const start = list.base(h);
-  const bytes = Buffer.from(arena.buf[h >>> 26].subarray(start, start + list.bytes(h)));
+  const bytes = Buffer.from(arena.buf[h >>> SEGMENT_SHIFT].subarray(start, start + list.bytes(h)));
   arena.release(h);
   return bytes;
 }

@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../native-free-shm/arena.ts';
 import { checkMemory } from '../../../../native-free-shm/memory-checker.ts';
 import { IntSet, isSoundIntSet } from '../../../../src/storage/types/int-set.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/arena-layout.ts';
 
 const number = fc.oneof(
   fc.bigInt({ min: -40n, max: 40n }),
@@ -64,8 +65,8 @@ describe('a set of integers', () => {
         probe(set, text);
         if (!set.find(h)) h = set.add(h);
       }
-      const start = (h & 0x3ffffff) << 4;
-      return arena.buf[h >>> 26].toString('hex', start, start + set.bytes(h));
+      const start = (h & OFFSET_MASK) << 4;
+      return arena.buf[h >>> SEGMENT_SHIFT].toString('hex', start, start + set.bytes(h));
     };
     expect(bytesOf('3', '1', '2', '2')).toBe('0200000003000000010002000300');
     expect(bytesOf('1', '-70000')).toBe('040000000200000090eefeff01000000');

@@ -10,6 +10,7 @@ import { ID_FORM, StreamId } from '../../../../src/storage/types/stream-id.ts';
 import { NodeEntries } from '../../../../src/storage/types/stream-node-check.ts';
 import { radixNodes } from '../../../../src/storage/types/stream-radix-nodes.ts';
 import { STREAM_LAST_ID, STREAM_MAX_DELETED_ID, Streams, TRIM } from '../../../../src/storage/types/stream-value.ts';
+import { SEGMENT_SHIFT } from '../../../../native-free-shm/arena-layout.ts';
 
 type Entry = readonly [id: bigint, words: readonly string[]];
 
@@ -220,7 +221,7 @@ describe('streams', () => {
     for (let rank = 0; tree.seekRank(streams.nodesOf(pair.root), rank); rank++) {
       const node = tree.entry();
       const start = nodes.base(node);
-      const bytes = Buffer.from(arena.buf[node >>> 26].subarray(start, start + nodes.bytes(node)));
+      const bytes = Buffer.from(arena.buf[node >>> SEGMENT_SHIFT].subarray(start, start + nodes.bytes(node)));
       nodes.firstId(node, id);
       const entries = new NodeEntries();
       // number of fields, flags of the first entry
